@@ -30,6 +30,11 @@ impl Change {
         self.old.as_ref()
     }
 
+    /// The object after the change and before it, as far as it existed.
+    pub fn objects(&self) -> impl Iterator<Item = &StoredObject> {
+        self.new.iter().chain(&self.old)
+    }
+
     /// Memory that is needed for this change alone: the new object is in use, or is the old one of a later change.
     pub fn bytes(&self) -> usize {
         let copies = if self.new.is_none() { 2 } else { 1 };
@@ -50,7 +55,7 @@ impl Change {
             (Some(new), Some(_)) => Some(WatchEvent::Modified(new.clone())),
             (None, Some(old)) if self.new.is_some() => Some(WatchEvent::Deleted(old.at_revision(self.revision))),
             (None, Some(old)) => {
-                Some(WatchEvent::Deleted(self.gone.get_or_init(|| old.at_revision(self.revision)).clone()))
+                Some(WatchEvent::Deleted(self.gone.get_or_init(|| old.at_revision(self.revision).encoded()).clone()))
             }
             (None, None) => None,
         }

@@ -72,6 +72,12 @@ pub const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 /// The largest object that may be stored, in bytes of its stored form (the store's limit is 1.5 MiB).
 pub const OBJECT_BYTES_MAX: usize = 1_400_000;
 
+/// Most objects are smaller than this, so that a buffer of this size need not grow while one is encoded.
+pub const OBJECT_BYTES_USUAL: usize = 4 << 10;
+
+/// The stored size of a resource's own writes that wait for their events. Beyond it the cache decodes these events.
+pub const OWN_WRITES_BYTES_MAX: usize = 1 << 20;
+
 /// The pauses before the feed of the caches is opened again; doubled up to the maximum.
 pub const FEED_RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 pub const FEED_RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);

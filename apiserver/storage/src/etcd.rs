@@ -14,8 +14,10 @@ use crate::{
     constants::{OBJECT_BYTES_MAX, UPDATE_TRIES_MAX},
     envelope,
     error::{compacted_list, too_large_resource_version, StoreError},
-    etcd_watch, Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StorageConfig, StoredObject, Update,
-    Verdict, WatchEvents, WatchOptions,
+    etcd_watch,
+    own_writes::{OwnWrite, OwnWrites},
+    Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StorageConfig, StoredObject, Update, Verdict,
+    WatchEvents, WatchOptions,
 };
 
 /// Storage that asks the store for everything.
@@ -23,12 +25,14 @@ pub struct EtcdStorage {
     pub(crate) access: Arc<StoreAccess>,
     pub(crate) config: StorageConfig,
     pub(crate) root: String,
+    /// Set if a cache takes over the objects that are written here.
+    pub(crate) own_writes: Option<Arc<OwnWrites>>,
 }
 
 impl EtcdStorage {
     pub fn new(access: Arc<StoreAccess>, config: StorageConfig) -> Self {
         let root = config.root();
-        Self { access, config, root }
+        Self { access, config, root, own_writes: None }
     }
 
     fn full_key(&self, key: &str) -> String {
@@ -162,22 +166,31 @@ impl EtcdStorage {
         verdict: Verdict,
     ) -> ApiResult<Result<Outcome, Option<StoredObject>>> {
         let expected = current.map_or(0, StoredObject::revision);
+        let full_key = self.full_key(key);
         let (write, object) = match verdict {
             Verdict::Write { mut object, ttl_s } => {
                 envelope::remove_resource_version(&mut object);
-                let (keys, place) = (self.config.keys.as_deref(), self.full_key(key));
-                let value = envelope::seal(keys, self.access.env().random(), &place, &object);
+                let value = envelope::seal(self.config.keys.as_deref(), self.access.env().random(), &full_key, &object);
                 if value.len() > OBJECT_BYTES_MAX {
                     return Err(too_large(value.len()));
+                }
+                let object = OwnWrite::new(object);
+                if let Some(own) = &self.own_writes {
+                    own.add(full_key.as_bytes(), value.clone(), object.clone());
                 }
                 (Write::Put { value, ttl_s }, Some(object))
             }
             Verdict::Delete | Verdict::Keep => (Write::Delete, None),
         };
-        match self.access.compare_and_set(deadline, &self.full_key(key), expected, &write).await? {
+        let outcome = self.access.compare_and_set(deadline, &full_key, expected, &write).await;
+        let is_done = matches!(outcome, Ok(CasOutcome::Done { .. }));
+        if let (false, Some(own), Write::Put { value, .. }) = (is_done, &self.own_writes, &write) {
+            own.take(full_key.as_bytes(), value);
+        }
+        match outcome? {
             CasOutcome::Done { revision } => Ok(Ok(match (object, current) {
-                (Some(object), None) => Outcome::Created(self.config.stored(key, revision, object)),
-                (Some(object), Some(_)) => Outcome::Updated(self.config.stored(key, revision, object)),
+                (Some(object), None) => Outcome::Created(object.stored(&self.config, key, revision)),
+                (Some(object), Some(_)) => Outcome::Updated(object.stored(&self.config, key, revision)),
                 (None, Some(old)) => Outcome::Deleted(old.at_revision(revision)),
                 (None, None) => Outcome::Unchanged(None),
             })),

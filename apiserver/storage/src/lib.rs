@@ -21,6 +21,7 @@ mod etcd_list;
 mod etcd_watch;
 mod lease_pool;
 mod object;
+mod own_writes;
 mod predicate;
 mod selection;
 mod storage;

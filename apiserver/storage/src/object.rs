@@ -10,7 +10,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::selection::Selectable;
+use crate::{constants::OBJECT_BYTES_USUAL, selection::Selectable};
 
 /// An object as read from the store: immutable. All its holders share its encoded forms, and each form is made at
 /// most once. The tree of its values needs several times their memory: it is made on demand, and belongs to the
@@ -83,6 +83,16 @@ impl StoredObject {
         &self.shared.selectable
     }
 
+    /// The value of a field as selectors see it; empty if it is not set.
+    pub(crate) fn field(&self, field: &str) -> &str {
+        let (namespace, name) = self.key().split_once('/').unwrap_or(("", self.key()));
+        match field {
+            "metadata.name" => name,
+            "metadata.namespace" => namespace,
+            other => self.selectable().field(other).unwrap_or_default(),
+        }
+    }
+
     pub fn value(&self) -> &Value {
         self.value.get_or_init(|| self.tree())
     }
@@ -145,7 +155,8 @@ impl fmt::Debug for StoredObject {
 
 fn encode(value: &Value) -> Bytes {
     // A `Value` has string keys only and no non-finite numbers, so encoding cannot fail.
-    let mut json = serde_json::to_vec(value).unwrap_or_default();
+    let mut json = Vec::with_capacity(OBJECT_BYTES_USUAL);
+    let _ = serde_json::to_writer(&mut json, value);
     // It may be kept for long.
     json.shrink_to_fit();
     Bytes::from(json)

@@ -1,6 +1,6 @@
 use std::{fmt, sync::Arc};
 
-use keelstone_machinery::selector::{FieldSelector, LabelSelector};
+use keelstone_machinery::selector::{FieldOperator, FieldSelector, LabelSelector};
 use serde_json::Value;
 
 use crate::StoredObject;
@@ -54,20 +54,22 @@ impl Predicate {
         self.key.as_deref()
     }
 
+    /// A field and the value that all selected objects have in it.
+    pub(crate) fn required(&self) -> Option<(&str, &str)> {
+        if let Some(key) = self.key() {
+            return Some(("metadata.name", key.split_once('/').map_or(key, |(_, name)| name)));
+        }
+        let equal = self.fields.requirements.iter().find(|required| required.operator == FieldOperator::Equals)?;
+        Some((&equal.field, &equal.value))
+    }
+
     pub fn is_everything(&self) -> bool {
         self.key.is_none() && self.labels.is_everything() && self.fields.is_empty() && self.matches.is_none()
     }
 
     pub fn matches(&self, object: &StoredObject) -> bool {
-        let selectable = object.selectable();
-        let (namespace, name) = object.key().split_once('/').unwrap_or(("", object.key()));
-        let field = |field: &str| match field {
-            "metadata.name" => name.to_owned(),
-            "metadata.namespace" => namespace.to_owned(),
-            other => selectable.field(other).unwrap_or_default().to_owned(),
-        };
-        self.labels.matches_by(|key| selectable.label(key))
-            && self.fields.matches(field)
+        self.labels.matches_by(|key| object.selectable().label(key))
+            && self.fields.requirements.iter().all(|required| required.accepts(object.field(&required.field)))
             && self.matches.as_ref().is_none_or(|f| f(&object.tree()))
     }
 }

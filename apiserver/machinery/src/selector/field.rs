@@ -14,6 +14,13 @@ pub struct FieldRequirement {
     pub value: String,
 }
 
+impl FieldRequirement {
+    /// Whether the requirement holds for an object with this value in its field.
+    pub fn accepts(&self, value: &str) -> bool {
+        (value == self.value) == (self.operator == FieldOperator::Equals)
+    }
+}
+
 /// A selector over fields; all requirements must hold. Which fields exist is the resource's to say.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldSelector {
@@ -48,7 +55,7 @@ impl FieldSelector {
 
     /// Matches; `get` gives the value of a field (empty if it is not set).
     pub fn matches(&self, get: impl Fn(&str) -> String) -> bool {
-        self.requirements.iter().all(|r| (get(&r.field) == r.value) == (r.operator == FieldOperator::Equals))
+        self.requirements.iter().all(|r| r.accepts(&get(&r.field)))
     }
 }
 

@@ -94,13 +94,16 @@ impl Cacher {
     pub fn storage(&self, mut config: StorageConfig) -> Arc<CachedStorage> {
         config.keys = self.encryption.keys(&config.resource);
         let known = self.shared.resources().get(&config.root()).cloned();
+        let mut direct = self.direct(config.clone());
         let cache = known.unwrap_or_else(|| {
-            let cache = Arc::new(ResourceCache::new(config.clone()));
+            let cache = Arc::new(ResourceCache::new(config));
+            // Only this storage is known to read objects as the cache does.
+            direct.own_writes = Some(cache.own_writes.clone());
             self.shared.resources().insert(cache.root.clone(), cache.clone());
             self.shared.refill(&cache);
             cache
         });
-        Arc::new(CachedStorage::new(self.shared.clone(), cache, self.direct(config)))
+        Arc::new(CachedStorage::new(self.shared.clone(), cache, direct))
     }
 
     /// As [`Cacher::storage`], with a new cache in place of the one that there may be: its objects were read as their kind
@@ -176,7 +179,7 @@ impl Shared {
             let Some((root, cache)) = root_of(&kv.key).and_then(|root| resources.get_key_value(root)) else {
                 continue;
             };
-            match Written::read(&cache.config, root, event) {
+            match Written::read(cache, event) {
                 Ok(one) => written.entry(root).or_default().push(one),
                 Err(_) => self.refill(cache),
             }

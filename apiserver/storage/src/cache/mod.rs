@@ -15,6 +15,7 @@ mod resource;
 mod storage;
 mod trim;
 mod watch;
+mod watchers;
 
 pub use feed::Cacher;
 pub use resource::Observe;

@@ -7,12 +7,13 @@ use std::{
 use keelstone_etcd_api::mvccpb;
 use keelstone_machinery::status::ApiResult;
 use serde_json::Value;
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
-use super::changes::Changes;
+use super::{changes::Changes, watchers::Watchers};
 use crate::{
     change::Change,
     constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX},
+    own_writes::OwnWrites,
     StorageConfig, StoredObject,
 };
 
@@ -20,9 +21,8 @@ use crate::{
 pub struct ResourceCache {
     pub config: StorageConfig,
     pub root: String,
+    pub own_writes: Arc<OwnWrites>,
     state: RwLock<State>,
-    /// Counts the changes; watchers wait on it.
-    version: watch::Sender<u64>,
 }
 
 /// What became of a key: its newest object, or none.
@@ -40,6 +40,7 @@ pub type Observe = Arc<dyn Fn(&str, Option<&Value>) + Send + Sync>;
 pub struct State {
     objects: BTreeMap<Box<str>, StoredObject>,
     changes: Changes,
+    pub watchers: Watchers,
     /// The objects are the state at this revision: that of their fill, or of their last change, or up to which they
     /// followed the feed.
     revision: i64,
@@ -65,12 +66,16 @@ pub struct State {
 
 impl Written {
     /// Reads an event of the store. What the key was before is in the cache.
-    pub fn read(config: &StorageConfig, root: &str, event: &mvccpb::Event) -> ApiResult<Self> {
+    pub fn read(cache: &ResourceCache, event: &mvccpb::Event) -> ApiResult<Self> {
         let kv = event.kv.clone().unwrap_or_default();
         let full = String::from_utf8_lossy(&kv.key);
-        let key = full.strip_prefix(root).unwrap_or(&full).into();
+        let key: Box<str> = full.strip_prefix(&cache.root).unwrap_or(&full).into();
         let is_deletion = event.r#type == i32::from(mvccpb::event::EventType::Delete);
-        let object = if is_deletion { None } else { Some(config.decode(root, &kv)?) };
+        let object = match cache.own_writes.take(&kv.key, &kv.value) {
+            _ if is_deletion => None,
+            Some(write) => Some(write.stored(&cache.config, &key, kv.mod_revision)),
+            None => Some(cache.config.decode(&cache.root, &kv)?),
+        };
         Ok(Self { key, revision: kv.mod_revision, object })
     }
 
@@ -176,8 +181,17 @@ impl State {
         };
         self.revision = self.revision.max(written.revision);
         if old.is_some() || new.is_some() {
-            self.changes.push(Change::new(written.revision, new, old));
+            let change = Change::new(written.revision, new, old);
+            self.watchers.wake(self.changes.next(), &change);
+            self.changes.push(change);
         }
+    }
+
+    /// Ends all watches and all lists in pages; changes begin anew after `revision`.
+    fn forget_changes(&mut self, revision: i64) {
+        self.changes.forget(revision);
+        self.paged.clear();
+        self.watchers.wake_all();
     }
 
     fn tell(&self, key: &str, new: Option<&StoredObject>) {
@@ -221,7 +235,7 @@ fn in_key_order<'a>(
 impl ResourceCache {
     pub fn new(config: StorageConfig) -> Self {
         let state = State::default();
-        Self { root: config.root(), config, state: RwLock::new(state), version: watch::Sender::new(0) }
+        Self { root: config.root(), config, own_writes: Arc::default(), state: RwLock::new(state) }
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
@@ -230,11 +244,6 @@ impl ResourceCache {
 
     pub fn write(&self) -> RwLockWriteGuard<'_, State> {
         self.state.write().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
-    /// Sees every change of this resource, and the end of its cache.
-    pub fn subscribe(&self) -> watch::Receiver<u64> {
-        self.version.subscribe()
     }
 
     /// Tells `observe` of the objects that are there, then of every change.
@@ -249,22 +258,15 @@ impl ResourceCache {
     pub fn close(&self, feed: i64) {
         let mut state = self.write();
         state.revision = state.revision(feed);
-        state.changes.forget(i64::MAX);
-        state.paged.clear();
+        state.forget_changes(i64::MAX);
         state.filled = false;
         // A fill that is under way ends without effect.
         state.fill_generation += 1;
         state.closed = true;
-        drop(state);
-        self.wake();
     }
 
     pub fn is_closed(&self) -> bool {
         self.read().closed
-    }
-
-    fn wake(&self) {
-        self.version.send_modify(|v| *v = v.wrapping_add(1));
     }
 
     /// Takes what one batch of the feed says.
@@ -279,8 +281,6 @@ impl ResourceCache {
             Some(_) => {}
             None => written.into_iter().for_each(|written| state.apply(written)),
         }
-        drop(guard);
-        self.wake();
     }
 
     /// Memory of what is kept beside the newest objects.
@@ -326,8 +326,7 @@ impl ResourceCache {
         }
         let pending = state.pending.take().unwrap_or_default();
         state.pending_bytes = 0;
-        state.changes.forget(revision);
-        state.paged.clear();
+        state.forget_changes(revision);
         state.replace(objects);
         state.revision = revision;
         state.fill_revision = revision;
@@ -336,8 +335,6 @@ impl ResourceCache {
         for written in pending {
             state.apply(written);
         }
-        drop(state);
-        self.wake();
         true
     }
 }

@@ -1,13 +1,10 @@
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::status::ApiResult;
-use tokio::{
-    sync::{watch::Receiver, OwnedSemaphorePermit},
-    time::sleep_until,
-};
+use tokio::{sync::OwnedSemaphorePermit, time::sleep_until};
 
-use super::{feed::Shared, resource::ResourceCache, storage::CachedStorage};
+use super::{feed::Shared, resource::ResourceCache, storage::CachedStorage, watchers::Watcher};
 use crate::{
     constants::{BOOKMARK_BEFORE_END, BOOKMARK_INTERVAL, WATCH_PIECE_BYTES_MAX, WATCH_STEP_CHANGES_MAX},
     error::too_old_resource_version,
@@ -27,7 +24,13 @@ struct Cursor {
     sequence: u64,
     /// Changes up to this revision are not passed on: a watch may begin in the future.
     after: i64,
-    changed: Receiver<u64>,
+    watcher: Arc<Watcher>,
+}
+
+impl Drop for Cursor {
+    fn drop(&mut self) {
+        self.cache.write().watchers.remove(&self.watcher);
+    }
 }
 
 /// What a cursor found among the changes.
@@ -52,6 +55,8 @@ struct Piece {
 
 impl Cursor {
     fn new(storage: &CachedStorage, prefix: &str, predicate: Predicate, sequence: u64, after: i64) -> Self {
+        let watcher = Arc::new(Watcher::new(prefix, &predicate));
+        storage.cache.write().watchers.add(watcher.clone());
         Self {
             shared: storage.shared.clone(),
             cache: storage.cache.clone(),
@@ -59,16 +64,17 @@ impl Cursor {
             predicate,
             sequence,
             after,
-            changed: storage.cache.subscribe(),
+            watcher,
         }
     }
 
     /// Looks for the next event. One at a time: what the client has not read stays in the cache.
     fn step(&mut self) -> Step {
-        self.changed.borrow_and_update();
         // The feed's revision is read first: the changes read after it are all that there are up to it.
         let feed = *self.shared.revision.borrow();
         let state = self.cache.read();
+        // The changes that did not wake the watcher are passed over; they may be gone by now.
+        self.sequence = self.sequence.max(self.watcher.due().min(state.changes().next()));
         let Some(changes) = state.changes().from(self.sequence) else { return Step::Lost };
         for change in changes.take(WATCH_STEP_CHANGES_MAX) {
             self.sequence += 1;
@@ -80,6 +86,7 @@ impl Cursor {
         if self.sequence < state.changes().next() {
             return Step::Nothing;
         }
+        self.watcher.caught_up();
         Step::CaughtUp(state.revision(feed).max(self.after))
     }
 
@@ -161,6 +168,7 @@ fn events(
         if let Some(revision) = mark.filter(|_| bookmarks) {
             yield WatchEvent::Bookmark { revision, initial_events_end: true };
         }
+        let (mut ended, mut bookmark) = (pin!(sleep_until(end)), pin!(sleep_until(bookmark_at)));
         let mut bookmark_due = false;
         for steps in 1_usize.. {
             if steps.is_multiple_of(WATCH_STEP_CHANGES_MAX) {
@@ -181,17 +189,14 @@ fn events(
                         if now < last_bookmark {
                             bookmark_at = bookmark_at.min(last_bookmark);
                         }
+                        bookmark.as_mut().reset(bookmark_at);
                         yield WatchEvent::Bookmark { revision, initial_events_end: false };
                     }
                     tokio::select! {
                         biased;
-                        () = sleep_until(end) => return,
-                        changed = cursor.changed.changed() => {
-                            if changed.is_err() {
-                                return;
-                            }
-                        }
-                        () = sleep_until(bookmark_at) => bookmark_due = true,
+                        () = &mut ended => return,
+                        () = &mut bookmark => bookmark_due = true,
+                        () = cursor.watcher.woken() => {}
                     }
                 }
             }
