@@ -60,7 +60,7 @@ pub fn apply(
     let empty = Value::Object(Map::new());
     let mut before = live.unwrap_or(&empty).clone();
     let mut entries = managed::read(&before).unwrap_or_default();
-    meta_without_managed_fields(&mut before);
+    take_managed_fields(&mut before);
     if live.is_some() && entries.is_empty() {
         let mut first = managed::entry(schema.gvk(), BEFORE_FIRST_APPLY, false, "", now);
         first.fields = owned_by_writes(schema, "", typed::compare(typed::stored(schema), &empty, &before).added);
@@ -119,48 +119,48 @@ pub fn track_update(
         meta::set(new, "managedFields", Value::Null);
         return;
     }
-    let old_entries = || old.and_then(managed::read).unwrap_or_default();
-    let mut entries = match managed::read(new) {
-        Some(entries) if subresource.is_empty() && !entries.is_empty() => entries,
-        _ => old_entries(),
-    };
-    let node = typed::stored(schema);
-    let mut before = old.cloned().unwrap_or_else(|| Value::Object(Map::new()));
-    meta_without_managed_fields(&mut before);
-    meta_without_managed_fields(new);
+    let stored = old.map_or(&[][..], meta::managed_fields);
+    let is_changed = subresource.is_empty() && !given.is_empty() && given != stored;
+    let given = is_changed.then(|| managed::read(new)).flatten();
+    let copy = take_managed_fields(new);
     // What the write does not reach is put back, so it changes no owner.
     let reached = |mut set: FieldSet| {
         managed::strip(&mut set);
         owned_by_writes(schema, subresource, set)
     };
-    let difference = typed::compare(node, &before, new);
+    let difference = typed::compare(typed::stored(schema), old.unwrap_or(&Value::Object(Map::new())), new);
     let (removed, mut touched) = (reached(difference.removed), reached(difference.modified));
     touched.union(reached(difference.added));
-    if touched.is_empty() && removed.is_empty() {
-        managed::write(new, entries);
-        return;
-    }
 
     let mut mine = managed::entry(schema.gvk(), manager, false, subresource, now);
+    let (mut entries, untouched) = match (given, copy) {
+        (Some(given), _) => (given, Vec::new()),
+        (None, Value::Array(copy)) if copy == stored => managed::read_concerned(copy, &mine, [&touched, &removed]),
+        (None, _) => managed::read_concerned(stored.to_vec(), &mine, [&touched, &removed]),
+    };
     let previous = take(&mut entries, &mine);
     for entry in &mut entries {
         entry.fields.subtract(&touched);
         entry.fields.subtract(&removed);
     }
-    if let Some(previous) = &previous {
-        mine.fields.clone_from(&previous.fields);
+    match previous {
+        // An entry whose fields do not change keeps its time.
+        Some(previous) if previous.fields.covers(&touched) && previous.fields.intersection(&removed).is_empty() => {
+            mine = previous;
+        }
+        previous => {
+            mine.fields = previous.map(|previous| previous.fields).unwrap_or_default();
+            mine.fields.subtract(&removed);
+            mine.fields.union(touched);
+        }
     }
-    mine.fields.subtract(&removed);
-    mine.fields.union(touched);
-    keep_time(&mut mine, previous.as_ref());
     entries.push(mine);
-    managed::write(new, entries);
+    managed::write_beside(new, entries, untouched);
 }
 
-fn meta_without_managed_fields(object: &mut Value) {
-    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.remove("managedFields");
-    }
+fn take_managed_fields(object: &mut Value) -> Value {
+    let metadata = object.get_mut("metadata").and_then(Value::as_object_mut);
+    metadata.and_then(|metadata| metadata.remove("managedFields")).unwrap_or_default()
 }
 
 fn take(entries: &mut Vec<Entry>, like: &Entry) -> Option<Entry> {

@@ -97,6 +97,7 @@ pub fn remove(parent: &mut Value, key: &str) {
 /// Makes `new[key]` what it is in `old`: copied, or removed.
 pub fn copy(new: &mut Value, old: &Value, key: &str) {
     match old.get(key) {
+        same if same == new.get(key) => {}
         Some(value) => set(new, key, value.clone()),
         None => remove(new, key),
     }

@@ -40,9 +40,9 @@ impl Element {
 
     fn text(&self) -> String {
         match self {
-            Self::Field(name) => format!("f:{name}"),
-            Self::Key(json) => format!("k:{json}"),
-            Self::Value(json) => format!("v:{json}"),
+            Self::Field(name) => ["f:", name].concat(),
+            Self::Key(json) => ["k:", json].concat(),
+            Self::Value(json) => ["v:", json].concat(),
             Self::Index(index) => format!("i:{index}"),
         }
     }
@@ -126,6 +126,20 @@ impl FieldSet {
             }
         }
         out
+    }
+
+    /// Whether all paths of `other` are in this set.
+    pub(super) fn covers(&self, other: &FieldSet) -> bool {
+        let below = |(element, other)| self.children.get(element).unwrap_or(&Self::default()).covers(other);
+        (self.member || !other.member) && other.children.iter().all(below)
+    }
+
+    /// Whether a path is both in this set and in the set that [`FieldSet::to_value`] has made `written` of.
+    pub(super) fn meets(&self, written: &Value) -> bool {
+        let is_member = |below: &Value| below.as_object().is_none_or(|map| map.is_empty() || map.contains_key("."));
+        self.children.iter().any(|(element, child)| {
+            written.get(element.text()).is_some_and(|below| (child.member && is_member(below)) || child.meets(below))
+        })
     }
 
     /// All paths, as conflicts show them.
@@ -228,6 +242,8 @@ mod tests {
             let mut only = a.clone();
             only.subtract(&b);
             prop_assert_eq!(rest.paths(), only.paths());
+            prop_assert_eq!(b.covers(&a), only.is_empty());
+            prop_assert_eq!(a.meets(&b.to_value()), !a.intersection(&b).is_empty());
             prop_assert!(only.intersection(&b).is_empty());
             prop_assert_eq!(both.intersection(&a).paths(), a.paths());
             prop_assert_eq!(FieldSet::from_value(&a.to_value()).unwrap().paths(), a.paths());

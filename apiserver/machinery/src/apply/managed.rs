@@ -49,7 +49,7 @@ impl Entry {
     }
 
     fn from_value(value: &Value) -> Option<Self> {
-        let text = |key: &str| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let text = |key: &str| text(value, key).to_owned();
         let applied = match text("operation").as_str() {
             "Apply" => true,
             "Update" => false,
@@ -71,8 +71,9 @@ impl Entry {
             "operation": if self.applied { "Apply" } else { "Update" },
             "apiVersion": self.api_version,
             "fieldsType": "FieldsV1",
-            "fieldsV1": self.fields.to_value(),
         });
+        // Within `json!` the tree would be copied.
+        out["fieldsV1"] = self.fields.to_value();
         for (key, text) in [("subresource", &self.subresource), ("time", &self.time)] {
             if !text.is_empty() {
                 out[key] = Value::from(text.as_str());
@@ -87,19 +88,36 @@ pub fn read(object: &Value) -> Option<Vec<Entry>> {
     meta::managed_fields(object).iter().map(Entry::from_value).collect()
 }
 
+/// Reads the stored entries that a write changes: the writer's own, and those that own one of the `changed` paths. The others
+/// are returned unread, as they are about half of an object.
+pub fn read_concerned(stored: Vec<Value>, writer: &Entry, changed: [&FieldSet; 2]) -> (Vec<Entry>, Vec<Value>) {
+    let may_be_merged = stored.len() >= UPDATE_MANAGERS_MAX;
+    let (concerned, others): (Vec<Value>, Vec<Value>) = stored.into_iter().partition(|entry| {
+        let is_own = text(entry, "manager") == writer.manager && text(entry, "subresource") == writer.subresource;
+        may_be_merged || is_own || changed.iter().any(|set| set.meets(&entry["fieldsV1"]))
+    });
+    (concerned.iter().filter_map(Entry::from_value).collect(), others)
+}
+
+fn text<'a>(entry: &'a Value, key: &str) -> &'a str {
+    entry[key].as_str().unwrap_or_default()
+}
+
 /// Writes the entries that own something, in the order of the reference; removes the field if none does.
-pub fn write(object: &mut Value, mut entries: Vec<Entry>) {
+pub fn write(object: &mut Value, entries: Vec<Entry>) {
+    write_beside(object, entries, Vec::new());
+}
+
+/// [`write`], together with the entries that [`read_concerned`] left unread.
+pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, mut list: Vec<Value>) {
     for entry in &mut entries {
         strip(&mut entry.fields);
     }
     entries.retain(|entry| !entry.fields.is_empty());
     cap(&mut entries);
-    entries.sort_by(|a, b| {
-        let key =
-            |e: &Entry| (!e.applied, e.time.clone(), e.manager.clone(), e.api_version.clone(), e.subresource.clone());
-        key(a).cmp(&key(b))
-    });
-    let list: Vec<Value> = entries.iter().map(Entry::to_value).collect();
+    list.extend(entries.iter().map(Entry::to_value));
+    let order = ["operation", "time", "manager", "apiVersion", "subresource"];
+    list.sort_by(|a, b| order.map(|key| text(a, key)).cmp(&order.map(|key| text(b, key))));
     meta::set(object, "managedFields", if list.is_empty() { Value::Null } else { Value::Array(list) });
 }
 

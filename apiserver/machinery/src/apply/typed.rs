@@ -135,6 +135,9 @@ impl<'a> Node<'a> {
 
     /// What more than one item of a list is told apart by: such items are owned as one.
     fn repeated(self, list: &[Value]) -> BTreeSet<Element> {
+        if list.len() < 2 {
+            return BTreeSet::new();
+        }
         let mut seen = BTreeSet::new();
         let elements = list.iter().enumerate().filter_map(|(index, item)| self.element(index, item).ok());
         elements.filter(|element| !seen.insert(element.clone())).collect()
