@@ -51,8 +51,16 @@ impl Deref for Once {
     }
 }
 
-fn listed(object: StoredObject) -> Listed {
-    Arc::new(Shared(object))
+/// The resources that grow with the cluster. The tree of a pod takes fifteen times the memory of its JSON, and every pod that
+/// uses its token is looked at.
+const MANY: [&str; 3] = ["nodes", "pods", "secrets"];
+
+fn listed(resource: &str, object: StoredObject) -> Listed {
+    if MANY.contains(&resource) {
+        Arc::new(Once(object))
+    } else {
+        Arc::new(Shared(object))
+    }
 }
 
 fn key(namespace: &str, name: &str) -> String {
@@ -93,11 +101,11 @@ impl Lister for CacheLister {
         let storage = self.storage(group, resource)?;
         // A filled cache answers at once; one that is not filled yet would ask the store, which is not waited for.
         let found = storage.get(&key(namespace, name), Freshness::Any).now_or_never()?;
-        found.ok().map(listed)
+        found.ok().map(|object| listed(resource, object))
     }
 
     fn list(&self, group: &str, resource: &str, namespace: Option<&str>) -> Vec<Listed> {
-        self.objects(group, resource, namespace).into_iter().map(listed).collect()
+        self.objects(group, resource, namespace).into_iter().map(|object| listed(resource, object)).collect()
     }
 
     fn list_once(&self, group: &str, resource: &str, namespace: Option<&str>) -> Vec<Listed> {
@@ -110,7 +118,7 @@ impl Lister for CacheLister {
             return Ok(None);
         };
         match storage.get(&key(namespace, name), Freshness::Latest).await {
-            Ok(found) => Ok(Some(listed(found))),
+            Ok(found) => Ok(Some(listed(resource, found))),
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error),
         }

@@ -1,13 +1,11 @@
 use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
 use keelstone_machinery::status::ApiStatus;
 use p256::{
-    ecdsa::{
-        signature::{Signer, Verifier},
-        Signature, SigningKey, VerifyingKey,
-    },
+    ecdsa::{signature::Signer, Signature, SigningKey, VerifyingKey},
     pkcs8::{DecodePrivateKey, EncodePublicKey},
     SecretKey,
 };
+use ring::signature::{UnparsedPublicKey, ECDSA_P256_SHA256_FIXED};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
 
@@ -102,13 +100,14 @@ impl TokenKeys {
             return Err(TokenError::Foreign);
         }
         let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Signature)?;
-        let signature = Signature::from_slice(&signature).map_err(|_| TokenError::Signature)?;
         let wanted_key = header["kid"].as_str();
         let matches = self
             .verifying
             .iter()
             .filter(|(id, _)| wanted_key.is_none_or(|wanted| wanted == id))
-            .any(|(_, key)| key.verify(signed.as_bytes(), &signature).is_ok());
+            // Every request of a pod comes here, and ring's arithmetic is several times as fast as that of the signing key.
+            .map(|(_, key)| UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, key.to_encoded_point(false)))
+            .any(|key| key.verify(signed.as_bytes(), &signature).is_ok());
         matches.then_some(claims).ok_or(TokenError::Signature)
     }
 

@@ -56,7 +56,7 @@ impl Call<'_> {
             other => return Err(ApiStatus::bad_request(format!("cannot bind token for object of type {other}"))),
         };
         let store = self.state.registry.get("", "v1", plural).ok_or_else(ApiStatus::no_such_path)?;
-        Ok(Some(store.get(namespace, name, "").await?.value().clone()))
+        Ok(Some(store.get(namespace, name, "").await?.into_value()))
     }
 
     /// The request is about the account of the URL, and may say so.
