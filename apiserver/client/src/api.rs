@@ -11,7 +11,7 @@ use serde_json::{json, value::RawValue, Value};
 use crate::{
     client::{decode, Client},
     creations,
-    decode::{put_back, Decoder, Unreadable},
+    decode::{encode, put_back, Holder, Unreadable},
     error::{ClientError, ClientResult},
     object::{DynamicObject, Object},
     options::{DeleteOptions, ListOptions, LogOptions, Patch, PatchOptions, WatchOptions},
@@ -92,6 +92,10 @@ impl<T: Object> Api<T> {
 
     /// One page (or all, without a limit).
     pub async fn list(&self, options: &ListOptions) -> ClientResult<ObjectList<T>> {
+        self.list_as(options).await
+    }
+
+    async fn list_as<H: Holder<T>>(&self, options: &ListOptions) -> ClientResult<ObjectList<H>> {
         let query = Query::new()
             .optional("labelSelector", options.label_selector.as_deref())
             .optional("fieldSelector", options.field_selector.as_deref())
@@ -100,19 +104,23 @@ impl<T: Object> Api<T> {
             .optional("limit", options.limit)
             .optional("continue", options.continue_token.as_deref());
         let body = self.client.bytes(self.client.request(Method::GET, &query.onto(self.collection()), None)?).await?;
-        read_list(&body, self.client.decoder())
+        read_list::<T, H>(&body, &self.client)
     }
 
     /// Every page of one snapshot.
     pub async fn list_all(&self, options: &ListOptions) -> ClientResult<ObjectList<T>> {
+        self.list_all_as(options).await
+    }
+
+    pub(crate) async fn list_all_as<H: Holder<T>>(&self, options: &ListOptions) -> ClientResult<ObjectList<H>> {
         let mut options = options.clone();
-        let mut all = self.list(&options).await?;
+        let mut all = self.list_as::<H>(&options).await?;
         while !all.continue_token.is_empty() {
             options.continue_token = Some(std::mem::take(&mut all.continue_token));
             // The token fixes the snapshot; the API forbids naming it a second time.
             options.resource_version = None;
             options.version_match = None;
-            let page = self.list(&options).await?;
+            let page = self.list_as::<H>(&options).await?;
             all.items.extend(page.items);
             all.unreadable.extend(page.unreadable);
             all.continue_token = page.continue_token;
@@ -150,7 +158,8 @@ impl<T: Object> Api<T> {
     /// Deletes an object, or begins to. Returns its last state if the server says it: always when the object
     /// lives on for a while (grace period, finalizers).
     pub async fn delete(&self, name: &str, options: &DeleteOptions) -> ClientResult<Option<T>> {
-        let answer: Value = self.call(Method::DELETE, &self.path(name, ""), Some((JSON, options.body()))).await?;
+        let answer: Value =
+            self.call(Method::DELETE, &self.path(name, ""), Some((JSON, encode(&options.body())?))).await?;
         if answer["kind"] == "Status" {
             return Ok(None);
         }
@@ -163,11 +172,18 @@ impl<T: Object> Api<T> {
             .optional("labelSelector", selection.label_selector.as_deref())
             .optional("fieldSelector", selection.field_selector.as_deref());
         let path = query.onto(self.collection());
-        self.call::<Value>(Method::DELETE, &path, Some((JSON, options.body()))).await.map(drop)
+        self.call::<Value>(Method::DELETE, &path, Some((JSON, encode(&options.body())?))).await.map(drop)
     }
 
     /// Opens a watch. The stream ends when the server ends the watch, and after its first error.
     pub async fn watch(&self, options: &WatchOptions) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<T>>>> {
+        self.watch_as(options).await
+    }
+
+    pub(crate) async fn watch_as<H: Holder<T>>(
+        &self,
+        options: &WatchOptions,
+    ) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<H>>>> {
         let query = Query::new()
             .optional("watch", Some("true"))
             .optional("labelSelector", options.label_selector.as_deref())
@@ -177,7 +193,7 @@ impl<T: Object> Api<T> {
             .optional("timeoutSeconds", options.timeout_s);
         let request = self.client.request(Method::GET, &query.onto(self.collection()), None)?;
         let response = self.client.stream(request).await?;
-        Ok(watch::events(response.into_body(), self.client.decoder().clone()).boxed())
+        Ok(watch::events::<T, H>(response.into_body(), self.client.clone()).boxed())
     }
 
     /// Reads a subresource.
@@ -204,11 +220,11 @@ impl<T: Object> Api<T> {
         body: &impl serde::Serialize,
     ) -> ClientResult<R> {
         let path = self.manager(None).onto(self.path(name, subresource));
-        let mut body = encode(body)?;
+        let mut body: Value = decode(&encode(body)?)?;
         if T::kind().is_some_and(|kind| body["kind"] == kind.kind) {
             body = self.as_stored(name, body, true).await?;
         }
-        self.call(Method::PUT, &path, Some((JSON, body))).await
+        self.call(Method::PUT, &path, Some((JSON, encode(&body)?))).await
     }
 
     pub async fn patch_subresource<R: DeserializeOwned>(
@@ -286,7 +302,10 @@ impl<T: Object> Api<T> {
     async fn replace(&self, object: &T, subresource: &str) -> ClientResult<T> {
         let api = self.of(object);
         let path = self.manager(None).onto(api.path(object.name(), subresource));
-        let body = api.as_stored(object.name(), encode(object)?, true).await?;
+        let mut body = encode(object)?;
+        if self.client.decoder().was_mended(object.uid()) {
+            body = encode(&api.as_stored(object.name(), decode(&body)?, true).await?)?;
+        }
         self.call_for_object(Method::PUT, &path, Some((JSON, body))).await
     }
 
@@ -313,10 +332,10 @@ impl<T: Object> Api<T> {
         if matches!(patch, Patch::Merge(_)) && matches!(subresource, "" | "status") {
             body = self.as_stored(name, body, false).await?;
         }
-        self.send(Method::PATCH, &path, Some((patch.content_type(), body))).await
+        self.send(Method::PATCH, &path, Some((patch.content_type(), encode(&body)?))).await
     }
 
-    async fn call_for_object(&self, method: Method, path: &str, body: Option<(&str, Value)>) -> ClientResult<T> {
+    async fn call_for_object(&self, method: Method, path: &str, body: Option<(&str, Vec<u8>)>) -> ClientResult<T> {
         self.client.decoder().answer(&self.send(method, path, body).await?)
     }
 
@@ -324,13 +343,13 @@ impl<T: Object> Api<T> {
         &self,
         method: Method,
         path: &str,
-        body: Option<(&str, Value)>,
+        body: Option<(&str, Vec<u8>)>,
     ) -> ClientResult<R> {
         decode(&self.send(method, path, body).await?)
     }
 
-    async fn send(&self, method: Method, path: &str, body: Option<(&str, Value)>) -> ClientResult<Bytes> {
-        let body = body.map(|(content_type, value)| (content_type, value.to_string().into()));
+    async fn send(&self, method: Method, path: &str, body: Option<(&str, Vec<u8>)>) -> ClientResult<Bytes> {
+        let body = body.map(|(content_type, json)| (content_type, json.into()));
         self.client.bytes(self.client.request(method, path, body)?).await
     }
 
@@ -361,38 +380,38 @@ impl<T: Object> Api<T> {
     }
 }
 
-fn encode(object: &impl serde::Serialize) -> ClientResult<Value> {
-    serde_json::to_value(object).map_err(|e| ClientError::Transport(format!("cannot be encoded: {e}")))
-}
-
-/// Reads a list at once; if that fails, each of its objects by itself.
-fn read_list<T: Object>(body: &[u8], decoder: &Decoder) -> ClientResult<ObjectList<T>> {
-    if let Ok(list) = decode::<RawList<T>>(body) {
-        return Ok(list.into_list());
-    }
-    let raw: RawList<Box<RawValue>> = decode(body)?;
+/// Reads each object of a list by itself, so that one that does not fit its type spoils no other.
+fn read_list<T: Object, H: Holder<T>>(body: &[u8], client: &Client) -> ClientResult<ObjectList<H>> {
+    let raw = RawList::read(body)?;
+    let kind = raw.kind.strip_suffix("List").unwrap_or(&raw.kind);
     let (mut items, mut unreadable) = (Vec::new(), Vec::new());
     for item in raw.items.unwrap_or_default() {
-        match decoder.object(item.get().as_bytes()) {
+        match H::decode(client, item.get(), false) {
             Ok(item) => items.push(item),
             Err(item) => unreadable.push(item),
         }
     }
-    let readable = RawList { kind: raw.kind, api_version: raw.api_version, metadata: raw.metadata, items: Some(items) };
-    Ok(ObjectList { unreadable, ..readable.into_list() })
+    items.iter_mut().filter_map(H::own).for_each(|item| item.set_type(&raw.api_version, kind));
+    Ok(ObjectList {
+        resource_version: raw.metadata.resource_version,
+        continue_token: raw.metadata.continue_token.unwrap_or_default(),
+        remaining_items: raw.metadata.remaining_item_count,
+        items,
+        unreadable,
+    })
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct RawList<T> {
+struct RawList<'a> {
     #[serde(default)]
     kind: String,
     #[serde(default)]
     api_version: String,
     #[serde(default)]
     metadata: RawListMeta,
-    #[serde(default = "Option::default")]
-    items: Option<Vec<T>>,
+    #[serde(default, borrow)]
+    items: Option<Vec<&'a RawValue>>,
 }
 
 #[derive(Deserialize, Default)]
@@ -404,17 +423,8 @@ struct RawListMeta {
     remaining_item_count: Option<i64>,
 }
 
-impl<T: Object> RawList<T> {
-    fn into_list(self) -> ObjectList<T> {
-        let kind = self.kind.strip_suffix("List").unwrap_or(&self.kind);
-        let mut items = self.items.unwrap_or_default();
-        items.iter_mut().for_each(|item| item.set_type(&self.api_version, kind));
-        ObjectList {
-            resource_version: self.metadata.resource_version,
-            continue_token: self.metadata.continue_token.unwrap_or_default(),
-            remaining_items: self.metadata.remaining_item_count,
-            items,
-            unreadable: Vec::new(),
-        }
+impl<'a> RawList<'a> {
+    fn read(body: &'a [u8]) -> ClientResult<Self> {
+        serde_json::from_slice(body).map_err(|e| ClientError::Decode(e.to_string()))
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{timeout_at, Instant};
 use crate::{
     api::Api,
     constants::{REQUEST_MS_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_S_MAX, THROTTLE_RETRIES_MAX},
-    decode::Decoder,
+    decode::{Decoder, SharedObjects},
     error::{ClientError, ClientResult},
     object::{DynamicObject, Object},
     transport::{Body, TcpOptions, TcpTransport, Transport, TransportError},
@@ -43,13 +43,14 @@ pub struct Client {
     name: Arc<str>,
     guard: Option<Arc<dyn WriteGuard>>,
     decoder: Decoder,
+    pub(crate) shared: Option<SharedObjects>,
 }
 
 impl Client {
     /// A client over any transport; see [`crate::InProcess`].
     pub fn new(env: Env, transport: impl Transport) -> Self {
         let decoder = Decoder::default();
-        Self { env, transport: Arc::new(transport), name: "keelstone".into(), guard: None, decoder }
+        Self { env, transport: Arc::new(transport), name: "keelstone".into(), guard: None, decoder, shared: None }
     }
 
     /// A client over TCP that fails over between masters.
@@ -63,6 +64,11 @@ impl Client {
     /// The same client with another User-Agent and field manager, e.g. `kube-scheduler`.
     pub fn named(&self, name: &str) -> Self {
         Self { name: name.into(), ..self.clone() }
+    }
+
+    /// The same client, whose informers share their objects with those of other clients of the same cluster.
+    pub fn sharing(&self, objects: &SharedObjects) -> Self {
+        Self { shared: Some(objects.clone()), ..self.clone() }
     }
 
     /// The same client, whose writes are refused once `guard` says so.
@@ -104,6 +110,11 @@ impl Client {
 
     /// Objects of any resource, as JSON; in all namespaces, or cluster-scoped, until [`Api::within`] narrows it.
     pub fn dynamic(&self, resource: &GroupVersionResource) -> Api<DynamicObject> {
+        self.read_as(resource)
+    }
+
+    /// Objects of any resource as a type that holds a part of them.
+    pub fn read_as<T: Object>(&self, resource: &GroupVersionResource) -> Api<T> {
         Api::new(self.clone(), resource.clone(), None)
     }
 

@@ -48,6 +48,11 @@ pub const EVENT_QUEUE_MAX: usize = 1_000;
 pub const EVENT_SERIES_MAX: usize = 4_096;
 /// An event repeated within this time raises the count of the first instead of making another.
 pub const EVENT_SERIES_S_MAX: u64 = 600;
+/// Different messages of one object and reason that get Events of their own; further ones share one.
+pub const EVENT_MESSAGES_MAX: usize = 9;
+/// Further writes for one object and reason: this number at once, and then one in this time.
+pub const EVENT_BURST_MAX: u32 = 25;
+pub const EVENT_REFILL_S: u64 = 300;
 /// A caller that gave up after this long without an answer makes the transport leave that master.
 pub const FROZEN_SUSPECT_MS: u64 = 5_000;
 /// HTTP/2 flow control: what one response, and all of a connection, may have under way.

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use keelstone_env::{
@@ -148,7 +148,7 @@ impl<T: Object> Reflector<T> {
         if seen > 0 {
             fault::sight(Sight::InformerRelisted);
         }
-        let mut list = if bug::planted(Bug::ListRewinds) {
+        let list = if bug::planted(Bug::ListRewinds) {
             self.pages(ListOptions { resource_version: Some("0".into()), ..options }).await?
         } else if seen > 0 {
             let options = ListOptions {
@@ -173,7 +173,6 @@ impl<T: Object> Reflector<T> {
         if let Some(odd) = list.unreadable.first().filter(|_| bug::planted(Bug::OddObjectStopsInformer)) {
             return Err(odd.clone().into());
         }
-        list.items.iter_mut().for_each(T::slim);
         let unreadable = list.unreadable.into_iter().map(|object| object.key).collect();
         if !self.store.replace_but(list.items, &unreadable, version) {
             return Err(ClientError::Decode(format!("a list of version {version} after {seen} had been seen")));
@@ -182,9 +181,9 @@ impl<T: Object> Reflector<T> {
     }
 
     /// Every page of a list; of fewer objects each if an answer with more is too large.
-    async fn pages(&self, mut options: ListOptions) -> ClientResult<ObjectList<T>> {
+    async fn pages(&self, mut options: ListOptions) -> ClientResult<ObjectList<Arc<T>>> {
         loop {
-            match self.api.list_all(&options).await {
+            match self.api.list_all_as(&options).await {
                 Err(ClientError::TooLarge(_)) if options.limit != Some(1) => {
                     options.limit =
                         Some(options.limit.map_or(LIST_PAGE_ITEMS, |limit| (limit / LIST_PAGE_SHRINK).max(1)));
@@ -203,7 +202,7 @@ impl<T: Object> Reflector<T> {
             bookmarks: true,
             timeout_s: Some(WATCH_TIMEOUT_S_MIN + random.below(WATCH_TIMEOUT_S_MIN)),
         };
-        let mut events = match self.api.watch(&options).await {
+        let mut events = match self.api.watch_as::<Arc<T>>(&options).await {
             Err(error) if error.is_gone() => return Ok(Ended::Expired),
             events => events?,
         };
@@ -213,11 +212,8 @@ impl<T: Object> Reflector<T> {
                 return Ok(Ended::Resume);
             }
             match event {
-                Ok(WatchEvent::Added(mut object) | WatchEvent::Modified(mut object)) => {
-                    object.slim();
-                    self.store.apply(object);
-                }
-                Ok(WatchEvent::Deleted(object)) => self.store.delete(object),
+                Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => self.store.put(object),
+                Ok(WatchEvent::Deleted(object)) => self.store.delete(Arc::unwrap_or_clone(object)),
                 Ok(WatchEvent::Unreadable { object, .. }) if bug::planted(Bug::OddObjectStopsInformer) => {
                     return Err(object.into());
                 }

@@ -24,7 +24,7 @@ mod watch;
 pub use api::{Api, DynamicApi, ObjectList};
 pub use client::{Client, WriteGuard};
 pub use creations::count_creations;
-pub use decode::Unreadable;
+pub use decode::{SharedObjects, Unreadable};
 pub use error::{ClientError, ClientResult};
 pub use events::{EventRecorder, EventType, ObjectRef};
 pub use informer::{Informer, InformerOptions};

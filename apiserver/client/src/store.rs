@@ -70,8 +70,8 @@ pub enum StoreEvent<T> {
 
 struct IndexState<T> {
     function: Arc<IndexFn<T>>,
-    /// Value to keys.
-    entries: BTreeMap<String, BTreeSet<String>>,
+    /// The objects by value and key.
+    entries: BTreeMap<(Box<str>, Arc<str>), Arc<T>>,
 }
 
 impl<T> IndexState<T> {
@@ -85,7 +85,7 @@ impl<T> IndexState<T> {
 }
 
 struct Objects<T> {
-    by_key: BTreeMap<String, Arc<T>>,
+    by_key: BTreeMap<Arc<str>, Arc<T>>,
     indexes: BTreeMap<String, IndexState<T>>,
     queues: Vec<Weak<EventQueue<T>>>,
 }
@@ -172,12 +172,12 @@ impl<T: Object> Store<T> {
     pub fn list_in(&self, namespace: &str) -> Vec<Arc<T>> {
         let from = format!("{namespace}/");
         let objects = self.read();
-        let range = objects.by_key.range(from.clone()..).take_while(|(key, _)| key.starts_with(&from));
+        let range = objects.by_key.range(Arc::from(from.as_str())..).take_while(|(key, _)| key.starts_with(&from));
         range.map(|(_, object)| object.clone()).collect()
     }
 
     pub fn keys(&self) -> Vec<String> {
-        self.read().by_key.keys().cloned().collect()
+        self.read().by_key.keys().map(|key| String::from(&**key)).collect()
     }
 
     pub fn len(&self) -> usize {
@@ -197,7 +197,7 @@ impl<T: Object> Store<T> {
         let mut state = IndexState { function: index.function, entries: BTreeMap::new() };
         for (key, object) in &objects.by_key {
             for value in state.values(object) {
-                state.entries.entry(value).or_default().insert(key.clone());
+                state.entries.insert((value.into(), key.clone()), object.clone());
             }
         }
         objects.indexes.insert(index.name, state);
@@ -206,8 +206,11 @@ impl<T: Object> Store<T> {
     /// The objects with `value` in an index, in the order of their keys; none if there is no such index.
     pub fn by_index(&self, index: &str, value: &str) -> Vec<Arc<T>> {
         let objects = self.read();
-        let keys = objects.indexes.get(index).and_then(|state| state.entries.get(value));
-        keys.into_iter().flatten().filter_map(|key| objects.by_key.get(key).cloned()).collect()
+        let Some(state) = objects.indexes.get(index).filter(|state| !state.entries.is_empty()) else {
+            return Vec::new();
+        };
+        let from = state.entries.range((value.into(), Arc::default())..);
+        from.take_while(|((found, _), _)| **found == *value).map(|(_, object)| object.clone()).collect()
     }
 
     /// The newest version that this store reflects; 0 before the first list.
@@ -285,19 +288,19 @@ impl<T: Object> Store<T> {
     /// Takes over a complete list at `version`; what is not in it is gone. Refused (false) if the store has
     /// already seen a newer version.
     pub fn replace(&self, items: Vec<T>, version: u64) -> bool {
-        self.replace_but(items, &BTreeSet::new(), version)
+        self.replace_but(items.into_iter().map(Arc::new).collect(), &BTreeSet::new(), version)
     }
 
     /// [`Store::replace`] with a list that could not be read whole: the objects with the keys `kept` stay as they are.
-    pub(crate) fn replace_but(&self, items: Vec<T>, kept: &BTreeSet<String>, version: u64) -> bool {
+    pub(crate) fn replace_but(&self, items: Vec<Arc<T>>, kept: &BTreeSet<String>, version: u64) -> bool {
         if self.version() > version && !bug::planted(Bug::ListRewinds) {
             return false;
         }
         let mut objects = self.write();
-        let mut gone: BTreeSet<String> = objects.by_key.keys().cloned().collect();
+        let mut gone: BTreeSet<String> = objects.by_key.keys().map(|key| String::from(&**key)).collect();
         for item in items {
             gone.remove(&item.key());
-            objects.put(Arc::new(item));
+            objects.put(item);
         }
         gone.difference(kept).for_each(|key| objects.remove(key, None));
         drop(objects);
@@ -310,8 +313,12 @@ impl<T: Object> Store<T> {
 
     /// Takes over a changed or added object; ignored if the store has a newer one.
     pub fn apply(&self, object: T) {
+        self.put(Arc::new(object));
+    }
+
+    pub(crate) fn put(&self, object: Arc<T>) {
         let version = parse_version(object.resource_version());
-        self.write().put(Arc::new(object));
+        self.write().put(object);
         self.advance(version);
     }
 
@@ -345,7 +352,10 @@ impl<T: Object> Store<T> {
 impl<T: Object> Objects<T> {
     fn put(&mut self, new: Arc<T>) {
         let key = new.key();
-        let old = self.by_key.get(&key).cloned();
+        let (key, old) = match self.by_key.get_key_value(key.as_str()) {
+            Some((key, old)) => (key.clone(), Some(old.clone())),
+            None => (key.into(), None),
+        };
         if let Some(old) = &old {
             if parse_version(old.resource_version()) > parse_version(new.resource_version()) {
                 tracing::debug!(%key, "an older version of an object was ignored");
@@ -355,7 +365,7 @@ impl<T: Object> Objects<T> {
         }
         for state in self.indexes.values_mut() {
             for value in state.values(&new) {
-                state.entries.entry(value).or_default().insert(key.clone());
+                state.entries.insert((value.into(), key.clone()), new.clone());
             }
         }
         self.by_key.insert(key, new.clone());
@@ -368,20 +378,15 @@ impl<T: Object> Objects<T> {
 
     /// Removes the object; `last` is its last state, if known better than by the store.
     fn remove(&mut self, key: &str, last: Option<T>) {
-        let Some(old) = self.by_key.remove(key) else { return };
-        self.unindex(key, &old);
+        let Some((key, old)) = self.by_key.remove_entry(key) else { return };
+        self.unindex(&key, &old);
         self.publish(&StoreEvent::Deleted(last.map_or(old, Arc::new)));
     }
 
-    fn unindex(&mut self, key: &str, old: &T) {
+    fn unindex(&mut self, key: &Arc<str>, old: &T) {
         for state in self.indexes.values_mut() {
             for value in state.values(old) {
-                if let Some(keys) = state.entries.get_mut(&value) {
-                    keys.remove(key);
-                    if keys.is_empty() {
-                        state.entries.remove(&value);
-                    }
-                }
+                state.entries.remove(&(value.into(), key.clone()));
             }
         }
     }

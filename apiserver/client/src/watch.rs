@@ -10,11 +10,10 @@ use serde_json::{value::RawValue, Value};
 use tokio::time::timeout;
 
 use crate::{
-    client::decode,
+    client::{decode, Client},
     constants::{WATCH_IDLE_MS_MAX, WATCH_LINE_BYTES_MAX},
-    decode::{Decoder, Unreadable},
+    decode::{Holder, Unreadable},
     error::{ClientError, ClientResult},
-    object::Object,
     transport::Body,
 };
 
@@ -47,22 +46,22 @@ struct Line<'a> {
 
 /// The events in a body of JSON lines. Ends with the body, and after the first error; silence longer than
 /// [`WATCH_IDLE_MS_MAX`] is an error.
-pub(crate) fn events<T: Object>(
+pub(crate) fn events<T, H: Holder<T>>(
     mut body: Body,
-    decoder: Decoder,
-) -> impl Stream<Item = ClientResult<WatchEvent<T>>> + Send {
+    client: Client,
+) -> impl Stream<Item = ClientResult<WatchEvent<H>>> + Send {
     stream! {
         let mut buffer = BytesMut::new();
         let mut scanned = 0;
         loop {
-            while let Some(end) = buffer[scanned..].iter().position(|b| *b == b'\n') {
+            while let Some(end) = memchr::memchr(b'\n', &buffer[scanned..]) {
                 let line = buffer.split_to(scanned + end).freeze();
                 buffer.advance(1);
                 scanned = 0;
                 if line.iter().all(u8::is_ascii_whitespace) {
                     continue;
                 }
-                let event = decode_line(&line, &decoder);
+                let event = decode_line(&line, &client);
                 let failed = event.is_err();
                 yield event;
                 if failed {
@@ -101,12 +100,13 @@ async fn next_piece(body: &mut Body) -> ClientResult<Option<Bytes>> {
     }
 }
 
-fn decode_line<T: Object>(line: &[u8], decoder: &Decoder) -> ClientResult<WatchEvent<T>> {
+fn decode_line<T, H: Holder<T>>(line: &[u8], client: &Client) -> ClientResult<WatchEvent<H>> {
     let line: Line = serde_json::from_slice(line).map_err(|e| ClientError::Decode(e.to_string()))?;
     let json = line.object.get().as_bytes();
-    let object = |event: fn(T) -> WatchEvent<T>| {
-        let unreadable = |object| WatchEvent::Unreadable { object, deleted: line.kind == "DELETED" };
-        decoder.object(json).map_or_else(unreadable, event)
+    let object = |event: fn(H) -> WatchEvent<H>| {
+        let deleted = line.kind == "DELETED";
+        H::decode(client, line.object.get(), deleted)
+            .map_or_else(|object| WatchEvent::Unreadable { object, deleted }, event)
     };
     match &*line.kind {
         "ADDED" => Ok(object(WatchEvent::Added)),

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
-use keelstone_client::{CancellationToken, Client, LeaderConfig, TcpOptions};
+use keelstone_client::{CancellationToken, Client, LeaderConfig, SharedObjects, TcpOptions};
 use keelstone_controllers::ControllersConfig;
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env};
@@ -83,8 +83,10 @@ impl Master {
         let parts = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(parts.clone())));
         let candidate = Candidate { env: env.clone(), name, stop: stop.clone(), election: config.election, parts };
-        let scheduler_client = component(&env, &config.masters, config.scheduler_tls, SCHEDULER)?;
-        let controllers_client = component(&env, &config.masters, config.controllers_tls, CONTROLLERS)?;
+        let objects = SharedObjects::default();
+        let scheduler_client = component(&env, &config.masters, config.scheduler_tls, SCHEDULER)?.sharing(&objects);
+        let controllers_client =
+            component(&env, &config.masters, config.controllers_tls, CONTROLLERS)?.sharing(&objects);
         let (scheduler, controllers) = (config.scheduler, config.controllers);
         let parts = vec![
             candidate.stand(SCHEDULER, &store, scheduler_client, move |context| {

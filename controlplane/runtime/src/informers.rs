@@ -55,12 +55,22 @@ impl SharedInformers {
 
     /// The store of all objects of any resource, as JSON.
     pub fn dynamic(&self, resource: &GroupVersionResource) -> Store<DynamicObject> {
-        self.follow(self.client.dynamic(resource))
+        self.store_as(resource)
+    }
+
+    /// The store of all objects of any resource, as a type that holds a part of them.
+    pub fn store_as<T: Object>(&self, resource: &GroupVersionResource) -> Store<T> {
+        self.follow(self.client.read_as(resource))
     }
 
     /// Stops the informer of a resource that is no longer served. Stores handed out stay as they are.
     pub fn stop_dynamic(&self, resource: &GroupVersionResource) {
-        let key = Key { resource: resource.clone(), kind: TypeId::of::<DynamicObject>() };
+        self.stop::<DynamicObject>(resource);
+    }
+
+    /// The same for an informer of [`SharedInformers::store_as`].
+    pub fn stop<T: Object>(&self, resource: &GroupVersionResource) {
+        let key = Key { resource: resource.clone(), kind: TypeId::of::<T>() };
         self.informers.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
     }
 

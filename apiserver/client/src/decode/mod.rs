@@ -4,6 +4,8 @@
 //! list or watch unreadable. So each object that does not decode is read by itself, mended ([`mend`]) and decoded
 //! again. Writes of such an object put back what the writer has not changed ([`put_back`]).
 
+mod holder;
+mod kept;
 mod mend;
 mod restore;
 mod shared;
@@ -17,7 +19,11 @@ use std::{
 
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::meta;
+use serde::Serialize;
 use serde_json::{Error, Value};
+
+pub(crate) use holder::Holder;
+pub use kept::SharedObjects;
 
 use crate::{
     constants::ODD_OBJECTS_MAX,
@@ -59,6 +65,7 @@ impl Decoder {
     ///
     /// # Errors
     /// If it is no JSON, or does not fit its type even when mended.
+    #[inline(never)]
     pub fn object<T: Object>(&self, json: &[u8]) -> Result<T, Unreadable> {
         serde_json::from_slice(json).or_else(|error| self.mended(json, &error))
     }
@@ -117,7 +124,17 @@ impl Decoder {
     }
 }
 
+/// The JSON of an object.
+///
+/// # Errors
+/// If its type refuses to be encoded.
+#[inline(never)]
+pub(crate) fn encode<T: Serialize>(object: &T) -> ClientResult<Vec<u8>> {
+    serde_json::to_vec(object).map_err(|e| ClientError::Transport(format!("cannot be encoded: {e}")))
+}
+
 /// What a type makes of a stored object once that is mended; `None` for types that take any JSON.
+#[inline(never)]
 fn typed<T: Object>(stored: &Value) -> Option<Result<T, Error>> {
     let mut object = stored.clone();
     mend::mend(&T::kind()?, &mut object);
@@ -130,7 +147,7 @@ fn typed<T: Object>(stored: &Value) -> Option<Result<T, Error>> {
 pub(crate) fn put_back<T: Object>(mut stored: Value, new: &mut Value, whole: bool) {
     let Some(kind) = T::kind() else { return };
     mend::drop_unreadable(&kind, &mut stored);
-    let read = typed::<T>(&stored).and_then(|read| serde_json::to_value(read.ok()?).ok());
+    let read = typed::<T>(&stored).and_then(|read| serde_json::from_slice(&encode(&read.ok()?).ok()?).ok());
     if let Some(read) = read {
         restore::restore(&stored, &read, new, whole);
     }

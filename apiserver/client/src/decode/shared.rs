@@ -1,30 +1,40 @@
-//! Decoders of kinds that several crates read. The compiler takes up what a crate below has compiled, so that these large
-//! functions are made once, here, and not again in each of them.
+//! Decoders and encoders of kinds that several crates use. The compiler takes up what a crate below has compiled (in an optimised
+//! build only if it is `inline(never)`), so that these large functions are made once, here, and not again in each of them.
 
 use k8s_openapi::api::{
     apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet},
-    batch::v1::Job,
+    batch::v1::{CronJob, Job},
     coordination::v1::Lease,
     core::v1::{
-        ConfigMap, Event, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service,
-        ServiceAccount,
+        ConfigMap, Event, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, ReplicationController, Secret,
+        Service, ServiceAccount,
     },
     discovery::v1::EndpointSlice,
+    policy::v1::PodDisruptionBudget,
+    resource::v1::{ResourceClaim, ResourceSlice},
     storage::v1::StorageClass,
 };
 
-use super::{Decoder, Unreadable};
+use serde_json::{Error, Value};
+
+use super::{encode, typed, Decoder, Unreadable};
+use crate::ClientResult;
 
 macro_rules! shared {
-    ($($kind:ident: $name:ident),* $(,)?) => {
-        $(#[used]
-        static $name: fn(&Decoder, &[u8]) -> Result<$kind, Unreadable> = Decoder::object::<$kind>;)*
+    ($($kind:ident),* $(,)?) => {
+        $(const _: () = {
+            #[used]
+            static DECODE: fn(&Decoder, &[u8]) -> Result<$kind, Unreadable> = Decoder::object;
+            #[used]
+            static MEND: fn(&Value) -> Option<Result<$kind, Error>> = typed;
+            #[used]
+            static ENCODE: fn(&$kind) -> ClientResult<Vec<u8>> = encode;
+        };)*
     };
 }
 
 shared! {
-    ConfigMap: CONFIG_MAP, DaemonSet: DAEMON_SET, Deployment: DEPLOYMENT, EndpointSlice: ENDPOINT_SLICE, Event: EVENT, Job: JOB,
-    Lease: LEASE, Namespace: NAMESPACE, Node: NODE, PersistentVolume: VOLUME, PersistentVolumeClaim: CLAIM, Pod: POD,
-    ReplicaSet: REPLICA_SET, Secret: SECRET, Service: SERVICE, ServiceAccount: ACCOUNT, StatefulSet: STATEFUL_SET,
-    StorageClass: STORAGE_CLASS,
+    ConfigMap, CronJob, DaemonSet, Deployment, EndpointSlice, Event, Job, Lease, Namespace, Node, PersistentVolume,
+    PersistentVolumeClaim, Pod, PodDisruptionBudget, ReplicaSet, ReplicationController, ResourceClaim, ResourceSlice, Secret,
+    Service, ServiceAccount, StatefulSet, StorageClass,
 }

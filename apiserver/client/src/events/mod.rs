@@ -1,4 +1,9 @@
-use std::time::Duration;
+mod similar;
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use indexmap::IndexMap;
 use k8s_openapi::{
@@ -11,6 +16,7 @@ use keelstone_env::contained;
 use serde_json::json;
 use tokio::{sync::mpsc, time::Instant};
 
+use self::similar::{Similar, Verdict};
 use crate::{
     client::Client,
     constants::{EVENT_QUEUE_MAX, EVENT_SERIES_MAX, EVENT_SERIES_S_MAX},
@@ -105,6 +111,9 @@ struct Report {
     reason: String,
     message: String,
     at: Time,
+    verdict: Verdict,
+    /// The number of events that it stands for.
+    count: i32,
 }
 
 /// Writes `core/v1` Events, best effort: never waits, and drops events when the API server does not keep up.
@@ -112,6 +121,7 @@ struct Report {
 #[derive(Clone)]
 pub struct EventRecorder {
     queue: mpsc::Sender<Report>,
+    similar: Arc<Mutex<Similar>>,
     client: Client,
 }
 
@@ -128,7 +138,7 @@ impl EventRecorder {
             series: IndexMap::new(),
         };
         client.env().spawn(writer.run(reports));
-        Self { queue, client }
+        Self { queue, similar: Arc::default(), client }
     }
 
     /// Reports an event about `object`; the message may be cut to what the API takes.
@@ -137,11 +147,18 @@ impl EventRecorder {
         let nanos = i128::try_from(since.as_nanos()).unwrap_or(0);
         let at = Time(Timestamp::from_nanosecond(nanos).unwrap_or_default());
         let mut message = message.into();
+        let topic = [&object.kind, &object.namespace, &object.name, &object.uid, &object.field_path, reason].join("/");
+        let now = self.client.env().now();
+        let judged = self.similar.lock().unwrap_or_else(PoisonError::into_inner).judge(topic, &message, now);
+        let Some((verdict, count)) = judged else { return };
+        if verdict == Verdict::Combined {
+            message.insert_str(0, "(combined from similar events): ");
+        }
         if message.len() > MESSAGE_BYTES_MAX {
             let end = (0..=MESSAGE_BYTES_MAX).rev().find(|i| message.is_char_boundary(*i)).unwrap_or(0);
             message.truncate(end);
         }
-        let report = Report { object: object.clone(), kind, reason: reason.to_owned(), message, at };
+        let report = Report { object: object.clone(), kind, reason: reason.to_owned(), message, at, verdict, count };
         if self.queue.try_send(report).is_err() {
             tracing::debug!(reason, "an event was dropped: too many are waiting");
         }
@@ -205,7 +222,7 @@ impl Writer {
             field_path: report.object.field_path.clone(),
             warning: report.kind == EventType::Warning,
             reason: report.reason.clone(),
-            message: report.message.clone(),
+            message: if report.verdict == Verdict::Alone { report.message.clone() } else { String::new() },
         };
         // Events about cluster-scoped objects live in `default`.
         let namespace = if report.object.namespace.is_empty() { "default" } else { &report.object.namespace };
@@ -213,7 +230,7 @@ impl Writer {
         let now = self.client.env().now();
         let fresh = Duration::from_secs(EVENT_SERIES_S_MAX);
         if let Some(mut series) = self.series.shift_remove(&key).filter(|s| now - s.last < fresh) {
-            let count = series.count.saturating_add(1);
+            let count = series.count.saturating_add(report.count);
             let patch = Patch::Merge(json!({"count": count, "lastTimestamp": report.at, "message": report.message}));
             match api.patch(&series.name, &patch, &PatchOptions::default()).await {
                 Ok(_) => {
@@ -237,14 +254,14 @@ impl Writer {
             Err(error) if error.is_already_exists() => {}
             Err(error) => return Err(error),
         }
-        self.remember(key, Series { name, count: 1, last: now });
+        self.remember(key, Series { name, count: report.count, last: now });
         Ok(())
     }
 
     fn remember(&mut self, key: SeriesKey, series: Series) {
         self.series.insert(key, series);
         if self.series.len() > EVENT_SERIES_MAX {
-            self.series.shift_remove_index(0);
+            self.series.drain(..EVENT_SERIES_MAX / 2);
         }
     }
 
@@ -265,7 +282,7 @@ impl Writer {
             }),
             first_timestamp: Some(report.at.clone()),
             last_timestamp: Some(report.at.clone()),
-            count: Some(1),
+            count: Some(report.count),
             reporting_component: Some(self.component.clone()),
             reporting_instance: Some(self.host.clone()),
             ..Event::default()
