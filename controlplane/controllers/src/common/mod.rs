@@ -6,6 +6,7 @@ pub mod endpoints;
 pub mod evict;
 pub mod history;
 pub mod namespaces;
+pub(crate) mod outline;
 pub mod owned_pods;
 pub mod ownership;
 pub mod pods;

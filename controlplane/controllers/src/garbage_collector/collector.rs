@@ -14,7 +14,10 @@ use super::{
     graph::{Graph, Kind},
     plan::{self, Decision, Owner, OwnerState, FOREGROUND, ORPHAN},
 };
-use crate::{common::discovery::ServedResource, constants::ABSENT_OWNERS_MAX};
+use crate::{
+    common::{discovery::ServedResource, outline::Outline},
+    constants::ABSENT_OWNERS_MAX,
+};
 
 /// Looks at single objects and acts on what live reads say.
 pub(super) struct Collector {
@@ -41,7 +44,7 @@ fn parse_key(key: &str) -> Option<(GroupVersionResource, &str)> {
 }
 
 impl Collector {
-    pub fn enqueue(&self, kind: &Kind, object: &DynamicObject) {
+    pub fn enqueue(&self, kind: &Kind, object: &Outline) {
         self.queue.add(item_key(&kind.resource.gvr, &object.key()));
     }
 
@@ -73,7 +76,7 @@ impl Collector {
             owners.push((owner, state));
         }
         let dependents = self.graph.dependents(object);
-        let waits = dependents.iter().any(|(_, dependent)| plan::waits_for_dependents(dependent));
+        let waits = dependents.iter().any(|(_, dependent)| dependent.is_held_by(FOREGROUND));
         match plan::decide(object, &owners, !dependents.is_empty(), waits) {
             Decision::Keep => Ok(()),
             Decision::Disown(uids) => Ok(self.disown(api, object, &uids).await?),
@@ -185,7 +188,7 @@ impl Collector {
     async fn patch(
         &self,
         api: &DynamicApi,
-        object: &DynamicObject,
+        object: &impl Object,
         field: &str,
         value: Value,
     ) -> ClientResult<Option<DynamicObject>> {
@@ -201,8 +204,8 @@ impl Collector {
 
     /// An object in foreground deletion goes when no dependent blocks it any more.
     async fn await_dependents(&self, api: &DynamicApi, object: &DynamicObject) -> Result<(), ReconcileError> {
-        let blocks = |dependent: &DynamicObject| {
-            plan::owners(dependent).iter().any(|owner| owner.uid == object.uid() && owner.blocks)
+        let blocks = |dependent: &Outline| {
+            dependent.owners().iter().any(|owner| owner.uid == object.uid() && owner.block_owner_deletion == Some(true))
         };
         let dependents = self.graph.dependents(object);
         dependents.iter().for_each(|(kind, dependent)| self.enqueue(kind, dependent));
@@ -219,26 +222,24 @@ impl Collector {
 
     /// Takes the references to an object from all its dependents, then lets it go.
     async fn orphan(&self, api: &DynamicApi, object: &DynamicObject) -> Result<(), ReconcileError> {
-        let uids = [object.uid().to_owned()];
         for (resource, dependent) in self.live_dependents(object).await? {
             let of = self.client.dynamic(&resource.gvr).within(dependent.namespace());
-            self.disown(&of, &dependent, &uids).await?;
+            let kept: Vec<_> = dependent.owners().iter().filter(|owner| owner.uid != object.uid()).collect();
+            let kept = if kept.is_empty() { Value::Null } else { json!(kept) };
+            self.patch(&of, &dependent, "ownerReferences", kept).await?;
         }
         self.remove_finalizer(api, object, ORPHAN).await
     }
 
     /// All dependents, read past the caches: with a missing one the owner would vanish too early.
-    async fn live_dependents(
-        &self,
-        object: &DynamicObject,
-    ) -> Result<Vec<(ServedResource, DynamicObject)>, ReconcileError> {
+    async fn live_dependents(&self, object: &DynamicObject) -> Result<Vec<(ServedResource, Outline)>, ReconcileError> {
         let mut found = Vec::new();
         for kind in self.graph.kinds() {
             // A namespaced owner's dependents are in its namespace.
             if !object.namespace().is_empty() && !kind.resource.namespaced {
                 continue;
             }
-            let api = self.client.dynamic(&kind.resource.gvr).within(object.namespace());
+            let api = self.client.read_as::<Outline>(&kind.resource.gvr).within(object.namespace());
             let list = match api.list_all(&ListOptions::default()).await {
                 // No longer served.
                 Err(error) if matches!(error.code(), 404 | 405) => continue,

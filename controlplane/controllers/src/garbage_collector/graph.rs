@@ -3,11 +3,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use keelstone_client::{DynamicObject, Index, Object, Store};
+use keelstone_client::{Index, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
 
 use super::plan;
-use crate::common::discovery::ServedResource;
+use crate::common::{discovery::ServedResource, outline::Outline};
 
 const BY_OWNER: &str = "owner";
 const BY_UID: &str = "uid";
@@ -16,7 +16,7 @@ const BY_UID: &str = "uid";
 #[derive(Clone)]
 pub(super) struct Kind {
     pub resource: ServedResource,
-    pub store: Store<DynamicObject>,
+    pub store: Store<Outline>,
 }
 
 /// The owners and dependents that the caches show: all objects of all kinds, found by uid and by their owners' uids.
@@ -31,9 +31,9 @@ impl Graph {
         self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn add(&self, resource: ServedResource, store: Store<DynamicObject>) -> Kind {
+    pub fn add(&self, resource: ServedResource, store: Store<Outline>) -> Kind {
         store.add_index(Index::owner());
-        store.add_index(Index::new(BY_UID, |object: &DynamicObject| vec![object.uid().to_owned()]));
+        store.add_index(Index::new(BY_UID, |object: &Outline| vec![object.uid().to_owned()]));
         let kind = Kind { resource, store };
         self.lock().insert(kind.resource.gvr.clone(), kind.clone());
         kind
@@ -58,7 +58,7 @@ impl Graph {
         named.next().map(|kind| kind.resource.clone())
     }
 
-    pub fn find(&self, uid: &str) -> Option<(Kind, Arc<DynamicObject>)> {
+    pub fn find(&self, uid: &str) -> Option<(Kind, Arc<Outline>)> {
         let kinds = self.lock();
         kinds
             .values()
@@ -66,11 +66,11 @@ impl Graph {
     }
 
     /// The objects that name `owner` and that it can own.
-    pub fn dependents(&self, owner: &DynamicObject) -> Vec<(Kind, Arc<DynamicObject>)> {
+    pub fn dependents(&self, owner: &impl Object) -> Vec<(Kind, Arc<Outline>)> {
         let kinds = self.lock();
         let named = |kind: &Kind| kind.store.by_index(BY_OWNER, owner.uid());
         let all = kinds.values().flat_map(|kind| named(kind).into_iter().map(move |object| (kind, object)));
-        let owned = all.filter(|(_, object)| plan::can_own(owner.namespace(), object));
+        let owned = all.filter(|(_, object)| plan::reaches(owner.namespace(), object.namespace()));
         owned.map(|(kind, object)| (kind.clone(), object)).collect()
     }
 }

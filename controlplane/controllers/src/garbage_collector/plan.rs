@@ -60,7 +60,12 @@ pub fn owners(object: &DynamicObject) -> Vec<Owner> {
 
 /// Whether something in `namespace` (empty: in none) can own the object. An owner elsewhere counts as absent.
 pub fn can_own(namespace: &str, object: &DynamicObject) -> bool {
-    namespace.is_empty() || namespace == object.namespace()
+    reaches(namespace, object.namespace())
+}
+
+/// [`can_own`], by the two namespaces.
+pub(super) fn reaches(of_owner: &str, of_dependent: &str) -> bool {
+    of_owner.is_empty() || of_owner == of_dependent
 }
 
 pub fn has_finalizer(object: &DynamicObject, finalizer: &str) -> bool {

@@ -9,23 +9,27 @@ use futures::{
     stream::FuturesUnordered,
     FutureExt, StreamExt,
 };
-use keelstone_client::{CancellationToken, Client, DynamicObject, EventRecorder, Object, StoreEvent};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use keelstone_client::{CancellationToken, Client, EventRecorder, Object, StoreEvent};
 use keelstone_env::{
     bug::{self, Bug},
     contained,
     fault::{self, Point},
 };
-use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
 use keelstone_runtime::{ReconcileError, SharedInformers, WorkQueue};
 use tokio::time::{sleep, timeout};
 
 use super::{
     collector::Collector,
     graph::{Graph, Kind},
-    plan::{self, Owner},
+    plan,
 };
 use crate::{
-    common::discovery::{self, ServedResource},
+    common::{
+        discovery::{self, ServedResource},
+        outline::Outline,
+    },
     constants::{COLLECTOR_WORKERS, DISCOVERY_S, SYNC_S_MAX},
 };
 
@@ -109,7 +113,7 @@ impl GarbageCollector {
                 if !stays {
                     stop.cancel();
                     self.collector.graph.remove(resource);
-                    self.informers.stop_dynamic(resource);
+                    self.informers.stop::<Outline>(resource);
                 }
                 stays
             });
@@ -118,7 +122,7 @@ impl GarbageCollector {
             if !followed.contains_key(&resource.gvr) {
                 let stop = CancellationToken::new();
                 followed.insert(resource.gvr.clone(), stop.clone());
-                let store = self.informers.dynamic(&resource.gvr);
+                let store = self.informers.store_as(&resource.gvr);
                 let kind = self.collector.graph.add(resource, store);
                 pumps.push(self.pump(kind, stop).boxed());
             }
@@ -162,12 +166,12 @@ impl GarbageCollector {
                 StoreEvent::Added(object) => self.consider(&kind, &object),
                 StoreEvent::Updated { old, new } => {
                     self.consider(&kind, &new);
-                    if plan::owners(&old) != plan::owners(&new) {
+                    if old.owners() != new.owners() {
                         self.wake_owners(&old);
                     }
                 }
                 StoreEvent::Deleted(object) => {
-                    let dependents = self.collector.graph.dependents(&object);
+                    let dependents = self.collector.graph.dependents(&*object);
                     dependents.iter().for_each(|(kind, dependent)| self.collector.enqueue(kind, dependent));
                     self.wake_owners(&object);
                 }
@@ -188,15 +192,15 @@ impl GarbageCollector {
     }
 
     /// Queues an object if there may be something to do about it.
-    fn consider(&self, kind: &Kind, object: &DynamicObject) {
+    fn consider(&self, kind: &Kind, object: &Outline) {
         let finalizers = [plan::FOREGROUND, plan::ORPHAN];
         let due = if object.is_terminating() {
-            finalizers.iter().any(|finalizer| plan::has_finalizer(object, finalizer))
+            finalizers.iter().any(|finalizer| object.is_held_by(finalizer))
         } else {
-            plan::owners(object).iter().any(|owner| match self.collector.graph.find(&owner.uid) {
+            object.owners().iter().any(|owner| match self.collector.graph.find(&owner.uid) {
                 None => true,
                 Some((kind, found)) => {
-                    plan::waits_for_dependents(&found) || !is_meant(owner, &kind.resource, &found, object)
+                    found.is_held_by(plan::FOREGROUND) || !is_meant(owner, &kind.resource, &found, object)
                 }
             })
         };
@@ -206,10 +210,10 @@ impl GarbageCollector {
     }
 
     /// Queues those owners that wait for their dependents to go.
-    fn wake_owners(&self, object: &DynamicObject) {
+    fn wake_owners(&self, object: &Outline) {
         for uid in object.owner_uids() {
             if let Some((kind, owner)) = self.collector.graph.find(uid) {
-                if plan::waits_for_dependents(&owner) {
+                if owner.is_held_by(plan::FOREGROUND) {
                     self.collector.enqueue(&kind, &owner);
                 }
             }
@@ -218,11 +222,11 @@ impl GarbageCollector {
 }
 
 /// The reference names what has its uid, and that can own the object. What it names else is to be looked for.
-fn is_meant(owner: &Owner, resource: &ServedResource, found: &DynamicObject, object: &DynamicObject) -> bool {
+fn is_meant(owner: &OwnerReference, resource: &ServedResource, found: &Outline, object: &Outline) -> bool {
     owner.name == found.name()
         && owner.kind == resource.kind
-        && owner.group() == resource.gvr.group
-        && plan::can_own(found.namespace(), object)
+        && parse_api_version(&owner.api_version).0 == resource.gvr.group
+        && plan::reaches(found.namespace(), object.namespace())
 }
 
 /// Events own nothing, are many, and go by themselves.

@@ -85,7 +85,10 @@ impl Reconciler for ReplicaSetController {
         if caught_up && !set.is_terminating() {
             active = self.pods.current(&*set, active, pods::is_active).await?;
             let now = clock::now(self.client.env());
-            let plan = plan::replicas(&set, &active, &self.siblings_by_node(&set), now);
+            // The siblings only choose among pods that are too many.
+            let has_surplus = usize::try_from(set.spec.replicas.unwrap_or(1)).is_ok_and(|wanted| active.len() > wanted);
+            let siblings = if has_surplus { self.siblings_by_node(&set) } else { BTreeMap::new() };
+            let plan = plan::replicas(&set, &active, &siblings, now);
             if plan.create > 0 {
                 fault::pause(Point::ReplicaSetManage).await;
                 let pod = plan::new_pod(&set);

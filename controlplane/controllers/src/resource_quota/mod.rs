@@ -1,6 +1,7 @@
 //! Counts what the objects of a namespace use of its ResourceQuotas. Admission has counted each write before it was made;
 //! this finds what was deleted, or counted and never written.
 
+mod charges;
 pub mod plan;
 mod reconcile;
 

@@ -24,10 +24,21 @@ pub enum Step {
 pub fn plan(quota: &Value, objects: &[Objects<'_>]) -> Step {
     let mut sum = Amounts::new();
     for kind in objects {
-        for object in kind.all.iter().filter(|object| counts(quota, kind.group, kind.resource, &object.0)) {
-            amounts::add(&mut sum, usage(kind.group, kind.resource, &object.0));
-        }
+        kind.all.iter().for_each(|object| amounts::add(&mut sum, charge(quota, kind.group, kind.resource, &object.0)));
     }
+    plan_for_sum(quota, &sum)
+}
+
+/// What one object uses of a quota.
+pub(super) fn charge(quota: &Value, group: &str, resource: &str, object: &Value) -> Amounts {
+    if !counts(quota, group, resource, object) {
+        return Amounts::new();
+    }
+    usage(group, resource, object).into_iter().filter(|(name, _)| quota["spec"]["hard"].get(name).is_some()).collect()
+}
+
+/// [`plan`], from the sum of all objects' charges.
+pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts) -> Step {
     let hard = amounts::read(&quota["spec"]["hard"]);
     let nothing = Quantity::from_units(0);
     let used: Amounts = hard.keys().map(|name| (name.clone(), sum.get(name).copied().unwrap_or(nothing))).collect();

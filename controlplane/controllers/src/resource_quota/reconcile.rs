@@ -5,6 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use keelstone_access::quota::COUNTED;
 use keelstone_client::{Client, ClientResult, DynamicObject, ListOptions, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
@@ -12,9 +13,12 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::plan::{plan, Objects, Step};
+use super::{
+    charges::{Charges, Count},
+    plan::{plan_for_sum, Step},
+};
 use crate::{
-    common::discovery,
+    common::{discovery, outline::Outline},
     constants::{QUOTA_RECOUNT_S, QUOTA_SETTLE_MS},
 };
 
@@ -22,9 +26,30 @@ use crate::{
 pub struct ResourceQuotaController {
     client: Client,
     quotas: Store<DynamicObject>,
-    counted: Vec<(GroupVersionResource, Store<DynamicObject>)>,
+    counted: Vec<(GroupVersionResource, Box<dyn Counted>)>,
+    /// By the quota's key.
+    charges: Mutex<BTreeMap<String, Charges>>,
     /// Since when a quota, at this resourceVersion, shows more than there is.
     high: Mutex<BTreeMap<String, (String, Instant)>>,
+}
+
+/// The store of a kind that quotas count.
+trait Counted: Send + Sync {
+    /// Has each change of an object queue the quotas of its namespace.
+    fn watch(&self, controller: Controller, quotas: Store<DynamicObject>) -> Controller;
+    fn count(&self, kind: &GroupVersionResource, namespace: &str, count: &mut Count);
+}
+
+impl<T: Object> Counted for Store<T> {
+    fn watch(&self, controller: Controller, quotas: Store<DynamicObject>) -> Controller {
+        controller.watch_gathered(self, move |object| {
+            quotas.list_in(object.namespace()).iter().map(|quota| quota.key()).collect()
+        })
+    }
+
+    fn count(&self, kind: &GroupVersionResource, namespace: &str, count: &mut Count) {
+        count.add(kind, &self.list_in(namespace));
+    }
 }
 
 impl ResourceQuotaController {
@@ -34,26 +59,26 @@ impl ResourceQuotaController {
         let quotas = informers.dynamic(&quotas_resource());
         let follow = |(group, version, resource)| {
             let resource = GroupVersionResource::new(group, version, resource);
-            let store = informers.dynamic(&resource);
+            // Other controllers have these stores anyway. Of most kinds only the number of objects matters.
+            let store: Box<dyn Counted> = match resource.resource.as_str() {
+                "pods" => Box::new(informers.store::<Pod>()),
+                "services" => Box::new(informers.store::<Service>()),
+                "persistentvolumeclaims" => Box::new(informers.store::<PersistentVolumeClaim>()),
+                _ => Box::new(informers.store_as::<Outline>(&resource)),
+            };
             (resource, store)
         };
-        let counted: Vec<_> = COUNTED.map(follow).into();
-        let this = Self { client, quotas: quotas.clone(), counted: counted.clone(), high: Mutex::default() };
-        let mut controller = Controller::new(&env, Arc::new(this)).watch(&quotas);
-        for (_, store) in &counted {
-            let quotas = quotas.clone();
-            controller = controller.watch_gathered(store, move |object: &DynamicObject| {
-                quotas.list_in(object.namespace()).iter().map(|quota| quota.key()).collect()
-            });
-        }
-        controller
+        let counted = COUNTED.map(follow).into();
+        let this = Arc::new(Self { client, quotas, counted, charges: Mutex::default(), high: Mutex::default() });
+        let controller = Controller::new(&env, this.clone()).watch(&this.quotas);
+        this.counted.iter().fold(controller, |controller, (_, store)| store.watch(controller, this.quotas.clone()))
     }
 
     /// The objects of the kinds that a quota names as `count/widgets.example.com` and that are not followed.
     async fn count_others(
         &self,
         quota: &DynamicObject,
-    ) -> ClientResult<Vec<(String, String, Vec<Arc<DynamicObject>>)>> {
+    ) -> ClientResult<Vec<(GroupVersionResource, Vec<Arc<Outline>>)>> {
         let named = named_kinds(&quota.0["spec"]["hard"]);
         if named.is_empty() {
             return Ok(Vec::new());
@@ -67,9 +92,9 @@ impl ResourceQuotaController {
                 continue;
             };
             let objects =
-                self.client.dynamic(&kind.gvr).within(quota.namespace()).list_all(&ListOptions::default()).await?;
+                self.client.read_as(&kind.gvr).within(quota.namespace()).list_all(&ListOptions::default()).await?;
             let objects = objects.items.into_iter().map(Arc::new).collect();
-            others.push((group, resource, objects));
+            others.push((kind.gvr.clone(), objects));
         }
         Ok(others)
     }
@@ -107,19 +132,18 @@ impl Reconciler for ResourceQuotaController {
     }
 
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
+        let charges = self.charges.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
         let Some(quota) = self.quotas.get(key).filter(|quota| !quota.is_terminating()) else { return Ok(Action::Done) };
-        let of_kind = |(kind, store): &'_ (GroupVersionResource, Store<DynamicObject>)| {
-            (kind.group.clone(), kind.resource.clone(), store.list_in(quota.namespace()))
-        };
         let others = self.count_others(&quota).await?;
         let settled = match others.is_empty() {
             true => Action::Done,
             false => Action::Requeue(Duration::from_secs(QUOTA_RECOUNT_S)),
         };
-        let lists: Vec<_> = self.counted.iter().map(of_kind).chain(others).collect();
-        let objects: Vec<Objects<'_>> =
-            lists.iter().map(|(group, resource, all)| Objects { group, resource, all: all.clone() }).collect();
-        let status = match plan(&quota.0, &objects) {
+        let mut count = Count::new(&quota.0, charges);
+        self.counted.iter().for_each(|(kind, store)| store.count(kind, quota.namespace(), &mut count));
+        others.iter().for_each(|(kind, objects)| count.add(kind, objects));
+        self.charges.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_owned(), count.charges);
+        let status = match plan_for_sum(&quota.0, &count.sum) {
             Step::Keep => return Ok(settled),
             Step::Write(status) => status,
             Step::WriteIfStill(status) => match self.unsettled(key, quota.resource_version()) {
