@@ -115,6 +115,11 @@ pub struct DeleteOptions {
 }
 
 impl DeleteOptions {
+    /// Deletes the object only if it is still as it was seen.
+    pub fn unchanged(object: &impl crate::Object) -> Self {
+        Self { resource_version: Some(object.resource_version().into()), ..Self::uid(object.uid()) }
+    }
+
     /// Delete this very object, not a later one of the same name.
     pub fn uid(uid: impl Into<String>) -> Self {
         Self { uid: Some(uid.into()), ..Self::default() }

@@ -46,6 +46,8 @@ pub struct ApiServerConfig {
     pub api_audiences: Vec<String>,
     /// The addresses of Services.
     pub service_cidr: ServiceCidr,
+    /// Bootstrap tokens in kube-system authenticate their holders.
+    pub bootstrap_tokens: bool,
     /// The ports of Services of type NodePort, both ends included.
     pub node_port_range: (u16, u16),
     /// Requests that are worked on at once, reading and writing ones. Priority levels share the sum of both.
@@ -84,6 +86,7 @@ impl ApiServerConfig {
             service_account_old_keys: Vec::new(),
             api_audiences: Vec::new(),
             service_cidr: ServiceCidr::default(),
+            bootstrap_tokens: false,
             node_port_range: (30_000, 32_767),
             reads_in_flight_max: READS_IN_FLIGHT_MAX,
             writes_in_flight_max: WRITES_IN_FLIGHT_MAX,

@@ -157,7 +157,10 @@ fn build(
     };
     let audit = audit(&env, &config, &client)?;
     Ok(State {
-        authenticator: Authenticator::new(authn, lister.clone()).trusting(issuers).asking(token_webhook),
+        authenticator: Authenticator::new(authn, lister.clone())
+            .trusting(issuers)
+            .asking(token_webhook)
+            .with_bootstrap_tokens(config.bootstrap_tokens),
         rbac: Rbac::new(lister.clone()),
         admission: Admission::new(env.clone(), lister.clone(), config.admission.clone()).asking(&authorizer),
         authorizer,

@@ -1,6 +1,8 @@
 use std::fmt;
 
-use crate::{load_balancer::LoadBalancerConfig, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig};
+use crate::{
+    load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
+};
 
 /// What can be chosen about the controllers; the defaults are those of Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -12,6 +14,20 @@ pub struct ControllersConfig {
     /// What signs certificates for nodes and users; without it none are signed.
     pub authority: Option<AuthorityFiles>,
     pub load_balancer: LoadBalancerConfig,
+    /// Without it, Secrets that ask for a service account's token stay empty.
+    pub account_key: Option<AccountKey>,
+    /// Nodes that register without a range for their pods get a part of each of these.
+    pub pod_ranges: Vec<PodRange>,
+}
+
+/// The key that signs tokens of service accounts, as PEM text.
+#[derive(Clone, PartialEq)]
+pub struct AccountKey(pub String);
+
+impl fmt::Debug for AccountKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AccountKey")
+    }
 }
 
 /// A certificate and its key, as PEM texts.

@@ -78,3 +78,5 @@ pub const DEVICE_RULE_STATUS_S: u64 = 10;
 pub const MIGRATION_PAGE_OBJECTS: u32 = 500;
 /// A migration waits so long for a resource that is not served.
 pub const MIGRATION_RESOURCE_WAIT_S: u64 = 60;
+/// The pods' range is cut into at most 2 to the power of this number of parts.
+pub const NODE_RANGE_BITS_MAX: u8 = 16;

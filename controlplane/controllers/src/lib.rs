@@ -5,6 +5,7 @@
 //! owner's dependents are never collected; when nothing changes, nothing is written.
 
 pub mod attach;
+mod bootstrap_tokens;
 mod certificates;
 pub mod clusterrole_aggregation;
 pub mod common;
@@ -23,6 +24,7 @@ pub mod horizontal_pod_autoscaler;
 pub mod job;
 pub mod load_balancer;
 pub mod namespace;
+pub mod node_ipam;
 pub mod node_lifecycle;
 pub mod pod_gc;
 pub mod policy_status;
@@ -37,7 +39,8 @@ pub mod serviceaccount;
 pub mod statefulset;
 pub mod storage_migration;
 pub mod taint_eviction;
+mod token_secrets;
 pub mod volumes;
 
-pub use config::{AuthorityFiles, ControllersConfig};
+pub use config::{AccountKey, AuthorityFiles, ControllersConfig};
 pub use run::run;

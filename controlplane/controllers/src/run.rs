@@ -2,12 +2,14 @@ use futures::{
     future::{join_all, BoxFuture},
     FutureExt,
 };
+use keelstone_access::authn::TokenKeys;
 use keelstone_client::Client;
 use keelstone_pki::Authority;
 use keelstone_runtime::{Controller, LeaderContext, SharedInformers};
 
 use crate::{
     attach::AttachController,
+    bootstrap_tokens::BootstrapTokens,
     certificates::{AnchorPublisher, CertificateController, PodCertificateCleaner},
     clusterrole_aggregation::ClusterRoleAggregation,
     config::ControllersConfig,
@@ -24,6 +26,7 @@ use crate::{
     job::JobController,
     load_balancer::LoadBalancerController,
     namespace::NamespaceController,
+    node_ipam::NodeIpam,
     node_lifecycle::NodeLifecycle,
     pod_gc::PodGc,
     policy_status::PolicyStatus,
@@ -37,7 +40,8 @@ use crate::{
     statefulset::StatefulSetController,
     storage_migration::StorageMigration,
     taint_eviction::TaintEviction,
-    volumes::{ClaimBinder, EphemeralVolumes, VolumeKeeper},
+    token_secrets::TokenSecrets,
+    volumes::{AttributesClassKeeper, ClaimBinder, EphemeralVolumes, VolumeKeeper},
 };
 
 /// Runs all controllers under one leadership, until it ends. Dropping the future stops them all at once.
@@ -90,7 +94,17 @@ fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfi
         CertificateController::controller(client, informers, authority(config)),
         PodCertificateCleaner::controller(client, informers),
         ServiceCidrController::controller(client, informers),
+        AttributesClassKeeper::controller(client, informers),
+        BootstrapTokens::controller(client, informers),
     ];
+    match config.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
+        Some(Ok(keys)) => all.push(TokenSecrets::controller(client, informers, keys, &config.root_ca)),
+        Some(Err(error)) => tracing::error!(%error, "Secrets get no tokens of service accounts"),
+        None => {}
+    }
+    if !config.pod_ranges.is_empty() {
+        all.push(NodeIpam::controller(client, informers, &config.pod_ranges));
+    }
     all.extend(AnchorPublisher::controller(client, informers, &config.root_ca));
     if !config.load_balancer.ranges.is_empty() {
         all.push(LoadBalancerController::controller(client, informers, &config.load_balancer));

@@ -1,16 +1,21 @@
-//! Volumes and claims begin with the finalizer that keeps them while they are in use. A controller takes it off.
+//! Volumes, claims and their attributes classes begin with the finalizer that keeps them while they are in use. A controller takes it off.
 
 use keelstone_machinery::meta;
 use serde_json::Value;
 
 use super::Request;
 
-const PROTECTED: [(&str, &str); 2] =
-    [("persistentvolumeclaims", "kubernetes.io/pvc-protection"), ("persistentvolumes", "kubernetes.io/pv-protection")];
+const PROTECTED: [(&str, &str, &str); 3] = [
+    ("", "persistentvolumeclaims", "kubernetes.io/pvc-protection"),
+    ("", "persistentvolumes", "kubernetes.io/pv-protection"),
+    ("storage.k8s.io", "volumeattributesclasses", "kubernetes.io/vac-protection"),
+];
 
 /// `request` is a creation.
 pub fn add_finalizer(request: &Request, object: &mut Value) {
-    let Some((_, finalizer)) = PROTECTED.iter().find(|(resource, _)| request.is("", resource)) else { return };
+    let Some((.., finalizer)) = PROTECTED.iter().find(|(group, resource, _)| request.is(group, resource)) else {
+        return;
+    };
     let mut finalizers: Vec<String> = meta::finalizers(object).into_iter().map(str::to_owned).collect();
     if !finalizers.iter().any(|one| one == finalizer) {
         finalizers.push((*finalizer).to_owned());

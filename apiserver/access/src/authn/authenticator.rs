@@ -3,7 +3,7 @@ use std::sync::Arc;
 use keelstone_env::Identity;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 
-use super::{Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook};
+use super::{bootstrap_token, secret_token, Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook};
 use crate::{user::ANONYMOUS, Lister, User};
 
 /// What an [`Authenticator`] accepts.
@@ -20,11 +20,12 @@ pub struct Authenticator {
     lister: Arc<dyn Lister>,
     issuers: Option<Arc<Issuers>>,
     webhook: Option<TokenWebhook>,
+    bootstrap_tokens: bool,
 }
 
 impl Authenticator {
     pub fn new(config: AuthnConfig, lister: Arc<dyn Lister>) -> Self {
-        Self { config, lister, issuers: None, webhook: None }
+        Self { config, lister, issuers: None, webhook: None, bootstrap_tokens: false }
     }
 
     /// Accepts the tokens of these issuers as well.
@@ -37,6 +38,12 @@ impl Authenticator {
     #[must_use]
     pub fn asking(self, webhook: Option<TokenWebhook>) -> Self {
         Self { webhook, ..self }
+    }
+
+    /// Accepts bootstrap tokens as well, if `accepted`.
+    #[must_use]
+    pub fn with_bootstrap_tokens(self, accepted: bool) -> Self {
+        Self { bootstrap_tokens: accepted, ..self }
     }
 
     pub fn issuers(&self) -> Option<Arc<Issuers>> {
@@ -117,6 +124,12 @@ impl Authenticator {
         now_s: i64,
     ) -> Result<(User, Vec<String>), TokenError> {
         let mut found = self.config.tokens.find(token).cloned();
+        if found.is_none() && self.bootstrap_tokens {
+            found = bootstrap_token::authenticate(token, &*self.lister, now_s);
+        }
+        if found.is_none() {
+            found = secret_token::authenticate(&self.config.issuer.keys, token, &self.lister).await?;
+        }
         if let (None, Some(issuers)) = (&found, &self.issuers) {
             let known = issuers.authenticate(token, now_s).await;
             found = known.transpose().map_err(TokenError::Issuer)?;

@@ -1,20 +1,31 @@
-//! Authentication: client certificates, tokens of service accounts and of other issuers, static tokens, those that a webhook
-//! knows, anonymous, impersonation.
+//! Authentication: client certificates, tokens of service accounts and of other issuers, static and bootstrap tokens,
+//! tokens that a webhook knows, anonymous, impersonation.
 
 mod authenticator;
+mod bootstrap_token;
 mod claims;
 mod impersonation;
 mod jwt;
+mod secret_token;
 mod service_account;
 mod static_tokens;
 mod token_key;
 mod webhook;
 
 pub use authenticator::{Authenticator, AuthnConfig};
+pub use bootstrap_token::BootstrapToken;
 pub use claims::{Audience, BoundObject, Claims, KubernetesClaims};
 pub use impersonation::{impersonated_user, impersonation_checks};
 pub use jwt::{Anonymous, AuthenticationConfig, Issuers, Publisher};
+pub use secret_token::secret_token;
 pub use service_account::{TokenIssuer, TokenRequestInput};
 pub use static_tokens::StaticTokens;
 pub use token_key::{TokenError, TokenKeys};
 pub use webhook::TokenWebhook;
+
+/// A value of a Secret; empty if there is none, or if it is no text.
+fn secret_text(secret: &serde_json::Value, key: &str) -> String {
+    use base64::{engine::general_purpose::STANDARD, Engine};
+    let bytes = STANDARD.decode(secret["data"][key].as_str().unwrap_or_default()).unwrap_or_default();
+    String::from_utf8(bytes).unwrap_or_default()
+}

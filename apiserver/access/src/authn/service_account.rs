@@ -18,7 +18,7 @@ use crate::{
 pub struct TokenIssuer {
     issuer: String,
     api_audiences: Vec<String>,
-    keys: TokenKeys,
+    pub(super) keys: TokenKeys,
 }
 
 /// What a token request needs beside its body.
@@ -198,7 +198,7 @@ impl TokenIssuer {
     }
 }
 
-async fn check_alive(
+pub(super) async fn check_alive(
     lister: &Arc<dyn Lister>,
     resource: &str,
     namespace: &str,

@@ -77,6 +77,10 @@ impl TokenKeys {
 
     /// The token in JWT compact form.
     pub fn sign(&self, claims: &Claims) -> String {
+        self.sign_any(claims)
+    }
+
+    pub(super) fn sign_any(&self, claims: &impl serde::Serialize) -> String {
         let header = json!({"alg": "ES256", "kid": self.key_id});
         let claims = serde_json::to_string(claims).unwrap_or_default();
         let signed = format!("{}.{}", URL_SAFE_NO_PAD.encode(header.to_string()), URL_SAFE_NO_PAD.encode(claims));
@@ -89,14 +93,22 @@ impl TokenKeys {
     /// # Errors
     /// `Foreign` if the text is not a token of `issuer`; `Signature`.
     pub fn verify(&self, token: &str, issuer: &str) -> Result<Claims, TokenError> {
+        self.verify_any(token, |claims: &Claims| claims.iss == issuer)
+    }
+
+    pub(super) fn verify_any<C: serde::de::DeserializeOwned>(
+        &self,
+        token: &str,
+        is_own: impl Fn(&C) -> bool,
+    ) -> Result<C, TokenError> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(TokenError::Foreign);
         }
         let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Foreign)?;
         let (header, payload) = signed.split_once('.').ok_or(TokenError::Foreign)?;
         let header: Value = decode_json(header)?;
-        let claims: Claims = decode_json(payload)?;
-        if claims.iss != issuer || header["alg"] != "ES256" {
+        let claims: C = decode_json(payload)?;
+        if !is_own(&claims) || header["alg"] != "ES256" {
             return Err(TokenError::Foreign);
         }
         let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Signature)?;

@@ -14,6 +14,9 @@ pub struct AccessArguments {
     /// Issuers whose tokens are accepted, and who needs none, as for kube-apiserver (docs/operating.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
+    /// Accepts the bootstrap tokens in kube-system, with which kubelets ask for their first certificate.
+    #[arg(long)]
+    enable_bootstrap_token_auth: bool,
     /// A kubeconfig that leads to a webhook, which says whose a token is that nobody else knows.
     #[arg(long)]
     authentication_token_webhook_config_file: Option<PathBuf>,
@@ -46,6 +49,7 @@ pub struct AccessArguments {
 impl AccessArguments {
     pub fn apply(&self, config: &mut ApiServerConfig) -> Result<(), Failure> {
         config.authentication_file.clone_from(&self.authentication_config);
+        config.bootstrap_tokens = self.enable_bootstrap_token_auth;
         let webhook = self.authentication_token_webhook_config_file.clone();
         config.token_webhook = webhook.map(|connection| TokenWebhookConfig {
             connection,

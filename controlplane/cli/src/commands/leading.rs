@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use keelstone_client::{CancellationToken, Client, LeaderConfig};
-use keelstone_controllers::{AuthorityFiles, ControllersConfig};
+use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig};
 use keelstone_env::Env;
 use keelstone_runtime::run_when_leader;
 use keelstone_scheduler::SchedulerConfig;
 
-use super::{asked_to_stop, credentials, load_balancer::LoadBalancerArguments};
+use super::{asked_to_stop, credentials, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments};
 use crate::Failure;
 
 #[derive(Args)]
@@ -32,8 +32,13 @@ pub struct ControllersArguments {
     /// Its key.
     #[arg(long, requires = "cluster_signing_cert_file")]
     cluster_signing_key_file: Option<PathBuf>,
+    /// The API servers' sa.key, with which the tokens in Secrets are signed.
+    #[arg(long)]
+    service_account_private_key_file: Option<PathBuf>,
     #[command(flatten)]
     load_balancer: LoadBalancerArguments,
+    #[command(flatten)]
+    node_ipam: NodeIpamArguments,
 }
 
 /// A client and the part of an election that all candidates share.
@@ -65,7 +70,17 @@ pub async fn controllers(arguments: ControllersArguments) -> Result<(), Failure>
     };
     let root_ca = credentials(&arguments.leading.kubeconfig)?.ca;
     let load_balancer = arguments.load_balancer.config();
-    let chosen = ControllersConfig { root_ca, authority, load_balancer, ..ControllersConfig::default() };
+    let account_key =
+        arguments.service_account_private_key_file.as_deref().map(super::read).transpose()?.map(AccountKey);
+    let pod_ranges = arguments.node_ipam.ranges()?;
+    let chosen = ControllersConfig {
+        root_ca,
+        authority,
+        load_balancer,
+        account_key,
+        pod_ranges,
+        ..ControllersConfig::default()
+    };
     let stop = CancellationToken::new();
     let work = run_when_leader(&client, config, &stop, |context| keelstone_controllers::run(context, chosen.clone()));
     until_stopped(&stop, work).await

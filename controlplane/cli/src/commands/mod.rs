@@ -10,6 +10,7 @@ pub mod hollow;
 pub mod ingress;
 pub mod leading;
 mod load_balancer;
+mod node_ipam;
 mod node_services;
 pub mod proxy;
 pub mod server;

@@ -4,7 +4,7 @@ use clap::Args;
 use keelstone_apiserver::{ApiServerConfig, ServiceCidr};
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
-use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, ControllersConfig};
+use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_env::Env;
 use keelstone_master::{Election, Master, MasterConfig};
 use keelstone_scheduler::SchedulerConfig;
@@ -12,8 +12,8 @@ use keelstone_store_server::{InitialMember, PeerTls, StoreConfig};
 
 use super::{
     access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, duration, encryption,
-    load_balancer::LoadBalancerArguments, node_services::pod_routes, perturbation, stop_within, store::open_state,
-    store_ended, PkiFolder,
+    load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments, node_services::pod_routes, perturbation,
+    stop_within, store::open_state, store_ended, PkiFolder,
 };
 use crate::Failure;
 
@@ -60,6 +60,8 @@ pub struct ServerArguments {
     service_cluster_ip_range: String,
     #[command(flatten)]
     load_balancer: LoadBalancerArguments,
+    #[command(flatten)]
+    node_ipam: NodeIpamArguments,
     /// How long a node may be silent before it counts as NotReady, in seconds.
     #[arg(long, default_value_t = 50)]
     node_monitor_grace_period_s: u64,
@@ -161,6 +163,8 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
             root_ca: pki.text("ca.crt")?,
             authority: pki.authority("ca")?,
             load_balancer: arguments.load_balancer.config(),
+            account_key: Some(AccountKey(pki.text("sa.key")?)),
+            pod_ranges: arguments.node_ipam.ranges()?,
             ..ControllersConfig::default()
         },
     })

@@ -7,6 +7,7 @@ use serde_json::{json, Value};
 use crate::common::pods;
 
 pub const OF_CLAIM: &str = "kubernetes.io/pvc-protection";
+pub const OF_ATTRIBUTES_CLASS: &str = "kubernetes.io/vac-protection";
 pub const OF_VOLUME: &str = "kubernetes.io/pv-protection";
 
 /// The change that gives an object the finalizer, or takes it; `None` if nothing is to be changed.

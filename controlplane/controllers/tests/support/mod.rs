@@ -31,7 +31,7 @@ use serde_json::{json, Value};
 use tokio::time::sleep;
 
 /// A key for service account tokens, made for tests and used nowhere else.
-const TOKEN_KEY: &str = include_str!("../../../../apiserver/server/tests/support/token-key.pem");
+pub const TOKEN_KEY: &str = include_str!("../../../../apiserver/server/tests/support/token-key.pem");
 
 /// Pods with this label end as it says once they have run.
 pub const ENDS: &str = "ends";
@@ -73,6 +73,8 @@ pub fn gvr(text: &str) -> GroupVersionResource {
             GroupVersionResource::new("resource.k8s.io", "v1", text)
         }
         "storageversionmigrations" => GroupVersionResource::new("storagemigration.k8s.io", "v1", text),
+        "tokenreviews" => GroupVersionResource::new("authentication.k8s.io", "v1", text),
+        "volumeattributesclasses" => GroupVersionResource::new("storage.k8s.io", "v1", text),
         "clusterroles" => GroupVersionResource::new("rbac.authorization.k8s.io", "v1", text),
         _ => GroupVersionResource::new("", "v1", text),
     }
@@ -81,7 +83,7 @@ pub fn gvr(text: &str) -> GroupVersionResource {
 impl World {
     pub async fn start() -> Self {
         let env = Env::os();
-        let config = ApiServerConfig::new("m1", TOKEN_KEY);
+        let config = ApiServerConfig { bootstrap_tokens: true, ..ApiServerConfig::new("m1", TOKEN_KEY) };
         let server = ApiServer::start(env.clone(), config, MemoryKv::new()).await.unwrap();
         while !server.is_ready().await {
             sleep(Duration::from_millis(10)).await;

@@ -229,3 +229,26 @@ async fn all_objects_of_a_resource_are_written_again() {
         world.until(wanted, last).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_attributes_class_stays_while_a_claim_names_it() {
+    let (world, classes) = (World::start().await, "volumeattributesclasses");
+    world
+        .create(
+            classes,
+            json!({"metadata": {"name": "fast"}, "driverName": "example.com", "parameters": {"iops": "9"}}),
+        )
+        .await
+        .unwrap();
+    let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "volumeAttributesClassName": "fast"});
+    world
+        .create("persistentvolumeclaims", json!({"metadata": {"name": "data", "namespace": "default"}, "spec": spec}))
+        .await
+        .unwrap();
+    world.delete(classes, "", "fast", Default::default()).await;
+    world.controllers(ControllersConfig::default());
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    assert!(world.get(classes, "", "fast").await.is_some());
+    world.delete("persistentvolumeclaims", "default", "data", Default::default()).await;
+    world.until("the class is gone", || async { world.get(classes, "", "fast").await.is_none() }).await;
+}

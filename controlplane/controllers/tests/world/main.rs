@@ -10,4 +10,5 @@ mod kinds;
 mod load_balancers;
 mod nodes;
 mod odd_objects;
+mod tokens;
 mod workloads;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use crate::support::{deployment, World};
-use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, ControllersConfig};
+use keelstone_controllers::{node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, ControllersConfig};
+use serde_json::json;
 use serde_json::Value;
 use tokio::time::{sleep, Instant};
 
@@ -140,4 +141,22 @@ async fn a_pod_may_tolerate_a_taint_for_ever_and_a_day() {
     assert!(on(&world, "w1").await.iter().all(|pod| pod["metadata"]["deletionTimestamp"].is_null()));
     world.create("deployments", deployment("later", 1, "v1")).await.unwrap();
     world.until("a later pod", || async { on(&world, "w2").await.len() == 2 }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_get_ranges_that_no_node_and_no_service_has_and_wait_for_a_freed_one() {
+    let world = World::start().await;
+    // The first of the four IPv4 parts is the range of Services.
+    let pod_ranges =
+        [("10.96.0.0/14", 16), ("fd00::/60", 64)].map(|(all, bits)| PodRange::new(all.parse().unwrap(), bits).unwrap());
+    world.create("nodes", json!({"metadata": {"name": "own"}, "spec": {"podCIDR": "10.98.7.0/24"}})).await.unwrap();
+    for name in ["a", "b", "c"] {
+        world.node(name).await;
+    }
+    world.controllers(ControllersConfig { pod_ranges: pod_ranges.into(), ..ControllersConfig::default() });
+    let ranges = async |name| world.get("nodes", "", name).await.unwrap()["spec"]["podCIDRs"].clone();
+    world.until("b has ranges", || async { ranges("b").await == json!(["10.99.0.0/16", "fd00:0:0:1::/64"]) }).await;
+    assert_eq!([ranges("a").await, ranges("c").await], [json!(["10.97.0.0/16", "fd00::/64"]), json!(null)]);
+    world.delete("nodes", "", "own", Default::default()).await;
+    world.until("c has the freed range", || async { ranges("c").await[0] == "10.98.0.0/16" }).await;
 }

@@ -1,0 +1,70 @@
+//! Long-lived tokens of service accounts. Each lies in a Secret of type `kubernetes.io/service-account-token`, and is good for
+//! as long as it lies there.
+
+use std::sync::Arc;
+
+use keelstone_machinery::meta;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{secret_text, service_account::check_alive, BoundObject, TokenError, TokenKeys};
+use crate::{Lister, User};
+
+const ISSUER: &str = "kubernetes/serviceaccount";
+const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
+
+/// Other programs read these claims by their names, Vault for example.
+#[derive(Deserialize, Serialize)]
+struct Claims {
+    iss: String,
+    sub: String,
+    /// The Secret's uid. Signatures are deterministic: without it, a new Secret of the same name would revive a revoked token.
+    jti: String,
+    #[serde(rename = "kubernetes.io/serviceaccount/namespace")]
+    namespace: String,
+    #[serde(rename = "kubernetes.io/serviceaccount/secret.name")]
+    secret: String,
+    #[serde(rename = "kubernetes.io/serviceaccount/service-account.name")]
+    account: String,
+    #[serde(rename = "kubernetes.io/serviceaccount/service-account.uid")]
+    account_uid: String,
+}
+
+/// The token of an account for a Secret in its namespace.
+pub fn secret_token(keys: &TokenKeys, namespace: &str, account: BoundObject, secret: BoundObject) -> String {
+    keys.sign_any(&Claims {
+        iss: ISSUER.into(),
+        sub: User::service_account(namespace, &account.name, &account.uid).name,
+        jti: secret.uid,
+        namespace: namespace.into(),
+        secret: secret.name,
+        account: account.name,
+        account_uid: account.uid,
+    })
+}
+
+/// The user of such a token; `None` for a token of another kind.
+pub(super) async fn authenticate(
+    keys: &TokenKeys,
+    token: &str,
+    lister: &Arc<dyn Lister>,
+) -> Result<Option<User>, TokenError> {
+    let Claims { namespace, secret, account, account_uid, .. } =
+        match keys.verify_any(token, |claims: &Claims| claims.iss == ISSUER) {
+            Err(TokenError::Foreign) => return Ok(None),
+            claims => claims?,
+        };
+    let holds_token = |secret: &Value| {
+        let is_revoked = meta::deletion_timestamp(secret).is_some() || meta::label(secret, INVALID_SINCE).is_some();
+        !is_revoked && secret_text(secret, "token") == token
+    };
+    if !lister.get("", "secrets", &namespace, &secret).is_some_and(|secret| holds_token(&secret)) {
+        let newest = lister.get_fresh("", "secrets", &namespace, &secret).await.map_err(TokenError::Unchecked)?;
+        if !newest.is_some_and(|secret| holds_token(&secret)) {
+            return Err(TokenError::Invalidated(format!("the Secret {secret:?} does not hold it any more")));
+        }
+    }
+    let account = BoundObject { name: account, uid: account_uid };
+    check_alive(lister, "serviceaccounts", &namespace, &account).await?;
+    Ok(Some(User::service_account(&namespace, &account.name, &account.uid)))
+}
