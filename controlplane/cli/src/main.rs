@@ -48,7 +48,7 @@ enum Command {
     /// Runs an API server alone, on members of `keelstone store` or on an etcd.
     Apiserver(Box<commands::apiserver::ApiserverArguments>),
     /// Runs the scheduler alone.
-    Scheduler(commands::leading::LeadingArguments),
+    Scheduler(commands::leading::SchedulerArguments),
     /// Runs the controllers alone.
     ControllerManager(commands::leading::ControllersArguments),
     /// Runs a node agent.

@@ -1,5 +1,7 @@
 //! Bounds, periods and weights, with Kubernetes' defaults.
 
+/// The scheduler of pods that name none.
+pub const DEFAULT_SCHEDULER: &str = "default-scheduler";
 /// What a container without a request for CPU or memory counts as when nodes are compared (never when it is
 /// decided whether a pod fits).
 pub const DEFAULT_CPU_MILLI: i64 = 100;

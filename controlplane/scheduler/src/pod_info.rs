@@ -5,6 +5,7 @@ use keelstone_client::Object;
 
 use crate::{
     affinity::Affinity,
+    constants::DEFAULT_SCHEDULER,
     resources::{pod_requests, Defaults, Resources},
 };
 
@@ -113,6 +114,11 @@ impl PodInfo {
 /// The node that a pod is assigned to; empty if none.
 pub fn node_of(pod: &Pod) -> &str {
     pod.spec.as_ref().and_then(|s| s.node_name.as_deref()).unwrap_or_default()
+}
+
+/// The name of the scheduler that places a pod.
+pub fn scheduler_of(pod: &Pod) -> &str {
+    pod.spec.as_ref().and_then(|s| s.scheduler_name.as_deref()).unwrap_or(DEFAULT_SCHEDULER)
 }
 
 /// The node that is being made free for a pod; empty if none.

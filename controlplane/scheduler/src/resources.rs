@@ -21,6 +21,16 @@ pub struct Resources {
 }
 
 impl Resources {
+    /// The amount of a resource; `None` for an extended resource of which there is nothing.
+    pub(crate) fn of(&self, name: &str) -> Option<i64> {
+        match name {
+            "cpu" => Some(self.cpu_milli),
+            "memory" => Some(self.memory_bytes),
+            "ephemeral-storage" => Some(self.storage_bytes),
+            other => self.others.get(other).copied(),
+        }
+    }
+
     /// Reads what an API object says; `pods` is not a resource here, and what cannot be read counts as zero
     /// (the API server has validated it).
     pub fn read(quantities: Option<&Quantities>) -> Self {

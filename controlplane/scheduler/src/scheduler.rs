@@ -1,4 +1,4 @@
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{
     future::BoxFuture,
@@ -29,16 +29,17 @@ use crate::{
     bind::{bind, Outcome},
     cache::Cache,
     claim::bind_claims,
-    constants::{BATCH_PODS_MAX, BINDINGS_MAX, OTHERS_SYNC_S_MAX},
+    constants::{BATCH_PODS_MAX, BINDINGS_MAX, DEFAULT_SCHEDULER, OTHERS_SYNC_S_MAX},
     devices::{DeviceChange, DeviceChanges},
     drivers::{DriverChange, DriverChanges},
     evict::{now, Evictions},
     framework::Plugin,
     node_info::NodeInfo,
     owners::OwnerChanges,
-    plugins::{self, choices, shares, useless},
-    pod_info::{is_terminal, node_of, nominated_node_of, PodInfo},
+    plugins::{choices, shares, useless},
+    pod_info::{is_terminal, node_of, nominated_node_of, scheduler_of, PodInfo},
     preemption::Preemption,
+    profile::Profile,
     queue::Queue,
     reserve::{free, Refused, Reservation},
     schedule::{Decision, Rankings},
@@ -49,11 +50,13 @@ use crate::{
 pub struct SchedulerConfig {
     /// Pods with this `spec.schedulerName`.
     pub name: String,
+    /// If there are any, their names take the place of `name`.
+    pub profiles: Vec<Profile>,
 }
 
 impl Default for SchedulerConfig {
     fn default() -> Self {
-        Self { name: "default-scheduler".into() }
+        Self { name: DEFAULT_SCHEDULER.into(), profiles: Vec::new() }
     }
 }
 
@@ -82,13 +85,19 @@ enum Done {
     Status,
 }
 
-struct Scheduler {
-    client: Client,
-    config: SchedulerConfig,
+/// A profile at work.
+struct Placer {
     recorder: EventRecorder,
     plugins: Vec<Box<dyn Plugin>>,
-    cache: Cache,
+    preempts: bool,
     rankings: Rankings,
+}
+
+struct Scheduler {
+    client: Client,
+    /// By scheduler name. The queue holds only pods with one of these names.
+    placers: BTreeMap<String, Placer>,
+    cache: Cache,
     queue: Queue,
     pods: Subscription<Pod>,
     nodes: Subscription<Node>,
@@ -119,11 +128,14 @@ impl Scheduler {
             tokio::join!(owners.wait_synced(), drivers.wait_synced(), devices.wait_synced());
         };
         let _ = tokio::time::timeout(Duration::from_secs(OTHERS_SYNC_S_MAX), others).await;
+        let profiles = if config.profiles.is_empty() { vec![Profile::named(&config.name)] } else { config.profiles };
+        let placer = |profile: Profile| {
+            let (recorder, plugins) = (EventRecorder::new(&client, &profile.name, ""), profile.plugins());
+            (profile.name, Placer { recorder, plugins, preempts: profile.preempts, rankings: Rankings::default() })
+        };
         Self {
-            recorder: EventRecorder::new(&client, &config.name, ""),
-            plugins: plugins::all(),
+            placers: profiles.into_iter().map(placer).collect(),
             cache: Cache::default(),
-            rankings: Rankings::default(),
             queue: Queue::default(),
             pods: pods.subscribe(),
             nodes: nodes.subscribe(),
@@ -138,8 +150,11 @@ impl Scheduler {
             work: FuturesUnordered::new(),
             _informers: informers,
             client,
-            config,
         }
+    }
+
+    fn recorder(&self, pod: &PodInfo) -> &EventRecorder {
+        &self.placers[scheduler_of(&pod.pod)].recorder
     }
 
     fn now(&self) -> Instant {
@@ -216,17 +231,21 @@ impl Scheduler {
     fn decide_next(&mut self) -> bool {
         let now = self.now();
         let Some(pod) = self.queue.pop(now) else { return false };
+        let Some(placer) = self.placers.get_mut(scheduler_of(&pod.pod)) else { return true };
         // A pod that cannot be judged must not keep the others from being placed.
-        let (rankings, plugins, snapshot) = (&mut self.rankings, &self.plugins, &self.cache.snapshot);
+        let (rankings, plugins, snapshot) = (&mut placer.rankings, &placer.plugins, &self.cache.snapshot);
         let decision = contain(|| rankings.schedule(plugins, snapshot, &pod)).unwrap_or_else(|error| {
             tracing::error!(pod = pod.key, %error, "the scheduler failed to decide on a pod");
-            self.rankings = Rankings::default();
+            placer.rankings = Rankings::default();
             Decision::Nowhere(format!("the scheduler failed: {error}"), Preemption::Useless(String::new()))
         });
         match decision {
             Decision::Node(node) => {
                 self.cache.assume(&pod, &node);
                 self.assign(pod, node);
+            }
+            Decision::Nowhere(why, _) if !placer.preempts => {
+                self.make_room(pod, why, Preemption::Useless(String::new()))
             }
             Decision::Nowhere(why, preemption) => self.make_room(pod, why, preemption),
         }
@@ -281,8 +300,8 @@ impl Scheduler {
                 snapshot.nominate(pod.clone(), &node);
                 let evictions = Evictions {
                     client: self.client.clone(),
-                    recorder: self.recorder.clone(),
-                    scheduler: self.config.name.clone(),
+                    recorder: self.recorder(&pod).clone(),
+                    scheduler: scheduler_of(&pod.pod).to_owned(),
                     pods: self.pods.store().clone(),
                     pod: pod.clone(),
                     node,
@@ -316,7 +335,7 @@ impl Scheduler {
             Outcome::Bound => {
                 let message =
                     format!("Successfully assigned {}/{} to {node}", pod.namespace(), Object::name(&*pod.pod));
-                self.recorder.event(&ObjectRef::of(&*pod.pod), EventType::Normal, "Scheduled", message);
+                self.recorder(&pod).event(&ObjectRef::of(&*pod.pod), EventType::Normal, "Scheduled", message);
                 self.queue.remove(&pod.key);
             }
             Outcome::Settled | Outcome::Waits => {
@@ -326,7 +345,7 @@ impl Scheduler {
             Outcome::Failed(error) => {
                 tracing::info!(pod = %pod.key, node, error, "a binding failed");
                 let message = format!("assigning the pod to {node} failed: {error}");
-                self.recorder.event(&ObjectRef::of(&*pod.pod), EventType::Warning, "FailedScheduling", message);
+                self.recorder(&pod).event(&ObjectRef::of(&*pod.pod), EventType::Warning, "FailedScheduling", message);
                 self.unassume(&pod);
                 self.queue.retry(&pod.key, self.now());
             }
@@ -411,12 +430,11 @@ impl Scheduler {
     /// The pod waits for this scheduler.
     fn is_ours(&self, pod: &Pod) -> bool {
         let spec = pod.spec.as_ref();
-        let scheduler = spec.and_then(|s| s.scheduler_name.as_deref()).unwrap_or("default-scheduler");
         let gated = spec.and_then(|s| s.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty());
         // Its claims are still being made.
         let waits = claims_of(pod).iter().any(|claim| place(pod, claim) == Place::Missing);
         let is_open = !gated && !waits;
-        scheduler == self.config.name
+        self.placers.contains_key(scheduler_of(pod))
             && node_of(pod).is_empty()
             && is_open
             && !is_terminal(pod)
@@ -488,7 +506,7 @@ impl Scheduler {
     /// Says, in an event and in the pod's condition, why it has no node, and which one is being made free for it.
     fn refuse(&mut self, pod: &PodInfo, message: String) {
         let reference = ObjectRef::of(&*pod.pod);
-        self.recorder.event(&reference, EventType::Warning, "FailedScheduling", message.clone());
+        self.recorder(pod).event(&reference, EventType::Warning, "FailedScheduling", message.clone());
         let old = pod.pod.status.iter().flat_map(|s| s.conditions.iter().flatten()).find(|c| c.type_ == "PodScheduled");
         let nominated = self.cache.snapshot.nominations().node_of(&pod.key);
         let is_same = nominated.map_or("", String::as_str) == nominated_node_of(&pod.pod);

@@ -7,7 +7,7 @@ use keelstone_client::{CancellationToken, Client, LeaderConfig};
 use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig};
 use keelstone_env::Env;
 use keelstone_runtime::run_when_leader;
-use keelstone_scheduler::SchedulerConfig;
+use keelstone_scheduler::{Profile, SchedulerConfig};
 
 use super::{asked_to_stop, credentials, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments};
 use crate::Failure;
@@ -20,6 +20,15 @@ pub struct LeadingArguments {
     /// Names this candidate in the lease [default: the host's name].
     #[arg(long)]
     name: Option<String>,
+}
+
+#[derive(Args)]
+pub struct SchedulerArguments {
+    #[command(flatten)]
+    leading: LeadingArguments,
+    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/controllers.md).
+    #[arg(long)]
+    config: Option<PathBuf>,
 }
 
 #[derive(Args)]
@@ -51,12 +60,18 @@ fn candidate(arguments: &LeadingArguments, component: &str) -> Result<(Client, L
     Ok((client, LeaderConfig::new("kube-system", component, &identity)))
 }
 
-pub async fn scheduler(arguments: LeadingArguments) -> Result<(), Failure> {
-    let (client, config) = candidate(&arguments, "kube-scheduler")?;
+pub fn scheduler_config(file: Option<&Path>) -> Result<SchedulerConfig, Failure> {
+    let Some(file) = file else { return Ok(SchedulerConfig::default()) };
+    let profiles = Profile::read(super::read(file)?.as_bytes());
+    let profiles = profiles.map_err(|why| Failure::Usage(format!("{}: {why}", file.display())))?;
+    Ok(SchedulerConfig { profiles, ..SchedulerConfig::default() })
+}
+
+pub async fn scheduler(arguments: SchedulerArguments) -> Result<(), Failure> {
+    let chosen = scheduler_config(arguments.config.as_deref())?;
+    let (client, config) = candidate(&arguments.leading, "kube-scheduler")?;
     let stop = CancellationToken::new();
-    let work = run_when_leader(&client, config, &stop, |context| {
-        keelstone_scheduler::run(context, SchedulerConfig::default())
-    });
+    let work = run_when_leader(&client, config, &stop, |context| keelstone_scheduler::run(context, chosen.clone()));
     until_stopped(&stop, work).await
 }
 

@@ -7,13 +7,12 @@ use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_env::Env;
 use keelstone_master::{Election, Master, MasterConfig};
-use keelstone_scheduler::SchedulerConfig;
 use keelstone_store_server::{InitialMember, PeerTls, StoreConfig};
 
 use super::{
     access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, duration, encryption,
-    load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments, node_services::pod_routes, perturbation,
-    stop_within, store::open_state, store_ended, PkiFolder,
+    leading::scheduler_config, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments,
+    node_services::pod_routes, perturbation, stop_within, store::open_state, store_ended, PkiFolder,
 };
 use crate::Failure;
 
@@ -62,6 +61,9 @@ pub struct ServerArguments {
     load_balancer: LoadBalancerArguments,
     #[command(flatten)]
     node_ipam: NodeIpamArguments,
+    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/controllers.md); the same on all masters.
+    #[arg(long)]
+    scheduler_config: Option<PathBuf>,
     /// How long a node may be silent before it counts as NotReady, in seconds.
     #[arg(long, default_value_t = 50)]
     node_monitor_grace_period_s: u64,
@@ -153,7 +155,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
             renew_deadline: Duration::from_secs(arguments.leader_elect_renew_deadline_s),
             retry_period: Duration::from_secs(arguments.leader_elect_retry_s),
         },
-        scheduler: SchedulerConfig::default(),
+        scheduler: scheduler_config(arguments.scheduler_config.as_deref())?,
         controllers: ControllersConfig {
             node_lifecycle: NodeLifecycleConfig {
                 monitor_period: Duration::from_secs(arguments.node_monitor_period_s.max(1)),

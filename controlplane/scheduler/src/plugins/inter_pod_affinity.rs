@@ -1,5 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
+use serde::Deserialize;
+
 use crate::{
     affinity::Term,
     constants::{HARD_POD_AFFINITY_WEIGHT, INTER_POD_AFFINITY_WEIGHT, SCORE_MAX},
@@ -10,7 +12,12 @@ use crate::{
 };
 
 /// Pods near to, or away from, other pods: required and preferred terms, of the pod and of those that run.
-pub struct InterPodAffinity;
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct InterPodAffinity {
+    /// How much the required affinity of a running pod attracts the pods that it means.
+    hard_pod_affinity_weight: Option<u8>,
+}
 
 /// Marks a node without the topology key.
 const MISSING: i64 = -1;
@@ -87,6 +94,7 @@ impl Topology {
 }
 
 struct Judgement {
+    hard_weight: i64,
     pod: Arc<PodInfo>,
     namespaces: Arc<Namespaces>,
     topologies: Vec<Topology>,
@@ -109,6 +117,7 @@ impl Plugin for InterPodAffinity {
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let mut judgement = Judgement {
+            hard_weight: self.hard_pod_affinity_weight.map_or(HARD_POD_AFFINITY_WEIGHT, i64::from),
             pod: pod.clone(),
             namespaces: snapshot.namespaces(),
             topologies: Vec::new(),
@@ -147,7 +156,7 @@ impl Judgement {
     /// What `other`, on this node, and the pod want of each other changes what is said of the node's domains.
     fn hear(&mut self, other: &PodInfo, node: &NodeInfo, by: i64, snapshot: Option<&Snapshot>) {
         let (pod, namespaces) = (self.pod.clone(), self.namespaces.clone());
-        for (key, wish) in wishes(&pod, other, &namespaces) {
+        for (key, wish) in wishes(&pod, other, &namespaces, self.hard_weight) {
             if node.label(key).is_none() {
                 continue;
             }
@@ -187,7 +196,12 @@ fn matches(term: &Term, pod: &PodInfo, namespaces: &Namespaces) -> bool {
 }
 
 /// What the pod and a running one want of each other: a topology key, and what it says of the domain where the other runs.
-fn wishes<'a>(pod: &'a PodInfo, other: &'a PodInfo, namespaces: &Namespaces) -> Vec<(&'a str, Domain)> {
+fn wishes<'a>(
+    pod: &'a PodInfo,
+    other: &'a PodInfo,
+    namespaces: &Namespaces,
+    hard_weight: i64,
+) -> Vec<(&'a str, Domain)> {
     const NONE: Domain = Domain { wanted: 0, avoided: 0, forbidden: 0, preferred: 0 };
     let mut wishes: Vec<(&str, Domain)> = Vec::new();
     if let Some(own) = &pod.affinity {
@@ -205,7 +219,7 @@ fn wishes<'a>(pod: &'a PodInfo, other: &'a PodInfo, namespaces: &Namespaces) -> 
         let away = theirs.away.iter().filter(means);
         wishes.extend(away.map(|term| (term.key.as_str(), Domain { forbidden: 1, ..NONE })));
         let near = theirs.near.iter().filter(means);
-        let hard = Domain { preferred: HARD_POD_AFFINITY_WEIGHT, ..NONE };
+        let hard = Domain { preferred: hard_weight, ..NONE };
         wishes.extend(near.map(|term| (term.key.as_str(), hard)));
         let preferred = theirs.preferred.iter().filter(|(term, _)| means(&term));
         wishes.extend(preferred.map(|(term, weight)| (term.key.as_str(), Domain { preferred: *weight, ..NONE })));

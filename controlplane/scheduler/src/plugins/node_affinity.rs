@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::PreferredSchedulingTerm;
+use k8s_openapi::api::core::v1::{self, PreferredSchedulingTerm};
+use serde::Deserialize;
 
 use crate::{
     constants::NODE_AFFINITY_WEIGHT,
@@ -12,10 +13,16 @@ use crate::{
 };
 
 /// The pod's node selector and node affinity, required and preferred.
-pub struct NodeAffinity;
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct NodeAffinity {
+    /// Holds for all pods of the profile, beside their own.
+    added_affinity: Option<Arc<v1::NodeAffinity>>,
+}
 
 struct Judgement {
     pod: Arc<PodInfo>,
+    added: Option<Arc<v1::NodeAffinity>>,
 }
 
 impl Plugin for NodeAffinity {
@@ -30,22 +37,27 @@ impl Plugin for NodeAffinity {
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let spec = pod.spec();
         let affinity = spec.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-        let has_wishes = spec.node_selector.is_some() || affinity.is_some();
-        Ok(has_wishes.then(|| Box::new(Judgement { pod: pod.clone() }) as Box<dyn Judge>))
+        let has_wishes = spec.node_selector.is_some() || affinity.is_some() || self.added_affinity.is_some();
+        Ok(has_wishes
+            .then(|| Box::new(Judgement { pod: pod.clone(), added: self.added_affinity.clone() }) as Box<dyn Judge>))
     }
 }
 
 impl Judgement {
-    fn preferred(&self) -> &[PreferredSchedulingTerm] {
+    fn preferred(&self) -> impl Iterator<Item = &PreferredSchedulingTerm> {
         let affinity = self.pod.spec().affinity.as_ref().and_then(|a| a.node_affinity.as_ref());
-        let preferred = affinity.and_then(|a| a.preferred_during_scheduling_ignored_during_execution.as_deref());
-        preferred.unwrap_or_default()
+        let both = affinity.into_iter().chain(self.added.as_deref());
+        both.flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten())
     }
 }
 
 impl Judge for Judgement {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        if matches_node_affinity(&self.pod, node) {
+        let added =
+            self.added.as_ref().and_then(|added| added.required_during_scheduling_ignored_during_execution.as_ref());
+        if added.is_some_and(|added| !added.node_selector_terms.iter().any(|term| matches_term(term, node))) {
+            Refusal::by_node("node(s) didn't match scheduler-enforced node affinity")
+        } else if matches_node_affinity(&self.pod, node) {
             None
         } else {
             Refusal::by_node("node(s) didn't match Pod's node affinity/selector")
@@ -54,9 +66,8 @@ impl Judge for Judgement {
 
     /// The weight of the preferred terms that the node meets.
     fn marks(&self, node: &NodeInfo, marks: &mut Vec<i64>) {
-        let preferred = self.preferred();
-        if !preferred.is_empty() {
-            let met = preferred.iter().filter(|term| matches_term(&term.preference, node));
+        if self.preferred().next().is_some() {
+            let met = self.preferred().filter(|term| matches_term(&term.preference, node));
             marks.push(met.map(|term| i64::from(term.weight)).fold(0, i64::saturating_add));
         }
     }

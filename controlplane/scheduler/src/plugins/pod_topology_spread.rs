@@ -1,5 +1,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
+use k8s_openapi::api::core::v1::TopologySpreadConstraint;
+use serde::Deserialize;
+
 use super::spread_constraint::{Constraint, HOSTNAME, MISSING};
 use crate::{
     constants::{POD_TOPOLOGY_SPREAD_WEIGHT, SCORE_MAX},
@@ -12,7 +15,43 @@ use crate::{
 /// Spreads pods over zones, nodes or other domains: required (DoNotSchedule) and preferred (ScheduleAnyway)
 /// constraints. A pod without constraints is spread, softly, from the pods of its services and its controller, with
 /// Kubernetes' default constraints.
-pub struct PodTopologySpread;
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct PodTopologySpread {
+    defaulting_type: Defaulting,
+    default_constraints: Vec<TopologySpreadConstraint>,
+}
+
+/// Where the constraints of a pod without its own come from.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq)]
+enum Defaulting {
+    #[default]
+    System,
+    List,
+}
+
+impl PodTopologySpread {
+    /// # Errors
+    /// If a default constraint would not be used, or is incomplete.
+    pub fn check(&self) -> Result<(), String> {
+        if self.defaulting_type == Defaulting::System && !self.default_constraints.is_empty() {
+            return Err("defaultConstraints need the defaultingType List".into());
+        }
+        let is_good = |constraint: &TopologySpreadConstraint| {
+            constraint.max_skew > 0
+                && !constraint.topology_key.is_empty()
+                && ["DoNotSchedule", "ScheduleAnyway"].contains(&constraint.when_unsatisfiable.as_str())
+                && constraint.label_selector.is_none()
+        };
+        if !self.default_constraints.iter().all(is_good) {
+            return Err(
+                "a default constraint needs a maxSkew, a topologyKey and whenUnsatisfiable, and no labelSelector"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+}
 
 /// Kubernetes' default constraints: topology key and greatest skew.
 const DEFAULTS: [(&str, i32); 2] = [(HOSTNAME, 3), ("topology.kubernetes.io/zone", 5)];
@@ -37,15 +76,18 @@ impl Plugin for PodTopologySpread {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let constraints = pod.spec().topology_spread_constraints.as_deref().unwrap_or_default();
+        let own = pod.spec().topology_spread_constraints.as_deref().unwrap_or_default();
+        let companions = own.is_empty().then(|| snapshot.owners.companions(&pod.pod)).flatten().map(Arc::new);
+        let constraints = if companions.is_some() { &self.default_constraints } else { own };
         let (required, preferred): (Vec<_>, Vec<_>) =
             constraints.iter().partition(|constraint| constraint.when_unsatisfiable == "DoNotSchedule");
-        let read = |constraints: Vec<_>| constraints.into_iter().map(|c| Constraint::new(c, pod)).collect::<Vec<_>>();
+        let read = |constraints: Vec<_>| {
+            constraints.into_iter().map(|c| Constraint::new(c, companions.clone(), pod)).collect::<Vec<_>>()
+        };
         let (mut required, mut preferred) = (read(required), read(preferred));
         let keys = |constraints: &[Constraint]| constraints.iter().map(|constraint| constraint.key.clone()).collect();
         let (required_keys, preferred_keys) = (keys(&required), keys(&preferred));
-        if constraints.is_empty() {
-            let companions = snapshot.owners.companions(&pod.pod).map(Arc::new);
+        if self.defaulting_type == Defaulting::System {
             let defaults = |companions| DEFAULTS.map(|(key, skew)| Constraint::default(key, skew, &companions, pod));
             preferred.extend(companions.map(defaults).into_iter().flatten());
         }

@@ -1,23 +1,40 @@
 use std::{borrow::Cow, sync::Arc};
 
 use keelstone_runtime::Defect;
+use serde::Deserialize;
 
+use super::scoring_strategy::ScoringStrategy;
 use crate::{
-    constants::{RESOURCES_FIT_WEIGHT, SCORE_MAX},
-    framework::{mul_div, Judge, Plugin, Refusal},
+    constants::RESOURCES_FIT_WEIGHT,
+    framework::{Judge, Plugin, Refusal},
     node_info::NodeInfo,
     pod_info::PodInfo,
     resources::{requests_for_score, Resources},
     snapshot::Snapshot,
 };
 
-/// A node's pods ask for no more than it has, and the node with the most left is preferred (LeastAllocated).
-pub struct NodeResourcesFit;
+/// A node's pods ask for no more than it has. By default the node with the most left is preferred.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct NodeResourcesFit {
+    pub scoring_strategy: ScoringStrategy,
+    /// Extended resources that need not fit, by their names and by the domains of their names.
+    ignored_resources: Vec<String>,
+    ignored_resource_groups: Vec<String>,
+}
+
+impl NodeResourcesFit {
+    fn ignores(&self, name: &String) -> bool {
+        let Some((domain, _)) = name.split_once('/') else { return false };
+        self.ignored_resources.contains(name) || self.ignored_resource_groups.iter().any(|group| group == domain)
+    }
+}
 
 struct Judgement {
     wanted: Resources,
     /// The same when nodes are compared.
     wanted_for_score: Resources,
+    strategy: ScoringStrategy,
 }
 
 impl Plugin for NodeResourcesFit {
@@ -31,7 +48,9 @@ impl Plugin for NodeResourcesFit {
 
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let wanted_for_score = requests_for_score(pod.spec());
-        Ok(Some(Box::new(Judgement { wanted: pod.requests.clone(), wanted_for_score })))
+        let mut wanted = pod.requests.clone();
+        wanted.others.retain(|name, _| !self.ignores(name));
+        Ok(Some(Box::new(Judgement { wanted, wanted_for_score, strategy: self.scoring_strategy.clone() })))
     }
 }
 
@@ -67,16 +86,6 @@ impl Judge for Judgement {
     }
 
     fn score(&self, node: &NodeInfo) -> i64 {
-        let (wanted, taken, all) = (&self.wanted_for_score, &node.score_requested, &node.allocatable);
-        let left = |wanted: i64, taken: i64, all: i64| {
-            let asked = wanted.saturating_add(taken);
-            (all > 0).then(|| if asked > all { 0 } else { mul_div(all.saturating_sub(asked), SCORE_MAX, all) })
-        };
-        let cpu = left(wanted.cpu_milli, taken.cpu_milli, all.cpu_milli);
-        let memory = left(wanted.memory_bytes, taken.memory_bytes, all.memory_bytes);
-        match (cpu, memory) {
-            (Some(cpu), Some(memory)) => (cpu + memory) / 2,
-            (one, other) => one.or(other).unwrap_or(0),
-        }
+        self.strategy.score(&self.wanted_for_score, node)
     }
 }

@@ -44,9 +44,11 @@ struct Domain {
 }
 
 impl Constraint {
-    pub fn new(constraint: &TopologySpreadConstraint, pod: &PodInfo) -> Self {
+    /// A profile's default constraint has no selector: it counts the pod's `companions`.
+    pub fn new(constraint: &TopologySpreadConstraint, companions: Option<Arc<PodSelector>>, pod: &PodInfo) -> Self {
         let same = constraint.match_label_keys.as_deref().unwrap_or_default();
-        let selected = Arc::new(PodSelector::new(constraint.label_selector.as_ref(), same, &[], &pod.pod));
+        let selected = companions
+            .unwrap_or_else(|| Arc::new(PodSelector::new(constraint.label_selector.as_ref(), same, &[], &pod.pod)));
         Self {
             min_domains: constraint.min_domains.and_then(|n| usize::try_from(n).ok()).unwrap_or(1),
             honor_affinity: constraint.node_affinity_policy.as_deref() != Some("Ignore"),

@@ -6,12 +6,15 @@ use crate::{
     snapshot::Snapshot,
 };
 
+/// Kubernetes has no such plugin, and no profile turns it off.
+pub const UNSUPPORTED: &str = "Unsupported";
+
 /// Refuses pods that ask for what this scheduler does not look at, rather than placing them wrongly.
 pub struct Unsupported;
 
 impl Plugin for Unsupported {
     fn name(&self) -> &'static str {
-        "Unsupported"
+        UNSUPPORTED
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
