@@ -54,9 +54,11 @@ pub async fn run(context: LeaderContext, config: ControllersConfig) {
     let stop = &context.stop;
     let nodes = NodeLifecycle::new(client, &informers, config.node_lifecycle.clone());
     let pod_gc = PodGc::new(client, &informers, config.pod_gc.clone());
-    let collector = GarbageCollector::new(client, &informers);
-    let mut all: Vec<BoxFuture<'_, ()>> =
-        keyed(client, &informers, &config).into_iter().map(|controller| controller.run(stop).boxed()).collect();
+    let collector = GarbageCollector::new(client, &informers).measured(&context.metrics);
+    let mut all: Vec<BoxFuture<'_, ()>> = keyed(client, &informers, &config)
+        .into_iter()
+        .map(|controller| controller.measured(&context.metrics).run(stop).boxed())
+        .collect();
     all.push(nodes.run(stop).boxed());
     all.push(pod_gc.run(stop).boxed());
     all.push(collector.run(stop).boxed());

@@ -12,6 +12,7 @@ use thiserror::Error;
 
 use crate::{
     constants::GATHER_MS,
+    metrics::Metrics,
     queue::WorkQueue,
     repeats::{Repeats, Turn},
 };
@@ -129,6 +130,12 @@ impl Controller {
     /// With a queue made before, that the reconciler may add to as well.
     pub fn queue(mut self, queue: WorkQueue) -> Self {
         self.queue = queue;
+        self
+    }
+
+    /// Shows its queue in the metrics: that of `deployment-controller` as `deployment`.
+    pub fn measured(self, metrics: &Metrics) -> Self {
+        self.queue.measure(metrics, &self.reconciler.name().trim_end_matches("-controller").replace('-', "_"));
         self
     }
 

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::{
     constants::{RESTART_CALM_S, RESTART_MS_MAX, RESTART_RETRY_PERIODS},
     defect::{Defect, Outlived},
+    metrics::{Level, Metrics},
     parts::Parts,
 };
 
@@ -25,6 +26,7 @@ pub struct LeaderContext {
     pub leadership: Leadership,
     /// Cancelled at a graceful stop and when leadership ends.
     pub stop: CancellationToken,
+    pub metrics: Metrics,
 }
 
 /// The fence of a leader. It tells of each write that passes, so that the simulation can compare them with the log.
@@ -80,12 +82,14 @@ where
             true => CancellationToken::new(),
             false => leadership.ended().clone(),
         };
-        let context = LeaderContext { client, leadership, stop };
+        let context = LeaderContext { client, leadership, stop, metrics: parts.metrics().clone() };
+        let leads = Level::of(&parts.metrics().leading, &name);
         // Made inside, as it may panic there already. On the heap, as what goes on below is as large as all controllers: each
         // future around it would take its size from the stack again.
         let (work, panicked, outlived) = (&mut work, &panicked, &outlived);
         let work = keelstone_env::contain(move || Box::pin(work(context)));
         async move {
+            leads.set(1);
             let ended = match work {
                 Ok(work) => {
                     contained(async {

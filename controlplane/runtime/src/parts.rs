@@ -7,13 +7,14 @@ use std::{
 use keelstone_env::Env;
 use tokio::time::Instant;
 
-use crate::constants::RESTART_CALM_S;
+use crate::{constants::RESTART_CALM_S, Metrics};
 
 /// How the leading parts of a process fare, for its health checks and metrics. Cheap to clone; clones are the same.
 #[derive(Clone)]
 pub struct Parts {
     env: Env,
     by_name: Arc<Mutex<BTreeMap<String, Part>>>,
+    metrics: Metrics,
 }
 
 #[derive(Clone, Default)]
@@ -24,7 +25,11 @@ struct Part {
 
 impl Parts {
     pub fn new(env: &Env) -> Self {
-        Self { env: env.clone(), by_name: Arc::default() }
+        Self { env: env.clone(), by_name: Arc::default(), metrics: Metrics::default() }
+    }
+
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Part>> {
@@ -33,6 +38,7 @@ impl Parts {
 
     /// The part is there, and has not failed yet.
     pub(crate) fn begun(&self, name: &str) {
+        self.metrics.leading.with_label_values(&[name]).set(0);
         self.lock().entry(name.to_owned()).or_default();
     }
 

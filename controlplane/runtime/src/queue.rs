@@ -1,5 +1,5 @@
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -10,7 +10,10 @@ use tokio::{
     time::{sleep_until, Instant},
 };
 
-use crate::constants::{DELAY_S_MAX, QUEUE_KEYS_MAX, RETRY_MS_MAX, RETRY_MS_MIN};
+use crate::{
+    constants::{DELAY_S_MAX, QUEUE_KEYS_MAX, RETRY_MS_MAX, RETRY_MS_MIN},
+    metrics::{Metrics, QueueMeter},
+};
 
 /// A queue of keys to work on, with the rules of client-go's workqueue: a key that waits is not added twice;
 /// a key that is being worked on is not handed out a second time, but again after [`WorkQueue::done`] if it was
@@ -30,9 +33,10 @@ struct Inner {
 #[derive(Default)]
 struct State {
     ready: VecDeque<String>,
-    /// Keys that are to be worked on: those in `ready`, and those added while being worked on.
-    dirty: BTreeSet<String>,
-    processing: BTreeSet<String>,
+    /// Keys that are to be worked on: those in `ready`, and those added while being worked on. Here and
+    /// below, each with the time since when.
+    dirty: BTreeMap<String, Instant>,
+    processing: BTreeMap<String, Instant>,
     /// Keys to be added later, by due time and then in the order of adding.
     delayed: BTreeMap<(Instant, u64), String>,
     due: BTreeMap<String, (Instant, u64)>,
@@ -40,6 +44,7 @@ struct State {
     sequence: u64,
     overflowed: bool,
     closed: bool,
+    meter: Option<QueueMeter>,
 }
 
 impl WorkQueue {
@@ -53,13 +58,18 @@ impl WorkQueue {
         Self { env: env.clone(), keys_max: keys_max.max(1), inner: Arc::new(inner) }
     }
 
+    /// Shows this queue in the metrics from now on.
+    pub fn measure(&self, metrics: &Metrics, name: &str) {
+        self.lock().meter = Some(metrics.queue(name));
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a key to be worked on as soon as possible. False if the queue is full or closed.
     pub fn add(&self, key: impl Into<String>) -> bool {
-        let added = self.lock().add(key.into(), self.keys_max);
+        let added = self.lock().add(key.into(), self.env.now(), self.keys_max);
         self.inner.notify.notify_one();
         added
     }
@@ -80,6 +90,7 @@ impl WorkQueue {
         let key = key.into();
         let failures = {
             let mut state = self.lock();
+            state.meter.iter().for_each(|meter| meter.retries.inc());
             let failures = state.failures.entry(key.clone()).or_default();
             *failures = failures.saturating_add(1);
             *failures
@@ -104,10 +115,14 @@ impl WorkQueue {
             let notified = self.inner.notify.notified();
             let next_due = {
                 let mut state = self.lock();
-                state.promote(self.env.now());
+                let now = self.env.now();
+                state.promote(now);
                 if let Some(key) = state.ready.pop_front() {
-                    state.dirty.remove(&key);
-                    let is_free = state.processing.insert(key.clone());
+                    if let (Some(since), Some(meter)) = (state.dirty.remove(&key), &state.meter) {
+                        meter.waited.observe((now - since).as_secs_f64());
+                        meter.depth.set(state.dirty.len());
+                    }
+                    let is_free = state.processing.insert(key.clone(), now).is_none();
                     debug_assert!(is_free, "no two workers have one key");
                     if !state.ready.is_empty() {
                         // Another worker may be asleep: what it was woken for, this one may have taken.
@@ -135,9 +150,12 @@ impl WorkQueue {
     /// The work on a key has ended; if it was added meanwhile it is ready again.
     pub fn done(&self, key: &str) {
         let mut state = self.lock();
-        let was_taken = state.processing.remove(key);
-        debug_assert!(was_taken, "the work on {key} had begun");
-        if state.dirty.contains(key) {
+        let taken = state.processing.remove(key);
+        debug_assert!(taken.is_some(), "the work on {key} had begun");
+        if let (Some(since), Some(meter)) = (taken, &state.meter) {
+            meter.worked.observe((self.env.now() - since).as_secs_f64());
+        }
+        if state.dirty.contains_key(key) {
             state.ready.push_back(key.to_owned());
             drop(state);
             self.inner.notify.notify_one();
@@ -180,19 +198,23 @@ impl WorkQueue {
 }
 
 impl State {
-    fn add(&mut self, key: String, keys_max: usize) -> bool {
+    fn add(&mut self, key: String, now: Instant, keys_max: usize) -> bool {
         if self.closed {
             return false;
         }
-        if self.dirty.contains(&key) {
+        if self.dirty.contains_key(&key) {
             return true;
         }
         if self.dirty.len() >= keys_max {
             self.overflowed = true;
             return false;
         }
-        self.dirty.insert(key.clone());
-        if !self.processing.contains(&key) {
+        self.dirty.insert(key.clone(), now);
+        if let Some(meter) = &self.meter {
+            meter.adds.inc();
+            meter.depth.set(self.dirty.len());
+        }
+        if !self.processing.contains_key(&key) {
             self.ready.push_back(key);
         }
         debug_assert!(self.ready.len() <= self.dirty.len(), "a key waits once");
@@ -226,7 +248,7 @@ impl State {
             let key = entry.remove();
             self.due.remove(&key);
             // The bound was checked when the key was delayed.
-            self.add(key, usize::MAX);
+            self.add(key, now, usize::MAX);
         }
     }
 }
@@ -334,7 +356,7 @@ mod tests {
         for key in ["a", "b", "c", "d"] {
             queue.add(key);
         }
-        let mut got = BTreeSet::new();
+        let mut got = std::collections::BTreeSet::new();
         for worker in workers {
             got.insert(worker.await.unwrap().unwrap());
         }

@@ -22,6 +22,7 @@ mod framework;
 mod images;
 mod journal;
 mod judges;
+mod meter;
 mod node_info;
 mod nominations;
 mod owners;

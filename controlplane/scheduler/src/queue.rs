@@ -185,11 +185,9 @@ impl Queue {
         self.timed.first().map(|(at, _)| *at)
     }
 
-    #[cfg(test)]
     /// How many pods are active, in back-off and unschedulable (the figures of `scheduler_pending_pods`).
     pub fn pending(&self) -> (usize, usize, usize) {
-        let backoff = self.entries.values().filter(|entry| matches!(entry.stage, Stage::Backoff(_))).count();
-        (self.active.len(), backoff, self.timed.len() - backoff)
+        (self.active.len(), self.timed.len() - self.unschedulable.len(), self.unschedulable.len())
     }
 }
 

@@ -17,7 +17,7 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
-use keelstone_runtime::{ReconcileError, SharedInformers, WorkQueue};
+use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -52,6 +52,12 @@ impl GarbageCollector {
             client,
         };
         Self { informers: informers.clone(), collector }
+    }
+
+    /// Shows its queue in the metrics.
+    pub fn measured(self, metrics: &Metrics) -> Self {
+        self.collector.queue.measure(metrics, "garbage_collector_attempt_to_delete");
+        self
     }
 
     /// Runs until `stop`; dropping the future stops at once.

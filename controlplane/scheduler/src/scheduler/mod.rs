@@ -1,3 +1,7 @@
+//! The scheduler's loop: it takes a pod from the queue, decides, and has the decision carried out.
+
+mod changes;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{
@@ -10,18 +14,12 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
     storage::v1::StorageClass,
 };
-use keelstone_client::{
-    Client, EventRecorder, EventType, Object, ObjectRef, Patch, PatchOptions, StoreEvent, Subscription,
-};
+use keelstone_client::{Client, EventRecorder, EventType, Object, ObjectRef, Patch, PatchOptions, Subscription};
 use keelstone_env::{
-    bug::{self, Bug},
     contain,
     fault::{self, Point},
 };
-use keelstone_runtime::{
-    devices::{claims_of, place, Place},
-    LeaderContext, SharedInformers,
-};
+use keelstone_runtime::{LeaderContext, SharedInformers};
 use serde_json::json;
 use tokio::time::{sleep_until, Instant};
 
@@ -30,14 +28,14 @@ use crate::{
     cache::Cache,
     claim::bind_claims,
     constants::{BATCH_PODS_MAX, BINDINGS_MAX, DEFAULT_SCHEDULER, OTHERS_SYNC_S_MAX},
-    devices::{DeviceChange, DeviceChanges},
-    drivers::{DriverChange, DriverChanges},
+    devices::DeviceChanges,
+    drivers::DriverChanges,
     evict::{now, Evictions},
     framework::Plugin,
-    node_info::NodeInfo,
+    meter::Meter,
     owners::OwnerChanges,
     plugins::{choices, shares, useless},
-    pod_info::{is_terminal, node_of, nominated_node_of, scheduler_of, PodInfo},
+    pod_info::{nominated_node_of, scheduler_of, PodInfo},
     preemption::Preemption,
     profile::Profile,
     queue::Queue,
@@ -63,7 +61,7 @@ impl Default for SchedulerConfig {
 /// Assigns pods to nodes until leadership ends. It begins with lists of its own that a quorum confirms, so that
 /// what an earlier leader assigned is counted.
 pub async fn run(context: LeaderContext, config: SchedulerConfig) {
-    let scheduler = Scheduler::start(context.client, config).await;
+    let scheduler = Scheduler::start(context.client, Meter::new(context.metrics), config).await;
     tokio::select! {
         biased;
         () = context.stop.cancelled() => {}
@@ -77,6 +75,7 @@ enum Done {
         pod: Arc<PodInfo>,
         node: String,
         outcome: Outcome,
+        begun: Instant,
         /// What became of the pod's claims of devices: their uids and versions.
         decided: Vec<(String, u64)>,
     },
@@ -99,6 +98,7 @@ struct Scheduler {
     placers: BTreeMap<String, Placer>,
     cache: Cache,
     queue: Queue,
+    meter: Meter,
     pods: Subscription<Pod>,
     nodes: Subscription<Node>,
     namespaces: Subscription<Namespace>,
@@ -115,7 +115,7 @@ struct Scheduler {
 }
 
 impl Scheduler {
-    async fn start(client: Client, config: SchedulerConfig) -> Self {
+    async fn start(client: Client, meter: Meter, config: SchedulerConfig) -> Self {
         let informers = SharedInformers::new(&client);
         let (pods, nodes, namespaces) = (informers.store(), informers.store(), informers.store());
         let (claims, volumes, classes) = (informers.store(), informers.store(), informers.store());
@@ -137,6 +137,7 @@ impl Scheduler {
             placers: profiles.into_iter().map(placer).collect(),
             cache: Cache::default(),
             queue: Queue::default(),
+            meter,
             pods: pods.subscribe(),
             nodes: nodes.subscribe(),
             namespaces: namespaces.subscribe(),
@@ -170,6 +171,7 @@ impl Scheduler {
                     break;
                 }
             }
+            self.meter.queue(&self.queue);
             let now = self.now();
             if self.work.len() < BINDINGS_MAX && self.queue.has_ready(now) {
                 // Others may run, and what finished is taken note of, without waiting.
@@ -197,36 +199,6 @@ impl Scheduler {
         }
     }
 
-    /// Takes over all changes that there are: a decision is made on the newest state.
-    fn take_changes(&mut self) {
-        self.owners.take(&mut self.cache.snapshot.owners);
-        let drivers = self.drivers.follow(&mut self.cache.snapshot.drivers);
-        if self.devices.follow(&mut self.cache.snapshot.devices) || drivers {
-            self.queue.cluster_changed(self.now());
-        }
-        while let Some(change) = self.namespaces.try_next() {
-            self.namespace_changed(change);
-        }
-        while let Some(change) = self.nodes.try_next() {
-            self.node_changed(change);
-        }
-        while let Some(change) = self.classes.try_next() {
-            self.class_changed(change);
-        }
-        while let Some(change) = self.budgets.try_next() {
-            self.budget_changed(change);
-        }
-        while let Some(change) = self.volumes.try_next() {
-            self.volume_changed(change);
-        }
-        while let Some(change) = self.claims.try_next() {
-            self.claim_changed(change);
-        }
-        while let Some(change) = self.pods.try_next() {
-            self.pod_changed(change);
-        }
-    }
-
     /// Decides on one pod; false if none is waiting.
     fn decide_next(&mut self) -> bool {
         let now = self.now();
@@ -239,10 +211,13 @@ impl Scheduler {
             placer.rankings = Rankings::default();
             Decision::Nowhere(format!("the scheduler failed: {error}"), Preemption::Useless(String::new()))
         });
+        if matches!(decision, Decision::Nowhere(..)) {
+            self.meter.attempt(&pod, "unschedulable", self.client.env().now() - now);
+        }
         match decision {
             Decision::Node(node) => {
                 self.cache.assume(&pod, &node);
-                self.assign(pod, node);
+                self.assign(pod, node, now);
             }
             Decision::Nowhere(why, _) if !placer.preempts => {
                 self.make_room(pod, why, Preemption::Useless(String::new()))
@@ -253,7 +228,7 @@ impl Scheduler {
     }
 
     /// Has the pod's claims bound to what was chosen for them, and the pod to its node.
-    fn assign(&mut self, pod: Arc<PodInfo>, node: String) {
+    fn assign(&mut self, pod: Arc<PodInfo>, node: String, begun: Instant) {
         let snapshot = &mut self.cache.snapshot;
         let (choices, shares) = (choices(&pod, snapshot, &node), shares(&pod, snapshot, &node));
         for share in shares.iter().flatten() {
@@ -279,7 +254,7 @@ impl Scheduler {
             if let Outcome::Failed(_) = &outcome {
                 devices.give_back().await;
             }
-            Done::Binding { pod, node, outcome, decided: devices.decided() }
+            Done::Binding { pod, node, outcome, begun, decided: devices.decided() }
         };
         self.work.push(assigned.boxed());
     }
@@ -295,6 +270,7 @@ impl Scheduler {
             Preemption::Wait(_) => {}
             Preemption::Useless(_) => snapshot.withdraw(&pod.key),
             Preemption::Evict { node, victims } => {
+                self.meter.preemption(victims.len());
                 let outranked = snapshot.nominations().after(&pod, &node);
                 outranked.iter().for_each(|other| snapshot.withdraw(&other.key));
                 snapshot.nominate(pod.clone(), &node);
@@ -323,7 +299,13 @@ impl Scheduler {
 
     fn finish(&mut self, done: Done) {
         let (pod, node, outcome) = match done {
-            Done::Binding { pod, node, outcome, decided } => {
+            Done::Binding { pod, node, outcome, begun, decided } => {
+                let result = match outcome {
+                    Outcome::Bound => "scheduled",
+                    Outcome::Waits => "unschedulable",
+                    Outcome::Settled | Outcome::Failed(_) => "error",
+                };
+                self.meter.attempt(&pod, result, self.now() - begun);
                 decided.iter().for_each(|(uid, version)| self.cache.snapshot.devices.decided(uid, *version));
                 (pod, node, outcome)
             }
@@ -361,146 +343,6 @@ impl Scheduler {
             self.queue.remove(&pod.key);
         }
         self.queue.cluster_changed(self.now());
-    }
-
-    fn pod_changed(&mut self, change: StoreEvent<Pod>) {
-        match change {
-            StoreEvent::Added(pod) => self.take_pod(&pod),
-            StoreEvent::Updated { old, new } => {
-                if old.uid() != new.uid() {
-                    self.pod_gone(&old);
-                }
-                let freed =
-                    !node_of(&new).is_empty() && (is_terminal(&new) && !is_terminal(&old) || shrunk(&old, &new));
-                let lost_node = !nominated_node_of(&old).is_empty() && nominated_node_of(&new).is_empty();
-                if lost_node {
-                    self.cache.snapshot.withdraw(&new.key());
-                }
-                self.take_pod(&new);
-                if lost_node {
-                    self.queue.look_again(&new.key(), self.now());
-                }
-                if freed {
-                    self.queue.cluster_changed(self.now());
-                }
-            }
-            StoreEvent::Deleted(pod) => self.pod_gone(&pod),
-            StoreEvent::Resync => {
-                let store = self.pods.store().clone();
-                let mut known = self.queue.keys();
-                known.extend(self.cache.snapshot.placed_keys());
-                for key in known.iter().filter(|key| store.get(key).is_none()) {
-                    self.cache.remove_pod(key);
-                    self.queue.remove(key);
-                }
-                // Kubernetes 137308 put back: what was bound before this scheduler led is not in its cache.
-                let cold = bug::planted(Bug::SchedulerColdCache) && self.cache.snapshot.placed_keys().next().is_none();
-                let pods = store.list().into_iter().filter(|pod| !cold || node_of(pod).is_empty());
-                pods.for_each(|pod| self.take_pod(&pod));
-                self.queue.cluster_changed(self.now());
-            }
-        }
-    }
-
-    fn take_pod(&mut self, pod: &Arc<Pod>) {
-        let new_here = !node_of(pod).is_empty() && self.cache.snapshot.node_of_pod(&pod.key()).is_none();
-        self.cache.set_pod(pod);
-        if self.is_ours(pod) {
-            if !self.cache.is_assumed(pod) {
-                self.queue.add(Arc::new(PodInfo::new(pod.clone())), self.now());
-            }
-        } else {
-            self.queue.remove(&pod.key());
-            self.cache.snapshot.withdraw(&pod.key());
-            if new_here && has_labels(pod) {
-                // It may be what another pod wants to be near.
-                self.queue.cluster_changed(self.now());
-            }
-        }
-    }
-
-    fn pod_gone(&mut self, pod: &Pod) {
-        let key = pod.key();
-        self.queue.remove(&key);
-        if self.cache.remove_pod(&key) {
-            self.queue.cluster_changed(self.now());
-        }
-    }
-
-    /// The pod waits for this scheduler.
-    fn is_ours(&self, pod: &Pod) -> bool {
-        let spec = pod.spec.as_ref();
-        let gated = spec.and_then(|s| s.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty());
-        // Its claims are still being made.
-        let waits = claims_of(pod).iter().any(|claim| place(pod, claim) == Place::Missing);
-        let is_open = !gated && !waits;
-        self.placers.contains_key(scheduler_of(pod))
-            && node_of(pod).is_empty()
-            && is_open
-            && !is_terminal(pod)
-            && !pod.is_terminating()
-    }
-
-    fn node_changed(&mut self, change: StoreEvent<Node>) {
-        match change {
-            StoreEvent::Added(node) => self.cache.snapshot.set_node(node),
-            StoreEvent::Updated { old, new } => {
-                self.cache.snapshot.set_node(new.clone());
-                if !room_changed(&old, &new) {
-                    return;
-                }
-            }
-            StoreEvent::Deleted(node) => self.cache.snapshot.remove_node(node.name()),
-            StoreEvent::Resync => {
-                let store = self.nodes.store().clone();
-                let known: Vec<String> = self.cache.snapshot.nodes().map(|info| info.name.to_string()).collect();
-                let gone = known.iter().filter(|name| store.get(name).is_none());
-                gone.for_each(|name| self.cache.snapshot.remove_node(name));
-                store.list().into_iter().for_each(|node| self.cache.snapshot.set_node(node));
-            }
-        }
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn namespace_changed(&mut self, change: StoreEvent<Namespace>) {
-        let mut set = |namespace: &Namespace| {
-            let labels = namespace.metadata.labels.clone().unwrap_or_default();
-            self.cache.snapshot.set_namespace(namespace.name(), labels);
-        };
-        match change {
-            StoreEvent::Added(namespace) | StoreEvent::Updated { new: namespace, .. } => set(&namespace),
-            StoreEvent::Deleted(namespace) => self.cache.snapshot.remove_namespace(namespace.name()),
-            StoreEvent::Resync => self.namespaces.store().list().iter().for_each(|namespace| set(namespace)),
-        }
-    }
-
-    fn claim_changed(&mut self, change: StoreEvent<PersistentVolumeClaim>) {
-        self.cache.snapshot.storage.claims.take(change, self.claims.store());
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn volume_changed(&mut self, change: StoreEvent<PersistentVolume>) {
-        self.cache.snapshot.storage.volumes.take(change, self.volumes.store());
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn class_changed(&mut self, change: StoreEvent<StorageClass>) {
-        self.cache.snapshot.storage.classes.take(change, self.classes.store());
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn driver_changed(&mut self, change: DriverChange) {
-        self.drivers.take(change, &mut self.cache.snapshot.drivers);
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn device_changed(&mut self, change: DeviceChange) {
-        self.devices.take(change, &mut self.cache.snapshot.devices);
-        self.queue.cluster_changed(self.now());
-    }
-
-    fn budget_changed(&mut self, change: StoreEvent<PodDisruptionBudget>) {
-        self.cache.snapshot.budgets.take(change, self.budgets.store());
     }
 
     /// Says, in an event and in the pod's condition, why it has no node, and which one is being made free for it.
@@ -541,29 +383,4 @@ impl Scheduler {
             .boxed(),
         );
     }
-}
-
-fn has_labels(pod: &Pod) -> bool {
-    pod.metadata.labels.as_ref().is_some_and(|labels| !labels.is_empty())
-}
-
-/// A running pod asks for less than before, or its labels (which affinity looks at) are others.
-fn shrunk(old: &Pod, new: &Pod) -> bool {
-    old.metadata.labels != new.metadata.labels || old.spec != new.spec
-}
-
-/// A node's change may let pods in that it kept out.
-fn room_changed(old: &Node, new: &Node) -> bool {
-    let of = |node: &Node| {
-        let mut info = NodeInfo::new("");
-        info.set_node(Some(Arc::new(node.clone())));
-        (
-            info.allocatable.clone(),
-            info.pods_max,
-            info.taints().to_vec(),
-            info.is_unschedulable(),
-            info.labels().clone(),
-        )
-    };
-    of(old) != of(new)
 }

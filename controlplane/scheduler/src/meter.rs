@@ -1,0 +1,39 @@
+//! The scheduler's part of the metrics.
+
+use std::time::Duration;
+
+use keelstone_runtime::{Level, Metrics};
+
+use crate::{
+    pod_info::{scheduler_of, PodInfo},
+    queue::Queue,
+};
+
+pub struct Meter {
+    metrics: Metrics,
+    pending: [Level; 3],
+}
+
+impl Meter {
+    pub fn new(metrics: Metrics) -> Self {
+        Self {
+            pending: ["active", "backoff", "unschedulable"].map(|queue| Level::of(&metrics.pending_pods, queue)),
+            metrics,
+        }
+    }
+
+    pub fn queue(&self, queue: &Queue) {
+        self.pending.iter().zip(<[usize; 3]>::from(queue.pending())).for_each(|(level, pods)| level.set(pods));
+    }
+
+    /// `result` is `scheduled`, `unschedulable` or `error`.
+    pub fn attempt(&self, pod: &PodInfo, result: &str, took: Duration) {
+        let labels = [scheduler_of(&pod.pod), result];
+        self.metrics.schedule_attempts.with_label_values(&labels).inc();
+        self.metrics.attempt_duration.with_label_values(&labels).observe(took.as_secs_f64());
+    }
+
+    pub fn preemption(&self, victims: usize) {
+        self.metrics.preemption_victims.observe(victims as f64);
+    }
+}
