@@ -1,5 +1,6 @@
 use std::{net::Ipv4Addr, path::PathBuf};
 
+use ipnet::{IpNet, Ipv6Net};
 use keelstone_access::{admission::AdmissionConfig, authz::AuthorizationConfig};
 use keelstone_env::{ClientTls, ServerTls};
 use keelstone_storage::Encryption;
@@ -46,6 +47,8 @@ pub struct ApiServerConfig {
     pub api_audiences: Vec<String>,
     /// The addresses of Services.
     pub service_cidr: ServiceCidr,
+    /// The second range of a dual-stack cluster.
+    pub service_cidr_ipv6: Option<Ipv6Net>,
     /// Bootstrap tokens in kube-system authenticate their holders.
     pub bootstrap_tokens: bool,
     /// The ports of Services of type NodePort, both ends included.
@@ -67,6 +70,28 @@ pub struct ApiServerConfig {
 }
 
 impl ApiServerConfig {
+    /// Takes the ranges of `--service-cluster-ip-range`: one of IPv4, and after a comma one of IPv6.
+    ///
+    /// # Errors
+    /// A text that says which range is wrong.
+    pub fn set_service_ranges(&mut self, text: &str) -> Result<(), String> {
+        let (first, second) = text.split_once(',').map_or((text, None), |(first, second)| (first, Some(second)));
+        let ipv6 = |text: &str| {
+            let range = text.trim().parse::<Ipv6Net>().ok().filter(|range| range.prefix_len() <= 126);
+            range
+                .map(|range| range.trunc())
+                .ok_or_else(|| format!("{text:?} is not an IPv6 range such as fd00:96::/112"))
+        };
+        self.service_cidr = ServiceCidr::parse(first.trim())?;
+        self.service_cidr_ipv6 = second.map(ipv6).transpose()?;
+        Ok(())
+    }
+
+    pub(crate) fn service_ranges(&self) -> Vec<IpNet> {
+        let first = IpNet::new(Ipv4Addr::from(self.service_cidr.base).into(), self.service_cidr.bits);
+        first.into_iter().chain(self.service_cidr_ipv6.map(IpNet::V6)).collect()
+    }
+
     /// Defaults around the parts that have none.
     pub fn new(name: &str, service_account_key: &str) -> Self {
         Self {
@@ -86,6 +111,7 @@ impl ApiServerConfig {
             service_account_old_keys: Vec::new(),
             api_audiences: Vec::new(),
             service_cidr: ServiceCidr::default(),
+            service_cidr_ipv6: None,
             bootstrap_tokens: false,
             node_port_range: (30_000, 32_767),
             reads_in_flight_max: READS_IN_FLIGHT_MAX,

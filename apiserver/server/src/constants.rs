@@ -178,3 +178,6 @@ pub const AUDIT_TRIES_MAX: u32 = 5;
 /// How often other API servers are asked for their OpenAPI documents, and the largest document of theirs that is read.
 pub const OTHERS_OPENAPI_INTERVAL: Duration = Duration::from_secs(60);
 pub const OTHERS_DOCUMENT_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A Service that asks for no certain address gets one of the first 2 to the power of this number in a range.
+pub const RANGE_CHOSEN_BITS_MAX: u8 = 24;

@@ -167,7 +167,7 @@ fn build(
         client,
         webhooks: Webhooks::new(&env, &cacher, &lister),
         aggregation: Aggregation::new(&cacher),
-        pools: Pools::new(&env, &registry, &lister, config.service_cidr, config.node_port_range),
+        pools: Pools::new(&env, &registry, &lister, config.service_ranges(), config.node_port_range),
         definitions: Definitions::new(&cacher),
         served: Served::new(&registry, &format!("{}:{}", config.advertise_host, config.advertise_port)),
         metrics: Metrics::default(),

@@ -20,4 +20,5 @@ pub mod resource_quota;
 pub mod secret;
 pub mod service;
 pub mod service_account;
+pub mod service_families;
 mod service_validation;

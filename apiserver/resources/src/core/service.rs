@@ -2,7 +2,7 @@ use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use super::service_validation;
+use super::{service_families::settle_families, service_validation};
 use crate::check;
 use crate::columns::{self, column, wide, NONE, UNKNOWN};
 use crate::json::{
@@ -67,7 +67,7 @@ fn default_port(port: &mut Value) {
 }
 
 /// clusterIP and the first of clusterIPs are one field in two places.
-fn join_cluster_ips(spec: &mut Value) {
+pub(super) fn join_cluster_ips(spec: &mut Value) {
     let single = text(spec, "clusterIP").to_owned();
     let first = items(spec, "clusterIPs").first().and_then(Value::as_str).unwrap_or("").to_owned();
     if single.is_empty() && !first.is_empty() && !has(spec, "clusterIP") {
@@ -77,24 +77,16 @@ fn join_cluster_ips(spec: &mut Value) {
     }
 }
 
-/// What the server sets for the only family that it serves.
+/// The Service has neither an address nor a selector: its endpoints are written by hand, and may be of any family.
+pub(super) fn is_unmanaged(spec: &Value) -> bool {
+    text(spec, "clusterIP") == "None" && is_empty(spec, "selector")
+}
+
+/// The server settles the families when it allocates addresses. A Service that is written past it gets IPv4 here.
 fn default_families(spec: &mut Value) {
-    if text(spec, "type") == "ExternalName" {
-        return;
+    if text(spec, "type") != "ExternalName" && (is_empty(spec, "ipFamilies") || is_empty(spec, "ipFamilyPolicy")) {
+        settle_families(spec, None, false);
     }
-    // Who keeps its endpoints may give any.
-    let is_free = text(spec, "clusterIP") == "None" && is_empty(spec, "selector");
-    default_if_absent(spec, "ipFamilyPolicy", if is_free { "RequireDualStack" } else { "SingleStack" });
-    let is_dual = is_free && text(spec, "ipFamilyPolicy") != "SingleStack";
-    let families = match items(spec, "ipFamilies") {
-        [] if text(spec, "clusterIP").contains(':') => vec!["IPv6"],
-        [] if is_dual => vec!["IPv4", "IPv6"],
-        [] => vec!["IPv4"],
-        [one] if is_dual && one == "IPv4" => vec!["IPv4", "IPv6"],
-        [one] if is_dual && one == "IPv6" => vec!["IPv6", "IPv4"],
-        _ => return,
-    };
-    set(spec, "ipFamilies", json!(families));
 }
 
 /// Gives ports without a node port the one that the port of the same name had, if no other has it now.

@@ -114,24 +114,30 @@ fn check_addresses(object: &Value, kind: &str, causes: &mut Causes) {
             check::ip(causes, &format!("spec.clusterIPs[{index}]"), address);
         }
     }
+    if single == NONE && addresses.len() > 1 {
+        check::invalid(
+            causes,
+            "spec.clusterIPs",
+            at(object, "spec.clusterIPs"),
+            "'None' must be the first and only value",
+        );
+    }
     if kind == "ExternalName" {
+        for path in ["spec.ipFamilies", "spec.ipFamilyPolicy"].into_iter().filter(|path| !is_empty(object, path)) {
+            check::forbidden(causes, path, "may not be set for ExternalName services");
+        }
         return;
     }
-    // Only one family is served; a service that asks for two is refused, not served in part. One that is not served at all,
-    // because it has neither an address nor a selector, may have both.
-    if single == NONE && is_empty(object, "spec.selector") {
-        return;
+    if has(object, "spec.ipFamilyPolicy") {
+        let policies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
+        check::one_of(causes, "spec.ipFamilyPolicy", text(object, "spec.ipFamilyPolicy"), &policies);
     }
-    if has(object, "spec.ipFamilyPolicy") && text(object, "spec.ipFamilyPolicy") == "RequireDualStack" {
-        let detail = "this cluster is not configured for dual-stack services";
-        check::invalid(causes, "spec.ipFamilyPolicy", at(object, "spec.ipFamilyPolicy"), detail);
-    }
-    for (index, family) in items(object, "spec.ipFamilies").iter().enumerate() {
-        let path = format!("spec.ipFamilies[{index}]");
-        check::one_of(causes, &path, family.as_str().unwrap_or(""), &["IPv4", "IPv6"]);
-        if index > 0 {
-            let detail = "may only hold 1 value, as the cluster serves one family";
-            check::invalid(causes, &path, family, detail);
+    let families = items(object, "spec.ipFamilies");
+    for (index, family) in families.iter().enumerate() {
+        let (path, name) = (format!("spec.ipFamilies[{index}]"), family.as_str().unwrap_or(""));
+        check::one_of(causes, &path, name, &["IPv4", "IPv6"]);
+        if families[..index].contains(family) {
+            check::duplicate(causes, &path, name);
         }
     }
 }
@@ -218,12 +224,20 @@ pub fn update(new: &Value, old: &Value, causes: &mut Causes) {
             check::forbidden(causes, points, "may only be used when `spec.type` is 'LoadBalancer'");
         }
     }
+    let class = "spec.loadBalancerClass";
+    if [new, old].iter().all(|service| text(service, "spec.type") == "LoadBalancer") && at(new, class) != at(old, class)
+    {
+        check::invalid(causes, class, at(new, class), "may not change once set");
+    }
     let external = |object| text(object, "spec.type") == "ExternalName";
     if external(new) || external(old) || is_empty(old, "spec.clusterIP") {
         return;
     }
     if text(new, "spec.clusterIP") != text(old, "spec.clusterIP") {
         check::invalid(causes, "spec.clusterIPs[0]", at(new, "spec.clusterIPs"), "may not change once set");
+    }
+    if matches!((items(new, "spec.clusterIPs"), items(old, "spec.clusterIPs")), ([_, new], [_, old]) if new != old) {
+        check::invalid(causes, "spec.clusterIPs[1]", at(new, "spec.clusterIPs"), "may not change once set");
     }
 }
 

@@ -1,6 +1,7 @@
 //! Service addresses and node ports: one key of the store for each that is taken, so that masters which
 //! allocate at the same time cannot take the same one. Addresses are also objects of the API.
 
+mod items;
 mod owner;
 mod pool;
 mod records;

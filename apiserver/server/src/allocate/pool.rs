@@ -1,6 +1,7 @@
-use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
+use ipnet::IpNet;
 use keelstone_access::{Listed, Lister};
 use keelstone_env::Env;
 use keelstone_machinery::{
@@ -11,8 +12,8 @@ use keelstone_machinery::{
 use keelstone_registry::Registry;
 use keelstone_storage::{Freshness, ListOptions, Preconditions, Storage, StorageConfig, StoredObject, Update, Verdict};
 
-use super::{records::Records, Owner};
-use crate::{config::ServiceCidr, constants::ALLOCATION_TRIES_MAX};
+use super::{items::Items, records::Records, Owner};
+use crate::constants::ALLOCATION_TRIES_MAX;
 
 /// The group of allocations in the store; it is not served.
 const GROUP: &str = "allocations.keelstone";
@@ -20,9 +21,9 @@ const GROUP: &str = "allocations.keelstone";
 /// Where the items of a pool come from.
 #[derive(Clone)]
 enum Source {
-    /// The range that each cluster has, and those of its ServiceCIDRs.
+    /// The cluster's own range of each family, and the ranges of these families in its ServiceCIDRs.
     Addresses {
-        own: ServiceCidr,
+        own: Vec<IpNet>,
         lister: Arc<dyn Lister>,
         records: Records,
     },
@@ -30,52 +31,6 @@ enum Source {
         first: u16,
         last: u16,
     },
-}
-
-/// What a pool holds at a moment.
-#[derive(Clone, Debug)]
-enum Items {
-    Addresses(Vec<ServiceCidr>),
-    Ports { first: u16, last: u16 },
-}
-
-impl Items {
-    fn size(&self) -> u32 {
-        match self {
-            Self::Addresses(ranges) => ranges.iter().fold(0, |size, range| range.usable().saturating_add(size)),
-            Self::Ports { first, last } => u32::from(last.saturating_sub(*first)) + 1,
-        }
-    }
-
-    /// `index` is less than the size.
-    fn item(&self, mut index: u32) -> String {
-        match self {
-            Self::Addresses(ranges) => {
-                for range in ranges {
-                    if index < range.usable() {
-                        return range.address(index).to_string();
-                    }
-                    index -= range.usable();
-                }
-                String::new()
-            }
-            Self::Ports { first, .. } => (u32::from(*first) + index).to_string(),
-        }
-    }
-
-    fn contains(&self, item: &str) -> bool {
-        match self {
-            Self::Addresses(ranges) => {
-                item.parse::<Ipv4Addr>().is_ok_and(|address| ranges.iter().any(|range| range.contains(address)))
-            }
-            Self::Ports { first, last } => item.parse::<u16>().is_ok_and(|port| (*first..=*last).contains(&port)),
-        }
-    }
-
-    /// The first address is the `kubernetes` Service's: it is only given on demand.
-    fn is_reserved(&self, index: u32) -> bool {
-        matches!(self, Self::Addresses(_)) && index == 0
-    }
 }
 
 /// Service addresses or node ports.
@@ -108,7 +63,7 @@ impl Pools {
         env: &Env,
         registry: &Arc<Registry>,
         lister: &Arc<dyn Lister>,
-        own: ServiceCidr,
+        own: Vec<IpNet>,
         (first, last): (u16, u16),
     ) -> Self {
         let pool = |resource: &str, source| {
@@ -125,7 +80,7 @@ impl Pools {
 }
 
 /// The ranges of ServiceCIDRs from which addresses can be given.
-fn ranges(lister: &Arc<dyn Lister>) -> Vec<ServiceCidr> {
+fn ranges(lister: &Arc<dyn Lister>) -> Vec<IpNet> {
     let is_ready = |range: &Listed| {
         let mut conditions = range["status"]["conditions"].as_array().into_iter().flatten();
         let is_ready = conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
@@ -136,7 +91,7 @@ fn ranges(lister: &Arc<dyn Lister>) -> Vec<ServiceCidr> {
         let texts = range["spec"]["cidrs"].as_array().into_iter().flatten();
         texts.filter_map(|text| text.as_str().map(str::to_owned)).collect::<Vec<_>>()
     });
-    texts.filter_map(|text| ServiceCidr::parse(&text).ok()).collect()
+    texts.filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Removes an allocation that is still its owner's.
@@ -164,11 +119,20 @@ impl Pool {
     fn items(&self) -> Items {
         match &self.source {
             Source::Addresses { own, lister, .. } => {
-                let others = ranges(lister).into_iter().filter(|range| range != own);
-                Items::Addresses(std::iter::once(*own).chain(others).collect())
+                let is_served = |range: &IpNet| own.iter().any(|own| own.addr().is_ipv6() == range.addr().is_ipv6());
+                let others = ranges(lister).into_iter().filter(|range| is_served(range) && !own.contains(range));
+                Items::Addresses(own.iter().copied().chain(others).collect())
             }
             Source::Ports { first, last } => Items::Ports { first: *first, last: *last },
         }
+    }
+
+    /// The addresses of one family; `None` if the cluster has none.
+    pub fn of_family(&self, is_ipv6: bool) -> Option<Self> {
+        let mut pool = self.clone();
+        let Source::Addresses { own, .. } = &mut pool.source else { return None };
+        own.retain(|range| range.addr().is_ipv6() == is_ipv6);
+        (!own.is_empty()).then_some(pool)
     }
 
     /// The ranges, as messages name them.

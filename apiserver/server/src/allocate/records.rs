@@ -1,4 +1,7 @@
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, ListParams, NoHook, Registry, ResourceStore, WriteRequest};
@@ -35,8 +38,9 @@ impl Records {
     pub async fn add(&self, address: &str, owner: &Owner) -> ApiResult<Claim> {
         let Some(store) = self.store() else { return Ok(Claim::Taken) };
         let parent = json!({"resource": "services", "namespace": owner.namespace, "name": owner.name});
+        let family = if address.contains(':') { "IPv6" } else { "IPv4" };
         let object = json!({
-            "metadata": {"name": address, "labels": {MANAGED_BY: MANAGER, FAMILY: "IPv4"}}, "spec": {"parentRef": parent},
+            "metadata": {"name": address, "labels": {MANAGED_BY: MANAGER, FAMILY: family}}, "spec": {"parentRef": parent},
         });
         match store.create(&request(), "", object, &NoHook).await {
             Ok(_) => Ok(Claim::Taken),
@@ -67,15 +71,17 @@ impl Records {
     ///
     /// # Errors
     /// The store's.
-    pub async fn repair(&self, used: &[(String, Owner)], now_unix_s: i64) -> ApiResult<()> {
+    pub async fn repair(&self, used: &BTreeMap<String, Vec<Owner>>, now_unix_s: i64) -> ApiResult<()> {
         let Some(store) = self.store() else { return Ok(()) };
         let all = store.list("", &ListParams::default()).await?.objects;
         let there: BTreeSet<&str> = all.iter().map(|object| object.key()).collect();
-        for (address, owner) in used.iter().filter(|(address, _)| !there.contains(address.as_str())) {
-            self.add(address, owner).await?;
+        for (address, owners) in used.iter().filter(|(address, _)| !there.contains(address.as_str())) {
+            for owner in owners {
+                self.add(address, owner).await?;
+            }
         }
         for object in all.iter().map(|object| object.value()) {
-            let is_used = used.iter().any(|(address, owner)| address == meta::name(object) && is_of(object, owner));
+            let is_used = used.get(meta::name(object)).into_iter().flatten().any(|owner| is_of(object, owner));
             let created = meta::parse_rfc3339(meta::creation_timestamp(object)).map_or(0, |(seconds, _)| seconds);
             let is_old = now_unix_s - created >= ALLOCATION_GRACE_S;
             if meta::label(object, MANAGED_BY) == Some(MANAGER) && !is_used && is_old {

@@ -1,11 +1,9 @@
+use std::collections::BTreeMap;
+
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::Value;
 
-use super::{
-    pool::Pool,
-    service::{holds, node_ports},
-    Owner, Pools,
-};
+use super::{pool::Pool, service::held, Owner, Pools};
 use crate::constants::ALLOCATION_GRACE_S;
 
 /// Makes allocations and Services agree again: takes the addresses and ports that a Service shows and that are free,
@@ -21,9 +19,11 @@ pub async fn repair(pools: &Pools, services: &[&Value], now_unix_s: i64) -> ApiR
 
 async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i64) -> ApiResult<()> {
     let taken = pool.taken().await?;
+    let mut holders: BTreeMap<String, Vec<Owner>> = BTreeMap::new();
     for service in services {
-        for item in items(service, port).into_iter().filter(|item| pool.contains(item)) {
-            if !taken.contains_key(&item) {
+        for item in held(service, port) {
+            holders.entry(item.clone()).or_default().push(Owner::of(service, now_unix_s));
+            if !taken.contains_key(&item) && pool.contains(&item) {
                 tracing::info!(%item, service = meta::name(service), "a Service's address or port was not allocated: it is now");
                 pool.take(&item, &Owner::of(service, now_unix_s)).await?;
             }
@@ -32,7 +32,7 @@ async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i
     for item in taken.keys() {
         // A young allocation may belong to a Service that is being written just now.
         let orphan = |owner: Option<&Owner>| {
-            let used = services.iter().any(|s| holds(s, port, item) && owner.is_none_or(|o| o.is(s)));
+            let used = holders.get(item).into_iter().flatten().any(|holder| owner.is_none_or(|o| o.is_same(holder)));
             let young = owner.is_some_and(|o| now_unix_s - o.since_unix_s < ALLOCATION_GRACE_S);
             !used && !young
         };
@@ -42,20 +42,6 @@ async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i
         }
     }
     let Some(records) = pool.records() else { return Ok(()) };
-    let used = services
-        .iter()
-        .flat_map(|service| items(service, port).into_iter().map(|item| (item, Owner::of(service, now_unix_s))));
-    let used: Vec<(String, Owner)> = used.filter(|(item, _)| pool.contains(item)).collect();
-    records.repair(&used, now_unix_s).await
-}
-
-fn items(service: &Value, port: bool) -> Vec<String> {
-    if port {
-        return node_ports(service).iter().map(ToString::to_string).collect();
-    }
-    let address = service.pointer("/spec/clusterIP").and_then(Value::as_str).unwrap_or_default();
-    if address.is_empty() || address == "None" {
-        return Vec::new();
-    }
-    vec![address.to_owned()]
+    holders.retain(|item, _| pool.contains(item));
+    records.repair(&holders, now_unix_s).await
 }

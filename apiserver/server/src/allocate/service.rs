@@ -1,4 +1,7 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    net::IpAddr,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use keelstone_machinery::{
     field::{Causes, Path},
@@ -6,7 +9,7 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_resources::{has_health_port, keep_node_ports};
+use keelstone_resources::{has_health_port, keep_node_ports, settle_families};
 use keelstone_storage::{Freshness, Storage};
 use serde_json::{json, Value};
 
@@ -56,7 +59,7 @@ impl ServiceAllocation {
         if kind == "ExternalName" {
             return Ok(());
         }
-        self.allocate_address(service, old).await?;
+        self.allocate_addresses(service, old).await?;
         if kind == "NodePort" || kind == "LoadBalancer" {
             self.allocate_ports(service, old).await?;
         }
@@ -79,20 +82,34 @@ impl ServiceAllocation {
         self.take(&self.pools.ports, true, &wanted.to_string(), service, &path, json!(wanted)).await
     }
 
-    async fn allocate_address(&self, service: &mut Value, old: Option<&Value>) -> ApiResult<()> {
-        let wanted = address(service).unwrap_or_default().to_owned();
-        if wanted == HEADLESS || (!wanted.is_empty() && old.and_then(address) == Some(&wanted)) {
+    /// Gives the Service an address of each of its families.
+    async fn allocate_addresses(&self, service: &mut Value, old: Option<&Value>) -> ApiResult<()> {
+        let all = &self.pools.addresses;
+        let old_spec = old.map(|old| &old["spec"]).filter(|spec| spec["type"] != "ExternalName");
+        let causes = settle_families(&mut service["spec"], old_spec, all.of_family(true).is_some());
+        if !causes.is_empty() {
+            return Err(invalid(service, causes));
+        }
+        let spec = &service["spec"];
+        if spec["clusterIP"] == HEADLESS {
             return Ok(());
         }
         let path = Path::new("spec").child("clusterIPs");
-        let given = if wanted.is_empty() {
-            self.take_any(&self.pools.addresses, false, service).await?
-        } else {
-            self.take(&self.pools.addresses, false, &wanted, service, &path, json!([wanted])).await?;
-            wanted
-        };
-        service["spec"]["clusterIP"] = json!(given);
-        service["spec"]["clusterIPs"] = json!([given]);
+        for wanted in
+            held(service, false).into_iter().filter(|wanted| !old.is_some_and(|old| holds(old, false, wanted)))
+        {
+            self.take(all, false, &wanted, service, &path, spec["clusterIPs"].clone()).await?;
+        }
+        let mut addresses = spec["clusterIPs"].as_array().cloned().unwrap_or_default();
+        // Validation comes later, and refuses more than two families.
+        for family in spec["ipFamilies"].as_array().into_iter().flatten().take(2).skip(addresses.len()) {
+            let Some(pool) = all.of_family(family == "IPv6") else { break };
+            addresses.push(self.take_any(&pool, false, service).await?.into());
+        }
+        if spec["clusterIP"].as_str().is_none_or(str::is_empty) {
+            service["spec"]["clusterIP"] = json!(addresses.first());
+        }
+        service["spec"]["clusterIPs"] = addresses.into();
         Ok(())
     }
 
@@ -148,8 +165,7 @@ impl ServiceAllocation {
         let refuse = |why: String| {
             let mut causes = Causes::new();
             causes.invalid(path, shown.clone(), &why);
-            let kind = GroupKind { group: String::new(), kind: "Service".into() };
-            Err(ApiStatus::invalid(&kind, meta::name(service), causes))
+            Err(invalid(service, causes))
         };
         if !pool.contains(item) {
             let range = pool.range();
@@ -215,9 +231,8 @@ impl ServiceAllocation {
             namespace: meta::namespace(old).to_owned(),
             name: meta::name(old).to_owned(),
         };
-        let addresses = address(old).filter(|a| !a.is_empty() && *a != HEADLESS).map(|a| entry(false, a.to_owned()));
-        let ports = node_ports(old).into_iter().map(|p| entry(true, p.to_string()));
-        for one in addresses.into_iter().chain(ports) {
+        let of_pool = |port| held(old, port).into_iter().map(move |item| entry(port, item));
+        for one in of_pool(false).chain(of_pool(true)) {
             if !new.is_some_and(|new| holds(new, one.port, &one.item)) {
                 self.give_back(&one).await;
             }
@@ -244,17 +259,14 @@ impl ServiceAllocation {
     }
 }
 
-/// An update that leaves out what was allocated means to keep it.
+fn invalid(service: &Value, causes: Causes) -> ApiStatus {
+    ApiStatus::invalid(&GroupKind { group: String::new(), kind: "Service".into() }, meta::name(service), causes)
+}
+
+/// An update that leaves out the node ports means to keep them.
 fn keep_allocated(service: &mut Value, old: &Value) {
     let kind = |s: &Value| s["spec"]["type"].as_str().unwrap_or("ClusterIP").to_owned();
     let (new_kind, old_kind) = (kind(service), kind(old));
-    if new_kind != "ExternalName" && old_kind != "ExternalName" && address(service).is_none_or(str::is_empty) {
-        for key in ["clusterIP", "clusterIPs"] {
-            if let Some(held) = old["spec"].get(key) {
-                service["spec"][key] = held.clone();
-            }
-        }
-    }
     let with_ports = ["NodePort", "LoadBalancer"];
     if !with_ports.contains(&new_kind.as_str()) || !with_ports.contains(&old_kind.as_str()) {
         return;
@@ -269,20 +281,21 @@ fn health_port(service: &Value) -> Option<i64> {
     service["spec"][HEALTH_PORT].as_i64().filter(|port| *port != 0)
 }
 
-fn address(service: &Value) -> Option<&str> {
-    service.pointer("/spec/clusterIP")?.as_str()
-}
-
 /// All ports that a Service holds on the nodes.
-pub(super) fn node_ports(service: &Value) -> Vec<i64> {
+fn node_ports(service: &Value) -> Vec<i64> {
     let ports = service.pointer("/spec/ports").and_then(Value::as_array).into_iter().flatten();
     ports.filter_map(|p| p["nodePort"].as_i64()).filter(|p| *p != 0).chain(health_port(service)).collect()
 }
 
-pub(super) fn holds(service: &Value, port: bool, item: &str) -> bool {
+/// A Service's node ports or its addresses, as the pools write them: an IPv6 address has many spellings.
+pub(super) fn held(service: &Value, port: bool) -> Vec<String> {
     if port {
-        node_ports(service).iter().any(|p| p.to_string() == item)
-    } else {
-        address(service) == Some(item)
+        return node_ports(service).iter().map(ToString::to_string).collect();
     }
+    let addresses = service["spec"]["clusterIPs"].as_array().into_iter().flatten();
+    addresses.filter_map(|address| Some(address.as_str()?.parse::<IpAddr>().ok()?.to_string())).collect()
+}
+
+fn holds(service: &Value, port: bool, item: &str) -> bool {
+    held(service, port).iter().any(|own| own == item)
 }

@@ -6,7 +6,7 @@ use keelstone_resources::SYSTEM_PRIORITY_CLASSES;
 use serde_json::{json, Value};
 
 use super::{objects::create, ApiCaller};
-use crate::{config::ServiceCidr, flow};
+use crate::flow;
 
 const PRIORITIES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
 const RANGES: &str = "/apis/networking.k8s.io/v1/servicecidrs";
@@ -15,7 +15,7 @@ const RANGE: &str = "kubernetes";
 
 /// # Errors
 /// The first Status that is not "already there".
-pub async fn ensure(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> {
+pub async fn ensure(caller: &ApiCaller, ranges: &[ipnet::IpNet]) -> ApiResult<()> {
     for (name, value) in SYSTEM_PRIORITY_CLASSES {
         let whose = if name.contains("node") { "on its node" } else { "in the cluster" };
         let class = json!({
@@ -25,11 +25,21 @@ pub async fn ensure(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> {
         ensure_created(caller, PRIORITIES, &class).await?;
     }
     flow::ensure_defaults(caller).await?;
+    let ranges: Vec<String> = ranges.iter().map(ToString::to_string).collect();
     let range = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR",
-        "metadata": {"name": RANGE}, "spec": {"cidrs": [cidr.to_string()]},
+        "metadata": {"name": RANGE}, "spec": {"cidrs": ranges},
     });
-    ensure_created(caller, RANGES, &range).await
+    let path = format!("{RANGES}/{RANGE}");
+    match caller.read(&path).await? {
+        None => create(caller, RANGES, &range).await,
+        // The cluster has become dual-stack.
+        Some(mut stored) if ranges.len() > 1 && stored["spec"]["cidrs"] == json!(ranges[..1]) => {
+            stored["spec"] = range["spec"].clone();
+            caller.update(&path, &stored).await.map(drop)
+        }
+        Some(_) => Ok(()),
+    }
 }
 
 async fn ensure_created(caller: &ApiCaller, path: &str, object: &Value) -> ApiResult<()> {

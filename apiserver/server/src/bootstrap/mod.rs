@@ -42,7 +42,7 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
 
 async fn first_start(state: &State, caller: &ApiCaller) {
     loop {
-        match objects::ensure(caller, state.config.service_cidr).await {
+        match objects::ensure(caller, &state.config).await {
             Ok(()) => break,
             Err(error) => tracing::info!(%error, "the cluster's first objects cannot be written yet"),
         }
@@ -58,7 +58,7 @@ async fn repair_loop(state: &State, caller: &ApiCaller) {
             tracing::info!(%error, "the repair of addresses and ports was put off");
         }
         tokio::time::sleep(REPAIR_INTERVAL).await;
-        if let Err(error) = objects::ensure(caller, state.config.service_cidr).await {
+        if let Err(error) = objects::ensure(caller, &state.config).await {
             tracing::info!(%error, "the cluster's first objects cannot be checked now");
         }
     }

@@ -4,7 +4,10 @@ use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
 use super::{defaults, node_services, storage, ApiCaller};
-use crate::{config::ServiceCidr, constants::BOOTSTRAP_WRITES_MAX};
+use crate::{
+    config::{ApiServerConfig, ServiceCidr},
+    constants::BOOTSTRAP_WRITES_MAX,
+};
 
 const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-node-lease"];
 /// An operator sets this to "false" on a role that is to stay as it is.
@@ -15,7 +18,7 @@ const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 ///
 /// # Errors
 /// The first Status that is not "already there".
-pub async fn ensure(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> {
+pub async fn ensure(caller: &ApiCaller, config: &ApiServerConfig) -> ApiResult<()> {
     for name in NAMESPACES {
         if caller.read(&format!("/api/v1/namespaces/{name}")).await?.is_none() {
             let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
@@ -25,10 +28,10 @@ pub async fn ensure(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> {
     let roles = bootstrap_objects().into_iter().chain(node_services::roles());
     let ensured = roles.map(|wanted| async move { ensure_role(caller, &wanted).await });
     stream::iter(ensured).buffer_unordered(BOOTSTRAP_WRITES_MAX).try_collect::<()>().await?;
-    defaults::ensure(caller, cidr).await?;
-    ensure_service(caller, cidr).await?;
+    defaults::ensure(caller, &config.service_ranges()).await?;
+    ensure_service(caller, config.service_cidr).await?;
     storage::ensure_class(caller).await?;
-    node_services::ensure_dns(caller, cidr).await
+    node_services::ensure_dns(caller, config.service_cidr).await
 }
 
 /// Creates an object; that another master was faster is as good.

@@ -8,6 +8,7 @@ mod aggregation;
 mod audit;
 mod bodies;
 mod custom;
+mod dual_stack;
 mod fairness;
 mod flow_objects;
 mod golden;

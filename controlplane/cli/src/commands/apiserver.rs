@@ -1,7 +1,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
-use keelstone_apiserver::{ApiServer, ApiServerConfig, ServiceCidr};
+use keelstone_apiserver::{ApiServer, ApiServerConfig};
 use keelstone_env::{ClientTls, Env};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
@@ -33,7 +33,7 @@ pub struct ApiserverArguments {
     /// Its key.
     #[arg(long)]
     etcd_key_file: Option<PathBuf>,
-    /// The addresses of Services.
+    /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
     /// The configuration of admission plug-ins, as for kube-apiserver (docs/operating.md).
@@ -60,7 +60,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     config.listen = Some(arguments.listen.clone());
     config.tls = Some(pki.server(&arguments.name, "ca", false)?);
     config.node_client = Some(pki.client("kubelet-client", "ca")?);
-    config.service_cidr = ServiceCidr::parse(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
+    config.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     admission(&mut config.admission, arguments.admission_control_config_file.as_deref())?;
     arguments.access.apply(&mut config)?;
     config.encryption = encryption(arguments.encryption_provider_config.as_deref())?;

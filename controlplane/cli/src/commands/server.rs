@@ -1,7 +1,7 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::Args;
-use keelstone_apiserver::{ApiServerConfig, ServiceCidr};
+use keelstone_apiserver::ApiServerConfig;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
@@ -54,7 +54,7 @@ pub struct ServerArguments {
     /// All masters' API servers, host:port,...; the scheduler and the controllers fail over among them.
     #[arg(long, value_delimiter = ',')]
     masters: Vec<String>,
-    /// The addresses of Services.
+    /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
     #[command(flatten)]
@@ -132,7 +132,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     api.listen = Some(arguments.listen.clone());
     api.tls = Some(pki.server(&arguments.name, "ca", false)?);
     api.node_client = Some(pki.client("kubelet-client", "ca")?);
-    api.service_cidr = ServiceCidr::parse(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
+    api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
     api.admission.not_ready_toleration_s = toleration_s;
     api.admission.unreachable_toleration_s = toleration_s;

@@ -1,0 +1,138 @@
+//! Which address families a Service gets: `ipFamilyPolicy`, `ipFamilies` and `clusterIPs` constrain each other, and the cluster
+//! constrains all three. A cluster's first family is IPv4.
+
+use std::net::IpAddr;
+
+use keelstone_machinery::field::Causes;
+use serde_json::{json, Value};
+
+use super::service::{is_unmanaged, join_cluster_ips};
+use crate::check;
+use crate::json::{at, copy, default_if_zero, is_empty, items, set, text};
+
+const POLICY: &str = "ipFamilyPolicy";
+const FAMILIES: &str = "ipFamilies";
+const ADDRESSES: &str = "clusterIPs";
+const SINGLE: &str = "SingleStack";
+const REQUIRE: &str = "RequireDualStack";
+/// The lists with an item for each family, and what messages call one item and several.
+const LISTS: [(&str, &str, &str); 2] =
+    [(ADDRESSES, "cluster IP", "cluster IPs"), (FAMILIES, "IP family", "IP families")];
+
+/// Completes the families of a Service's `spec`, before it gets an address for each of them. Neither `spec` nor `old` is of type
+/// ExternalName. Returns what cannot be had.
+pub fn settle_families(spec: &mut Value, old: Option<&Value>, has_ipv6: bool) -> Causes {
+    let mut causes = Causes::new();
+    if let Some(old) = old {
+        carry_over(spec, old);
+        // A Service stays as it is when the cluster gains or loses a family.
+        if [POLICY, FAMILIES, ADDRESSES].iter().all(|key| at(spec, key) == at(old, key))
+            && is_unmanaged(spec) == is_unmanaged(old)
+        {
+            return causes;
+        }
+        release_second(spec, old, &mut causes);
+    }
+    join_cluster_ips(spec);
+    let is_unmanaged = is_unmanaged(spec);
+    default_if_zero(spec, POLICY, if is_unmanaged { REQUIRE } else { SINGLE });
+    let served: &[&str] = if has_ipv6 || is_unmanaged { &["IPv4", "IPv6"] } else { &["IPv4"] };
+    check_policy(spec, served, &mut causes);
+    let mut families = named_families(spec, served, &mut causes);
+    let wanted = if text(spec, POLICY) == SINGLE { 1 } else { served.len() };
+    for family in served {
+        if families.len() < wanted && !families.iter().any(|named| named == family) {
+            families.push(json!(family));
+        }
+    }
+    set(spec, FAMILIES, families);
+    causes
+}
+
+/// An update keeps the fields that it leaves out. A client that knows only `clusterIP` changes the list with it.
+fn carry_over(spec: &mut Value, old: &Value) {
+    // Such a Service's families were chosen for the kind of Service that it was.
+    let keys = if is_unmanaged(old) && !is_empty(spec, "selector") {
+        &["clusterIP"][..]
+    } else {
+        &["clusterIP", POLICY, FAMILIES]
+    };
+    for key in keys.iter().chain(&[ADDRESSES]) {
+        if is_empty(spec, key) {
+            copy(spec, old, key);
+        }
+    }
+    if at(spec, "clusterIP") != at(old, "clusterIP") && at(spec, ADDRESSES) == at(old, ADDRESSES) {
+        set(spec, ADDRESSES, json!([at(spec, "clusterIP")]));
+    }
+}
+
+/// The second family goes when the policy becomes SingleStack, and in no other way.
+fn release_second(spec: &mut Value, old: &Value, causes: &mut Causes) {
+    for (key, item, _) in LISTS {
+        let [first, _] = items(old, key) else { continue };
+        if text(spec, POLICY) == SINGLE && at(spec, key) == at(old, key) {
+            set(spec, key, json!([first]));
+        } else if text(spec, POLICY) != SINGLE && items(spec, key).len() == 1 {
+            refuse_policy(spec, &format!("must be 'SingleStack' to release the secondary {item}"), causes);
+        }
+    }
+}
+
+fn check_policy(spec: &Value, served: &[&str], causes: &mut Causes) {
+    for (_, _, several) in LISTS.iter().filter(|(key, ..)| text(spec, POLICY) == SINGLE && items(spec, key).len() > 1) {
+        refuse_policy(
+            spec,
+            &format!("must be 'RequireDualStack' or 'PreferDualStack' when multiple {several} are specified"),
+            causes,
+        );
+    }
+    if text(spec, POLICY) == REQUIRE && served.len() < 2 {
+        refuse_policy(spec, "this cluster is not configured for dual-stack services", causes);
+    }
+}
+
+fn refuse_policy(spec: &Value, why: &str, causes: &mut Causes) {
+    check::invalid(causes, "spec.ipFamilyPolicy", at(spec, POLICY), why);
+}
+
+/// The families that the Service names, followed by those of its further addresses.
+fn named_families(spec: &Value, served: &[&str], causes: &mut Causes) -> Vec<Value> {
+    let mut families = items(spec, FAMILIES).to_vec();
+    if let Some(index) = families.iter().position(|family| family == "IPv6").filter(|_| !served.contains(&"IPv6")) {
+        check::invalid(
+            causes,
+            &format!("spec.ipFamilies[{index}]"),
+            &families[index],
+            "not configured on this cluster",
+        );
+    }
+    let all = at(spec, ADDRESSES);
+    for (index, address) in items(spec, ADDRESSES).iter().enumerate() {
+        let (path, written) = (format!("spec.clusterIPs[{index}]"), address.as_str().unwrap_or_default());
+        let family = match written.parse() {
+            Ok(IpAddr::V4(_)) => "IPv4",
+            Ok(IpAddr::V6(_)) => "IPv6",
+            Err(_) if index == 0 && written == "None" => break,
+            Err(_) => {
+                check::ip(causes, &path, written);
+                break;
+            }
+        };
+        match families.get(index).and_then(Value::as_str) {
+            Some(named) if named == family => {}
+            Some(named) => check::invalid(
+                causes,
+                &path,
+                address,
+                &format!("expected an {named} value as indicated by `ipFamilies[{index}]`"),
+            ),
+            None if families.iter().any(|named| named == family) => {
+                check::invalid(causes, "spec.clusterIPs", all, "may specify no more than one IP for each IP family");
+            }
+            None if served.contains(&family) => families.push(json!(family)),
+            None => check::invalid(causes, &path, all, &format!("{family} is not configured on this cluster")),
+        }
+    }
+    families
+}
