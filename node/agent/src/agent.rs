@@ -20,7 +20,7 @@ use crate::{
     logs, metrics, node_status,
     objects::Objects,
     plugins,
-    pod::{asked, lock, status, with_given, Failure},
+    pod::{add_second_family, asked, lock, status, with_given, Failure},
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
     server,
@@ -202,7 +202,16 @@ impl Shared {
         let worker = self.state().workers.get(pod.uid()).cloned();
         let memory = worker.map(|worker| lock(&worker.memory).clone()).unwrap_or_default();
         let sandboxes = memory.seen.clone().unwrap_or_else(|| self.sandboxes_of(pod.uid()));
-        status(pod, &sandboxes, &memory, &self.config.address, self.now_unix_s())
+        let mut status = status(pod, &sandboxes, &memory, &self.config.address, self.now_unix_s());
+        let of_pod = self.addresses_of(sandboxes.iter().find(|s| Some(&s.ip) == status.pod_ip.as_ref()));
+        add_second_family(&mut status, pod, of_pod.get(1), self.config.settings.address_ipv6.as_ref());
+        status
+    }
+
+    /// A sandbox's address of each family; none on the host's network.
+    pub fn addresses_of(&self, sandbox: Option<&SandboxState>) -> Vec<String> {
+        let Some(sandbox) = sandbox.filter(|sandbox| !sandbox.ip.is_empty()) else { return Vec::new() };
+        std::iter::once(sandbox.ip.clone()).chain(self.runtime.second_address(&sandbox.id)).collect()
     }
 
     /// Looks at the runtime now and returns when that is done.

@@ -31,9 +31,19 @@ pub struct AgentConfig {
     pub settings: Settings,
 }
 
+impl AgentConfig {
+    /// The node's address of each family.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        std::iter::once(&self.address).chain(&self.settings.address_ipv6).cloned().collect()
+    }
+}
+
 /// What an operator may set of the node's service to its pods. The defaults are the kubelet's.
 #[derive(Clone, Debug)]
 pub struct Settings {
+    /// The second address of a dual-stack node, and the second range of its pods.
+    pub address_ipv6: Option<String>,
+    pub pod_cidr_ipv6: Option<String>,
     /// The resolver's file that pods follow. Without one it is the machine's, or what stands behind it where that only
     /// names the machine itself (systemd-resolved).
     pub resolv_conf: Option<PathBuf>,
@@ -65,6 +75,8 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
+            address_ipv6: None,
+            pod_cidr_ipv6: None,
             resolv_conf: None,
             static_pods: None,
             network_gate: None,

@@ -12,12 +12,12 @@ use crate::{config::AgentConfig, materials::MaterialError};
 ///
 /// # Errors
 /// If the field is not one that the downward API has.
-pub fn pod_field(config: &AgentConfig, pod: &Pod, path: &str, pod_ip: &str) -> Result<String, MaterialError> {
+pub fn pod_field(config: &AgentConfig, pod: &Pod, path: &str, pod_ips: &[String]) -> Result<String, MaterialError> {
     let all = |map: &Option<BTreeMap<String, String>>| {
         let lines = map.iter().flatten().map(|(k, v)| format!("{k}={}", quoted(v)));
         lines.collect::<Vec<_>>().join("\n")
     };
-    let address = if pod_ip.is_empty() { config.address.as_str() } else { pod_ip };
+    let addresses = if pod_ips.is_empty() { &config.addresses() } else { pod_ips };
     let text = match path {
         "metadata.name" => pod.name().to_owned(),
         "metadata.namespace" => pod.namespace().to_owned(),
@@ -26,8 +26,10 @@ pub fn pod_field(config: &AgentConfig, pod: &Pod, path: &str, pod_ip: &str) -> R
         "metadata.annotations" => all(&pod.metadata.annotations),
         "spec.nodeName" => config.node_name.clone(),
         "spec.serviceAccountName" => pod.spec.as_ref().and_then(|s| s.service_account_name.clone()).unwrap_or_default(),
-        "status.podIP" | "status.podIPs" => address.to_owned(),
-        "status.hostIP" | "status.hostIPs" => config.address.clone(),
+        "status.podIP" => addresses[0].clone(),
+        "status.podIPs" => addresses.join(","),
+        "status.hostIP" => config.address.clone(),
+        "status.hostIPs" => config.addresses().join(","),
         _ => {
             let named = |prefix: &str, map: &Option<BTreeMap<String, String>>| {
                 let key = path.strip_prefix(prefix)?.strip_prefix("['")?.strip_suffix("']")?;

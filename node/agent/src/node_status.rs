@@ -134,7 +134,8 @@ fn new_node(shared: &Shared) -> Node {
         },
         spec: Some(NodeSpec {
             pod_cidr: Some(config.pod_cidr.clone()).filter(|c| !c.is_empty()),
-            pod_cidrs: Some(vec![config.pod_cidr.clone()]).filter(|_| !config.pod_cidr.is_empty()),
+            pod_cidrs: Some([&config.pod_cidr].into_iter().chain(&config.settings.pod_cidr_ipv6).cloned().collect())
+                .filter(|_| !config.pod_cidr.is_empty()),
             ..NodeSpec::default()
         }),
         status: None,
@@ -192,7 +193,14 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
     }
     let address = |kind: &str, address: &str| NodeAddress { type_: kind.into(), address: address.into() };
     NodeStatus {
-        addresses: Some(vec![address("InternalIP", &config.address), address("Hostname", &config.node_name)]),
+        addresses: Some(
+            config
+                .addresses()
+                .iter()
+                .map(|ip| address("InternalIP", ip))
+                .chain([address("Hostname", &config.node_name)])
+                .collect(),
+        ),
         capacity: Some(capacity),
         allocatable: Some(allocatable),
         conditions: Some(conditions),

@@ -109,9 +109,9 @@ impl Worker {
         attempt: u32,
     ) -> Result<(SandboxSpec, ContainerSpec), StartError> {
         let (shared, pod, sandboxes) = (&self.shared, &look.pod, &look.sandboxes);
-        let pod_ip = sandboxes.iter().find(|s| s.id == sandbox_id).map(|s| s.ip.clone()).unwrap_or_default();
+        let pod_ips = shared.addresses_of(sandboxes.iter().find(|s| s.id == sandbox_id));
         let live = sandboxes.iter().flat_map(|s| &s.containers).any(ContainerState::is_running);
-        let mut spec = materials::container_spec(shared, pod, container, &pod_ip, attempt, live).await?;
+        let mut spec = materials::container_spec(shared, pod, container, &pod_ips, attempt, live).await?;
         let sandbox = materials::sandbox_spec(shared, pod, 0)?;
         if let Some(target) = target(pod, &container.name) {
             let running = running(sandboxes, target);
@@ -125,8 +125,9 @@ impl Worker {
         }
         shared.images.fetch(shared, pod, &sandbox, &spec).await?;
         // Empty on the host's network, to which no rules apply.
-        if let (Some(gate), Ok(address)) = (&shared.config.settings.network_gate, pod_ip.parse()) {
-            gate.cover(pod.namespace(), pod.name(), &[address]).await;
+        let addresses: Vec<_> = pod_ips.iter().filter_map(|ip| ip.parse().ok()).collect();
+        if let Some(gate) = shared.config.settings.network_gate.as_ref().filter(|_| !addresses.is_empty()) {
+            gate.cover(pod.namespace(), pod.name(), &addresses).await;
         }
         if spec.image_pull_policy == "Always" {
             // It has just been asked for.

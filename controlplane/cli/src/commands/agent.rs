@@ -27,6 +27,9 @@ pub struct AgentArguments {
     /// The node's address; the agent's server listens on it.
     #[arg(long)]
     pub address: String,
+    /// The IPv6 address of a dual-stack node.
+    #[arg(long)]
+    pub address_ipv6: Option<std::net::Ipv6Addr>,
     /// The port of the agent's server.
     #[arg(long, default_value_t = 10250)]
     port: u16,
@@ -51,6 +54,9 @@ pub struct AgentArguments {
     /// The addresses of the node's pods, as a.b.c.0/24.
     #[arg(long, default_value = "10.88.1.0/24")]
     pod_cidr: String,
+    /// Their IPv6 addresses on a dual-stack node, as the runtime's network gives them.
+    #[arg(long, requires = "address_ipv6")]
+    pod_cidr_ipv6: Option<ipnet::Ipv6Net>,
     /// The bridge of the node's pods, for `process`.
     #[arg(long, default_value = "keelstone0")]
     bridge: String,
@@ -163,6 +169,8 @@ fn config(arguments: &AgentArguments, credentials: &Credentials, parts: &Parts) 
         }),
         clock: AgentClock { observe_every: Duration::from_millis(keelstone_agent::constants::OBSERVE_EVERY_MS) },
         settings: Settings {
+            address_ipv6: arguments.address_ipv6.map(|address| address.to_string()),
+            pod_cidr_ipv6: arguments.pod_cidr_ipv6.map(|range| range.to_string()),
             resolv_conf: arguments.resolv_conf.clone(),
             static_pods: arguments.static_pods.clone(),
             plugin_dir: arguments.kubelet_dir.clone(),

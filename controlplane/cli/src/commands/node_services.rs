@@ -148,16 +148,17 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
         let own = env.clone();
         keep(env, "cluster DNS", move || keelstone_dns::run(own.clone(), client.clone(), config.clone()));
     }
+    let addresses: Vec<IpAddr> =
+        arguments.address.parse().into_iter().chain(arguments.address_ipv6.map(IpAddr::V6)).collect();
     if services.pod_routes {
         let client = credentials.client(env)?.named("keelstone-routes");
-        let (address, cluster) = (arguments.address.parse().into_iter().collect(), services.cluster_cidr.clone());
-        pod_routes(env, client, address, cluster);
+        pod_routes(env, client, addresses.clone(), services.cluster_cidr.clone());
     }
     if let Some(gate) = parts.proxy {
         let client = credentials.client(env)?.named("keelstone-proxy");
         let mut config =
             ProxyConfig::new(&arguments.name, services.cluster_cidr.clone(), services.service_cidr.clone());
-        config.node_addresses = arguments.address.parse().into_iter().collect();
+        config.node_addresses = addresses;
         config.policies = Some(gate);
         keep(env, "service proxy", move || keelstone_proxy::run(client.clone(), config.clone()));
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use keelstone_agent::containerd::{self, Containerd};
 
 use super::{
-    network,
+    ipv6, network,
     process::Processes,
     spec::{ClusterSpec, WorkerSpec},
 };
@@ -34,8 +34,8 @@ pub fn ingress_name(worker: &str) -> String {
 /// The container runtime of a worker.
 pub fn containerd_of(dir: &Path, spec: &ClusterSpec, worker: &WorkerSpec) -> Containerd {
     let containerd = Containerd::new(dir, &worker.name, &worker.pod_cidr);
-    match spec.network {
-        Some(_) => containerd.routed(),
+    match &spec.network {
+        Some(network) => containerd.routed().with_ipv6(network.dual_stack.then(|| ipv6::pod_cidr(worker))),
         None => containerd,
     }
 }

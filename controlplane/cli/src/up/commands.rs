@@ -39,6 +39,9 @@ pub struct UpArguments {
     /// machine has containerd, else process).
     #[arg(long, default_value = "auto")]
     runtime: String,
+    /// Gives the nodes, pods and Services of a new cluster IPv6 addresses beside the IPv4 ones (root, cri).
+    #[arg(long)]
+    dual_stack: bool,
     /// Kubernetes' periods (a node is lost after 50 s, its pods after 300 s more) instead of short ones.
     #[arg(long)]
     default_timings: bool,
@@ -102,6 +105,12 @@ pub async fn up(arguments: UpArguments) -> Result<(), Failure> {
             spec
         }
     };
+    if arguments.dual_stack && !spec.network.as_ref().is_some_and(|network| network.dual_stack) {
+        return Err(Failure::Usage(format!(
+            "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
+            dir.display()
+        )));
+    }
     let cluster = Cluster {
         pki: Pki::open(&dir.join("pki"))?,
         processes: Processes::new(&dir)?,
@@ -133,6 +142,9 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Failure> {
         "cri" | "process" | "hollow" => arguments.runtime.clone(),
         other => return Err(Failure::Usage(format!("--runtime {other}: it is auto, cri, process or hollow"))),
     };
+    if arguments.dual_stack && runtime != "cri" {
+        return Err(Failure::Usage("--dual-stack needs the runtime cri".into()));
+    }
     if runtime == "hollow" {
         println!("the hollow runtime only pretends to run containers");
     }
@@ -146,7 +158,8 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Failure> {
     };
     if wanted.runtime != "hollow" && geteuid().is_root() {
         wanted.network = Network::free(dir).map_err(no_network).ok();
-        let spec = planned(&wanted)?;
+        let mut spec = planned(&wanted)?;
+        spec.network.iter_mut().for_each(|network| network.dual_stack = arguments.dual_stack);
         let Some(network) = &spec.network else { return Ok(spec) };
         match network::make(dir, network, &spec).map(drop) {
             Ok(()) => return Ok(spec),

@@ -4,6 +4,7 @@ use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_of, Cluster},
+    ipv6,
     spec::{MasterSpec, WorkerSpec},
 };
 
@@ -32,6 +33,9 @@ impl Cluster {
         ]);
         if let Some(network) = &self.spec.network {
             all.extend(flags(&[("--load-balancer-range", network.load_balancers())]));
+            if network.dual_stack {
+                all.extend(flags(&[("--service-cluster-ip-range", ipv6::SERVICE_RANGES.into())]));
+            }
         }
         if let Some(plan) = &self.perturbation {
             all.extend(flags(&[("--perturbation", plan.display().to_string())]));
@@ -76,6 +80,14 @@ impl Cluster {
             ]),
             None => flags(&[("--service-proxy", "none".into()), ("--dns", "none".into())]),
         });
+        if let Some(network) = self.spec.network.as_ref().filter(|network| network.dual_stack) {
+            all.extend(flags(&[
+                ("--address-ipv6", ipv6::address(worker.address)),
+                ("--pod-cidr-ipv6", ipv6::pod_cidr(worker)),
+                ("--cluster-cidr", ipv6::cluster_cidr(network.gateway)),
+                ("--service-cidr", ipv6::SERVICE_RANGES.into()),
+            ]));
+        }
         if self.spec.runtime == "cri" {
             let containerd = containerd_of(&self.dir, &self.spec, worker);
             all.extend(flags(&[

@@ -4,6 +4,7 @@ mod cluster;
 mod commands;
 mod credentials;
 mod flags;
+mod ipv6;
 mod network;
 mod process;
 mod ready;

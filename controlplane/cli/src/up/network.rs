@@ -14,7 +14,10 @@ use keelstone_agent::containerd;
 use keelstone_programs::{ip, run};
 use serde::{Deserialize, Serialize};
 
-use super::spec::{ClusterSpec, WorkerSpec};
+use super::{
+    ipv6,
+    spec::{ClusterSpec, WorkerSpec},
+};
 
 /// The second byte of the addresses of all clusters' nodes.
 const NODES: u8 = 87;
@@ -34,6 +37,9 @@ pub struct Network {
     pub gateway: Ipv4Addr,
     pub node_cidr: String,
     pub cluster_cidr: String,
+    /// Nodes, pods and Services have IPv6 addresses, too.
+    #[serde(default)]
+    pub dual_stack: bool,
 }
 
 impl Network {
@@ -43,6 +49,7 @@ impl Network {
             gateway: node_address(number, 1),
             node_cidr: format!("10.{NODES}.{number}.0/24"),
             cluster_cidr: format!("10.{number}.0.0/16"),
+            dual_stack: false,
         }
     }
 
@@ -50,6 +57,9 @@ impl Network {
     pub fn load_balancers(&self) -> String {
         let [a, b, c, _] = self.gateway.octets();
         let [first, last] = LOAD_BALANCERS.map(|last| Ipv4Addr::new(a, b, c, last));
+        if self.dual_stack {
+            return format!("{first}-{last},{}-{}", ipv6::address(first), ipv6::address(last));
+        }
         format!("{first}-{last}")
     }
 
@@ -154,6 +164,9 @@ fn machine_settings(dir: &Path, network: &Network, spec: &ClusterSpec) -> String
         text.push_str(&format!("link set {} master {bridge} up\n", namespace(dir, &worker.name)));
         text.push_str(&format!("route replace {} via {}\n", worker.pod_cidr, worker.address));
     }
+    if network.dual_stack {
+        text.push_str(&ipv6::settings(spec, network.gateway, network.gateway.into(), &bridge));
+    }
     text
 }
 
@@ -169,6 +182,9 @@ fn worker_settings(dir: &Path, network: &Network, spec: &ClusterSpec, worker: &W
     );
     for other in spec.workers.iter().filter(|other| other.name != worker.name) {
         text.push_str(&format!("route replace {} via {}\n", other.pod_cidr, other.address));
+    }
+    if network.dual_stack {
+        text.push_str(&ipv6::settings(spec, network.gateway, worker.address, "eth0"));
     }
     text
 }
@@ -213,9 +229,12 @@ pub fn make<'a>(dir: &Path, network: &Network, spec: &'a ClusterSpec) -> io::Res
     batch(None, &machine_settings(dir, network, spec))?;
     for worker in &spec.workers {
         let name = namespace(dir, &worker.name);
-        batch(Some(&name), &worker_settings(dir, network, spec, worker))?;
         let inside = format!("--net={}", namespace_file(dir, &worker.name).display());
         run("nsenter", &[&inside, "--", "sh", "-c", &format!("echo 1 >{FORWARDING}")], "")?;
+        if network.dual_stack {
+            run("nsenter", &[&inside, "--", "sh", "-c", ipv6::KERNEL_SETTINGS], "")?;
+        }
+        batch(Some(&name), &worker_settings(dir, network, spec, worker))?;
     }
     if fs::read_to_string(FORWARDING)?.trim() != "1" {
         fs::write(FORWARDING, "1")?;

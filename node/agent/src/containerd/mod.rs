@@ -75,6 +75,7 @@ pub struct Containerd {
     dir: PathBuf,
     worker: String,
     pod_cidr: String,
+    pod_cidr_ipv6: Option<String>,
     masquerade: bool,
 }
 
@@ -86,6 +87,7 @@ impl Containerd {
             dir: cluster_dir.join(worker).join("containerd"),
             worker: worker.to_owned(),
             pod_cidr: pod_cidr.to_owned(),
+            pod_cidr_ipv6: None,
             masquerade: true,
         }
     }
@@ -94,6 +96,12 @@ impl Containerd {
     #[must_use]
     pub fn routed(self) -> Self {
         Self { masquerade: false, ..self }
+    }
+
+    /// Its pods get an address of this IPv6 range, too.
+    #[must_use]
+    pub fn with_ipv6(self, pod_cidr_ipv6: Option<String>) -> Self {
+        Self { pod_cidr_ipv6, ..self }
     }
 
     /// Sockets have short paths (108 bytes), so it lies outside the cluster's folder.
@@ -124,13 +132,16 @@ impl Containerd {
         fs::create_dir_all(&cni)?;
         fs::create_dir_all(self.run_dir())?;
         let bridge = bridge(&self.cluster_dir, &self.worker);
+        let families = [&self.pod_cidr].into_iter().chain(&self.pod_cidr_ipv6).zip(["0.0.0.0/0", "::/0"]);
+        let (ranges, routes): (Vec<_>, Vec<_>) =
+            families.map(|(own, all)| (serde_json::json!([{"subnet": own}]), serde_json::json!({"dst": all}))).unzip();
         let network = serde_json::json!({
             "cniVersion": "0.4.0",
             "name": self.network(),
             "plugins": [
                 {"type": "bridge", "bridge": bridge, "isGateway": true, "ipMasq": self.masquerade, "hairpinMode": true,
                  "ipam": {"type": "host-local", "dataDir": self.dir.join("ipam"),
-                          "ranges": [[{"subnet": self.pod_cidr}]], "routes": [{"dst": "0.0.0.0/0"}]}},
+                          "ranges": ranges, "routes": routes}},
                 {"type": "portmap", "capabilities": {"portMappings": true}},
             ],
         });

@@ -18,7 +18,7 @@ pub async fn mounts(
     shared: &Shared,
     pod: &Arc<Pod>,
     container: &Container,
-    pod_ip: &str,
+    pod_ips: &[String],
     attempt: u32,
     volumes: &BTreeMap<String, Root>,
     env: &Variables,
@@ -54,7 +54,7 @@ pub async fn mounts(
             image,
         });
     }
-    let own = shared.volumes.well_known(pod, pod_ip).await?.into_iter();
+    let own = shared.volumes.well_known(pod, pod_ips).await?.into_iter();
     let own = own.chain(last_words::mount(shared, pod, container, attempt).await?);
     // What the container itself mounts there counts.
     let own: Vec<Mount> = own.filter(|o| !mounts.iter().any(|m| m.container_path == o.container_path)).collect();

@@ -16,7 +16,7 @@ pub struct Environment<'a> {
     pub shared: &'a Shared,
     pub pod: &'a Pod,
     pub container: &'a Container,
-    pub pod_ip: &'a str,
+    pub pod_ips: &'a [String],
     pub volumes: &'a BTreeMap<String, Root>,
 }
 
@@ -74,7 +74,7 @@ impl Environment<'_> {
     async fn referred(&self, source: &EnvVarSource) -> Result<Option<String>, MaterialError> {
         let (config, pod) = (&self.shared.config, self.pod);
         if let Some(field) = &source.field_ref {
-            return Ok(Some(fields::pod_field(config, pod, &field.field_path, self.pod_ip)?));
+            return Ok(Some(fields::pod_field(config, pod, &field.field_path, self.pod_ips)?));
         }
         if let Some(resource) = &source.resource_field_ref {
             return Ok(Some(fields::resource_field(config, pod, self.container, resource)?));

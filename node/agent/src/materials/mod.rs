@@ -64,13 +64,13 @@ pub async fn container_spec(
     shared: &Arc<Shared>,
     pod: &Arc<Pod>,
     container: &Container,
-    pod_ip: &str,
+    pod_ips: &[String],
     attempt: u32,
     live: bool,
 ) -> Result<ContainerSpec, MaterialError> {
-    let volumes = shared.volumes.prepare(pod, pod_ip, live).await?;
-    let mut env = Environment { shared, pod, container, pod_ip, volumes: &volumes }.variables().await?;
-    let mut mounts = mounts(shared, pod, container, pod_ip, attempt, &volumes, &env).await?;
+    let volumes = shared.volumes.prepare(pod, pod_ips, live).await?;
+    let mut env = Environment { shared, pod, container, pod_ips, volumes: &volumes }.variables().await?;
+    let mut mounts = mounts(shared, pod, container, pod_ips, attempt, &volumes, &env).await?;
     let mut devices = devices(container, &volumes)?;
     let (mut cdi_devices, mut annotations) = (shared.claims.give(pod, container, live).await?, BTreeMap::new());
     let is_here = |uid: &str| shared.pod(uid).is_some() && !shared.has_ended(uid);

@@ -51,3 +51,14 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         ..old
     }
 }
+
+/// Adds the second addresses of a pod's sandbox and of its node to a [`status`].
+pub fn add_second_family(status: &mut PodStatus, pod: &Pod, of_sandbox: Option<&String>, of_node: Option<&String>) {
+    status.host_ips.get_or_insert_default().extend(of_node.map(|ip| HostIP { ip: ip.clone() }));
+    let Some(addresses) = &mut status.pod_ips else { return };
+    let told =
+        pod.status.as_ref().filter(|told| told.pod_ip == status.pod_ip).and_then(|told| told.pod_ips.as_ref()?.get(1));
+    // The addresses of a pod that ended stay known.
+    let second = if status.pod_ip == status.host_ip { of_node } else { of_sandbox.or(told.map(|told| &told.ip)) };
+    addresses.extend(second.map(|ip| PodIP { ip: ip.clone() }));
+}

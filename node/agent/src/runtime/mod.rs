@@ -272,6 +272,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// `cri`, `process`, `hollow`.
     fn name(&self) -> &'static str;
 
+    /// The address of the other family, if a sandbox that was observed has one.
+    fn second_address(&self, _sandbox: &str) -> Option<String> {
+        None
+    }
+
     /// False if its containers see no files: volumes and logs are then worked out, but nothing is written.
     fn has_files(&self) -> bool {
         self.name() != "hollow"

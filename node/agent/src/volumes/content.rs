@@ -33,7 +33,7 @@ pub struct Source<'a> {
     pub tokens: &'a Tokens,
     pub certificates: &'a Certificates,
     pub pod: &'a Arc<Pod>,
-    pub pod_ip: &'a str,
+    pub pod_ips: &'a [String],
     pub age: Age,
 }
 
@@ -106,7 +106,7 @@ impl Source<'_> {
         let first = self.pod.spec.as_ref().and_then(|s| s.containers.first());
         for item in items {
             let text = if let Some(field) = &item.field_ref {
-                fields::pod_field(self.config, self.pod, &field.field_path, self.pod_ip)?
+                fields::pod_field(self.config, self.pod, &field.field_path, self.pod_ips)?
             } else if let (Some(resource), Some(first)) = (&item.resource_field_ref, first) {
                 fields::resource_field(self.config, self.pod, first, resource)?
             } else {

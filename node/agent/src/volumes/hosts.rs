@@ -15,7 +15,7 @@ const LOCAL: &str = "127.0.0.1\tlocalhost\n\
 
 /// On the host's network it is the host's own file with the pod's aliases.
 #[allow(clippy::disallowed_methods)]
-pub fn text(config: &AgentConfig, pod: &Pod, pod_ip: &str) -> String {
+pub fn text(config: &AgentConfig, pod: &Pod, pod_ips: &[String]) -> String {
     let spec = pod.spec.clone().unwrap_or_default();
     let aliases = aliases(spec.host_aliases.as_deref().unwrap_or_default());
     if spec.host_network == Some(true) {
@@ -24,10 +24,7 @@ pub fn text(config: &AgentConfig, pod: &Pod, pod_ip: &str) -> String {
     }
     let names = PodNames::of(pod, &config.cluster_domain);
     let full = names.full().map(|full| format!("{full}\t")).unwrap_or_default();
-    let own = match pod_ip {
-        "" => String::new(),
-        ip => format!("{ip}\t{full}{}\n", names.hostname),
-    };
+    let own: String = pod_ips.iter().map(|ip| format!("{ip}\t{full}{}\n", names.hostname)).collect();
     format!("{HEADER}{LOCAL}{own}{aliases}")
 }
 
@@ -51,7 +48,7 @@ mod tests {
         let mut spec = json!({"containers": [], "hostname": "h", "subdomain": "db", "hostAliases": aliases});
         let text = |spec: &serde_json::Value| {
             let pod = json!({"metadata": {"name": "web", "namespace": "ns"}, "spec": spec});
-            text(&AgentConfig::example(), &serde_json::from_value(pod).unwrap(), "10.1.0.2")
+            text(&AgentConfig::example(), &serde_json::from_value(pod).unwrap(), &["10.1.0.2".into()])
         };
         let all = text(&spec);
         assert!(all.starts_with("# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n"), "{all}");

@@ -137,7 +137,7 @@ impl Volumes {
     pub async fn prepare(
         &self,
         pod: &Arc<Pod>,
-        pod_ip: &str,
+        pod_ips: &[String],
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
         let gone = self.gone(pod.uid());
@@ -166,7 +166,7 @@ impl Volumes {
                 (None, Some(host), _) => (self.host_path(host), Make::HostPath(host.clone())),
                 (None, None, Some(empty)) => (own, Make::EmptyDir(empty.clone())),
                 (None, None, None) => {
-                    let files = self.source(pod, pod_ip, Age::New).files(volume).await?;
+                    let files = self.source(pod, pod_ips, Age::New).files(volume).await?;
                     (self.memory_dir().join(pod.uid()).join(&volume.name), Make::Files(files))
                 }
             };
@@ -228,21 +228,21 @@ impl Volumes {
     ///
     /// # Errors
     /// If something that is not optional is missing, or cannot be written: the files stay as they are.
-    pub async fn refresh(&self, pod: &Arc<Pod>, pod_ip: &str) -> Result<(), MaterialError> {
+    pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<(), MaterialError> {
         let gone = self.gone(pod.uid());
         let volumes = pod.spec.iter().flat_map(|s| s.volumes.iter().flatten());
         let from_api: Vec<&Volume> = volumes.filter(|v| is_from_api(v)).collect();
         for volume in from_api {
-            let files = self.source(pod, pod_ip, Age::Recent).files(volume).await?;
+            let files = self.source(pod, pod_ips, Age::Recent).files(volume).await?;
             let path = self.memory_dir().join(pod.uid()).join(&volume.name);
             self.make(pod, gone.clone(), vec![(volume.name.clone(), path, Make::Files(files))], true).await?;
         }
         Ok(())
     }
 
-    fn source<'a>(&'a self, pod: &'a Arc<Pod>, pod_ip: &'a str, age: Age) -> Source<'a> {
+    fn source<'a>(&'a self, pod: &'a Arc<Pod>, pod_ips: &'a [String], age: Age) -> Source<'a> {
         let (objects, tokens, certificates) = (&self.objects, &self.tokens, &self.certificates);
-        Source { config: &self.config, objects, tokens, certificates, pod, pod_ip, age }
+        Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age }
     }
 
     fn gone(&self, uid: &str) -> Gone {
@@ -319,13 +319,13 @@ impl Volumes {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub async fn well_known(&self, pod: &Arc<Pod>, pod_ip: &str) -> Result<Vec<Mount>, MaterialError> {
+    pub async fn well_known(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<Vec<Mount>, MaterialError> {
         let dir = self.pod_dir(pod.uid());
         let path = dir.join("etc-hosts");
         let mount =
             Mount { host_path: path.clone(), container_path: "/etc/hosts".into(), relabel: true, ..Mount::default() };
         if self.has_files {
-            let text = hosts::text(&self.config, pod, pod_ip);
+            let text = hosts::text(&self.config, pod, pod_ips);
             let write = move || {
                 let written = files::make_folders(&dir, 0o700).and_then(|()| files::write_plain(&path, &text, 0o644));
                 written.map_err(|source| MaterialError::Io { what: "/etc/hosts".into(), source })

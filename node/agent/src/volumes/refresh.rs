@@ -63,8 +63,8 @@ pub async fn refresh_forever(shared: Arc<Shared>) {
 
 async fn refresh(shared: &Shared, pod: Arc<Pod>) {
     let sandboxes = shared.sandboxes_of(pod.uid());
-    let address = sandboxes.into_iter().find(|s| s.ready).map(|s| s.ip).unwrap_or_default();
-    match shared.volumes.refresh(&pod, &address).await {
+    let addresses = shared.addresses_of(sandboxes.iter().find(|s| s.ready));
+    match shared.volumes.refresh(&pod, &addresses).await {
         Ok(()) => {}
         // The API does not answer now: the files stay as they are.
         Err(MaterialError::Api(error)) => tracing::debug!(pod = %pod.key(), %error, "volumes not refreshed"),

@@ -180,12 +180,15 @@ impl CriRuntime {
     }
 
     async fn address(&self, id: &str) -> Result<String, RuntimeError> {
-        if let Some(address) = self.known.address(id) {
+        if let Some((address, _)) = self.known.addresses(id) {
             return Ok(address);
         }
-        let address = self.sandbox_status(id).await?.network.unwrap_or_default().ip;
-        self.known.keep_address(id, &address);
-        Ok(address)
+        let pb::PodSandboxNetworkStatus { ip, additional_ips } =
+            self.sandbox_status(id).await?.network.unwrap_or_default();
+        let second =
+            additional_ips.into_iter().map(|other| other.ip).find(|other| other.contains(':') != ip.contains(':'));
+        self.known.keep_addresses(id, &ip, second);
+        Ok(ip)
     }
 
     /// The details of a listed container; `None` if it is gone, or was a leftover that has been removed.
@@ -303,6 +306,10 @@ impl CriRuntime {
 
 #[async_trait]
 impl Runtime for CriRuntime {
+    fn second_address(&self, sandbox: &str) -> Option<String> {
+        self.known.addresses(sandbox)?.1
+    }
+
     fn name(&self) -> &'static str {
         "cri"
     }

@@ -24,7 +24,7 @@ pub struct Known {
 #[derive(Default)]
 struct State {
     /// Sandbox id to pod address.
-    addresses: BTreeMap<String, String>,
+    addresses: BTreeMap<String, (String, Option<String>)>,
     /// Container id to the state in the list for which the details were asked, and the details.
     details: BTreeMap<String, (i32, ContainerState)>,
     /// Containers that this agent is starting at this moment.
@@ -36,12 +36,12 @@ impl Known {
         self.state.lock().expect("no panic under this lock")
     }
 
-    pub fn address(&self, sandbox: &str) -> Option<String> {
+    pub fn addresses(&self, sandbox: &str) -> Option<(String, Option<String>)> {
         self.state().addresses.get(sandbox).cloned()
     }
 
-    pub fn keep_address(&self, sandbox: &str, address: &str) {
-        self.state().addresses.insert(sandbox.to_owned(), address.to_owned());
+    pub fn keep_addresses(&self, sandbox: &str, first: &str, second: Option<String>) {
+        self.state().addresses.insert(sandbox.to_owned(), (first.to_owned(), second));
     }
 
     pub fn details(&self, id: &str, listed: i32) -> Option<ContainerState> {
