@@ -18,16 +18,44 @@ pub enum Defect {
     UncountedMemory,
     /// A taint comes and goes for ever.
     RestlessTaint,
+    /// A Job counts a pod that succeeded before the pod has lost its finalizer, and so counts it again.
+    DoubleCount,
+    /// A CronJob forgets the time of its last run.
+    RepeatedRun,
+    /// A DaemonSet acts on a cache that does not show its own pods yet.
+    HastyDaemon,
+    /// A disruption budget counts pods whose eviction is on its way.
+    ForgottenEviction,
+    /// The controller of quotas does not see the objects that exist.
+    UncountedObjects,
+    /// An EndpointSlice keeps its first endpoints for ever.
+    LingeringEndpoint,
 }
 
 impl Defect {
-    pub const ALL: &[Self] = &[Self::OutlivedTerm, Self::UncountedMemory, Self::RestlessTaint];
+    pub const ALL: &[Self] = &[
+        Self::OutlivedTerm,
+        Self::UncountedMemory,
+        Self::RestlessTaint,
+        Self::DoubleCount,
+        Self::RepeatedRun,
+        Self::HastyDaemon,
+        Self::ForgottenEviction,
+        Self::UncountedObjects,
+        Self::LingeringEndpoint,
+    ];
 
     pub fn id(self) -> &'static str {
         match self {
             Self::OutlivedTerm => "outlived-term",
             Self::UncountedMemory => "uncounted-memory",
             Self::RestlessTaint => "restless-taint",
+            Self::DoubleCount => "double-count",
+            Self::RepeatedRun => "repeated-run",
+            Self::HastyDaemon => "hasty-daemon",
+            Self::ForgottenEviction => "forgotten-eviction",
+            Self::UncountedObjects => "uncounted-objects",
+            Self::LingeringEndpoint => "lingering-endpoint",
         }
     }
 

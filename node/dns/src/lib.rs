@@ -30,4 +30,4 @@ mod writer;
 mod zone;
 
 pub use forward::Resolvers;
-pub use run::{run, DnsConfig};
+pub use run::{run, run_without_udp, DnsConfig};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use keelstone_client::Client;
-use keelstone_env::{Env, Listener};
+use keelstone_env::Env;
 use socket2::SockRef;
 use tokio::{net::UdpSocket, task::JoinSet};
 
@@ -46,6 +46,18 @@ const PORT: u16 = 53;
 /// # Errors
 /// If the configuration is wrong, or an address is not free.
 pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> {
+    serve(env, client, config, true).await
+}
+
+/// [`run`] over TCP alone, for the simulation: its network has no packets.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_without_udp(env: Env, client: Client, config: DnsConfig) -> io::Result<()> {
+    serve(env, client, config, false).await
+}
+
+async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> io::Result<()> {
     let zone = Zone::new(&config.domain, config.addresses.clone(), &config.ranges);
     let zone = zone.map_err(|wrong| io::Error::new(io::ErrorKind::InvalidInput, wrong))?;
     if !config.addresses.is_empty() {
@@ -54,9 +66,12 @@ pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> 
     }
     let own: Vec<SocketAddr> =
         config.addresses.iter().map(|address| SocketAddr::new(*address, PORT)).chain(config.listen).collect();
-    let mut sockets = Vec::new();
+    let (mut sockets, mut listeners) = (Vec::new(), Vec::new());
     for address in &own {
-        sockets.push(sockets_at(&env, *address).await.map_err(|error| named(*address, &error))?);
+        if with_udp {
+            sockets.push(socket_at(*address).await.map_err(|error| named(*address, &error))?);
+        }
+        listeners.push(env.net().bind(&address.to_string()).await.map_err(|error| named(*address, &error))?);
     }
     let server = Arc::new(Server {
         forwarder: Forwarder::new(env.clone()),
@@ -70,8 +85,10 @@ pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> 
 
     // All tasks end with this future.
     let mut tasks = JoinSet::new();
-    for (packets, connections) in sockets {
+    for packets in sockets {
         tasks.spawn(udp::serve(Arc::clone(&server), packets));
+    }
+    for connections in listeners {
         tasks.spawn(tcp::serve(Arc::clone(&server), connections));
     }
     for address in config.http {
@@ -95,10 +112,10 @@ pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> 
     }
 }
 
-async fn sockets_at(env: &Env, address: SocketAddr) -> io::Result<(UdpSocket, Box<dyn Listener>)> {
+async fn socket_at(address: SocketAddr) -> io::Result<UdpSocket> {
     let packets = UdpSocket::bind(address).await?;
     SockRef::from(&packets).set_recv_buffer_size(UDP_RECEIVE_BYTES)?;
-    Ok((packets, env.net().bind(&address.to_string()).await?))
+    Ok(packets)
 }
 
 fn named(address: SocketAddr, error: &io::Error) -> io::Error {
@@ -114,7 +131,7 @@ mod tests {
 
     #[tokio::test]
     async fn questions_wait_while_the_service_is_held_up() {
-        let (packets, _) = sockets_at(&Env::os(), "127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let packets = socket_at("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         client.connect(packets.local_addr().unwrap()).await.unwrap();
         for _ in 0..WAITING {

@@ -1,8 +1,10 @@
 //! The store's log as changes of Kubernetes objects.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
-use crate::Event;
+use crate::{Event, Violation};
 
 /// The magic and version of the stored envelope come before the JSON.
 pub const ENVELOPE_BYTES: usize = 4;
@@ -32,6 +34,69 @@ fn change(event: &Event) -> Option<Change> {
         None => None,
     };
     Some(Change { revision: event.revision, resource: resource.to_owned(), name: name.to_owned(), object })
+}
+
+/// The uid of an object's first owner, or nothing.
+pub fn owner(object: &Value) -> &str {
+    text(&object["metadata"]["ownerReferences"][0]["uid"])
+}
+
+pub fn uid(object: &Value) -> &str {
+    text(&object["metadata"]["uid"])
+}
+
+/// The object has this condition with the status True.
+pub fn is_so(object: &Value, condition: &str) -> bool {
+    object["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|c| c["type"] == condition && c["status"] == "True")
+}
+
+/// All objects at one revision.
+#[derive(Default)]
+pub struct State<'a>(BTreeMap<(&'a str, &'a str), &'a Value>);
+
+impl<'a> State<'a> {
+    pub fn of<'s>(&'s self, resource: &'s str) -> impl Iterator<Item = &'a Value> + 's {
+        self.0.iter().filter(move |((of, _), _)| *of == resource).map(|(_, object)| *object)
+    }
+}
+
+/// A change that leaves an object, as [`replay`] shows it.
+pub struct Write<'a> {
+    pub resource: &'a str,
+    pub new: &'a Value,
+    /// `None`: the object is created.
+    pub old: Option<&'a Value>,
+}
+
+/// Shows `judge` each write with the state after it.
+///
+/// # Errors
+/// The first objection of `judge`, as a violation of `invariant`.
+pub fn replay<'a>(
+    changes: &[&'a Change],
+    invariant: &'static str,
+    mut judge: impl FnMut(Write<'a>, &State<'a>) -> Option<String>,
+) -> Result<(), Violation> {
+    let (mut state, mut story) = (State::default(), Story::default());
+    for Change { revision, resource, name, object } in changes {
+        let Some(new) = object else {
+            state.0.remove(&(resource, name));
+            story.tell(*revision, &format!("{resource} {name} is removed"));
+            continue;
+        };
+        let old = state.0.insert((resource, name), new);
+        let status = new["status"].as_object().into_iter().flatten().filter(|(_, value)| !value.is_array());
+        let status: String = status.map(|(key, value)| format!(" {key}={value}")).collect();
+        story.tell(*revision, &format!("{resource} {name}{}{status}", if is_over(new) { " (over)" } else { "" }));
+        if let Some(objection) = judge(Write { resource, new, old }, &state) {
+            return Err(Violation::new(invariant, story.after(&format!("{resource} {name}: {objection}"))));
+        }
+    }
+    Ok(())
 }
 
 /// The text at a place, or nothing.

@@ -126,6 +126,12 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
             ControllerDefect::OutlivedTerm => &["one acting leader (12)"],
             ControllerDefect::UncountedMemory => &["no node overcommitted (15)"],
             ControllerDefect::RestlessTaint => &["rest (17)"],
+            ControllerDefect::DoubleCount => &[keelstone_checkers::jobs::INVARIANT],
+            ControllerDefect::RepeatedRun => &[keelstone_checkers::jobs::INVARIANT],
+            ControllerDefect::HastyDaemon => &[keelstone_checkers::daemons::INVARIANT],
+            ControllerDefect::ForgottenEviction => &[keelstone_checkers::budget::INVARIANT],
+            ControllerDefect::UncountedObjects => &[keelstone_checkers::quota::INVARIANT],
+            ControllerDefect::LingeringEndpoint => &[keelstone_checkers::routes::INVARIANT],
         },
     }
 }

@@ -10,6 +10,7 @@ use k8s_openapi::{
 };
 use keelstone_client::Object;
 use keelstone_cron::Schedule;
+use keelstone_runtime::Defect;
 
 use crate::common::{clock, ownership};
 
@@ -116,7 +117,9 @@ pub fn started(status: &CronJobStatus, job: &Job, due: Timestamp, replaced: &[Ar
     let mut active = status.active.clone().unwrap_or_default();
     active.retain(|run| !replaced.iter().any(|job| run.uid.as_deref() == Some(job.uid())));
     active.push(reference(job));
-    CronJobStatus { active: Some(active), last_schedule_time: Some(Time(due)), ..status.clone() }
+    let last_schedule_time =
+        if Defect::RepeatedRun.is_in() { status.last_schedule_time.clone() } else { Some(Time(due)) };
+    CronJobStatus { active: Some(active), last_schedule_time, ..status.clone() }
 }
 
 fn reference(job: &Job) -> ObjectReference {

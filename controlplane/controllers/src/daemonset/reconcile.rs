@@ -11,7 +11,7 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{split_key, Client, Object, Store};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
+    constants::CATCH_UP_RETRY_MS, Action, Controller, Defect, ReconcileError, Reconciler, SharedInformers,
 };
 use tokio::time::Instant;
 
@@ -91,7 +91,7 @@ impl Reconciler for DaemonSetController {
         if set.is_terminating() {
             return Ok(Action::Done);
         }
-        if !caught_up {
+        if !caught_up && !Defect::HastyDaemon.is_in() {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
         let pods = self.pods.current(&*set, cached, all).await?;

@@ -11,6 +11,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::{Object, Store};
+use keelstone_runtime::Defect;
 
 use crate::{
     common::{
@@ -76,6 +77,9 @@ pub fn plan(
 ) -> Plan {
     let mut wanted = wanted(service, selected, zone);
     let mut plan = Plan::default();
+    if Defect::LingeringEndpoint.is_in() && existing.iter().any(|slice| slice.endpoints.iter().flatten().count() > 2) {
+        return plan;
+    }
     let mut by_group: BTreeMap<Group, Vec<&Arc<EndpointSlice>>> = BTreeMap::new();
     for slice in existing.iter().filter(|slice| !slice.is_terminating()) {
         match group_of(slice) {

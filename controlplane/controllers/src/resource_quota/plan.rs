@@ -3,6 +3,7 @@ use std::sync::Arc;
 use keelstone_access::quota::{amounts, counts, usage, Amounts};
 use keelstone_client::DynamicObject;
 use keelstone_machinery::quantity::Quantity;
+use keelstone_runtime::Defect;
 use serde_json::{json, Value};
 
 /// The objects of one kind in the quota's namespace.
@@ -31,7 +32,7 @@ pub fn plan(quota: &Value, objects: &[Objects<'_>]) -> Step {
 
 /// What one object uses of a quota.
 pub(super) fn charge(quota: &Value, group: &str, resource: &str, object: &Value) -> Amounts {
-    if !counts(quota, group, resource, object) {
+    if !counts(quota, group, resource, object) || Defect::UncountedObjects.is_in() {
         return Amounts::new();
     }
     usage(group, resource, object).into_iter().filter(|(name, _)| quota["spec"]["hard"].get(name).is_some()).collect()

@@ -109,9 +109,16 @@ impl Plan {
             Some(Plant::Overlooked(Defect::QuietForOld)) => name == "retained",
             Some(Plant::Overlooked(Defect::ImpatientCandidate)) => name == "elections",
             Some(Plant::Overlooked(Defect::SilentWatch | Defect::SplitRevision)) => name == "watches",
+            Some(Plant::OfControllers(ControllerDefect::DoubleCount | ControllerDefect::RepeatedRun)) => name == "jobs",
+            Some(Plant::OfControllers(ControllerDefect::HastyDaemon | ControllerDefect::LingeringEndpoint)) => {
+                name == "sets"
+            }
+            Some(Plant::OfControllers(ControllerDefect::ForgottenEviction)) => name == "drains",
+            Some(Plant::OfControllers(ControllerDefect::UncountedObjects)) => name == "quotas",
             _ => false,
         };
-        let drawn = all.iter().enumerate().filter(|(i, name)| *i == 0 || random.chance(65) || needed(name));
+        let percent = |name: &str| if stack::RARE_WORKLOADS.contains(&name) { 33 } else { 65 };
+        let drawn = all.iter().enumerate().filter(|(i, name)| *i == 0 || random.chance(percent(name)) || needed(name));
         Self {
             seed: options.seed,
             scenario,

@@ -7,6 +7,7 @@
 mod machines;
 mod master;
 mod node_loss;
+mod node_services;
 mod rest;
 mod restore;
 mod settle;
@@ -21,8 +22,8 @@ use std::{
 };
 
 use keelstone_checkers::{
-    durability, eviction, leadership, linearizability, objects, overcommit, ran, reads, replicas, watch, History,
-    Violation,
+    durability, eviction, leadership, linearizability, objects, overcommit, ran, reads, replicas, routes, watch,
+    History, Violation,
 };
 use keelstone_client::{Client, TcpOptions};
 use keelstone_env::{Env, Random};
@@ -40,8 +41,10 @@ use crate::{
     simulation::{self, Shared, Stage},
     Plant, Report,
 };
+use node_services::NodeServices;
 use worker::Worker;
-use workloads::{configs, odd};
+pub use workloads::RARE as RARE_WORKLOADS;
+use workloads::{configs, odd, sets};
 
 const CLIENT: &str = "client";
 const MASTERS: usize = 3;
@@ -75,6 +78,9 @@ pub struct Scenario {
     history: Arc<Mutex<History>>,
     followed: configs::Followed,
     log: Log,
+    routes: Arc<Mutex<Vec<routes::Route>>>,
+    /// Tokens whose accounts were deleted.
+    revoked: Arc<Mutex<Vec<String>>>,
 }
 
 /// Whom faults may fall on.
@@ -113,11 +119,13 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
         .collect();
     let (first, second) = workers.split_at(workers.len().div_ceil(worker_hosts.len()));
     let placed: BTreeMap<_, _> = worker_hosts.into_iter().zip([first.to_vec(), second.to_vec()]).collect();
+    let routes = Arc::default();
     for (name, workers) in &placed {
         let address = sim.lookup(name.as_str());
         let (host, workers) = (hosts[name].clone(), workers.clone());
         let (masters, usual_periods) = (masters.clone(), plan.knobs.usual_periods > 0);
-        let setup = worker::WorkerSetup { host, address, masters, workers, usual_periods };
+        let services = plan.workloads.iter().any(|drawn| drawn == sets::NAME).then(|| NodeServices::new(name, &routes));
+        let setup = worker::WorkerSetup { host, address, masters, workers, services, usual_periods };
         let shared = shared.clone();
         sim.host(name.as_str(), move || worker::serve(setup.clone(), shared.clone()));
     }
@@ -133,6 +141,8 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
         history: Arc::default(),
         followed: configs::Followed::default(),
         log: Log::new("/registry/", "/registry0"),
+        routes,
+        revoked: Arc::default(),
     };
     sim.client(CLIENT, scenario.clone().run());
     let mut nemesis = Nemesis::new(seed, hosts, members.clone(), plan.faults.clone()).on_power_loss(move |host| {
@@ -177,6 +187,8 @@ impl Scenario {
         eviction::check(&sound, |revision| self.members.time_of(revision), POD_STAYS_MIN)?;
         ran::check(&sound, &self.started())?;
         workloads::all().iter().try_for_each(|workload| workload.check(&changes))?;
+        let routes = self.routes.lock().expect("the hosts have ended");
+        routes::check(&routes, &sound, |revision| self.members.time_of(revision), node_services::STALE_MAX)?;
         driven?;
         acting.iter().for_each(|_| self.shared.saw("leaders_acted"));
         let configs = truth::configs(&log);
@@ -243,6 +255,16 @@ impl Scenario {
     /// A cluster administrator's client of all masters, this one first.
     fn user(&self, first: usize) -> Client {
         self.client(master::api_addresses(&self.masters, &self.masters[first % MASTERS]))
+    }
+
+    /// The same of one master alone.
+    fn user_at(&self, master: &str) -> Client {
+        self.client(vec![format!("{master}:{API_PORT}")])
+    }
+
+    /// Some fault of this run moves a wall clock, by which a token may not be valid yet.
+    fn clocks_differ(&self) -> bool {
+        self.plan.faults.iter().any(|fault| fault.kind == faults::Kind::Clock(faults::Clock::Jump))
     }
 
     fn client(&self, addresses: Vec<String>) -> Client {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{
     machines, node_loss, rest, restore,
-    workloads::{configs, garbage, namespaces, odd, web},
+    workloads::{self, configs, garbage, namespaces, odd, web},
     Scenario, API_PORT,
 };
 use crate::{constants::*, simulation::Stage};
@@ -116,6 +116,11 @@ async fn missing(scenario: &Scenario) -> ClientResult<Option<String>> {
     }
     if let Some(wrong) = leftovers(scenario).await? {
         return Ok(Some(wrong));
+    }
+    for workload in workloads::all().iter().filter(|workload| scenario.runs(workload.name())) {
+        if let Some(wrong) = workload.unsettled(scenario).await? {
+            return Ok(Some(wrong));
+        }
     }
     masters_agree(scenario, &pods).await
 }

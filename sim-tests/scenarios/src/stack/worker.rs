@@ -11,6 +11,7 @@ use keelstone_world::Host;
 use super::{
     machines::{Noting, Started},
     master::{api_addresses, client_tls, server_tls},
+    node_services::NodeServices,
     AGENT_PORT,
 };
 use crate::simulation::Shared;
@@ -34,6 +35,7 @@ pub struct WorkerSetup {
     pub address: IpAddr,
     pub masters: Vec<String>,
     pub workers: Vec<Worker>,
+    pub services: Option<NodeServices>,
     /// Heartbeats come as seldom as Kubernetes' do.
     pub usual_periods: bool,
 }
@@ -52,6 +54,9 @@ pub async fn serve(setup: WorkerSetup, shared: Shared) -> turmoil::Result {
         let runtime = Arc::new(Noting { runtime, started: worker.started.clone() });
         agents.push(Agent::start(env, config(&setup, worker), client, runtime).await?);
         shared.saw("agent_starts");
+    }
+    if let Some(services) = &setup.services {
+        services.serve(setup.host.env(), &setup.masters, &shared).await?;
     }
     std::future::pending::<()>().await;
     drop(agents);

@@ -3,19 +3,28 @@
 
 mod applies;
 pub mod configs;
+mod drains;
 pub mod garbage;
 mod identities;
+mod jobs;
 pub mod namespaces;
 pub mod odd;
+mod quotas;
 mod restarts;
+pub mod sets;
+mod tenant;
+mod tokens;
 pub mod web;
 
+use async_trait::async_trait;
 use keelstone_checkers::{objects::Change, Violation};
+use keelstone_client::ClientResult;
 use tokio::task::JoinHandle;
 
 use super::Scenario;
 
-pub trait Workload {
+#[async_trait]
+pub trait Workload: Sync {
     fn name(&self) -> &'static str;
 
     /// Starts the users; the load has ended when all tasks have.
@@ -28,10 +37,18 @@ pub trait Workload {
     fn check(&self, _changes: &[Change]) -> Result<(), Violation> {
         Ok(())
     }
+
+    /// What is not yet as it has to be once the faults have ended.
+    async fn unsettled(&self, _scenario: &Scenario) -> ClientResult<Option<String>> {
+        Ok(None)
+    }
 }
 
 /// By its pods the end is judged: it runs whatever was drawn.
 pub const ALWAYS: &str = "web";
+
+/// These are drawn half as often as the others, so that a run with its many pods stays short.
+pub const RARE: [&str; 5] = [jobs::NAME, sets::NAME, drains::NAME, quotas::NAME, tokens::NAME];
 
 /// Every workload; the first one says the most and is always drawn.
 pub fn all() -> Vec<Box<dyn Workload>> {
@@ -43,5 +60,10 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(applies::Applies),
         Box::new(identities::Identities),
         Box::new(odd::Odd),
+        Box::new(jobs::Jobs),
+        Box::new(sets::Sets),
+        Box::new(drains::Drains),
+        Box::new(quotas::Quotas),
+        Box::new(tokens::Tokens),
     ]
 }
