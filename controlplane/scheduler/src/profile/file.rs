@@ -177,3 +177,47 @@ fn set(arguments: &mut Arguments, plugin: &str, mut given: Map<String, Value>) -
     }
     arguments.resources_fit.scoring_strategy.check().and(arguments.topology_spread.check())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(rest: &str) -> Result<Vec<Profile>, String> {
+        Profile::read(format!("\u{feff}apiVersion: {API_VERSION}\r\nkind: {KIND}\r\n{rest}").as_bytes())
+    }
+
+    #[test]
+    fn a_setting_that_cannot_be_followed_is_named() {
+        for (rest, said) in [
+            ("extenders: [{urlPrefix: a}]", "no setting \"extenders\""),
+            ("profiles: [{}, {}]", "two profiles"),
+            ("profiles: [{schedulername: a}]", "profiles[0]: unknown field `schedulername`"),
+            ("profiles: [{plugins: {scores: {}}}]", "no extension point"),
+            ("profiles: [{plugins: {score: {enabled: [{name: Own}]}}}]", "no plugin \"Own\""),
+            ("profiles: [{plugins: {filter: {disabled: [{name: '*'}]}}}]", "VolumeBinding cannot be disabled"),
+            (
+                "profiles: [{pluginConfig: [{name: VolumeBinding, args: {bindTimeoutSeconds: 1}}]}]",
+                "takes no arguments",
+            ),
+            (
+                "profiles: [{pluginConfig: [{name: NodeResourcesFit, args: {scoringStrategy: {type: Most}}}]}]",
+                "`MostAllocated`",
+            ),
+            (
+                "profiles: [{pluginConfig: [{name: PodTopologySpread, args: {defaultConstraints: [{}]}}]}]",
+                "defaultingType",
+            ),
+        ] {
+            let error = read(rest).unwrap_err();
+            assert!(error.contains(said), "{rest}: {error}");
+        }
+    }
+
+    #[test]
+    fn preemption_can_be_turned_off() {
+        let profiles =
+            read("profiles: [{}, {schedulerName: b, plugins: {postFilter: {disabled: [{name: '*'}]}}}]").unwrap();
+        assert!(profiles[0].preempts && !profiles[1].preempts);
+        assert!(read("").unwrap().is_empty());
+    }
+}

@@ -12,7 +12,7 @@ use k8s_openapi::api::{
     storage::v1::StorageClass,
 };
 use keelstone_client::Object;
-use keelstone_scheduler::{default_plugins, examine, schedule, Decision, Objects, PodInfo, Preemption, Snapshot};
+use keelstone_scheduler::{examine, schedule, Decision, Objects, PodInfo, Preemption, Profile, Snapshot};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -87,8 +87,8 @@ impl Cluster {
 }
 
 /// All ways in which our answer is another one.
-fn differences(snapshot: &Snapshot, theirs: &Answer) -> Vec<String> {
-    let ours = match examine(&default_plugins(), snapshot, &PodInfo::new(theirs.pod.clone())) {
+fn differences(profile: &Profile, snapshot: &Snapshot, theirs: &Answer) -> Vec<String> {
+    let ours = match examine(&profile.plugins(), snapshot, &PodInfo::new(theirs.pod.clone())) {
         Ok(ours) => ours,
         Err(reason) if reason == theirs.nowhere => return Vec::new(),
         Err(reason) => return vec![format!("nowhere: {:?}, ours: {reason:?}", theirs.nowhere)],
@@ -129,7 +129,7 @@ fn differences(snapshot: &Snapshot, theirs: &Answer) -> Vec<String> {
         differences.push(format!("victims: {:?}, ours: {:?}", theirs.victims, ours.victims));
     }
     let total = |node: &String| theirs.scores.get(node).map(|scores| scores.values().sum::<i64>());
-    match schedule(&default_plugins(), snapshot, &PodInfo::new(theirs.pod.clone())) {
+    match schedule(&profile.plugins(), snapshot, &PodInfo::new(theirs.pod.clone())) {
         Decision::Node(node) if total(&node) == theirs.scores.keys().filter_map(total).max() => {}
         Decision::Nowhere(_, Preemption::Evict { node, .. }) if theirs.chosen.contains(&node) => {}
         Decision::Nowhere(..) if theirs.scores.is_empty() && theirs.chosen.is_empty() => {}
@@ -140,17 +140,26 @@ fn differences(snapshot: &Snapshot, theirs: &Answer) -> Vec<String> {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "the cases are a file, and another one may be named")]
 fn decisions_are_those_of_kubernetes() {
     let path = std::env::var("SCHEDULER_CASES").unwrap_or_else(|_| "tests/upstream/cases.jsonl".into());
-    let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
+    compare(&path, &[Profile::named("default-scheduler")]);
+}
+
+#[test]
+fn decisions_of_other_profiles_are_those_of_kubernetes() {
+    compare("tests/upstream/profiles.jsonl", &Profile::read(include_bytes!("../upstream/profiles.yaml")).unwrap());
+}
+
+#[allow(clippy::disallowed_methods, reason = "the cases are a file, and another one may be named")]
+fn compare(path: &str, profiles: &[Profile]) {
+    let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let (mut differing, mut asked) = (Vec::new(), 0);
     for line in text.lines() {
         let case: Case = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
         let snapshot = case.cluster.snapshot();
         for answer in &case.asked {
             asked += 1;
-            for difference in differences(&snapshot, answer) {
+            for difference in differences(&profiles[case.seed as usize % profiles.len()], &snapshot, answer) {
                 differing.push(format!("seed {}, pod {}: {difference}", case.seed, answer.pod.name()));
             }
         }

@@ -44,11 +44,11 @@ type Refusal struct {
 // choices is how often the node for evictions is chosen, as the scheduler throws dice among equal ones.
 const choices = 40
 
-func ask(ctx context.Context, cluster *Cluster, pods []*corev1.Pod) ([]Answer, error) {
+func ask(ctx context.Context, cluster *Cluster, pods []*corev1.Pod, options ...scheduler.Option) ([]Answer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	snapshot := cache.NewSnapshot(cluster.assigned(), cluster.Nodes)
-	sched, err := start(ctx, cluster, snapshot)
+	sched, err := start(ctx, cluster, snapshot, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +67,11 @@ func ask(ctx context.Context, cluster *Cluster, pods []*corev1.Pod) ([]Answer, e
 }
 
 // start makes a scheduler that knows the cluster and does nothing by itself.
-func start(ctx context.Context, cluster *Cluster, snapshot *cache.Snapshot) (*scheduler.Scheduler, error) {
+func start(ctx context.Context, cluster *Cluster, snapshot *cache.Snapshot, options ...scheduler.Option) (*scheduler.Scheduler, error) {
 	client := fake.NewSimpleClientset(cluster.objects()...)
 	informers := scheduler.NewInformerFactory(client, 0, nil)
 	recorders := func(string) events.EventRecorderLogger { return &events.FakeRecorder{} }
-	sched, err := scheduler.New(ctx, client, informers, nil, recorders, scheduler.WithNodeInfoSnapshot(snapshot))
+	sched, err := scheduler.New(ctx, client, informers, nil, recorders, append(options, scheduler.WithNodeInfoSnapshot(snapshot))...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 // Program upstream asks the scheduler of Kubernetes what the scheduler of this project is asked as well.
 //
 //	go run . cases -first 1 -count 150 > cases.jsonl   its decisions on clusters of a seeded generator
+//	go run . cases -count 60 -config profiles.yaml > profiles.jsonl  the same with other profiles
 //	go run . devices -first 1 -count 80 > devices.jsonl  the devices that its allocator gives to claims
 //	go run . speed -nodes 5000                         its processor time for each pod
 package main
@@ -35,13 +36,14 @@ func run(args []string) error {
 	case "cases", "devices":
 		first := flags.Uint64("first", 1, "the first seed")
 		count := flags.Uint64("count", 150, "how many seeds")
+		config := flags.String("config", "", "a KubeSchedulerConfiguration whose profiles take turns")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
 		if args[0] == "devices" {
 			return writeDevices(*first, *count)
 		}
-		return writeCases(*first, *count)
+		return writeCases(*first, *count, *config)
 	case "speed":
 		nodes := flags.Int("nodes", 5000, "nodes in the cluster")
 		pods := flags.Int("pods", 1000, "pods to place in each workload")
@@ -62,12 +64,16 @@ type Case struct {
 	Asked   []Answer `json:"asked"`
 }
 
-func writeCases(first, count uint64) error {
+func writeCases(first, count uint64, config string) error {
 	out := bufio.NewWriter(os.Stdout)
 	defer out.Flush()
 	for seed := first; seed < first+count; seed++ {
 		cluster, pods := generate(seed)
-		answers, err := ask(context.Background(), cluster, pods)
+		profile, err := profileOf(config, seed)
+		if err != nil {
+			return err
+		}
+		answers, err := ask(context.Background(), cluster, pods, profile...)
 		if err != nil {
 			return fmt.Errorf("seed %d: %w", seed, err)
 		}
