@@ -16,7 +16,7 @@ BIN := $(CARGO_TARGET_DIR)/debug
 # Builds RocksDB's library if it is not there, and tells cargo where it is.
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-node figures bugs fmt perf-check failover
+.PHONY: nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -62,7 +62,7 @@ export COMPLETE ?=
 test: build lint unit sim-short e2e chaos-short ## all that CI runs (COMPLETE=1: nothing may be left out)
 	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
 
-nightly: sim madsim differential bugs chaos ## what takes longer than make test
+nightly: sim madsim differential bugs e2e-long chaos ## what takes longer than make test
 	@echo "all of it passed"
 
 lint: install ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
@@ -106,6 +106,13 @@ with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set
 
 e2e: build-chaos ## every kubectl that is found against a real cluster
 	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone)
+
+TABLES ?= workloads dual-stack helm database
+
+e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="workloads dual-stack helm database" (root, Go)
+	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$(.ci/go-program helm)";) $(if $(filter database,$(TABLES)),.ci/app-images $(CACHE);) \
+		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
+		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/suite/tables/$$table.txt; done
 
 # A comma within an argument of a call.
 , := ,
@@ -182,7 +189,7 @@ bench-node: install ## compares a node's parts with kube-proxy, CoreDNS and the 
 	@$(call programs,keelstone keelstone-api-bench) --release
 	@programs="$$(.ci/conformance kube-proxy kubelet)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
-		--kubelet "$$programs/kubelet" --coredns "$$(.ci/coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
+		--kubelet "$$programs/kubelet" --coredns "$$(.ci/go-program coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
 
 perf-check: build-chaos ## etcdctl's own checks of performance, on one member: LOADS="s m"
 	@.ci/perf-check $(BIN)/keelstone "$$(.ci/etcd etcdctl)" $(LOADS)

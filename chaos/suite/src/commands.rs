@@ -86,6 +86,12 @@ struct E2eArguments {
     /// Only cases whose title contains this.
     #[arg(long)]
     only: Option<String>,
+    /// A file of cases in place of the usual ones; it runs with one version.
+    #[arg(long)]
+    table: Option<PathBuf>,
+    /// The cluster has IPv6 beside IPv4.
+    #[arg(long)]
+    dual_stack: bool,
 }
 
 #[derive(Args)]
@@ -180,8 +186,13 @@ fn run(command: Command) -> Outcome<()> {
         Command::KubectlE2e(arguments) => {
             let keelstone = keelstone(arguments.keelstone)?;
             let _work = isolation::enter()?;
-            let options =
-                e2e::Options { runtime: arguments.runtime, versions: arguments.versions, only: arguments.only };
+            let options = e2e::Options {
+                runtime: arguments.runtime,
+                versions: arguments.versions,
+                only: arguments.only,
+                table: arguments.table,
+                dual_stack: arguments.dual_stack,
+            };
             block_on(e2e::run(&keelstone, &options))
         }
         Command::Bench(arguments) => bench(arguments),

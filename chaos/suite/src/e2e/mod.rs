@@ -1,15 +1,19 @@
-//! Every kubectl version through every command of the first issue, against a real cluster.
+//! Every kubectl version through the commands of daily work, against a real cluster.
 
 mod cases;
 mod runner;
 
-use std::{path::Path, sync::Arc, time::Instant};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Instant,
+};
 
 use crate::{
     cluster::Cluster,
     failure::{Failure, Outcome},
     kubectl::{find_all, Program},
-    own_cluster::with_cluster,
+    own_cluster::with_cluster_of,
 };
 
 /// The tables of cases.
@@ -21,6 +25,9 @@ pub struct Options {
     pub runtime: String,
     pub versions: Vec<String>,
     pub only: Option<String>,
+    /// A table in place of the usual ones.
+    pub table: Option<PathBuf>,
+    pub dual_stack: bool,
 }
 
 /// Starts a cluster and runs the table with every version.
@@ -32,9 +39,15 @@ pub async fn run(keelstone: &Path, options: &Options) -> Outcome<()> {
             return Err(Failure::impossible(format!("no kubectl of version {} is found", options.versions.join(", "))));
         }
     }
-    let mut table = cases::parse(CASES).map_err(Failure::Impossible)?;
+    let given = options.table.as_ref().map(std::fs::read_to_string).transpose()?;
+    if given.is_some() {
+        // Such a table drains and kills nodes: it needs the cluster for itself.
+        programs.drain(..programs.len().saturating_sub(1));
+    }
+    let mut table = cases::parse(given.as_deref().unwrap_or(CASES)).map_err(Failure::Impossible)?;
     table.retain(|case| case.setup || options.only.as_ref().is_none_or(|part| case.title.contains(part)));
-    with_cluster(keelstone, &options.runtime, |cluster| all_versions(cluster, programs, table)).await
+    let flags: &[&str] = if options.dual_stack { &["--dual-stack"] } else { &[] };
+    with_cluster_of(keelstone, &options.runtime, flags, |cluster| all_versions(cluster, programs, table)).await
 }
 
 async fn all_versions(cluster: Cluster, programs: Vec<Program>, table: Vec<cases::Case>) -> Outcome<()> {
