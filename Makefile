@@ -161,6 +161,11 @@ conformance-store: install ## Kubernetes' own API server on our store, while its
 	@programs="$$(.ci/conformance ginkgo e2e.test kubectl kube-apiserver kube-controller-manager)" && \
 		$(BIN)/keelstone-conformance --on-store --keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
+conformance-etcd: install ## our API server and controllers on etcd: PROCS=4 (root, Go)
+	@$(call programs,keelstone keelstone-conformance)
+	@programs="$$(.ci/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$(.ci/etcd etcd)/etcd \
+		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
+
 upstream: ## asks Kubernetes' own code for the answers that our API is held against (Go); the tests themselves need no Go
 	@cd apiserver/resources/tests/upstream && rm -rf answers && CGO_ENABLED=0 go run -trimpath .
 

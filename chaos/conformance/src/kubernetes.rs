@@ -1,4 +1,5 @@
-//! Kubernetes' own API server and controllers, unchanged, on three members of our store, which are killed in turn.
+//! Kubernetes' own API server and controllers, unchanged, on three members of our store, which are killed in turn. Or the
+//! reverse: our API server and controllers on three members of etcd.
 
 use std::{
     fs::File,
@@ -32,6 +33,8 @@ const START_TIME_MAX: Duration = Duration::from_secs(120);
 pub struct Kubernetes {
     keelstone: PathBuf,
     programs: PathBuf,
+    /// Set for the reverse.
+    etcd: Option<PathBuf>,
     dir: PathBuf,
     members: Vec<Child>,
     /// kube-apiserver, kube-controller-manager and our node; they end with this value, as the members do.
@@ -41,7 +44,7 @@ pub struct Kubernetes {
 
 impl Kubernetes {
     /// Starts all of it, and waits until the API is ready. The process must have a network namespace of its own.
-    pub async fn start(keelstone: &Path, programs: &Path, work: &Path) -> Outcome<Self> {
+    pub async fn start(keelstone: &Path, programs: &Path, etcd: Option<PathBuf>, work: &Path) -> Outcome<Self> {
         shell(&["ip", "address", "add", &format!("{ADDRESS}/32"), "dev", "lo"])?;
         let dir = work.join("kubernetes");
         // Its certificates are those of machines of ours.
@@ -51,7 +54,7 @@ impl Kubernetes {
         succeed(machines.stdout(Stdio::null())).await?;
         let (members, servers) = (Vec::new(), Vec::new());
         let mut this =
-            Self { keelstone: keelstone.into(), programs: programs.into(), dir, members, servers, losses: 0 };
+            Self { keelstone: keelstone.into(), programs: programs.into(), etcd, dir, members, servers, losses: 0 };
         for member in 0..MEMBERS {
             let child = this.start_member(member)?;
             this.members.push(child);
@@ -111,13 +114,19 @@ impl Kubernetes {
         Ok(())
     }
 
+    fn ours(&self, part: &str) -> Command {
+        let mut command = Command::new(&self.keelstone);
+        command.arg(part);
+        command
+    }
+
     fn start_member(&self, member: u16) -> Outcome<Child> {
         let url = |port: u16, member: u16| format!("http://127.0.0.1:{}", port + member);
         let all: Vec<String> = (0..MEMBERS).map(|i| format!("s{i}={}", url(PEER_PORT, i))).collect();
         let (client, peer) = (url(CLIENT_PORT, member), url(PEER_PORT, member));
         let name = format!("s{member}");
-        let mut command = Command::new(&self.keelstone);
-        command.args(["store", "--name", &name, "--data-dir"]).arg(self.dir.join(&name));
+        let mut command = self.etcd.as_ref().map_or_else(|| self.ours("store"), Command::new);
+        command.args(["--name", &name, "--data-dir"]).arg(self.dir.join(&name));
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
         command.args(["--initial-cluster", &all.join(",")]);
@@ -126,6 +135,16 @@ impl Kubernetes {
 
     fn api_server(&self) -> Command {
         let stores: Vec<String> = (0..MEMBERS).map(|i| format!("http://127.0.0.1:{}", CLIENT_PORT + i)).collect();
+        if self.etcd.is_some() {
+            let mut command = self.ours("apiserver");
+            command.args([
+                "--name=m1",
+                &format!("--listen={ADDRESS}:6443"),
+                "--etcd-servers",
+                &stores.join(",").replace("http://", ""),
+            ]);
+            return self.with_keys(command, &[("pki-dir", "")]);
+        }
         let mut command = Command::new(self.programs.join("kube-apiserver"));
         command.arg(format!("--etcd-servers={}", stores.join(","))).arg(format!("--advertise-address={ADDRESS}"));
         command.args(["--authorization-mode=Node,RBAC", "--service-cluster-ip-range=10.96.0.0/16"]);
@@ -145,13 +164,16 @@ impl Kubernetes {
     }
 
     fn controllers(&self) -> Command {
-        let mut command = Command::new(self.programs.join("kube-controller-manager"));
+        let mut command = match self.etcd {
+            Some(_) => self.ours("controllers"),
+            None => self
+                .with_keys(Command::new(self.programs.join("kube-controller-manager")), &[("root-ca-file", "ca.crt")]),
+        };
         command.arg("--kubeconfig").arg(self.kubeconfig());
         self.with_keys(
             command,
             &[
                 ("service-account-private-key-file", "sa.key"),
-                ("root-ca-file", "ca.crt"),
                 ("cluster-signing-cert-file", "ca.crt"),
                 ("cluster-signing-key-file", "ca.key"),
             ],

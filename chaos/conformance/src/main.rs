@@ -38,14 +38,17 @@ struct Arguments {
     /// that are chosen must pass in the end; nothing is recorded.
     #[arg(long)]
     on_store: bool,
+    /// The reverse: judges our API server and controllers on members of this etcd program.
+    #[arg(long, conflicts_with = "on_store")]
+    on_etcd: Option<PathBuf>,
     /// Of which revision it is, for the record.
-    #[arg(long, required_unless_present = "on_store", default_value = "")]
+    #[arg(long, required_unless_present_any = ["on_store", "on_etcd"], default_value = "")]
     revision: String,
     /// The folder of `.ci/conformance`.
     #[arg(long)]
     programs: PathBuf,
     /// The archive of `.ci/conformance-images`.
-    #[arg(long, required_unless_present = "on_store")]
+    #[arg(long, required_unless_present_any = ["on_store", "on_etcd"])]
     images: Option<PathBuf>,
     /// Only tests of these gates: A needs the API alone, B controllers too, C containers, D the network between them
     /// and streams into them, E extensions of the API.
@@ -101,7 +104,7 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     // In a network of its own nothing that a test calls can be outside of this machine.
     let work = isolation::enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    if arguments.on_store {
+    if arguments.on_store || arguments.on_etcd.is_some() {
         return runtime.block_on(judge_on_store(arguments, &work, &chosen));
     }
     let verdicts = runtime.block_on(judge(arguments, &work, &results, &chosen))?;
@@ -135,11 +138,11 @@ async fn judge(arguments: &Arguments, work: &Work, results: &Results, chosen: &[
     tried
 }
 
-/// Runs the tests on Kubernetes' own programs while members of their store are lost. Kubernetes does not repeat a write whose
+/// Runs the tests on an API server while members of its store are lost. Kubernetes does not repeat a write whose
 /// member was killed: the test that sent it fails, on any store, and is tried again.
 async fn judge_on_store(arguments: &Arguments, work: &Work, chosen: &[String]) -> Outcome<()> {
     let begun = Instant::now();
-    let starting = Kubernetes::start(&arguments.keelstone, &arguments.programs, work.path());
+    let starting = Kubernetes::start(&arguments.keelstone, &arguments.programs, arguments.on_etcd.clone(), work.path());
     let mut kubernetes = until_interrupted(starting).await?;
     let suite = Suite::new(&arguments.programs, &arguments.report, kubernetes.kubeconfig(), work.path())?;
     println!("{} tests; the suite's output is in {}", chosen.len(), suite.log().display());
