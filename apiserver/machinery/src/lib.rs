@@ -21,6 +21,7 @@ pub mod selector;
 pub mod status;
 pub mod testing;
 pub mod validation;
+pub mod zeros;
 
 pub use meta::Object;
 pub use resource_info::{ResourceInfo, SubresourceInfo};

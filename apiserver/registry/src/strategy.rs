@@ -1,6 +1,6 @@
 //! What a kind makes of a new or changed object, and what it finds wrong with it. Pure: no store, no clock.
 
-use keelstone_machinery::{field::Causes, meta, validation};
+use keelstone_machinery::{field::Causes, meta, validation, zeros};
 use serde_json::Value;
 
 use crate::{Resource, WriteContext};
@@ -34,6 +34,7 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
 /// Puts back on `new` what this request may not change, and counts the generation.
 pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut Value, old: &Value) {
     keep_system_fields(new, old);
+    zeros::spell_like(&resource.schema(), new, old);
     resource.prepare_for_update(context, new, old);
     // A status says nothing of what is wanted.
     let counts = resource.has_generation() && context.subresource != "status";

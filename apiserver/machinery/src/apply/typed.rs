@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use crate::facts::{Facts, FieldFacts, ListType, Shape, TypeFacts};
 use crate::field::quoted;
 use crate::schema::Schema;
+use crate::zeros::is_unset;
 
 use super::fields::{canonical, Element, FieldSet};
 
@@ -328,15 +329,7 @@ fn walk(node: Node, old: &Value, new: &Value, out: &mut Comparison) {
 
 /// True for a value that the reference's own form does not have: that of an empty field which is left out then.
 fn is_left_out(node: Node, name: &str, value: &Value) -> bool {
-    let can_be = |field: &&FieldFacts| node.is_stored && field.omit && !field.pointer;
-    node.declared(name).filter(can_be).is_some_and(|field| match (&field.shape, value) {
-        (Shape::Bool, Value::Bool(set)) => !set,
-        (Shape::String | Shape::Bytes, Value::String(text)) => text.is_empty(),
-        (Shape::Int32 | Shape::Int64 | Shape::Float64, Value::Number(number)) => number.as_f64() == Some(0.0),
-        (Shape::List(_) | Shape::NamedList(_), Value::Array(list)) => list.is_empty(),
-        (Shape::Map(_), Value::Object(map)) => map.is_empty(),
-        _ => false,
-    })
+    node.is_stored && node.declared(name).is_some_and(|field| is_unset(field, value))
 }
 
 /// True for a field that is never missing in the reference's own form, where structs and all that is not left out when
