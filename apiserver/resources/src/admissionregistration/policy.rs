@@ -182,11 +182,16 @@ fn check_names(causes: &mut Causes, path: &str, names: &[Value]) {
     }
 }
 
-/// Only objects that are created or updated can be changed; a star stands for these here.
+/// A deletion has no object that could be changed; a star stands for the other operations here.
 pub fn check_mutable(causes: &mut Causes, path: &str, found: &Value) {
     for operation in items(found, "resourceRules").iter().flat_map(|rule| items(rule, "operations")) {
-        if !["*", "CREATE", "UPDATE"].iter().any(|known| operation == known) {
-            check::not_supported(causes, &format!("{path}.resourceRules.operations"), operation, &["CREATE", "UPDATE"]);
+        if !["*", "CONNECT", "CREATE", "UPDATE"].iter().any(|known| operation == known) {
+            check::not_supported(
+                causes,
+                &format!("{path}.resourceRules.operations"),
+                operation,
+                &["CONNECT", "CREATE", "UPDATE"],
+            );
         }
     }
 }

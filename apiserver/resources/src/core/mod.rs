@@ -13,6 +13,7 @@ pub mod pod;
 mod pod_debug;
 mod pod_resize;
 mod pod_row;
+mod pod_status;
 pub mod pod_template;
 mod pod_update;
 pub mod replication_controller;

@@ -240,6 +240,9 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
         let detail = "spec.persistentvolumesource is immutable after creation";
         check::forbidden(causes, "spec.persistentvolumesource", detail);
     }
+    if causes.is_empty() && !at(old, "spec.nodeAffinity").is_null() {
+        check::immutable(causes, "nodeAffinity", at(new, "spec.nodeAffinity"), at(old, "spec.nodeAffinity"));
+    }
     check::immutable(causes, "volumeMode", at(new, "spec.volumeMode"), at(old, "spec.volumeMode"));
 }
 

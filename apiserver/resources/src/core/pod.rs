@@ -2,7 +2,7 @@ use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use super::{pod_debug, pod_resize, pod_row, pod_update};
+use super::{pod_debug, pod_resize, pod_row, pod_status, pod_update};
 use crate::check;
 use crate::json::{at, child, copy, default_if_absent, flag, get_mut, int, is_empty, items, set, text};
 use crate::pod_spec::{app_armor, defaults, label_keys, qos, totals, validate, warnings};
@@ -150,6 +150,7 @@ impl Resource for Pods {
         match context.subresource.as_str() {
             name if SERVER_SUBRESOURCES.contains(&name) => {}
             "ephemeralcontainers" => pod_debug::validate(new, old, causes),
+            "status" => pod_status::validate(new, old, causes),
             "resize" => pod_resize::validate(new, old, causes),
             _ => self.validate_update(new, old, causes),
         }
