@@ -109,14 +109,15 @@ async fn connection(
         request.extensions_mut().insert(place.clone());
         let (state, late) = (state.clone(), late.clone());
         let caller = Caller::Connection { certificate: certificate.clone() };
-        async move {
+        // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
+        Box::pin(async move {
             if !has_place {
                 return Ok(full_up());
             }
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
             let env = state.env.clone();
             Ok::<_, std::convert::Infallible>(unread::in_time(&env, serve(state, caller, request).await, &late))
-        }
+        })
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     // A Date header would read the machine's clock behind the back of `Env`.

@@ -199,7 +199,7 @@ async fn answer(
     decision.check(attributes)?;
     if let Some(remote) = state.aggregation.find(&context.info.path) {
         let seat = state.flow.enter(class, &context).await?;
-        let answer = aggregation::forward(state, &remote, &context, body).await;
+        let answer = Box::pin(aggregation::forward(state, &remote, &context, body)).await;
         seat.leave();
         return Ok(answer);
     }
@@ -240,7 +240,7 @@ async fn answer(
 /// The handler, between the troubles that a plan of perturbation makes.
 async fn handle(state: &Arc<State>, mut context: Context, body: Body) -> ApiResult<Response<Body>> {
     if !context.info.is_resource {
-        return paths::answer(state, &context).await;
+        return Box::pin(paths::answer(state, &context)).await;
     }
     let Some(perturber) = state.perturber.as_ref().filter(|p| p.observes(&context.user.name)) else {
         return handlers::answer(state, &context, body).await;

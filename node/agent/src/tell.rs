@@ -23,7 +23,7 @@ impl Worker {
             self.news.notified().await;
             self.let_start().await;
             loop {
-                match AssertUnwindSafe(self.tell()).catch_unwind().await {
+                match AssertUnwindSafe(Box::pin(self.tell())).catch_unwind().await {
                     Ok(true) => break,
                     Ok(false) => tokio::time::sleep(RETRY).await,
                     Err(_) => tokio::time::sleep(PANICKED).await,

@@ -111,7 +111,8 @@ impl Worker {
     async fn work(&self) {
         loop {
             // A pod whose round panics disturbs no other, and is tried again.
-            let round = AssertUnwindSafe(self.round()).catch_unwind().await;
+            // On the heap, so that a pod at rest does not keep the memory that its start needs.
+            let round = AssertUnwindSafe(Box::pin(self.round())).catch_unwind().await;
             match round.unwrap_or(Round::WaitFor(PANICKED)) {
                 Round::Gone => return,
                 Round::Again => {}

@@ -1,4 +1,5 @@
-//! What is done for each verb on a resource.
+//! What is done for each verb on a resource. Each handler has its future on the heap, so that a request does not carry the
+//! memory of the largest one through all filters.
 
 mod components;
 mod connect;
@@ -58,10 +59,10 @@ pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiRes
     };
     if let Some(review) = VIRTUAL.iter().find(asked) {
         return match review.kind {
-            "Binding" => bind(state, context, body).await,
-            "ComponentStatus" => components::answer(state, context).await,
-            "NodeMetrics" | "PodMetrics" => usage::answer(state, context).await,
-            _ => reviews::answer(state, context, review, body).await,
+            "Binding" => Box::pin(bind(state, context, body)).await,
+            "ComponentStatus" => Box::pin(components::answer(state, context)).await,
+            "NodeMetrics" | "PodMetrics" => Box::pin(usage::answer(state, context)).await,
+            _ => Box::pin(reviews::answer(state, context, review, body)).await,
         };
     }
     let store = match state.definitions.store_of(state, context).await {
@@ -125,14 +126,14 @@ impl Call<'_> {
             return Err(ApiStatus::method_not_allowed());
         }
         match verb {
-            "get" => self.get().await,
-            "list" => self.list().await,
-            "watch" => self.watch().await,
-            "create" => self.create(body).await,
-            "update" => self.update(body).await,
-            "patch" => self.patch(body).await,
-            "delete" => self.delete(body).await,
-            "deletecollection" => self.delete_collection(body).await,
+            "get" => Box::pin(self.get()).await,
+            "list" => Box::pin(self.list()).await,
+            "watch" => Box::pin(self.watch()).await,
+            "create" => Box::pin(self.create(body)).await,
+            "update" => Box::pin(self.update(body)).await,
+            "patch" => Box::pin(self.patch(body)).await,
+            "delete" => Box::pin(self.delete(body)).await,
+            "deletecollection" => Box::pin(self.delete_collection(body)).await,
             _ => Err(ApiStatus::method_not_allowed()),
         }
     }
@@ -142,21 +143,21 @@ impl Call<'_> {
         let name = info.subresource.as_str();
         let served = self.store.info().subresource(name).ok_or_else(ApiStatus::no_such_path)?;
         if info.is_proxy() {
-            return self.proxy(body).await;
+            return Box::pin(self.proxy(body)).await;
         }
         if !served.verbs.contains(&info.verb.as_str()) {
             return Err(ApiStatus::method_not_allowed());
         }
         match (name, info.verb.as_str()) {
-            ("scale", _) => self.scale(body).await,
-            ("binding", "create") => self.bind(body).await,
-            ("eviction", "create") => self.evict(body).await,
-            ("token", "create") => self.token(body).await,
-            ("log", "get") => self.log().await,
-            ("exec" | "attach" | "portforward", _) => self.connect().await,
-            (_, "get") => self.get().await,
-            (_, "update") => self.update(body).await,
-            (_, "patch") => self.patch(body).await,
+            ("scale", _) => Box::pin(self.scale(body)).await,
+            ("binding", "create") => Box::pin(self.bind(body)).await,
+            ("eviction", "create") => Box::pin(self.evict(body)).await,
+            ("token", "create") => Box::pin(self.token(body)).await,
+            ("log", "get") => Box::pin(self.log()).await,
+            ("exec" | "attach" | "portforward", _) => Box::pin(self.connect()).await,
+            (_, "get") => Box::pin(self.get()).await,
+            (_, "update") => Box::pin(self.update(body)).await,
+            (_, "patch") => Box::pin(self.patch(body)).await,
             _ => Err(ApiStatus::method_not_allowed()),
         }
     }
