@@ -28,6 +28,7 @@ pub const PLANTS: &[Plant] = &[
     Plant { name: "groundless-eviction", check: "nodes", place: groundless_eviction },
     Plant { name: "late-not-ready", check: "nodes", place: late_not_ready },
     Plant { name: "touched-pod", check: "nodes", place: touched_pod },
+    Plant { name: "foreign-answer", check: "traffic", place: foreign_answer },
 ];
 
 /// The last consistent read of an object that was written twice shows the first value.
@@ -162,6 +163,10 @@ fn two_of_an_identity(lines: &mut Vec<Line>) -> bool {
     second.what["run"] = json!("another pod");
     lines.push(second);
     true
+}
+
+fn foreign_answer(lines: &mut Vec<Line>) -> bool {
+    of(lines, "traffic", "call").find(|l| l.class == Class::Ok).map(|l| l.what = json!("another pod")).is_some()
 }
 
 fn two_leaders(lines: &mut Vec<Line>) -> bool {

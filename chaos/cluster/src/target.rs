@@ -132,6 +132,8 @@ impl WholeTarget {
             pki.sign("ca", &name, &format!("system:node:{name}"), &["system:nodes"], &[address, name.clone()])?;
             pki.kubeconfig(&name, &masters)?;
         }
+        pki.sign("ca", "node-services", "system:kube-proxy", &[], &[])?;
+        pki.kubeconfig("node-services", &masters)?;
         pki.sign("ca", "admin", "kubernetes-admin", &["system:masters"], &[])?;
         pki.sign("ca", "kubelet-client", "kube-apiserver-kubelet-client", &["system:masters"], &[])?;
         pki.sign("ca", "scheduler", "system:kube-scheduler", &[], &[])?;
@@ -206,7 +208,9 @@ impl WholeTarget {
             ("--runtime", self.runtime.clone()),
             ("--pod-cidr", pod_cidr(host)),
             ("--bridge", "pods0".into()),
-            ("--service-proxy", "none".into()),
+            ("--services-kubeconfig", self.pki.join("node-services.kubeconfig").display().to_string()),
+            ("--cluster-cidr", "10.88.0.0/16".into()),
+            ("", "--pod-routes".into()),
             ("--dns", "none".into()),
             ("--node-status-period-s", period.to_string()),
             ("--node-lease-renew-s", period.to_string()),

@@ -6,6 +6,7 @@ mod mirrors;
 mod nodes;
 mod objects;
 mod rollouts;
+mod traffic;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -33,6 +34,7 @@ pub fn all(api: &Arc<Api>, journals: &Path, workers: usize, timings: Timings) ->
         Arc::new(identities::Identities::new(api.clone(), journals.to_owned())),
         Arc::new(election::Elections::new(api.clone())),
         Arc::new(nodes::Nodes::new(api.clone(), workers, timings)),
+        Arc::new(traffic::Traffic::new(api.clone(), workers)),
     ]
 }
 
