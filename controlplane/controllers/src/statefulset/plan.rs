@@ -48,10 +48,13 @@ fn is_settled(set: &StatefulSet, pod: &Pod, now: Timestamp) -> bool {
 pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now: Timestamp) -> Vec<Step> {
     let wanted = ordinals(set);
     let by_ordinal: BTreeMap<i32, &Arc<Pod>> = all.iter().filter_map(|pod| Some((ordinal(set, pod)?, pod))).collect();
+    // Not the status' count: it still has a pod that was deleted without a grace period.
+    let is_current = |pod: &&&Arc<Pod>| pod.label(REVISION_LABEL) == Some(revisions.current) && !pod.is_terminating();
+    let current = by_ordinal.range(wanted.clone()).map(|(_, pod)| pod).filter(is_current).count();
     let mut steps = Vec::new();
     for number in wanted.clone() {
         match by_ordinal.get(&number) {
-            None => steps.push(Step::Create(number, revision_for(set, number, revisions).to_owned())),
+            None => steps.push(Step::Create(number, revision_for(set, number, revisions, current).to_owned())),
             // It is made anew under the same name once it is gone.
             Some(pod) if pods::is_finished(pod) && !pod.is_terminating() => steps.push(Step::Delete((*pod).clone())),
             Some(pod) if is_ordered(set) && !is_settled(set, pod, now) => return steps,
@@ -79,16 +82,16 @@ pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now:
     steps
 }
 
-/// The revision of a pod that is created: an update that has not come to it yet does not come by accident.
-fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>) -> &'a str {
+/// The revision of a pod that is created. The partition keeps the first pods back; a set that has none, not even 0, keeps
+/// back as many as are still `current`.
+fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>, current: usize) -> &'a str {
     let strategy = set.spec.update_strategy.as_ref();
     if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
         return revisions.update;
     }
     let first = ordinals(set).start;
-    let partition = partition(set);
-    let current = set.status.as_ref().and_then(|status| status.current_replicas).unwrap_or(0);
-    let kept = if partition > 0 { partition } else { current };
+    let has_partition = strategy.is_some_and(|strategy| strategy.rolling_update.is_some());
+    let kept = if has_partition { partition(set) } else { i32::try_from(current).unwrap_or(i32::MAX) };
     if number < first.saturating_add(kept) {
         revisions.current
     } else {
@@ -197,6 +200,15 @@ pub(super) mod tests {
         let parallel = json!({"podManagementPolicy": "Parallel"});
         assert_eq!(decide(&set(3, parallel.clone()), &[]), ["+0 new", "+1 new", "+2 new"]);
         assert_eq!(decide(&set(2, parallel), &four), ["-db-3", "-db-2"]);
+    }
+
+    #[test]
+    fn a_pod_that_went_before_the_status_noticed_comes_back_updated() {
+        for strategy in [json!({"type": "RollingUpdate"}), json!({"rollingUpdate": {"partition": 0}})] {
+            let mut set = set(3, json!({"updateStrategy": strategy}));
+            set.status = serde_json::from_value(json!({"replicas": 3, "currentReplicas": 3})).unwrap();
+            assert_eq!(decide(&set, &[pod(0, "old", true), pod(1, "old", true)]), ["+2 new"]);
+        }
     }
 
     #[test]
