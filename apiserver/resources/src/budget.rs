@@ -45,14 +45,21 @@ pub fn spend(budget: &mut Value, pod: &Value, now_unix_s: i64) -> ApiResult<bool
         }
     }
     if count("observedGeneration") < meta::generation(budget) {
-        return Err(refused(&format!("The disruption budget {name} is still being processed by the server.")));
+        return Err(refused(
+            &format!("The disruption budget {name} is still being processed by the server."),
+            Some(RETRY_AFTER_S),
+        ));
     }
     if size(budget, "status.disruptedPods") >= DISRUPTED_PODS_MAX {
-        return Err(refused(&format!("The disruption budget {name} waits for too many evicted pods to go.")));
+        return Err(refused(
+            &format!("The disruption budget {name} waits for too many evicted pods to go."),
+            Some(RETRY_AFTER_S),
+        ));
     }
     if allowed < 1 {
         let detail = format!("The disruption budget {name} needs {desired} healthy pods and has {healthy} currently");
-        return Err(refused(&detail));
+        // client-go silently repeats a request ten times if it is told when: `kubectl drain` would hang without a word.
+        return Err(refused(&detail, None));
     }
     let now = meta::rfc3339_from_unix(now_unix_s);
     if let Some(status) = crate::json::get_mut(budget, "status") {
@@ -75,11 +82,11 @@ pub fn spend(budget: &mut Value, pod: &Value, now_unix_s: i64) -> ApiResult<bool
     Ok(true)
 }
 
-fn refused(detail: &str) -> ApiStatus {
+fn refused(detail: &str, retry_after_s: Option<u32>) -> ApiStatus {
     let cause = Cause { reason: "DisruptionBudget".into(), message: detail.into(), field: String::new() };
     ApiStatus::too_many_requests(REFUSED, RETRY_AFTER_S).with_details(Details {
         causes: vec![cause],
-        retry_after_s: Some(RETRY_AFTER_S),
+        retry_after_s,
         ..Details::default()
     })
 }
@@ -108,6 +115,7 @@ mod tests {
         assert_eq!(budget["status"]["disruptedPods"]["p"], "1970-01-01T00:00:00Z");
         let refusal = spend(&mut budget, &pod("True"), 0).unwrap_err();
         assert_eq!((refusal.code, refusal.causes()[0].reason.as_str()), (429, "DisruptionBudget"));
+        assert_eq!(refusal.retry_after_s(), None);
         assert_eq!(refusal.causes()[0].message, "The disruption budget b needs 2 healthy pods and has 3 currently");
     }
 
