@@ -13,6 +13,9 @@ const VERSION_JSON: u8 = 1;
 /// An envelope of version 1, sealed by [`Keys`].
 const VERSION_SEALED: u8 = 2;
 
+/// Each holds one bit.
+const MARK_BYTES: u32 = 32;
+
 /// Why stored bytes cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EnvelopeError {
@@ -35,6 +38,17 @@ pub fn seal(keys: Option<&Keys>, random: &dyn Random, place: &str, object: &Valu
         Some(sealed) => [MAGIC, &[VERSION_SEALED], &sealed].concat().into(),
         None => plain,
     }
+}
+
+/// Ends the JSON with random blanks and tabs, which readers pass over. A writer whose answer got lost looks for its bytes in the
+/// store, and must not take those of another writer who made the same change. Sealed bytes are unique by their nonce.
+pub fn mark(stored: Bytes, random: &dyn Random) -> Bytes {
+    if stored.get(MAGIC.len()) != Some(&VERSION_JSON) {
+        return stored;
+    }
+    let (mut marked, bits) = (Vec::from(stored), random.below(1 << MARK_BYTES));
+    marked.extend((0..MARK_BYTES).map(|bit| if bits >> bit & 1 == 0 { b' ' } else { b'\t' }));
+    marked.into()
 }
 
 /// [`decode`] of what [`seal`] has made, also with other keys that are still known. The second value tells whether it would

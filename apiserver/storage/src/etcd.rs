@@ -174,6 +174,8 @@ impl EtcdStorage {
                 if value.len() > OBJECT_BYTES_MAX {
                     return Err(too_large(value.len()));
                 }
+                // A new object is unique by its uid.
+                let value = if current.is_some() { envelope::mark(value, self.access.env().random()) } else { value };
                 let object = OwnWrite::new(object);
                 if let Some(own) = &self.own_writes {
                     own.add(full_key.as_bytes(), value.clone(), object.clone());

@@ -161,6 +161,27 @@ async fn lost_answers_are_settled_by_doing_the_same_again() {
     }
 }
 
+struct Increment;
+
+#[async_trait::async_trait]
+impl Update for Increment {
+    async fn update(&mut self, current: Option<&StoredObject>) -> ApiResult<Verdict> {
+        let mut object = current.unwrap().value().clone();
+        object["count"] = (object["count"].as_i64().unwrap_or(0) + 1).into();
+        Ok(Verdict::Write { object, ttl_s: None })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_write_is_not_mistaken_for_the_same_change_of_another_writer() {
+    let w = world().await;
+    create(&*w.pods, "a").await;
+    w.kv.fail_next_txn(TxnFault::RequestLost);
+    let increment = || async { w.pods.update("d/a", &Default::default(), &mut Increment, false).await.unwrap() };
+    tokio::join!(increment(), increment());
+    assert_eq!(w.pods.get("d/a", Freshness::Latest).await.unwrap().value()["count"], 2);
+}
+
 /// The first try of a write was carried out and its answer lost; then, before the second, another client wrote.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_was_overwritten_before_it_was_known_is_no_conflict() {
