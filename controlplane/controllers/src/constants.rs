@@ -34,8 +34,9 @@ pub const UNCOUNTED_PODS_MAX: usize = 500;
 /// The pause after a failed pod of a job. It doubles with each further failure, up to the second value.
 pub const JOB_BACKOFF_S: u64 = 10;
 pub const JOB_BACKOFF_S_MAX: u64 = 600;
-/// A quota's usage is lowered once it has stayed too high for this long: what admission has counted may be on its way.
-pub const QUOTA_SETTLE_MS: u64 = 1_000;
+/// Usage that no object explains is taken out of a quota after this time. Admission counts before it writes, and an API server
+/// goes on trying that write for 8 s.
+pub const QUOTA_SETTLE_MS: u64 = 10_000;
 /// How often the objects of kinds that are not followed are counted for the quotas that name them.
 pub const QUOTA_RECOUNT_S: u64 = 30;
 /// A request for a certificate stays for so long after it was decided, and for so long while it is not.

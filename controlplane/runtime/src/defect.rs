@@ -26,7 +26,7 @@ pub enum Defect {
     HastyDaemon,
     /// A disruption budget counts pods whose eviction is on its way.
     ForgottenEviction,
-    /// The controller of quotas does not see the objects that exist.
+    /// The controller of quotas takes objects that it has counted before for gone.
     UncountedObjects,
     /// An EndpointSlice keeps its first endpoints for ever.
     LingeringEndpoint,

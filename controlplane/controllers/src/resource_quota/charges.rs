@@ -5,42 +5,58 @@ use std::{collections::BTreeMap, sync::Arc};
 use keelstone_access::quota::{amounts, Amounts};
 use keelstone_client::Object;
 use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_runtime::Defect;
 use serde_json::Value;
 
 use super::plan::charge;
 
-/// The charges of the last count, by uid and resourceVersion.
+/// The charges of the last count, by uid, each with its resourceVersion.
 #[derive(Default)]
 pub(super) struct Charges {
     /// The quota's spec for which they hold.
     spec: Value,
-    by_object: BTreeMap<(String, String), Amounts>,
+    by_object: BTreeMap<String, (String, Amounts)>,
+    /// What objects were seen to give back, and the quota's status still counts.
+    pub released: Amounts,
 }
 
 /// One count of a namespace.
 pub(super) struct Count<'a> {
     quota: &'a Value,
     before: Charges,
-    pub charges: Charges,
-    pub sum: Amounts,
+    charges: Charges,
+    sum: Amounts,
 }
 
 impl<'a> Count<'a> {
     pub fn new(quota: &'a Value, before: Option<Charges>) -> Self {
         let before = before.filter(|before| before.spec == quota["spec"]).unwrap_or_default();
-        let charges = Charges { spec: quota["spec"].clone(), by_object: BTreeMap::new() };
+        let charges =
+            Charges { spec: quota["spec"].clone(), by_object: BTreeMap::new(), released: before.released.clone() };
         Self { quota, before, charges, sum: Amounts::new() }
     }
 
     pub fn add<T: Object>(&mut self, kind: &GroupVersionResource, objects: &[Arc<T>]) {
         for object in objects {
-            let state = (object.uid().to_owned(), object.resource_version().to_owned());
-            let charge = self.before.by_object.remove(&state).unwrap_or_else(|| {
-                charge(self.quota, &kind.group, &kind.resource, &serde_json::to_value(object).unwrap_or_default())
-            });
-            amounts::add(&mut self.sum, charge.clone());
-            self.charges.by_object.insert(state, charge);
+            if Defect::UncountedObjects.is_in() && self.before.by_object.contains_key(object.uid()) {
+                continue;
+            }
+            let (version, mut used) = self.before.by_object.remove(object.uid()).unwrap_or_default();
+            if version != object.resource_version() {
+                let now =
+                    charge(self.quota, &kind.group, &kind.resource, &serde_json::to_value(object).unwrap_or_default());
+                used.retain(|name, _| !now.contains_key(name));
+                amounts::add(&mut self.charges.released, std::mem::replace(&mut used, now));
+            }
+            amounts::add(&mut self.sum, used.clone());
+            self.charges.by_object.insert(object.uid().to_owned(), (object.resource_version().to_owned(), used));
         }
+    }
+
+    /// The sum, and what the next count begins with.
+    pub fn finish(mut self) -> (Amounts, Charges) {
+        self.before.by_object.into_values().for_each(|(_, gone)| amounts::add(&mut self.charges.released, gone));
+        (self.sum, self.charges)
     }
 }
 
@@ -62,8 +78,10 @@ mod tests {
             let pod = json!({"metadata": {"uid": "u", "resourceVersion": version}, "status": {"phase": phase}});
             let mut count = Count::new(&quota, charges);
             count.add(&GroupVersionResource::new("", "v1", "pods"), &[Arc::new(DynamicObject(pod))]);
-            assert_eq!(count.sum.get(name).copied(), used.map(Quantity::from_units));
-            charges = Some(count.charges);
+            let (sum, next) = count.finish();
+            assert_eq!(next.released.contains_key(name), used.is_none());
+            assert_eq!(sum.get(name).copied(), used.map(Quantity::from_units));
+            charges = Some(next);
         }
     }
 }

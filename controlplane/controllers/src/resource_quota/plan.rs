@@ -3,7 +3,6 @@ use std::sync::Arc;
 use keelstone_access::quota::{amounts, counts, usage, Amounts};
 use keelstone_client::DynamicObject;
 use keelstone_machinery::quantity::Quantity;
-use keelstone_runtime::Defect;
 use serde_json::{json, Value};
 
 /// The objects of one kind in the quota's namespace.
@@ -27,19 +26,19 @@ pub fn plan(quota: &Value, objects: &[Objects<'_>]) -> Step {
     for kind in objects {
         kind.all.iter().for_each(|object| amounts::add(&mut sum, charge(quota, kind.group, kind.resource, &object.0)));
     }
-    plan_for_sum(quota, &sum)
+    plan_for_sum(quota, &sum, &Amounts::new())
 }
 
 /// What one object uses of a quota.
 pub(super) fn charge(quota: &Value, group: &str, resource: &str, object: &Value) -> Amounts {
-    if !counts(quota, group, resource, object) || Defect::UncountedObjects.is_in() {
+    if !counts(quota, group, resource, object) {
         return Amounts::new();
     }
     usage(group, resource, object).into_iter().filter(|(name, _)| quota["spec"]["hard"].get(name).is_some()).collect()
 }
 
-/// [`plan`], from the sum of all objects' charges.
-pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts) -> Step {
+/// [`plan`], from the sum of all objects' charges. The status may fall at once by what was seen to be `released`.
+pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts, released: &Amounts) -> Step {
     let hard = amounts::read(&quota["spec"]["hard"]);
     let nothing = Quantity::from_units(0);
     let used: Amounts = hard.keys().map(|name| (name.clone(), sum.get(name).copied().unwrap_or(nothing))).collect();
@@ -47,7 +46,9 @@ pub(super) fn plan_for_sum(quota: &Value, sum: &Amounts) -> Step {
     if amounts::read(&quota["status"]["hard"]) == hard && before == used {
         return Step::Keep;
     }
-    let less = used.iter().any(|(name, amount)| before.get(name).is_some_and(|before| before > amount));
+    let mut explained = used.clone();
+    amounts::add(&mut explained, released.clone());
+    let less = explained.iter().any(|(name, amount)| before.get(name).is_some_and(|before| before > amount));
     let shown = used.iter().map(|(name, amount)| (name.clone(), json!(amount.to_string())));
     let status = json!({"hard": quota["spec"]["hard"], "used": shown.collect::<serde_json::Map<_, _>>()});
     if less {
@@ -77,6 +78,13 @@ mod tests {
         assert_eq!(plan(&quota(&Value::Null), &secrets(2)), Step::Write(status("2")));
         assert_eq!(plan(&quota(&status("2")), &secrets(2)), Step::Keep);
         assert_eq!(plan(&quota(&status("1")), &secrets(2)), Step::Write(status("2")));
+        let [one, two] = [1, 2].map(|count| Amounts::from([("secrets".to_owned(), Quantity::from_units(count))]));
+        assert_eq!(plan_for_sum(&quota(&status("3")), &two, &one), Step::Write(status("2")));
+        assert_eq!(
+            plan_for_sum(&quota(&status("3")), &one, &one),
+            Step::WriteIfStill(status("1")),
+            "one is on its way"
+        );
         assert_eq!(plan(&quota(&status("3")), &secrets(2)), Step::WriteIfStill(status("2")));
     }
 }

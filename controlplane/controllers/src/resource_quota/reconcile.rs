@@ -7,7 +7,7 @@ use std::{
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use keelstone_access::quota::COUNTED;
-use keelstone_client::{Client, ClientResult, DynamicObject, ListOptions, Object, Store};
+use keelstone_client::{Client, ClientError, ClientResult, DynamicObject, ListOptions, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 use serde_json::Value;
@@ -99,6 +99,24 @@ impl ResourceQuotaController {
         Ok(others)
     }
 
+    /// Carries out a step, or says for how long it has to wait.
+    async fn write(&self, quota: &DynamicObject, step: Step) -> ClientResult<Option<Duration>> {
+        let status = match step {
+            Step::Keep => return Ok(None),
+            Step::Write(status) => status,
+            Step::WriteIfStill(status) => match self.unsettled(&quota.key(), quota.resource_version()) {
+                None => status,
+                rest => return Ok(rest),
+            },
+        };
+        let mut changed = quota.clone();
+        changed.0["status"] = status;
+        match self.client.dynamic(&quotas_resource()).update_status(&changed).await {
+            Err(error) if !error.is_not_found() => Err(error),
+            _ => Ok(None),
+        }
+    }
+
     /// For how long the quota must still stay as it is before a smaller number is believed.
     fn unsettled(&self, key: &str, version: &str) -> Option<Duration> {
         let mut high = self.high.lock().unwrap_or_else(PoisonError::into_inner);
@@ -142,21 +160,13 @@ impl Reconciler for ResourceQuotaController {
         let mut count = Count::new(&quota.0, charges);
         self.counted.iter().for_each(|(kind, store)| store.count(kind, quota.namespace(), &mut count));
         others.iter().for_each(|(kind, objects)| count.add(kind, objects));
-        self.charges.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_owned(), count.charges);
-        let status = match plan_for_sum(&quota.0, &count.sum) {
-            Step::Keep => return Ok(settled),
-            Step::Write(status) => status,
-            Step::WriteIfStill(status) => match self.unsettled(key, quota.resource_version()) {
-                Some(rest) => return Ok(Action::Requeue(rest)),
-                None => status,
-            },
-        };
-        let mut changed = DynamicObject::clone(&quota);
-        changed.0["status"] = status;
-        let api = self.client.dynamic(&quotas_resource()).within(quota.namespace());
-        match api.update_status(&changed).await {
-            Err(error) if !error.is_not_found() => Err(error.into()),
-            _ => Ok(settled),
+        let (sum, mut charges) = count.finish();
+        let outcome = self.write(&quota, plan_for_sum(&quota.0, &sum, &charges.released)).await;
+        // Unless the status is known to count them still, releases are forgotten: none may count twice.
+        if !outcome.as_ref().map_or_else(ClientError::is_conflict, Option::is_some) {
+            charges.released.clear();
         }
+        self.charges.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_owned(), charges);
+        Ok(outcome?.map_or(settled, Action::Requeue))
     }
 }
