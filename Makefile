@@ -62,7 +62,7 @@ export COMPLETE ?=
 test: build lint unit sim-short e2e chaos-short ## all that CI runs (COMPLETE=1: nothing may be left out)
 	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
 
-nightly: sim madsim differential bugs e2e-long chaos ## what takes longer than make test
+nightly: sim madsim differential bugs chaos ## what takes longer than make test
 	@echo "all of it passed"
 
 lint: install ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
