@@ -92,7 +92,13 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
         shared.csi.in_use.told(in_use);
         return Ok(());
     }
-    let body = json!({"status": status});
+    let mut body = json!({"status": status});
+    // Addresses are merged by their type, and a dual-stack node has two of one type.
+    if let (Some(addresses), Some(_)) =
+        (body["status"]["addresses"].as_array_mut(), &shared.config.settings.address_ipv6)
+    {
+        addresses.push(json!({"$patch": "replace"}));
+    }
     api.patch_status(&name, &Patch::Strategic(body), &PatchOptions::default()).await?;
     shared.csi.in_use.told(in_use);
     Ok(())
