@@ -165,7 +165,7 @@ impl Kubernetes {
 
     fn controllers(&self) -> Command {
         let mut command = match self.etcd {
-            Some(_) => self.ours("controllers"),
+            Some(_) => self.ours("controller-manager"),
             None => self
                 .with_keys(Command::new(self.programs.join("kube-controller-manager")), &[("root-ca-file", "ca.crt")]),
         };

@@ -62,7 +62,6 @@ impl<'a> Bed<'a> {
             ("NS", namespace),
             ("WORKER", workers),
             ("KEELSTONE", cluster.keelstone.display().to_string()),
-            ("CLUSTER", cluster.dir.display().to_string()),
             ("RUNTIME", cluster.runtime.clone()),
         ];
         Ok(Self { cluster, folder, variables })
