@@ -382,7 +382,7 @@ impl<T: Object> Api<T> {
 
 /// Reads each object of a list by itself, so that one that does not fit its type spoils no other.
 fn read_list<T: Object, H: Holder<T>>(body: &[u8], client: &Client) -> ClientResult<ObjectList<H>> {
-    let raw = RawList::read(body)?;
+    let raw: RawList = decode(body)?;
     let kind = raw.kind.strip_suffix("List").unwrap_or(&raw.kind);
     let (mut items, mut unreadable) = (Vec::new(), Vec::new());
     for item in raw.items.unwrap_or_default() {
@@ -421,10 +421,4 @@ struct RawListMeta {
     #[serde(rename = "continue")]
     continue_token: Option<String>,
     remaining_item_count: Option<i64>,
-}
-
-impl<'a> RawList<'a> {
-    fn read(body: &'a [u8]) -> ClientResult<Self> {
-        serde_json::from_slice(body).map_err(|e| ClientError::Decode(e.to_string()))
-    }
 }

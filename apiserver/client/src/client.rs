@@ -275,6 +275,6 @@ async fn collect(mut body: Body, mutating: bool, deadline: Instant) -> ClientRes
     }
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> ClientResult<T> {
+pub(crate) fn decode<'a, T: serde::Deserialize<'a>>(body: &'a [u8]) -> ClientResult<T> {
     serde_json::from_slice(body).map_err(|e| ClientError::Decode(e.to_string()))
 }

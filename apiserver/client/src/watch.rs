@@ -101,7 +101,7 @@ async fn next_piece(body: &mut Body) -> ClientResult<Option<Bytes>> {
 }
 
 fn decode_line<T, H: Holder<T>>(line: &[u8], client: &Client) -> ClientResult<WatchEvent<H>> {
-    let line: Line = serde_json::from_slice(line).map_err(|e| ClientError::Decode(e.to_string()))?;
+    let line: Line = decode(line)?;
     let json = line.object.get().as_bytes();
     let object = |event: fn(H) -> WatchEvent<H>| {
         let deleted = line.kind == "DELETED";

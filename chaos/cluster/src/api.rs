@@ -8,6 +8,7 @@ use std::{
 use http::Method;
 use keelstone_chaos_bed::constants::client_address;
 use keelstone_chaos_store::{workloads::Actor, Class};
+pub use keelstone_checkers::objects::is_so as is;
 use keelstone_checkers::Outcome;
 use serde_json::Value;
 
@@ -111,10 +112,4 @@ pub fn name(object: &Value) -> &str {
 
 pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list["items"].as_array().into_iter().flatten()
-}
-
-/// Whether a condition of the object is `True`.
-pub fn is(object: &Value, condition: &str) -> bool {
-    let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|c| c["type"] == condition && c["status"] == "True")
 }

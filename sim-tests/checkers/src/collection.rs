@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    objects::{text, Change},
+    objects::{text, uid, Change},
     Violation,
 };
 
@@ -20,7 +20,7 @@ pub fn check(changes: &[Change], of_interest: impl Fn(&str) -> bool) -> Result<(
         let key = (change.resource.as_str(), change.name.as_str());
         let ending = match &change.object {
             Some(object) => {
-                let uid = text(&object["metadata"]["uid"]).to_owned();
+                let uid = uid(object).to_owned();
                 let ending = !object["metadata"]["deletionTimestamp"].is_null();
                 if ending {
                     living.remove(&uid);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::{
-    objects::{text, Change},
+    objects::{text, uid, Change},
     Violation,
 };
 
@@ -16,7 +16,7 @@ use crate::{
 pub fn check(changes: &[Change], started: &BTreeMap<String, BTreeSet<String>>) -> Result<(), Violation> {
     for change in changes.iter().filter(|change| change.resource == "pods") {
         let Some(pod) = &change.object else { continue };
-        let ran = started.get(text(&pod["metadata"]["uid"]));
+        let ran = started.get(uid(pod));
         let claimed = ["containerStatuses", "initContainerStatuses"].into_iter();
         let claimed = claimed.filter_map(|list| pod["status"][list].as_array()).flatten().flat_map(containers);
         let invented = claimed.into_iter().find(|id| ran.is_none_or(|ran| !ran.contains(*id)));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::{
-    objects::{is_over, text, Change, Story},
+    objects::{is_over, owner, uid, Change, Story},
     Violation,
 };
 
@@ -41,10 +41,6 @@ pub fn check(changes: &[Change]) -> Result<(), Violation> {
     })
 }
 
-fn owner_of(object: &Value) -> String {
-    text(&object["metadata"]["ownerReferences"][0]["uid"]).to_owned()
-}
-
 impl Replicas {
     fn violation(&self, what: &str) -> Violation {
         Violation::new(INVARIANT, self.story.after(what))
@@ -54,7 +50,7 @@ impl Replicas {
     fn asked(&mut self, change: &Change, object: &Value) -> Option<i64> {
         let replicas = object["spec"]["replicas"].as_i64().unwrap_or(1);
         let generation = |of: &Value| of.as_i64().unwrap_or(0);
-        let specs = self.specs.entry(text(&object["metadata"]["uid"]).to_owned()).or_default();
+        let specs = self.specs.entry(uid(object).to_owned()).or_default();
         let before = specs.last_key_value().map(|(_, replicas)| *replicas);
         specs.insert(generation(&object["metadata"]["generation"]), replicas);
         let seen = generation(&object["status"]["observedGeneration"]);
@@ -71,7 +67,7 @@ impl Replicas {
     fn take_deployment(&mut self, change: &Change) {
         let Some(object) = &change.object else { return };
         let surge = object["spec"]["strategy"]["rollingUpdate"]["maxSurge"].as_i64().unwrap_or(1);
-        self.surges.insert(text(&object["metadata"]["uid"]).to_owned(), surge);
+        self.surges.insert(uid(object).to_owned(), surge);
         self.asked(change, object);
     }
 
@@ -81,7 +77,7 @@ impl Replicas {
             return Ok(());
         };
         let Some(replicas) = self.asked(change, object) else { return Ok(()) };
-        let owner = owner_of(object);
+        let owner = owner(object).to_owned();
         let before = self.sets.insert(change.name.clone(), (owner.clone(), replicas)).map_or(0, |(_, r)| r);
         let Some(surge) = self.surges.get(&owner) else { return Ok(()) };
         let all: i64 = self.sets.values().filter(|(o, _)| *o == owner).map(|(_, replicas)| replicas).sum();
@@ -106,7 +102,7 @@ impl Replicas {
             self.story.tell(change.revision, &format!("pod {} is gone", change.name));
             return Ok(());
         };
-        let owner = owner_of(object);
+        let owner = owner(object).to_owned();
         let pod = (owner.clone(), !is_over(object));
         let before = self.pods.insert(change.name.clone(), pod.clone());
         if before.as_ref() != Some(&pod) {

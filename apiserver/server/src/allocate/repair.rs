@@ -22,11 +22,12 @@ async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i
     let mut holders: BTreeMap<String, Vec<Owner>> = BTreeMap::new();
     for service in services {
         for item in held(service, port) {
-            holders.entry(item.clone()).or_default().push(Owner::of(service, now_unix_s));
+            let owner = Owner::of(service, now_unix_s);
             if !taken.contains_key(&item) && pool.contains(&item) {
                 tracing::info!(%item, service = meta::name(service), "a Service's address or port was not allocated: it is now");
-                pool.take(&item, &Owner::of(service, now_unix_s)).await?;
+                pool.take(&item, &owner).await?;
             }
+            holders.entry(item).or_default().push(owner);
         }
     }
     for item in taken.keys() {

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
-use keelstone_checkers::Violation;
+use keelstone_checkers::{objects::is_so, Violation};
 use keelstone_client::{ClientResult, DynamicObject, ListOptions, Object};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{
     machines, node_loss, rest, restore,
     workloads::{self, configs, garbage, namespaces, odd, web},
-    Scenario, API_PORT,
+    Scenario,
 };
 use crate::{constants::*, simulation::Stage};
 
@@ -145,8 +145,7 @@ async fn leftovers(scenario: &Scenario) -> ClientResult<Option<String>> {
 }
 
 pub fn condition(object: &DynamicObject, name: &str) -> bool {
-    let conditions = object.0["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|c| c["type"] == name && c["status"] == "True")
+    is_so(&object.0, name)
 }
 
 fn runs_well(pod: &DynamicObject, ready: &BTreeSet<&str>) -> bool {
@@ -197,7 +196,7 @@ async fn endpoints(scenario: &Scenario, pods: &[DynamicObject]) -> ClientResult<
 async fn masters_agree(scenario: &Scenario, pods: &[DynamicObject]) -> ClientResult<Option<String>> {
     let names = |items: &[DynamicObject]| items.iter().map(|item| item.name().to_owned()).collect::<BTreeSet<_>>();
     for master in scenario.masters.iter().filter(|master| !scenario.shared.is_away(master)) {
-        let client = scenario.client(vec![format!("{master}:{API_PORT}")]);
+        let client = scenario.user_at(master);
         for options in [ListOptions::default(), ListOptions::cached()] {
             let shown = names(&web::api(&client, "", "pods").list(&options).await?.items);
             if shown != names(pods) {
