@@ -103,9 +103,9 @@ pub fn count(effort: &Effort, what: &str, answer: Result<(), ClientError>) {
     effort.count(&outcome, &format!("{what}: {answer:?}"));
 }
 
-/// Tries until the object is there.
+/// Tries until the object is there, also when the other users have had enough: the end of a run is judged by it.
 async fn create(api: &DynamicApi, object: &DynamicObject, effort: &Effort) {
-    while effort.goes_on() {
+    loop {
         let answer = api.create(object).await;
         let there = answer.as_ref().err().is_none_or(ClientError::is_already_exists);
         count(effort, "create", answer.map(drop));
