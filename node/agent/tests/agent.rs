@@ -5,6 +5,8 @@
 mod claims;
 #[path = "agent/devices.rs"]
 mod devices;
+#[path = "agent/disks.rs"]
+mod disks;
 #[path = "agent/drivers.rs"]
 mod drivers;
 #[path = "../../../apiserver/client/tests/fake/mod.rs"]

@@ -35,7 +35,7 @@ pub enum MaterialError {
     Missing(String),
     #[error("{0}")]
     Api(#[from] keelstone_client::ClientError),
-    /// A storage driver has not given it, or not yet.
+    /// The node could not make it, or a storage driver has not given it yet.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {said}")]
     Volume { volume: String, said: String },
     /// A driver has not made the pod's devices ready, or not yet.

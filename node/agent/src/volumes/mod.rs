@@ -31,7 +31,10 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        atomic::{AtomicBool, Ordering::SeqCst},
+        Arc, Mutex, PoisonError,
+    },
 };
 
 pub(crate) use certificates::key_kind;
@@ -83,8 +86,13 @@ enum Make {
     Device,
 }
 
-/// True once the pod's folders have been removed. Whoever writes there holds it, so that nobody writes after that.
-type Gone = Arc<Mutex<bool>>;
+/// Keeps writers out of a pod's folders once these are being removed.
+#[derive(Default)]
+struct Folders {
+    are_gone: AtomicBool,
+    /// A writer may wait long for its disk, so only threads that may block take this.
+    writing: Mutex<()>,
+}
 
 pub struct Volumes {
     env: Env,
@@ -96,7 +104,7 @@ pub struct Volumes {
     certificates: Certificates,
     /// False: nothing is written, as no container would see it.
     has_files: bool,
-    pods: Mutex<BTreeMap<String, Gone>>,
+    pods: Mutex<BTreeMap<String, Arc<Folders>>>,
 }
 
 impl Volumes {
@@ -140,7 +148,7 @@ impl Volumes {
         pod_ips: &[String],
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
-        let gone = self.gone(pod.uid());
+        let folders = self.folders(pod.uid());
         let (mut roots, mut makes) = (BTreeMap::new(), Vec::new());
         for volume in pod.spec.iter().flat_map(|s| s.volumes.iter().flatten()) {
             if let Some(image) = volume.image.clone() {
@@ -155,7 +163,7 @@ impl Volumes {
                 .map_or((None, false), |(f, ro)| (Some(f), ro));
             let (path, make) = match (foreign, &volume.host_path, &volume.empty_dir) {
                 (Some(Foreign::Csi(wish)), ..) => {
-                    let root = self.of_driver(pod, &volume.name, &wish, &gone).await?;
+                    let root = self.of_driver(pod, &volume.name, &wish, &folders).await?;
                     roots.insert(volume.name.clone(), root);
                     continue;
                 }
@@ -176,12 +184,18 @@ impl Volumes {
             roots.insert(volume.name.clone(), Root { path: path.clone(), read_only, is_own, image: None, is_device });
             makes.push((volume.name.clone(), path, make));
         }
-        self.make(pod, gone, makes, live).await?;
+        self.make(pod, &folders, makes, live).await?;
         Ok(roots)
     }
 
-    async fn of_driver(&self, pod: &Arc<Pod>, name: &str, wish: &Wish, gone: &Gone) -> Result<Root, MaterialError> {
-        let is_gone = || *gone.lock().unwrap_or_else(PoisonError::into_inner);
+    async fn of_driver(
+        &self,
+        pod: &Arc<Pod>,
+        name: &str,
+        wish: &Wish,
+        folders: &Folders,
+    ) -> Result<Root, MaterialError> {
+        let is_gone = || folders.are_gone.load(SeqCst);
         let path = match self.has_files {
             true => self.csi.mount(pod, wish, &is_gone).await?,
             false => PathBuf::new(),
@@ -229,13 +243,13 @@ impl Volumes {
     /// # Errors
     /// If something that is not optional is missing, or cannot be written: the files stay as they are.
     pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<(), MaterialError> {
-        let gone = self.gone(pod.uid());
+        let folders = self.folders(pod.uid());
         let volumes = pod.spec.iter().flat_map(|s| s.volumes.iter().flatten());
         let from_api: Vec<&Volume> = volumes.filter(|v| is_from_api(v)).collect();
         for volume in from_api {
             let files = self.source(pod, pod_ips, Age::Recent).files(volume).await?;
             let path = self.memory_dir().join(pod.uid()).join(&volume.name);
-            self.make(pod, gone.clone(), vec![(volume.name.clone(), path, Make::Files(files))], true).await?;
+            self.make(pod, &folders, vec![(volume.name.clone(), path, Make::Files(files))], true).await?;
         }
         Ok(())
     }
@@ -245,19 +259,19 @@ impl Volumes {
         Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age }
     }
 
-    fn gone(&self, uid: &str) -> Gone {
+    fn folders(&self, uid: &str) -> Arc<Folders> {
         self.pods.lock().expect("no panic under this lock").entry(uid.to_owned()).or_default().clone()
     }
 
     /// Writes for a pod, where blocking is allowed, unless its folders have been removed.
     async fn write<T: Send + 'static>(
         &self,
-        gone: Gone,
+        folders: Arc<Folders>,
         work: impl FnOnce() -> Result<T, MaterialError> + Send + 'static,
     ) -> Result<T, MaterialError> {
         let written = move || {
-            let gone = gone.lock().unwrap_or_else(PoisonError::into_inner);
-            match *gone {
+            let _writing = folders.writing.lock().unwrap_or_else(PoisonError::into_inner);
+            match folders.are_gone.load(SeqCst) {
                 true => Err(MaterialError::Missing("the pod's volumes have been removed".into())),
                 false => work(),
             }
@@ -268,38 +282,47 @@ impl Volumes {
     async fn make(
         &self,
         pod: &Arc<Pod>,
-        gone: Gone,
+        folders: &Arc<Folders>,
         makes: Vec<(String, PathBuf, Make)>,
         live: bool,
     ) -> Result<(), MaterialError> {
         if !self.has_files {
             return Ok(());
         }
-        let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
-        let moment = format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
-        let (pod, memory, of_pod) = (pod.clone(), self.memory_dir(), self.pod_dir(pod.uid()));
-        let (node_bytes, claims) = (self.config.for_pods().memory_bytes, provisioned::folder(&self.config));
-        let work = move || {
-            for (name, path, make) in makes {
-                let made = match make {
-                    Make::HostPath(host) => host_path::check(&path, host.type_.as_deref().unwrap_or("")),
-                    Make::EmptyDir(source) => empty_dir::make(&path, &pod, &source, node_bytes),
-                    Make::Local { read_only } => local::make(&path, &claims, &pod, read_only),
-                    Make::Nfs(share) => nfs::mount(&path, &share),
-                    Make::Device => host_path::check(&path, "BlockDevice"),
-                    Make::Files(files) => {
-                        let group = content::fs_group(&pod);
-                        let older = of_pod.join("volumes").join(&name);
-                        in_memory(&memory)
-                            .and_then(|()| files::write(&path, &files, group, &moment))
-                            .and_then(|()| follow_older(&older, &files, group, &moment, live))
-                    }
-                };
-                made.map_err(|source| MaterialError::Io { what: format!("volume {name}"), source })?;
-            }
-            Ok(())
-        };
-        self.write(gone, work).await
+        for (name, path, make) in makes {
+            let (pod, folders) = (pod.clone(), folders.clone());
+            let made = match make {
+                // These write nothing in the pod's folders, so that the pod can end while their file system hangs.
+                Make::HostPath(host) => {
+                    self.env.offload(move || host_path::check(&path, host.type_.as_deref().unwrap_or(""))).await
+                }
+                Make::Device => self.env.offload(move || host_path::check(&path, "BlockDevice")).await,
+                Make::Nfs(share) => nfs::mount(&self.env, &path, &share).await,
+                Make::EmptyDir(source) => {
+                    let node_bytes = self.config.for_pods().memory_bytes;
+                    self.write(folders, move || Ok(empty_dir::make(&path, &pod, &source, node_bytes))).await?
+                }
+                Make::Local { read_only } => {
+                    let claims = provisioned::folder(&self.config);
+                    self.write(folders, move || Ok(local::make(&path, &claims, &pod, read_only))).await?
+                }
+                Make::Files(files) => {
+                    let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
+                    let moment =
+                        format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
+                    let (memory, older) = (self.memory_dir(), self.pod_dir(pod.uid()).join("volumes").join(&name));
+                    let group = content::fs_group(&pod);
+                    let write = move || {
+                        in_memory(&memory)?;
+                        files::write(&path, &files, group, &moment)?;
+                        follow_older(&older, &files, group, &moment, live)
+                    };
+                    self.write(folders, move || Ok(write())).await?
+                }
+            };
+            made.map_err(|error| MaterialError::Volume { volume: name, said: error.to_string() })?;
+        }
+        Ok(())
     }
 
     /// Makes sure that what a driver mounts in the folders of plug-ins is seen outside of its container.
@@ -330,7 +353,7 @@ impl Volumes {
                 let written = files::make_folders(&dir, 0o700).and_then(|()| files::write_plain(&path, &text, 0o644));
                 written.map_err(|source| MaterialError::Io { what: "/etc/hosts".into(), source })
             };
-            self.write(self.gone(pod.uid()), write).await?;
+            self.write(self.folders(pod.uid()), write).await?;
         }
         Ok(vec![mount])
     }
@@ -353,7 +376,7 @@ impl Volumes {
             let made = made.and_then(|()| files::write_plain(&at, "", 0o666));
             made.map(|()| at).map_err(|source| MaterialError::Io { what: path.display().to_string(), source })
         };
-        self.write(self.gone(pod.uid()), make).await
+        self.write(self.folders(pod.uid()), make).await
     }
 
     /// A part of a volume, mounted at a place of the agent's own: a container that changes the volume cannot move what
@@ -371,7 +394,7 @@ impl Volumes {
             Ok(()) => Ok(at),
             Err(source) => Err(MaterialError::Io { what: format!("subPath {path:?}"), source }),
         };
-        self.write(self.gone(pod.uid()), mount).await
+        self.write(self.folders(pod.uid()), mount).await
     }
 
     /// The text of a file that a container has left in a volume; `None` if there is none.
@@ -408,16 +431,16 @@ impl Volumes {
     pub async fn discard(&self, uid: &str) -> io::Result<()> {
         self.tokens.forget(uid);
         self.certificates.forget(uid);
-        let gone = self.gone(uid);
+        let folders = self.folders(uid);
         if self.has_files {
-            *gone.lock().unwrap_or_else(PoisonError::into_inner) = true;
+            folders.are_gone.store(true, SeqCst);
             self.take_back(uid).await.map_err(io::Error::other)?;
             self.csi.forget(uid);
             let (dir, memory) = (self.pod_dir(uid), self.memory_dir().join(uid));
             let (logs, suffix) = (self.config.root_dir.join("logs"), format!("_{uid}"));
             let remove = move || {
                 // Whoever writes there now is waited for.
-                *gone.lock().unwrap_or_else(PoisonError::into_inner) = true;
+                drop(folders.writing.lock());
                 remove_unmounted(&dir)?;
                 remove_unmounted(&memory)?;
                 for entry in std::fs::read_dir(logs).into_iter().flatten().flatten() {

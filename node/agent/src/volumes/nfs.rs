@@ -2,17 +2,17 @@
 //! nothing here looks into one, and the machine's own tool mounts it, in a process that can be left.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
-use std::{
-    io::{self, Read},
-    path::Path,
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+use std::{io, path::Path, process::Stdio, time::Duration};
+
+use keelstone_env::Env;
+use nix::{
+    sys::signal::{killpg, Signal},
+    unistd::Pid,
 };
+use tokio::{process::Command, time::timeout};
 
 use super::files::make_folders;
 use crate::{constants::MOUNT_S_MAX, mounts};
-
-const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Share {
@@ -36,41 +36,68 @@ impl Share {
     }
 }
 
-/// Mounts the share there, unless something is mounted there.
+/// Mounts the share there, unless something is mounted there. It holds no thread while it waits for the server, and may be
+/// dropped at any moment.
 ///
 /// # Errors
 /// If it is not mounted in time.
-pub fn mount(at: &Path, share: &Share) -> io::Result<()> {
-    if mounts::has(at)? {
+pub async fn mount(env: &Env, at: &Path, share: &Share) -> io::Result<()> {
+    let place = at.to_owned();
+    let is_due = move || if mounts::has(&place)? { Ok(false) } else { make_folders(&place, 0o750).map(|()| true) };
+    if !env.offload(is_due).await? {
         return Ok(());
     }
-    make_folders(at, 0o750)?;
-    let mut command = Command::new("mount");
-    command.args(share.arguments()).arg(at).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut child = command.spawn()?;
-    let deadline = Instant::now() + Duration::from_secs(MOUNT_S_MAX);
-    loop {
-        match child.try_wait()? {
-            Some(status) if status.success() => return Ok(()),
-            Some(_) => return Err(io::Error::other(said(&mut child))),
-            None if Instant::now() >= deadline => {
-                child.kill()?;
-                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("{} does not answer", share.server)));
-            }
-            None => std::thread::sleep(POLL),
-        }
+    let mounted =
+        timeout(Duration::from_secs(MOUNT_S_MAX), run(Command::new("mount").args(share.arguments()).arg(at))).await;
+    mounted
+        .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, format!("{} does not answer", share.server))))
+}
+
+/// Processes that end with this value. `mount` leaves the work to a helper, which must not mount anything once its pod is gone.
+struct Group(Option<Pid>);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // They may have ended by themselves.
+        let _ = self.0.map(|group| killpg(group, Signal::SIGKILL));
     }
 }
 
-fn said(child: &mut Child) -> String {
-    let mut text = String::new();
-    let _ = child.stderr.take().map(|mut pipe| pipe.read_to_string(&mut text));
-    text.trim().to_owned()
+async fn run(command: &mut Command) -> io::Result<()> {
+    let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0).spawn()?;
+    let mut group = Group(child.id().map(|id| Pid::from_raw(id.cast_signed())));
+    let output = child.wait_with_output().await?;
+    // The number is free for others now.
+    group.0 = None;
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim())),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_mount_that_is_given_up_ends_with_its_helper() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", "(touch begun; sleep 1; touch mounted) & wait"]).current_dir(&dir);
+        let begun = async {
+            while !dir.path().join("begun").exists() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::select! {
+            ended = run(&mut command) => panic!("{ended:?}"),
+            () = begun => {}
+        }
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(!dir.path().join("mounted").exists());
+        let refused = run(Command::new("sh").args(["-c", "echo access denied >&2; exit 32"])).await;
+        assert_eq!(refused.unwrap_err().to_string(), "access denied");
+    }
 
     #[test]
     fn a_share_is_named_as_mount_takes_it() {

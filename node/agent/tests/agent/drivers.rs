@@ -72,7 +72,7 @@ impl Drop for Storage {
     }
 }
 
-async fn agent(world: &World) -> Agent {
+pub async fn agent(world: &World) -> Agent {
     let mut runtime = Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
     runtime.files = true;
     world.agent_with(world.api.client(), Arc::new(runtime)).await
