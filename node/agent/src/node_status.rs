@@ -92,16 +92,25 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
         shared.csi.in_use.told(in_use);
         return Ok(());
     }
-    let mut body = json!({"status": status});
-    // Addresses are merged by their type, and a dual-stack node has two of one type.
-    if let (Some(addresses), Some(_)) =
-        (body["status"]["addresses"].as_array_mut(), &shared.config.settings.address_ipv6)
-    {
-        addresses.push(json!({"$patch": "replace"}));
-    }
+    let body = status_patch(node.status.as_ref(), &status);
     api.patch_status(&name, &Patch::Strategic(body), &PatchOptions::default()).await?;
     shared.csi.in_use.told(in_use);
     Ok(())
+}
+
+/// A strategic patch merges addresses by their type, and a dual-stack node has two of one type: its list is replaced.
+/// Addresses of the types that others write stay.
+fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
+    let [told, own] = [told, Some(status)].map(|of| of.and_then(|of| of.addresses.as_deref()).unwrap_or_default());
+    let types = |all: &[NodeAddress]| all.iter().map(|address| address.type_.clone()).collect::<BTreeSet<_>>();
+    let mut patch = json!({"status": status});
+    if [told, own].iter().any(|all| types(all).len() < all.len()) {
+        let own_types = types(own);
+        let all = own.iter().chain(told.iter().filter(|address| !own_types.contains(&address.type_)));
+        patch["status"]["addresses"] =
+            all.map(|address| json!(address)).chain([json!({"$patch": "replace"})]).collect();
+    }
+    patch
 }
 
 /// The status says something that the API does not know, or was told too long ago.
@@ -331,6 +340,8 @@ async fn renew(shared: &Shared) -> keelstone_client::ClientResult<()> {
 
 #[cfg(test)]
 mod tests {
+    use keelstone_machinery::{gvk::GroupVersionKind, patch::strategic_merge_patch};
+
     use super::*;
 
     fn status(ready: &str, heartbeat_unix_s: i64) -> NodeStatus {
@@ -350,6 +361,24 @@ mod tests {
         assert!(is_news(Some(&status("Unknown", 1001)), &status("True", 1300), now));
         assert!(is_news(Some(&status("True", 1000)), &status("True", 1300), now), "too old");
         assert!(is_news(None, &status("True", 1300), now));
+    }
+
+    #[test]
+    fn both_addresses_of_a_dual_stack_node_outlast_its_patches() {
+        let addresses = |all: &[(&str, &str)]| -> Value {
+            all.iter().map(|(kind, address)| json!({"type": kind, "address": address})).collect()
+        };
+        let (v4, v6, others) = (("InternalIP", "10.0.0.1"), ("InternalIP", "fd00::1"), ("ExternalIP", "192.0.2.1"));
+        for (told, own) in
+            [(&[v4, v6, others][..], &[v4, v6][..]), (&[v4, others], &[v4, v6]), (&[v4, v6, others], &[v4])]
+        {
+            let [told_status, status] = [told, own].map(|all| json!({"addresses": addresses(all)}));
+            let node = json!({"status": told_status});
+            let [told_status, status] = [told_status, status].map(|of| serde_json::from_value(of).unwrap());
+            let patch = status_patch(Some(&told_status), &status);
+            let patched = strategic_merge_patch(&GroupVersionKind::new("", "v1", "Node"), &node, &patch).unwrap();
+            assert_eq!(patched["status"]["addresses"], addresses(&[own, &[others]].concat()));
+        }
     }
 
     #[test]
