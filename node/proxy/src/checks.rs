@@ -51,10 +51,8 @@ impl Checks {
         let count = Arc::new(AtomicUsize::new(endpoints));
         let (name, ready, vitals) = (service.to_owned(), count.clone(), self.vitals.clone());
         let says = move |_: &str| says(&name, ready.load(Relaxed), vitals.is_healthy());
-        match Server::start(&self.env, &format!("0.0.0.0:{port}"), says).await {
-            Ok(server) => drop(self.checks.insert(service.into(), Check { port, endpoints: count, _server: server })),
-            Err(error) => tracing::warn!(service, port, %error, "load balancers cannot ask for a service's endpoints"),
-        }
+        let server = Server::start_when_free(&self.env, format!("0.0.0.0:{port}"), says).await;
+        self.checks.insert(service.into(), Check { port, endpoints: count, _server: server });
     }
 }
 
@@ -69,9 +67,39 @@ fn says(service: &str, endpoints: usize, is_healthy: bool) -> Answer {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use http::StatusCode;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        time::{sleep, timeout},
+    };
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_port_that_a_host_process_has_taken_is_served_once_it_is_free() {
+        let env = Env::os();
+        let other = env.net().bind("127.0.0.1:0").await.unwrap();
+        let port = other.port();
+        let mut checks = Checks::new(&env, &Arc::new(Vitals::new(&env)));
+        checks.put("n/s", Some(port), 1).await;
+        checks.put("n/s", Some(port), 2).await;
+        drop(other);
+        let ask = async {
+            loop {
+                match env.net().connect("127.0.0.1", port).await {
+                    Ok(connection) => return connection,
+                    Err(_) => sleep(Duration::from_millis(50)).await,
+                }
+            }
+        };
+        let mut connection = timeout(Duration::from_secs(20), ask).await.expect("nobody listens");
+        connection.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+        let mut answer = String::new();
+        connection.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.contains(r#""localEndpoints":2"#), "{answer}");
+    }
 
     #[test]
     fn a_node_without_endpoints_gets_no_traffic() {

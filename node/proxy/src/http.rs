@@ -10,7 +10,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use keelstone_env::{Env, Listener};
 use tokio::{sync::Semaphore, task::JoinHandle};
 
-use crate::constants::CONNECTIONS_MAX;
+use crate::constants::{CONNECTIONS_MAX, LISTEN_RETRY_MS};
 
 pub type Answer = Response<Full<Bytes>>;
 
@@ -35,6 +35,27 @@ impl Server {
     ) -> std::io::Result<Self> {
         let listener = env.net().bind(address).await?;
         Ok(Self(env.spawn(serve(env.clone(), listener, Arc::new(answer)))))
+    }
+
+    /// The same for an address that another process may have for a while.
+    pub async fn start_when_free(
+        env: &Env,
+        address: String,
+        answer: impl Fn(&str) -> Answer + Send + Sync + 'static,
+    ) -> Self {
+        match env.net().bind(&address).await {
+            Ok(listener) => return Self(env.spawn(serve(env.clone(), listener, Arc::new(answer)))),
+            Err(error) => tracing::warn!(address, %error, "a port cannot be listened on; the proxy goes on trying"),
+        }
+        let own = env.clone();
+        Self(env.spawn(async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(LISTEN_RETRY_MS)).await;
+                if let Ok(listener) = own.net().bind(&address).await {
+                    return serve(own, listener, Arc::new(answer)).await;
+                }
+            }
+        }))
     }
 }
 
