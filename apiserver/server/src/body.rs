@@ -1,3 +1,5 @@
+use std::task::Poll;
+
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use http_body_util::{combinators::UnsyncBoxBody, BodyExt, BodyStream, Empty, Full, StreamBody};
@@ -28,6 +30,23 @@ pub fn empty() -> Body {
 /// A body made piece by piece; it ends when the stream ends.
 pub fn streaming(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Body {
     StreamBody::new(pieces.map(|bytes| Ok(Frame::data(bytes)))).boxed_unsync()
+}
+
+/// Joins the pieces that are ready, until they have `bytes_max` or more; it never waits for another one. Each piece costs a
+/// frame, a TLS record and a system call, which is most of what a small one costs.
+pub fn joined(pieces: impl Stream<Item = Bytes> + Unpin, bytes_max: usize) -> impl Stream<Item = Bytes> {
+    let mut pieces = pieces.fuse();
+    futures::stream::poll_fn(move |context| {
+        let mut ready = Gathered::default();
+        while ready.len() < bytes_max {
+            match pieces.poll_next_unpin(context) {
+                Poll::Ready(Some(piece)) => ready.push(piece),
+                nothing if ready.len() == 0 => return nothing,
+                _ => break,
+            }
+        }
+        Poll::Ready(Some(ready.finish()))
+    })
 }
 
 /// Reads a body that is known to come in time.
@@ -66,6 +85,7 @@ pub async fn receive(mut body: Body, room: &mut Room, env: &Env) -> ApiResult<By
 }
 
 /// What has come of a body. Most come in one piece, which is not copied.
+#[derive(Default)]
 struct Gathered {
     first: Bytes,
     all: BytesMut,
@@ -77,7 +97,7 @@ impl Gathered {
         if body.size_hint().lower() > REQUEST_BYTES_MAX as u64 {
             return Err(too_large());
         }
-        Ok(Self { first: Bytes::new(), all: BytesMut::new() })
+        Ok(Self::default())
     }
 
     /// Adds a frame; returns its bytes.
@@ -86,16 +106,24 @@ impl Gathered {
         // Trailers say nothing here.
         let Ok(data) = frame.into_data() else { return Ok(0) };
         let bytes = data.len();
-        if self.first.len() + self.all.len() + bytes > REQUEST_BYTES_MAX {
+        if self.len() + bytes > REQUEST_BYTES_MAX {
             return Err(too_large());
         }
-        if self.first.is_empty() && self.all.is_empty() {
+        self.push(data);
+        Ok(bytes)
+    }
+
+    fn len(&self) -> usize {
+        self.first.len() + self.all.len()
+    }
+
+    fn push(&mut self, data: Bytes) {
+        if self.len() == 0 {
             self.first = data;
         } else {
             self.all.extend_from_slice(&std::mem::take(&mut self.first));
             self.all.extend_from_slice(&data);
         }
-        Ok(bytes)
     }
 
     fn finish(self) -> Bytes {
@@ -148,6 +176,19 @@ mod tests {
         assert_eq!(read(body(REQUEST_BYTES_MAX)).await.unwrap().len(), REQUEST_BYTES_MAX);
         assert_eq!(read(body(REQUEST_BYTES_MAX + 1)).await.unwrap_err().code, 413);
         assert_eq!(read(full(vec![0; REQUEST_BYTES_MAX + 1])).await.unwrap_err().code, 413);
+    }
+
+    #[tokio::test]
+    async fn pieces_that_are_ready_are_joined_up_to_the_bound() {
+        let (sender, receiver) = futures::channel::mpsc::unbounded();
+        ["ab", "cd", "e", "fgh", "ij"].into_iter().for_each(|piece| sender.unbounded_send(piece.into()).unwrap());
+        let mut pieces = joined(receiver, 4);
+        for expected in ["abcd", "efgh", "ij"] {
+            assert_eq!(pieces.next().await.unwrap(), expected);
+        }
+        sender.unbounded_send("k".into()).unwrap();
+        drop(sender);
+        assert_eq!(pieces.collect::<Vec<_>>().await, ["k"]);
     }
 
     #[tokio::test]

@@ -117,6 +117,9 @@ pub const GIT_VERSION: &str = "v1.37.0+keelstone";
 /// A watch that names no timeout ends after a random time between these.
 pub const WATCH_TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 pub const WATCH_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+/// Events that wait for a watcher are sent together until they have so many bytes; the next ones wait in the cache. With a last
+/// event of the usual size they fit one frame of HTTP/2 and one TLS record.
+pub const WATCH_JOINED_BYTES_MAX: usize = 12 << 10;
 /// The longest time of a rule that disturbs requests, in milliseconds.
 pub const PERTURBATION_MS_MAX: u64 = 60_000;
 /// Rules of a plan that disturbs requests.

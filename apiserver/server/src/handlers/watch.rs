@@ -16,10 +16,11 @@ use serde_json::{json, Value};
 use super::{read::list_params, Call};
 use crate::{
     body::{self, Body},
-    constants::{WATCH_TIMEOUT_MAX, WATCH_TIMEOUT_MIN},
+    constants::{WATCH_JOINED_BYTES_MAX, WATCH_TIMEOUT_MAX, WATCH_TIMEOUT_MIN},
     negotiate::{Encoding, Form},
     respond,
     table::{self, IncludeObject},
+    websocket,
 };
 
 /// The media types that a watch can be sent as.
@@ -57,7 +58,12 @@ impl Call<'_> {
             let _ = stop.wait_for(|stopping| *stopping).await;
         };
         let pieces = events.map(move |event| encoder.encode(&event)).take_until(Box::pin(stopped));
-        Ok(respond::events(body::streaming(pieces), style.encoding))
+        // A WebSocket has one message for each event.
+        let body = match websocket::is_asked_for(self.context) {
+            true => body::streaming(pieces),
+            false => body::streaming(body::joined(pieces, WATCH_JOINED_BYTES_MAX)),
+        };
+        Ok(respond::events(body, style.encoding))
     }
 
     /// The deprecated path /watch/.../name is allowed for that one object, so no selector may ask for others.
