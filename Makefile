@@ -16,7 +16,7 @@ BIN := $(CARGO_TARGET_DIR)/debug
 # Builds RocksDB's library if it is not there, and tells cargo where it is.
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-node figures bugs fmt perf-check failover
+.PHONY: nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -189,6 +189,12 @@ bench-controllers: install ## compares the controllers with kube-controller-mana
 	@programs="$$(.ci/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$(.ci/etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+
+bench-scheduler: install ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
+	@$(call programs,keelstone keelstone-api-bench) --release
+	@programs="$$(.ci/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
+		--kube-scheduler "$$programs/kube-scheduler" --etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-node: install ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
 	@$(call programs,keelstone keelstone-api-bench) --release

@@ -10,10 +10,11 @@ pub const TEXT_BYTES: usize = 1_024;
 /// Objects that are listed, in one namespace.
 pub const LISTED_OBJECTS: u64 = 5_000;
 pub const PAGE_OBJECTS: u64 = 500;
-/// Watchers, each with a connection of its own; the objects that they watch, and writes a second to these.
-pub const WATCHERS: usize = 200;
+/// The objects that watchers watch.
 pub const WATCHED_OBJECTS: u64 = 100;
-pub const WATCHED_WRITES_PER_S: u64 = 200;
+/// Watches that begin with the state, all at once, and the objects of that state.
+pub const WATCH_LISTS: usize = 1_024;
+pub const WATCH_LIST_OBJECTS: u64 = 200;
 /// How long the last events may take to reach all watchers.
 pub const DELIVERY_TIME_MAX: Duration = Duration::from_secs(30);
 /// How long a control plane may take to serve after its start.
@@ -30,5 +31,13 @@ pub const CONTROLLERS_REST: Duration = Duration::from_secs(5);
 pub const CONTROLLERS_TIME_MAX: Duration = Duration::from_secs(600);
 /// Deployments that the controllers are given at once.
 pub const DEPLOYMENTS: u64 = 1_000;
+/// Nodes that the schedulers choose from, in so many zones, and the pods of each shape.
+pub const NODES: u64 = 5_000;
+pub const ZONES: u64 = 3;
+pub const SCHEDULED_PODS: u64 = 1_000;
+/// How long the pods of one shape may take.
+pub const SCHEDULING_TIME_MAX: Duration = Duration::from_secs(300);
+/// Flags for Kubernetes' controllers and scheduler: their own bounds of 20 and 50 requests a second would be all that is measured.
+pub const UNBOUNDED: [&str; 3] = ["--secure-port=0", "--kube-api-qps=100000", "--kube-api-burst=100000"];
 /// How long an agent is watched at rest.
 pub const IDLE: Duration = Duration::from_secs(20);

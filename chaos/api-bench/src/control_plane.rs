@@ -52,20 +52,33 @@ impl Drop for Keelstone {
 impl ControlPlane {
     /// One master in `dir`, and workers with containers.
     pub async fn keelstone(program: &Path, dir: &Path, workers: usize) -> Outcome<Self> {
+        Self::masters(program, dir, 1, workers).await
+    }
+
+    /// The same with any number of masters; clients call the first.
+    pub async fn masters(program: &Path, dir: &Path, masters: usize, workers: usize) -> Outcome<Self> {
         let running = Keelstone { program: program.to_owned(), dir: dir.to_owned() };
         let mut up = Command::new(program);
-        up.arg("up").arg("--dir").arg(dir).args(["--masters", "1", "--port", "0", "--default-timings"]);
+        up.arg("up").arg("--dir").arg(dir).args([
+            "--masters",
+            &masters.to_string(),
+            "--port",
+            "0",
+            "--default-timings",
+        ]);
         up.args(["--workers", &workers.to_string(), "--runtime", if workers == 0 { "hollow" } else { "cri" }]);
         let said = io(format!("starting {}", program.display()), up.output())?;
         if !said.status.success() {
             return Err(Failure::Failed(format!("keelstone up: {}", String::from_utf8_lossy(&said.stderr))));
         }
-        let (cluster, process) = (read_json(&dir.join("cluster.json"))?, read_json(&dir.join("pids/m1.pid"))?);
+        let cluster = read_json(&dir.join("cluster.json"))?;
         let number = |value: &Value| value.as_u64().and_then(|number| u32::try_from(number).ok()).unwrap_or(0);
         let master = &cluster["masters"][0];
         let port = u16::try_from(number(&master["api_port"])).unwrap_or(0);
         let access = access(master["address"].as_str().unwrap_or("127.0.0.1"), port, &dir.join("pki"))?;
-        Self { access, pids: vec![number(&process["pid"])], _running: Running::Keelstone(running) }.ready().await
+        let pid = |master| Ok(number(&read_json(&dir.join(format!("pids/m{master}.pid")))?["pid"]));
+        let pids = (1..=masters).map(pid).collect::<Outcome<_>>()?;
+        Self { access, pids, _running: Running::Keelstone(running) }.ready().await
     }
 
     /// kube-apiserver on an etcd of its own, with the certificates in `pki`.
@@ -99,6 +112,19 @@ impl ControlPlane {
         // The server first, then what it needs.
         let running = Running::Processes(vec![server, store]);
         Self { access: access("127.0.0.1", ports[2], pki)?, pids, _running: running }.ready().await
+    }
+
+    /// Starts a program with an administrator's kubeconfig; that file and the program's log are in `dir`.
+    pub fn start_client(&self, mut command: Command, pki: &Path, dir: &Path) -> Outcome<Process> {
+        let kubeconfig = dir.join("kubeconfig");
+        io(kubeconfig.display().to_string(), std::fs::write(&kubeconfig, self.kubeconfig(pki)?))?;
+        command.arg("--kubeconfig").arg(&kubeconfig);
+        Process::start(command, &dir.join("client.log"))
+    }
+
+    /// From now on the figures of the control plane contain this process.
+    pub fn count_in(&mut self, process: &Process) {
+        self.pids.push(process.pid());
     }
 
     /// The administrator's way to the API, as a kubeconfig; `pki` holds the certificates.

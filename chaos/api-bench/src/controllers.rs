@@ -9,9 +9,7 @@ use std::{
 
 use http::Method;
 use keelstone_bench::{
-    io,
     load::{counted, Servers},
-    process::Process,
     report::Table,
     usage, Failure, Outcome,
 };
@@ -20,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::{
     client::{Client, JSON},
-    constants::{CLIENTS, CONTROLLERS_REST, CONTROLLERS_TIME_MAX, DEPLOYMENT_PODS, START_TIME_MAX},
+    constants::{CLIENTS, CONTROLLERS_REST, CONTROLLERS_TIME_MAX, DEPLOYMENT_PODS, START_TIME_MAX, UNBOUNDED},
     control_plane::ControlPlane,
     objects::name,
 };
@@ -60,19 +58,9 @@ pub async fn compare(programs: &Programs<'_>, deployments: u64, dir: &Path) -> O
         eprintln!("{who}:");
         let dir = dir.join(who);
         let plane = ControlPlane::kubernetes(programs.kube_apiserver, programs.etcd, &dir, &programs.pki).await?;
-        let kubeconfig = dir.join("kubeconfig");
-        io(kubeconfig.display().to_string(), std::fs::write(&kubeconfig, plane.kubeconfig(&programs.pki)?))?;
-        let mut command = match is_ours {
-            true => Command::new(programs.keelstone),
-            false => Command::new(programs.kube_controller_manager),
-        };
-        match is_ours {
-            true => drop(command.arg("controller-manager")),
-            // Its own bound of 20 requests a second would be all that is measured.
-            false => drop(command.args(["--secure-port=0", "--kube-api-qps=100000", "--kube-api-burst=100000"])),
-        }
-        command.arg("--kubeconfig").arg(&kubeconfig);
-        let process = Process::start(command, &dir.join("controllers.log"))?;
+        let mut command = Command::new(if is_ours { programs.keelstone } else { programs.kube_controller_manager });
+        command.args(if is_ours { &["controller-manager"][..] } else { &UNBOUNDED });
+        let process = plane.start_client(command, &programs.pki, &dir)?;
         all.push(measure(&plane, process.pid(), deployments).await?);
     }
     let pods = deployments * DEPLOYMENT_PODS;

@@ -4,6 +4,7 @@
 //! make bench-api QUICK=1      # about 2 minutes
 //! make bench-api              # everything; writes the table in docs/performance.md
 //! make bench-controllers      # the controllers beside kube-controller-manager
+//! make bench-scheduler        # three masters beside kube-scheduler, from end to end
 //! make bench-node             # the parts of a node beside kube-proxy, CoreDNS and the kubelet (root)
 //! ```
 //! It prints figures and judges none. Exit code 1: something could not be measured.
@@ -15,7 +16,9 @@ mod control_plane;
 mod controllers;
 mod node;
 mod objects;
+mod restart;
 mod rows;
+mod scheduling;
 mod watchers;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
@@ -25,8 +28,9 @@ use keelstone_bench::{io, load::Servers, report::Table, Failure, Outcome};
 use keelstone_chaos_bed::isolation;
 use tokio::signal::unix::{signal, SignalKind};
 
-use constants::{DEPLOYMENTS, REST};
+use constants::{DEPLOYMENTS, NODES, REST, SCHEDULED_PODS};
 use control_plane::ControlPlane;
+use restart::Restart;
 use rows::{Plan, Rows};
 
 const MIB: f64 = (1 << 20) as f64;
@@ -47,6 +51,9 @@ struct Flags {
     /// Compares the controllers, and nothing else.
     #[arg(long, requires = "kube_apiserver")]
     kube_controller_manager: Option<PathBuf>,
+    /// Compares scheduling, and nothing else.
+    #[arg(long, requires = "kube_apiserver", conflicts_with = "kube_controller_manager")]
+    kube_scheduler: Option<PathBuf>,
     /// Compares the parts of a node, and nothing else.
     #[arg(long, requires = "coredns", conflicts_with = "kube_apiserver")]
     kube_proxy: Option<PathBuf>,
@@ -73,6 +80,7 @@ struct Measured {
     name: &'static str,
     resident_at_rest: u64,
     rows: Rows,
+    restart: Option<Restart>,
 }
 
 fn main() -> ExitCode {
@@ -113,9 +121,10 @@ fn main() -> ExitCode {
 }
 
 async fn run(flags: &Flags) -> Outcome<()> {
+    let only = flags.only.clone();
     let plan = match flags.quick {
-        true => Plan { objects: 4_000, lists: 16, watched: Duration::from_secs(5), only: flags.only.clone() },
-        false => Plan { objects: 20_000, lists: 100, watched: Duration::from_secs(20), only: flags.only.clone() },
+        true => Plan { objects: 4_000, lists: 16, watched: Duration::from_secs(5), stored: 10_000, only },
+        false => Plan { objects: 20_000, lists: 100, watched: Duration::from_secs(20), stored: 100_000, only },
     };
     let dir = io("a folder", tempfile::Builder::new().prefix("api-bench-").tempdir_in(&flags.dir))?;
     if let (Some(kube_proxy), Some(coredns), Some(kubelet)) = (&flags.kube_proxy, &flags.coredns, &flags.kubelet) {
@@ -127,13 +136,21 @@ async fn run(flags: &Flags) -> Outcome<()> {
         let table = node::compare(&programs, &plan, dir.path()).await?;
         return written(&table, flags, "make bench-node");
     }
+    if let (Some(kube_scheduler), Some(kube_apiserver), Some(etcd)) =
+        (&flags.kube_scheduler, &flags.kube_apiserver, &flags.etcd)
+    {
+        let programs = scheduling::Programs { keelstone: &flags.keelstone, kube_scheduler, kube_apiserver, etcd };
+        let part = if flags.quick { 5 } else { 1 };
+        let table = scheduling::compare(&programs, NODES / part, SCHEDULED_PODS / part, dir.path()).await?;
+        return written(&table, flags, "make bench-scheduler");
+    }
     let own = dir.path().join("keelstone");
-    let plane = ControlPlane::keelstone(&flags.keelstone, &own, 0).await?;
+    let start = async || ControlPlane::keelstone(&flags.keelstone, &own, 0).await;
     if let (Some(kube_controller_manager), Some(kube_apiserver), Some(etcd)) =
         (&flags.kube_controller_manager, &flags.kube_apiserver, &flags.etcd)
     {
         // Only its certificates are needed.
-        drop(plane);
+        drop(start().await?);
         let (keelstone, pki) = (&flags.keelstone, own.join("pki"));
         let programs = controllers::Programs { keelstone, kube_controller_manager, kube_apiserver, etcd, pki };
         let deployments = if flags.quick { DEPLOYMENTS / 5 } else { DEPLOYMENTS };
@@ -143,15 +160,15 @@ async fn run(flags: &Flags) -> Outcome<()> {
             "make bench-controllers",
         );
     }
-    let mut measured = vec![measure("keelstone", plane, &plan).await?];
+    let mut measured = vec![measure("keelstone", start, &plan).await?];
     if let Some(baseline) = &flags.baseline {
-        let plane = ControlPlane::keelstone(baseline, &dir.path().join("baseline"), 0).await?;
-        measured.push(measure("baseline", plane, &plan).await?);
+        let start = async || ControlPlane::keelstone(baseline, &dir.path().join("baseline"), 0).await;
+        measured.push(measure("baseline", start, &plan).await?);
     }
     if let (Some(kube_apiserver), Some(etcd)) = (&flags.kube_apiserver, &flags.etcd) {
         let other = dir.path().join("kubernetes");
-        let plane = ControlPlane::kubernetes(kube_apiserver, etcd, &other, &own.join("pki")).await?;
-        measured.push(measure("kube-apiserver + etcd", plane, &plan).await?);
+        let start = async || ControlPlane::kubernetes(kube_apiserver, etcd, &other, &own.join("pki")).await;
+        measured.push(measure("kube-apiserver + etcd", start, &plan).await?);
     }
     written(&table(&measured, &plan), flags, "make bench-api")
 }
@@ -161,11 +178,14 @@ fn written(table: &Table, flags: &Flags, command: &str) -> Outcome<()> {
     flags.write.as_ref().map_or(Ok(()), |path| table.write_into(path, command))
 }
 
-async fn measure(name: &'static str, plane: ControlPlane, plan: &Plan) -> Outcome<Measured> {
+async fn measure(name: &'static str, start: impl AsyncFn() -> Outcome<ControlPlane>, plan: &Plan) -> Outcome<Measured> {
     eprintln!("{name}:");
+    let plane = start().await?;
     tokio::time::sleep(REST).await;
     let resident_at_rest = plane.resident_bytes();
-    Ok(Measured { name, resident_at_rest, rows: rows::measure(&plane, plan).await? })
+    let rows = rows::measure(&plane, plan).await?;
+    let restart = if plan.wants("start") { Some(restart::measure(plane, plan.stored, start).await?) } else { None };
+    Ok(Measured { name, resident_at_rest, rows, restart })
 }
 
 fn table(measured: &[Measured], plan: &Plan) -> Table {
@@ -177,5 +197,11 @@ fn table(measured: &[Measured], plan: &Plan) -> Table {
     }
     let at_rest: Vec<f64> = measured.iter().map(|one| one.resident_at_rest as f64 / MIB).collect();
     table.add_figure("memory after the start".into(), "MiB", &at_rest);
+    if let Some(restarts) = measured.iter().map(|one| one.restart.as_ref()).collect::<Option<Vec<_>>>() {
+        let (took, memory): (Vec<_>, Vec<_>) =
+            restarts.iter().map(|one| (one.took.as_secs_f64(), one.resident_bytes as f64 / MIB)).unzip();
+        table.add_figure(format!("start with {} more objects, until they are listed", plan.stored), "s", &took);
+        table.add_figure("memory after that start".into(), "MiB", &memory);
+    }
     table
 }

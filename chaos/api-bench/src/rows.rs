@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::{
     client::{Client, JSON, MERGE_PATCH, PROTOBUF},
-    constants::{CLIENTS, LISTED_OBJECTS, LIST_CLIENTS, PAGE_OBJECTS},
+    constants::{CLIENTS, LISTED_OBJECTS, LIST_CLIENTS, PAGE_OBJECTS, WATCH_LISTS, WATCH_LIST_OBJECTS},
     control_plane::ControlPlane,
     objects::{collection, config_map, name, pod},
     watchers,
@@ -27,22 +27,30 @@ pub struct Plan {
     pub lists: u64,
     /// How long there are writes for watchers.
     pub watched: Duration,
+    /// Objects with which the control plane starts again.
+    pub stored: u64,
     /// Only rows whose name contains one of these.
     pub only: Vec<String>,
+}
+
+impl Plan {
+    pub fn wants(&self, row: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|part| row.contains(part.as_str()))
+    }
 }
 
 pub type Rows = Vec<(String, Sample)>;
 
 /// Measures one control plane.
 pub async fn measure(plane: &ControlPlane, plan: &Plan) -> Outcome<Rows> {
-    let wants = |name: &str| plan.only.is_empty() || plan.only.iter().any(|part| name.contains(part.as_str()));
+    let wants = |name: &str| plan.wants(name);
     let clients = Client::open_many(&plane.access, CLIENTS).await?;
     let mut rows = Rows::new();
     let mut add = |name: String, sample: Sample| {
         eprintln!("  {name}: {:.0} us of processor time each", sample.cpu_us());
         rows.push((name, sample));
     };
-    for namespace in ["single", "listed", "watched", "pods"] {
+    for namespace in ["single", "listed", "pods"] {
         make_namespace(&clients[0], namespace).await?;
     }
     let with_count = |what: &str| format!("{what}, {CLIENTS} clients");
@@ -73,8 +81,12 @@ pub async fn measure(plane: &ControlPlane, plan: &Plan) -> Outcome<Rows> {
     for (what, limit, accept) in forms {
         add(what.to_owned(), lists(plane, &clients[..LIST_CLIENTS], plan.lists, limit, accept).await);
     }
-    if wants("watchers") {
-        add(watchers::name(), watchers::run(plane, &clients, plan.watched).await?);
+    for load in watchers::LOADS.into_iter().filter(|load| wants(&load.name())) {
+        add(load.name(), watchers::run(plane, &clients, load, plan.watched).await?);
+    }
+    let name = format!("WatchList of {WATCH_LIST_OBJECTS}, {WATCH_LISTS} at once, protobuf");
+    if wants(&name) {
+        add(name, watchers::watch_lists(plane, &clients).await?);
     }
     for (what, method, content, body) in singles().into_iter().filter(|(_, method, ..)| *method == Method::DELETE) {
         if wants(what) {
@@ -165,7 +177,7 @@ fn continue_token(page: &[u8]) -> String {
     page[begin..].iter().take_while(is_token).map(|byte| char::from(*byte)).collect()
 }
 
-async fn make_namespace(client: &Client, name: &str) -> Outcome<()> {
+pub async fn make_namespace(client: &Client, name: &str) -> Outcome<()> {
     let metadata = json!({"name": name});
     let body = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}).to_string();
     client.send(Method::POST, "/api/v1/namespaces", JSON, body).await?;
