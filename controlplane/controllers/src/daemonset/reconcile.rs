@@ -91,10 +91,11 @@ impl Reconciler for DaemonSetController {
         if set.is_terminating() {
             return Ok(Action::Done);
         }
-        if !caught_up && !Defect::HastyDaemon.is_in() {
-            return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
-        }
-        let pods = self.pods.current(&*set, cached, all).await?;
+        let pods = match caught_up {
+            _ if Defect::HastyDaemon.is_in() => cached,
+            true => self.pods.current(&*set, cached, all).await?,
+            false => return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS))),
+        };
         let newest = self.history.newest(&*set, &set.spec.template).await?;
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);

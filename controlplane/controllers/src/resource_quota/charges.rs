@@ -38,9 +38,6 @@ impl<'a> Count<'a> {
 
     pub fn add<T: Object>(&mut self, kind: &GroupVersionResource, objects: &[Arc<T>]) {
         for object in objects {
-            if Defect::UncountedObjects.is_in() && self.before.by_object.contains_key(object.uid()) {
-                continue;
-            }
             let (version, mut used) = self.before.by_object.remove(object.uid()).unwrap_or_default();
             if version != object.resource_version() {
                 let now =
@@ -48,7 +45,8 @@ impl<'a> Count<'a> {
                 used.retain(|name, _| !now.contains_key(name));
                 amounts::add(&mut self.charges.released, std::mem::replace(&mut used, now));
             }
-            amounts::add(&mut self.sum, used.clone());
+            let is_overlooked = Defect::UncountedObjects.is_in() && version == object.resource_version();
+            amounts::add(if is_overlooked { &mut self.charges.released } else { &mut self.sum }, used.clone());
             self.charges.by_object.insert(object.uid().to_owned(), (object.resource_version().to_owned(), used));
         }
     }
