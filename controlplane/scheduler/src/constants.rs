@@ -52,6 +52,10 @@ pub const HARD_POD_AFFINITY_WEIGHT: i64 = 1;
 /// Devices of one claim, as the API has it, and of all claims of a pod: the search for them goes so deep.
 pub const CLAIM_DEVICES_MAX: usize = 32;
 pub const POD_DEVICES_MAX: usize = 256;
+/// What the name of a claim for extended resources has of its pod's name and uid. It then has at most 63 characters, as
+/// generated names do.
+pub const CLAIM_NAME_POD_CHARS_MAX: usize = 35;
+pub const CLAIM_NAME_UID_CHARS: usize = 8;
 /// Devices that are tried for one pod on one node before it is given up.
 pub const SEARCH_STEPS_MAX: usize = 200_000;
 /// Expressions that are kept compiled.

@@ -18,6 +18,7 @@ mod devices;
 mod drivers;
 mod evict;
 mod examine;
+mod extended;
 mod framework;
 mod images;
 mod journal;

@@ -1,7 +1,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::{
-    api::resource::v1::{AllocationResult, DeviceRequestAllocationResult, ResourceClaim},
+    api::{
+        core::v1::ContainerExtendedResourceRequest,
+        resource::v1::{AllocationResult, DeviceRequestAllocationResult, ResourceClaim},
+    },
     apimachinery::pkg::apis::meta::v1::Condition,
 };
 use keelstone_client::{parse_version, Client, ClientError, ClientResult, Object, Store};
@@ -10,6 +13,7 @@ use keelstone_runtime::devices::{allocation, is_reserved_for, user, users, IN_US
 use crate::{
     constants::{BINDING_CHECK_MS, BINDING_UNCERTAIN_MS, DEVICE_READY_S_MAX, VOLUMES_CHECK_MS, VOLUMES_MS_MAX},
     evict::now,
+    extended,
     pod_info::PodInfo,
 };
 
@@ -18,6 +22,18 @@ use crate::{
 pub struct Share {
     pub claim: Arc<ResourceClaim>,
     pub allocation: Option<Arc<AllocationResult>>,
+    /// Of the claim for the pod's extended resources: which container gets the devices of which request.
+    pub mappings: Vec<ContainerExtendedResourceRequest>,
+}
+
+impl Share {
+    pub fn of(claim: Arc<ResourceClaim>) -> Self {
+        Self { claim, allocation: None, mappings: Vec::new() }
+    }
+
+    fn is_extended(&self) -> bool {
+        !self.mappings.is_empty()
+    }
 }
 
 /// Why a pod cannot be assigned.
@@ -33,24 +49,31 @@ pub struct Reservation {
     claims: Store<ResourceClaim>,
     pod: Arc<PodInfo>,
     shares: Vec<Share>,
-    /// By uid, the version that each claim was last seen with.
+    /// The claims that are to get devices: their keys, and the uids that they had in the decision.
+    open: Vec<(String, String)>,
+    /// By key, the version that each claim was last seen with.
     versions: BTreeMap<String, u64>,
 }
 
 impl Reservation {
     pub fn new(client: Client, claims: Store<ResourceClaim>, pod: Arc<PodInfo>, shares: Vec<Share>) -> Self {
-        Self { client, claims, pod, shares, versions: BTreeMap::new() }
+        let open = shares.iter().filter(|share| share.allocation.is_some());
+        let open = open.map(|share| (share.claim.key(), share.claim.uid().to_owned())).collect();
+        Self { client, claims, pod, shares, open, versions: BTreeMap::new() }
     }
 
     /// The claims that were to get devices, by uid, with the version from which on the cache shows what became of that.
     pub fn decided(&self) -> Vec<(String, u64)> {
-        let open = self.shares.iter().filter(|share| share.allocation.is_some()).map(|share| share.claim.uid());
-        open.map(|uid| (uid.to_owned(), self.versions.get(uid).copied().unwrap_or(0))).collect()
+        self.open.iter().map(|(key, uid)| (uid.clone(), self.versions.get(key).copied().unwrap_or(0))).collect()
     }
 
     /// # Errors
     /// Why the pod cannot have one of its claims now.
     pub async fn carry_out(&mut self) -> Result<(), Refused> {
+        if let Some(share) = self.shares.iter_mut().find(|share| share.is_extended()) {
+            let made = extended::write::make(&self.client, &self.pod.pod, share).await;
+            share.claim = Arc::new(made.map_err(Refused::Failed)?);
+        }
         for share in self.shares.clone() {
             if !is_reserved_for(&share.claim, &self.pod.pod) {
                 self.write(&share).await.map_err(Refused::Failed)?;
@@ -63,6 +86,10 @@ impl Reservation {
             }
             tokio::time::sleep(Duration::from_millis(VOLUMES_CHECK_MS)).await;
             waited_ms += VOLUMES_CHECK_MS;
+        }
+        // This comes last, as it cannot be taken back.
+        if let Some(share) = self.shares.iter().find(|share| share.is_extended()) {
+            extended::write::announce(&self.client, &self.pod.pod, share).await.map_err(Refused::Failed)?;
         }
         Ok(())
     }
@@ -90,7 +117,7 @@ impl Reservation {
     }
 
     fn note(&mut self, claim: &ResourceClaim) {
-        self.versions.insert(claim.uid().to_owned(), parse_version(claim.resource_version()));
+        self.versions.insert(claim.key(), parse_version(claim.resource_version()));
     }
 
     async fn write(&mut self, share: &Share) -> Result<(), String> {
@@ -197,6 +224,9 @@ impl Reservation {
             }
             self.note(&claim);
         }
+        if let Some(share) = self.shares.iter().find(|share| share.is_extended()) {
+            extended::write::discard(&self.client, &self.pod.pod, share.claim.name()).await;
+        }
     }
 }
 
@@ -218,7 +248,7 @@ fn is_device_ready(claim: &ResourceClaim, given: &DeviceRequestAllocationResult)
 /// Takes the devices of a claim back that nobody else uses than the pod.
 pub async fn free(client: Client, claims: Store<ResourceClaim>, pod: Arc<PodInfo>, claim: Arc<ResourceClaim>) {
     if !users(&claim).is_empty() {
-        let shares = vec![Share { claim, allocation: None }];
+        let shares = vec![Share::of(claim)];
         return Reservation::new(client, claims, pod, shares).give_back().await;
     }
     let mut freed = (*claim).clone();

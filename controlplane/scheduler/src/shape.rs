@@ -3,13 +3,16 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{NodeSelectorTerm, Volume};
 use keelstone_runtime::claims;
 
-use crate::{pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
+use crate::{extended::Extended, pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
 
 /// All that plugins look at in a pod: pods of one shape get the same judgement on every node. `None`: it is the only one of
 /// its shape, as it uses claims, which are kept for one pod or another.
 pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     let spec = pod.spec();
     if !claims::of_pod(&pod.pod).is_empty() || spec.resource_claims.as_ref().is_some_and(|claims| !claims.is_empty()) {
+        return None;
+    }
+    if Extended::of(pod, &snapshot.devices).is_some() {
         return None;
     }
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());

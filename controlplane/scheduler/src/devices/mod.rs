@@ -40,6 +40,8 @@ pub struct Devices {
 
 #[derive(Clone, Debug, PartialEq)]
 struct Pending {
+    /// The claim's key. The scheduler may be about to make the claim itself.
+    claim: String,
     allocation: Arc<AllocationResult>,
     /// The version of the claim's last state, once that is known.
     until: Option<u64>,
@@ -48,7 +50,7 @@ struct Pending {
 impl Devices {
     /// The claim is about to get these devices: no other claim can have them.
     pub fn expect(&mut self, claim: &ResourceClaim, allocation: Arc<AllocationResult>) {
-        self.pending.insert(claim.uid().to_owned(), Pending { allocation, until: None });
+        self.pending.insert(claim.uid().to_owned(), Pending { claim: claim.key(), allocation, until: None });
     }
 
     /// It is known what became of that: the cache shows it from this version on.
@@ -67,15 +69,16 @@ impl Devices {
         self.pending.contains_key(claim.uid())
     }
 
-    /// What a claim has, or is about to get.
-    fn allocation<'d>(&'d self, claim: &'d ResourceClaim) -> Option<&'d AllocationResult> {
-        allocation(claim).or_else(|| self.pending.get(claim.uid()).map(|pending| &*pending.allocation))
+    /// The cache shows the claim with devices already.
+    fn shows(&self, pending: &Pending) -> bool {
+        self.claims.get(&pending.claim).is_some_and(|claim| allocation(claim).is_some())
     }
 
     /// All devices with what is taken of them.
     pub fn inventory(&self) -> Inventory {
         let mut taken = Taken::default();
-        self.claims.values().filter_map(|claim| self.allocation(claim)).for_each(|allocation| taken.add(allocation));
+        self.claims.values().filter_map(|claim| allocation(claim)).for_each(|allocation| taken.add(allocation));
+        self.pending.values().filter(|pending| !self.shows(pending)).for_each(|pending| taken.add(&pending.allocation));
         Inventory::new(&self.slices, &self.rules, &self.classes, taken, self.selectors.clone())
     }
 }

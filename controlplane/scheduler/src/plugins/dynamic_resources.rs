@@ -13,6 +13,7 @@ use keelstone_runtime::{
 use crate::{
     constants::DYNAMIC_RESOURCES_WEIGHT,
     devices::Inventory,
+    extended::{write::is_discarded, Extended},
     framework::{normalize_by_max, Group, Judge, Plugin, Refusal},
     node_info::NodeInfo,
     pod_info::PodInfo,
@@ -24,13 +25,14 @@ use crate::{
 /// The devices that the pod's claims have can be used on the node, and those that they still need can be had there.
 pub struct DynamicResources;
 
-/// What open claims get on a node, or why they get nothing.
-type Found = Result<Arc<Vec<AllocationResult>>, Cow<'static, str>>;
+/// What the pod's claims have or get on a node, or why the pod cannot have them there.
+type Found = Result<Arc<Vec<Share>>, Cow<'static, str>>;
 
 struct Judgement {
-    given: Vec<Arc<ResourceClaim>>,
-    /// Claims without devices, and all devices that there are.
-    open: Option<(Vec<Arc<ResourceClaim>>, Inventory)>,
+    claims: Vec<Arc<ResourceClaim>>,
+    extended: Option<Extended>,
+    /// All devices that there are, unless all claims have theirs.
+    inventory: Option<Inventory>,
     /// What was found for nodes: pods that come or go change nothing about it.
     found: RefCell<BTreeMap<Arc<str>, Found>>,
 }
@@ -51,16 +53,29 @@ impl Plugin for DynamicResources {
 
 /// `None`: the pod needs no devices.
 fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Option<Judgement>, String> {
-    let claims = claims(pod, snapshot)?;
-    if claims.is_empty() {
+    let (claims, extended) = (claims(pod, snapshot)?, Extended::of(pod, &snapshot.devices));
+    if claims.is_empty() && extended.is_none() {
         return Ok(None);
     }
-    let (given, open): (Vec<_>, Vec<_>) = claims.into_iter().partition(|claim| allocation(claim).is_some());
-    if let Some(claim) = open.iter().find(|claim| snapshot.devices.is_pending(claim)) {
+    if let Some(claim) = claims.iter().find(|claim| is_open(claim) && snapshot.devices.is_pending(claim)) {
         return Err(format!("resource claim {} is in the process of being allocated", claim.key()));
     }
-    let open = (!open.is_empty()).then(|| (open, snapshot.devices.inventory()));
-    Ok(Some(Judgement { given, open, found: RefCell::default() }))
+    if let Some(extended) = &extended {
+        if extended.is_pending(&snapshot.devices) {
+            return Err("the claim for the pod's extended resources is in the process of being allocated".into());
+        }
+        if let Some(claim) = extended.made.as_ref().filter(|claim| claim.is_terminating()) {
+            return Err(format!("resourceclaim \"{}\" is being deleted", claim.name()));
+        }
+    }
+    let searches = extended.is_some() || claims.iter().any(|claim| is_open(claim));
+    let inventory = searches.then(|| snapshot.devices.inventory());
+    Ok(Some(Judgement { claims, extended, inventory, found: RefCell::default() }))
+}
+
+/// The claim has no devices yet.
+fn is_open(claim: &ResourceClaim) -> bool {
+    allocation(claim).is_none()
 }
 
 /// The pod's claims.
@@ -109,15 +124,15 @@ fn reaches(claim: &ResourceClaim, node: &NodeInfo) -> bool {
 /// # Errors
 /// It cannot.
 pub fn shares(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Result<Vec<Share>, String> {
-    let Some(Judgement { given, open, .. }) = judge(pod, snapshot)? else { return Ok(Vec::new()) };
-    let node = snapshot.node(node).ok_or("the node is gone")?;
-    let mut shares: Vec<Share> = given.into_iter().map(|claim| Share { claim, allocation: None }).collect();
-    if let Some((claims, inventory)) = open {
-        let found = inventory.allocate(node, &claims)?.ok_or("its devices are gone")?;
-        let found = found.into_iter().map(|found| Some(Arc::new(found)));
-        shares.extend(claims.into_iter().zip(found).map(|(claim, allocation)| Share { claim, allocation }));
-    }
-    Ok(shares)
+    let Some(judgement) = judge(pod, snapshot)? else { return Ok(Vec::new()) };
+    judgement.share_out(snapshot.node(node).ok_or("the node is gone")?).map_err(Cow::into_owned)
+}
+
+/// The claim that an earlier attempt made for the extended resources of a pod that now fits nowhere. It keeps devices from
+/// others, and without it the pod may fit.
+pub fn left_over(pod: &PodInfo, snapshot: &Snapshot) -> Option<Arc<ResourceClaim>> {
+    let extended = Extended::of(pod, &snapshot.devices).filter(|extended| !extended.is_pending(&snapshot.devices))?;
+    extended.made.filter(|claim| !is_discarded(claim))
 }
 
 /// A claim whose devices keep the pod from some nodes, and that nobody else uses: with other devices the pod may fit.
@@ -129,35 +144,41 @@ pub fn useless(pod: &PodInfo, snapshot: &Snapshot) -> Option<Arc<ResourceClaim>>
 }
 
 impl Judgement {
+    fn share_out(&self, node: &NodeInfo) -> Result<Vec<Share>, Cow<'static, str>> {
+        let mut shares: Vec<Share> = self.claims.iter().cloned().map(Share::of).collect();
+        if let Some(extended) = &self.extended {
+            shares.extend(extended.share_on(node)?);
+        }
+        if !shares.iter().all(|share| reaches(&share.claim, node)) {
+            return Err("resourceclaim not available on the node".into());
+        }
+        let open: Vec<_> =
+            shares.iter().filter(|share| is_open(&share.claim)).map(|share| share.claim.clone()).collect();
+        if let Some(inventory) = self.inventory.as_ref().filter(|_| !open.is_empty()) {
+            let found = inventory.allocate(node, &open)?.ok_or("cannot allocate all claims")?;
+            for (share, found) in shares.iter_mut().filter(|share| is_open(&share.claim)).zip(found) {
+                share.allocation = Some(Arc::new(found));
+            }
+        }
+        Ok(shares)
+    }
+
     fn find(&self, node: &NodeInfo) -> Found {
-        let Some((claims, inventory)) = &self.open else { return Ok(Arc::default()) };
-        let known = self.found.borrow().get(&node.name).cloned();
-        known.unwrap_or_else(|| {
-            let found = match inventory.allocate(node, claims) {
-                Ok(Some(found)) => Ok(Arc::new(found)),
-                Ok(None) => Err("cannot allocate all claims".into()),
-                Err(error) => Err(error.into()),
-            };
-            self.found.borrow_mut().insert(node.name.clone(), found.clone());
-            found
-        })
+        let mut found = self.found.borrow_mut();
+        found.entry(node.name.clone()).or_insert_with(|| self.share_out(node).map(Arc::new)).clone()
     }
 }
 
 impl Judge for Judgement {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        if !self.given.iter().all(|claim| reaches(claim, node)) {
-            return Refusal::by_node("resourceclaim not available on the node");
-        }
         self.find(node).err().and_then(Refusal::by_node)
     }
 
     /// How good the alternatives are that claims get.
     fn marks(&self, node: &NodeInfo, marks: &mut Vec<i64>) {
-        let given = self.given.iter().filter_map(|claim| Some((claim, allocation(claim)?)));
-        let found = self.find(node).unwrap_or_default();
-        let open = self.open.iter().flat_map(|(claims, _)| claims.iter().zip(found.iter()));
-        marks.push(given.chain(open).map(|(claim, allocation)| preference(claim, allocation)).sum());
+        let of =
+            |share: &Share| Some(preference(&share.claim, allocation(&share.claim).or(share.allocation.as_deref())?));
+        marks.push(self.find(node).unwrap_or_default().iter().filter_map(of).sum());
     }
 
     fn compare(&self, groups: &[Group<'_>], _: &Snapshot) -> Vec<i64> {

@@ -21,7 +21,7 @@ mod volume_zone;
 
 use crate::framework::Plugin;
 
-pub use dynamic_resources::{shares, useless};
+pub use dynamic_resources::{left_over, shares, useless};
 pub use unsupported::UNSUPPORTED;
 pub use volume_binding::choices;
 

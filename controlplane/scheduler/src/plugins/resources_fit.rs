@@ -6,6 +6,7 @@ use serde::Deserialize;
 use super::scoring_strategy::ScoringStrategy;
 use crate::{
     constants::RESOURCES_FIT_WEIGHT,
+    extended::Extended,
     framework::{Judge, Plugin, Refusal},
     node_info::NodeInfo,
     pod_info::PodInfo,
@@ -35,6 +36,8 @@ struct Judgement {
     /// The same when nodes are compared.
     wanted_for_score: Resources,
     strategy: ScoringStrategy,
+    /// DynamicResources judges what a claim serves.
+    extended: Option<Extended>,
 }
 
 impl Plugin for NodeResourcesFit {
@@ -46,11 +49,12 @@ impl Plugin for NodeResourcesFit {
         RESOURCES_FIT_WEIGHT
     }
 
-    fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
+    fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let wanted_for_score = requests_for_score(pod.spec());
         let mut wanted = pod.requests.clone();
         wanted.others.retain(|name, _| !self.ignores(name));
-        Ok(Some(Box::new(Judgement { wanted, wanted_for_score, strategy: self.scoring_strategy.clone() })))
+        let extended = Extended::of(pod, &snapshot.devices);
+        Ok(Some(Box::new(Judgement { wanted, wanted_for_score, strategy: self.scoring_strategy.clone(), extended })))
     }
 }
 
@@ -78,7 +82,8 @@ impl Judge for Judgement {
         let of =
             |amounts: &std::collections::BTreeMap<String, i64>, name: &str| amounts.get(name).copied().unwrap_or(0);
         for (name, amount) in &wanted.others {
-            if lacks(*amount, of(&free.others, name), of(&taken.others, name)) {
+            let is_claimed = self.extended.as_ref().is_some_and(|extended| extended.serves(name, node));
+            if !is_claimed && lacks(*amount, of(&free.others, name), of(&taken.others, name)) {
                 reasons.push(format!("Insufficient {name}").into());
             }
         }

@@ -31,10 +31,11 @@ use crate::{
     devices::DeviceChanges,
     drivers::DriverChanges,
     evict::{now, Evictions},
+    extended::write::discard,
     framework::Plugin,
     meter::Meter,
     owners::OwnerChanges,
-    plugins::{choices, shares, useless},
+    plugins::{choices, left_over, shares, useless},
     pod_info::{nominated_node_of, scheduler_of, PodInfo},
     preemption::Preemption,
     profile::Profile,
@@ -81,6 +82,8 @@ enum Done {
     },
     /// Others are making room for the pod; false if that failed.
     Evictions(Arc<PodInfo>, bool),
+    /// The claim of an earlier attempt was taken from the pod.
+    Discarded(Arc<PodInfo>),
     Status,
 }
 
@@ -293,8 +296,15 @@ impl Scheduler {
             let (client, claims, pod) = (self.client.clone(), self.devices.claims().clone(), pod.clone());
             self.work.push(free(client, claims, pod, claim).map(|()| Done::Status).boxed());
         }
-        self.queue.failed(&pod.key, self.now());
         self.refuse(&pod, message);
+        let Some(claim) = left_over(&pod, &self.cache.snapshot) else { return self.queue.failed(&pod.key, self.now()) };
+        // The pod stays taken meanwhile, so that no decision counts on a claim that is being removed.
+        let client = self.client.clone();
+        let discarded = async move {
+            discard(&client, &pod.pod, claim.name()).await;
+            Done::Discarded(pod)
+        };
+        self.work.push(discarded.boxed());
     }
 
     fn finish(&mut self, done: Done) {
@@ -310,7 +320,7 @@ impl Scheduler {
                 (pod, node, outcome)
             }
             Done::Evictions(pod, true) => return self.queue.failed(&pod.key, self.now()),
-            Done::Evictions(pod, false) => return self.queue.retry(&pod.key, self.now()),
+            Done::Evictions(pod, false) | Done::Discarded(pod) => return self.queue.retry(&pod.key, self.now()),
             Done::Status => return,
         };
         match outcome {
