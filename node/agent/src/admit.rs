@@ -261,6 +261,13 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_may_ask_for_resources_that_only_claims_serve() {
+        let asked = json!({"example.com/gpu": "1", "deviceclass.resource.kubernetes.io/nic": "2"});
+        let container = json!({"name": "c", "resources": {"requests": asked, "limits": asked}});
+        assert_eq!(reason(json!({"containers": [container]}), &[]), None);
+    }
+
+    #[test]
     fn a_node_that_runs_short_takes_only_who_bears_it() {
         let asks = json!({"containers": [{"name": "c", "resources": {"requests": {"memory": "1Mi"}}}]});
         let tolerates = json!({"tolerations": [{"key": "node.kubernetes.io/memory-pressure", "operator": "Exists"}]});

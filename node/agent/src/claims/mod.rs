@@ -26,6 +26,7 @@ use k8s_openapi::api::{
 use keelstone_client::{Client, Object};
 use keelstone_env::Env;
 use tokio::time::Instant;
+pub use wanted::is_claimed;
 use wanted::Wanted;
 
 use crate::{constants::DRIVER_RETURN_S_MAX, materials::MaterialError, objects::Objects};

@@ -54,6 +54,13 @@ pub fn requests<'p>(pod: &'p Pod, container: &'p Container, claim: &Wanted<'p>) 
     }
 }
 
+/// The container gets this extended resource by the claim that the scheduler has made, not from a device plug-in.
+pub fn is_claimed(pod: &Pod, container: &str, resource: &str) -> bool {
+    let made = pod.status.iter().filter_map(|status| status.extended_resource_claim_status.as_ref());
+    made.flat_map(|made| &made.request_mappings)
+        .any(|to| to.container_name == container && to.resource_name == resource)
+}
+
 /// The drivers of the claim's devices.
 ///
 /// # Errors
@@ -110,5 +117,6 @@ mod tests {
         let container = &pod.spec.as_ref().unwrap().containers[0];
         let got: Vec<_> = claims.iter().map(|claim| (claim.name, requests(&pod, container, claim))).collect();
         assert_eq!(got, [("p-own-1", vec![""]), ("shared", vec!["a", "b"]), ("extra", vec!["r"])]);
+        assert!(is_claimed(&pod, "c", "x/gpu") && !is_claimed(&pod, "c", "x/nic") && !is_claimed(&pod, "e", "x/gpu"));
     }
 }

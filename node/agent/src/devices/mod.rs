@@ -24,7 +24,7 @@ pub use register::serve_forever;
 use serde::{Deserialize, Serialize};
 use tonic::{transport::Channel, Response, Status};
 
-use crate::{constants::DEVICE_CALL_S_MAX, materials::MaterialError};
+use crate::{claims::is_claimed, constants::DEVICE_CALL_S_MAX, materials::MaterialError};
 
 /// What a container gets with its devices.
 pub type Extras = Vec<ContainerAllocateResponse>;
@@ -109,7 +109,8 @@ impl Devices {
         let limits = container.resources.as_ref().and_then(|resources| resources.limits.clone()).unwrap_or_default();
         let mut extras = Extras::new();
         for (resource, amount) in limits {
-            if !self.state().saved.resources.contains(&resource) {
+            // A node remembers the resource of a plug-in that has gone, and a claim may serve it now.
+            if !self.state().saved.resources.contains(&resource) || is_claimed(pod, &container.name, &resource) {
                 continue;
             }
             let count =
