@@ -1,13 +1,15 @@
 use std::collections::BTreeMap;
 
-use keelstone_machinery::quantity::Quantity;
+use keelstone_machinery::{meta, quantity::Quantity};
 use serde_json::{json, Value};
 
 use super::{
     amounts::{self, Amounts},
+    devices::{extended_usage, is_claim, pod_of_claim},
     scope::counts,
     usage::usage,
 };
+use crate::{Listed, Lister};
 
 /// Containers must ask for these where a quota limits them.
 const REQUIRED: [&str; 6] = ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"];
@@ -22,12 +24,40 @@ pub fn growth(quota: &Value, group: &str, resource: &str, new: &Value, old: Opti
             Amounts::new()
         }
     };
-    let before = old.map(of).unwrap_or_default();
+    beyond(of(new), &old.map(of).unwrap_or_default())
+}
+
+/// [`growth`], with what a new claim of devices uses of extended resources: that depends on classes, and on the claim's pod.
+pub fn growth_in(
+    lister: &dyn Lister,
+    quota: &Value,
+    group: &str,
+    resource: &str,
+    new: &Value,
+    old: Option<&Value>,
+) -> Amounts {
+    fn values(listed: &[Listed]) -> Vec<&Value> {
+        listed.iter().map(|object| &***object).collect()
+    }
+    let mut more = growth(quota, group, resource, new, old);
+    // The requests of a claim never change.
+    if is_claim(group, resource) && old.is_none() && counts(quota, group, resource, new) {
+        let namespace = meta::namespace(quota);
+        let pod = pod_of_claim(new).and_then(|name| lister.get("", "pods", namespace, name));
+        let claims = if pod.is_some() { lister.list_once(group, resource, Some(namespace)) } else { Vec::new() };
+        let classes = lister.list(group, "deviceclasses", None);
+        more.extend(extended_usage(new, &values(&classes), pod.as_ref().map(|pod| &***pod), &values(&claims)));
+    }
+    more
+}
+
+/// What there is more of in `amounts` than there was `before`.
+pub(super) fn beyond(amounts: Amounts, before: &Amounts) -> Amounts {
     let more = |(name, amount): (String, Quantity)| {
         let more = before.get(&name).map_or(amount, |before| amount.sub(*before));
         (more > Quantity::from_units(0)).then_some((name, more))
     };
-    of(new).into_iter().filter_map(more).collect()
+    amounts.into_iter().filter_map(more).collect()
 }
 
 /// The quota's `status.used` after a write that adds `more`; `None` if the quota does not limit that.
@@ -118,6 +148,19 @@ mod tests {
         let grown = growth(&unlimited, "", "pods", &new, Some(&old));
         assert_eq!(grown.into_values().collect::<Vec<_>>(), [Quantity::from_units(2); 2]);
         assert_eq!(growth(&unlimited, "", "pods", &old, Some(&new)).len(), 0);
+    }
+
+    #[test]
+    fn a_new_claim_is_charged_for_the_extended_resource_of_its_class() {
+        let mut lister = crate::FixedLister::default();
+        let class = json!({"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "x.io/gpu"}});
+        lister.add("resource.k8s.io", "deviceclasses", class);
+        let quota = quota(json!({"requests.x.io/gpu": "1"}), json!({"requests.x.io/gpu": "0"}));
+        let claim = json!({"spec": {"devices": {"requests": [{"exactly": {"deviceClassName": "gpu", "count": 2}}]}}});
+        let charged =
+            |old| charge(&quota, &growth_in(&lister, &quota, "resource.k8s.io", "resourceclaims", &claim, old), None);
+        assert!(charged(None).is_err_and(|why| why.contains("requested: requests.x.io/gpu=2")));
+        assert_eq!(charged(Some(&claim)), Ok(None));
     }
 
     #[test]

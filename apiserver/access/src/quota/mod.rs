@@ -2,11 +2,13 @@
 //! counts again what there is.
 
 mod charge;
+mod devices;
 mod scope;
 mod usage;
 
 pub use keelstone_machinery::amounts::{self, Amounts};
 
-pub use charge::{charge, growth};
+pub use charge::{charge, growth, growth_in};
+pub use devices::{extended_usage, pod_of_claim};
 pub use scope::counts;
 pub use usage::{usage, COUNTED};

@@ -1,7 +1,10 @@
 use keelstone_machinery::quantity::Quantity;
 use serde_json::Value;
 
-use super::amounts::{self, Amounts};
+use super::{
+    amounts::{self, Amounts},
+    devices,
+};
 
 /// Group, version and plural of the kinds whose objects are always followed. Others are counted where a quota names them.
 pub const COUNTED: [(&str, &str, &str); 18] = [
@@ -39,6 +42,7 @@ pub fn usage(group: &str, resource: &str, object: &Value) -> Amounts {
         ("", "configmaps" | "replicationcontrollers" | "resourcequotas" | "secrets") => {
             used.insert(resource.to_owned(), one);
         }
+        _ if devices::is_claim(group, resource) => used.extend(devices::of_classes(object)),
         _ => {}
     }
     used

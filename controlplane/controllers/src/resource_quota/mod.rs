@@ -2,6 +2,7 @@
 //! this finds what was deleted, or counted and never written.
 
 mod charges;
+mod extended;
 pub mod plan;
 mod reconcile;
 

@@ -5,8 +5,11 @@ use std::{
 };
 
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
-use keelstone_access::quota::COUNTED;
+use k8s_openapi::api::{
+    core::v1::{PersistentVolumeClaim, Pod, Service},
+    resource::v1::ResourceClaim,
+};
+use keelstone_access::quota::{amounts, COUNTED};
 use keelstone_client::{Client, ClientError, ClientResult, DynamicObject, ListOptions, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
@@ -15,6 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     charges::{Charges, Count},
+    extended::Extended,
     plan::{plan_for_sum, Step},
 };
 use crate::{
@@ -27,6 +31,7 @@ pub struct ResourceQuotaController {
     client: Client,
     quotas: Store<DynamicObject>,
     counted: Vec<(GroupVersionResource, Box<dyn Counted>)>,
+    extended: Extended,
     /// By the quota's key.
     charges: Mutex<BTreeMap<String, Charges>>,
     /// Since when a quota, at this resourceVersion, shows more than there is.
@@ -64,13 +69,18 @@ impl ResourceQuotaController {
                 "pods" => Box::new(informers.store::<Pod>()),
                 "services" => Box::new(informers.store::<Service>()),
                 "persistentvolumeclaims" => Box::new(informers.store::<PersistentVolumeClaim>()),
+                "resourceclaims" => Box::new(informers.store::<ResourceClaim>()),
                 _ => Box::new(informers.store_as::<Outline>(&resource)),
             };
             (resource, store)
         };
-        let counted = COUNTED.map(follow).into();
-        let this = Arc::new(Self { client, quotas, counted, charges: Mutex::default(), high: Mutex::default() });
-        let controller = Controller::new(&env, this.clone()).watch(&this.quotas);
+        let counted = COUNTED.into_iter().chain([("resource.k8s.io", "v1", "resourceclaims")]).map(follow).collect();
+        let (extended, all) = (Extended::new(informers), quotas.clone());
+        let this =
+            Arc::new(Self { client, quotas, counted, extended, charges: Mutex::default(), high: Mutex::default() });
+        let controller = Controller::new(&env, this.clone())
+            .watch(&this.quotas)
+            .watch_gathered(&this.extended.classes, move |_| all.keys());
         this.counted.iter().fold(controller, |controller, (_, store)| store.watch(controller, this.quotas.clone()))
     }
 
@@ -160,7 +170,8 @@ impl Reconciler for ResourceQuotaController {
         let mut count = Count::new(&quota.0, charges);
         self.counted.iter().for_each(|(kind, store)| store.count(kind, quota.namespace(), &mut count));
         others.iter().for_each(|(kind, objects)| count.add(kind, objects));
-        let (sum, mut charges) = count.finish();
+        let (mut sum, mut charges) = count.finish();
+        amounts::add(&mut sum, self.extended.count(&quota));
         let outcome = self.write(&quota, plan_for_sum(&quota.0, &sum, &charges.released)).await;
         // Unless the status is known to count them still, releases are forgotten: none may count twice.
         if !outcome.as_ref().map_or_else(ClientError::is_conflict, Option::is_some) {
