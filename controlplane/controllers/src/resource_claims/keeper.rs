@@ -5,14 +5,17 @@ use k8s_openapi::api::{
     core::v1::Pod,
     resource::v1::{ResourceClaim, ResourceClaimConsumerReference},
 };
-use keelstone_client::{object_key, Client, ClientResult, DeleteOptions, Object, Store};
+use keelstone_client::{object_key, Client, ClientResult, DeleteOptions, Index, Object, Store};
 use keelstone_runtime::{
     devices::{names_of, users, IN_USE},
     Action, Controller, ReconcileError, Reconciler, SharedInformers,
 };
 
 use super::plan;
-use crate::{common::ownership::controller_of, constants::CONTROLLER_WORKERS};
+use crate::{
+    common::{ownership::controller_of, pods::BY_CONTROLLER},
+    constants::CONTROLLER_WORKERS,
+};
 
 /// Takes devices back from pods that have ended, and removes the claims that were made for them.
 pub struct ClaimKeeper {
@@ -25,12 +28,17 @@ impl ClaimKeeper {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
         let client = client.named("resource-claim-keeper");
         let this = Arc::new(Self { pods: informers.store(), claims: informers.store(), client });
-        Controller::new(this.client.env(), this.clone())
-            .workers(CONTROLLER_WORKERS)
-            .watch(&this.claims)
-            .watch_mapped(&this.pods, |pod| {
-                names_of(pod).into_iter().map(|name| object_key(pod.namespace(), name)).collect()
-            })
+        this.claims.add_index(Index::controller());
+        let claims = this.claims.clone();
+        Controller::new(this.client.env(), this.clone()).workers(CONTROLLER_WORKERS).watch(&this.claims).watch_mapped(
+            &this.pods,
+            move |pod| {
+                // A pod may end after a claim was made for it and before its status names that claim.
+                let owned = if plan::is_over(pod) { claims.by_index(BY_CONTROLLER, pod.uid()) } else { Vec::new() };
+                let named = names_of(pod).into_iter().map(|name| object_key(pod.namespace(), name));
+                named.chain(owned.iter().map(|claim| claim.key())).collect()
+            },
+        )
     }
 
     /// Whether a user still needs the claim's devices. What is no pod is not known here.

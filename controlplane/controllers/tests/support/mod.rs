@@ -95,14 +95,17 @@ impl World {
     }
 
     /// Starts the scheduler with the identity and the rights that it has in a cluster.
-    pub fn scheduler(&self) {
+    pub fn scheduler(&self) -> CancellationToken {
         self.is_scheduled.store(true, Ordering::Relaxed);
         let client = client_of(&Env::os(), &self.server, "system:kube-scheduler", &["system:authenticated"]);
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
         tokio::spawn(async move {
             let leader = LeaderConfig::new("kube-system", "kube-scheduler", "one");
             let work = |context| keelstone_scheduler::run(context, SchedulerConfig::default());
-            run_when_leader(&client, leader, &CancellationToken::new(), work).await;
+            run_when_leader(&client, leader, &stopped, work).await;
         });
+        stop
     }
 
     /// Starts the controllers with the identity and the rights that they have in a cluster.
@@ -290,7 +293,10 @@ async fn run_pod(client: &Client, pod: Pod, alive: &[String], index: usize) -> C
     if phase.is_empty() || phase == "Pending" {
         let mut pod = pod;
         let address = format!("10.1.{}.{}", index / 200, index % 200 + 1);
+        // A node may not change what the scheduler has written.
+        let claim = pod.status.take().and_then(|status| status.extended_resource_claim_status);
         pod.status = serde_json::from_value(json!({"phase": "Running", "podIP": address, "podIPs": [{"ip": address}],
+            "extendedResourceClaimStatus": claim,
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}]}))
         .ok();
         api.update_status(&pod).await?;

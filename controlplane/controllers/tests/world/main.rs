@@ -5,6 +5,7 @@ mod support;
 
 mod attach;
 mod claims;
+mod extended;
 mod invariants;
 mod kinds;
 mod load_balancers;
