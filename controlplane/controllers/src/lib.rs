@@ -26,6 +26,7 @@ pub mod load_balancer;
 pub mod namespace;
 pub mod node_ipam;
 pub mod node_lifecycle;
+mod node_ttl;
 pub mod pod_gc;
 pub mod policy_status;
 pub mod replicaset;

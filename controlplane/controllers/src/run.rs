@@ -28,6 +28,7 @@ use crate::{
     namespace::NamespaceController,
     node_ipam::NodeIpam,
     node_lifecycle::NodeLifecycle,
+    node_ttl::NodeTtl,
     pod_gc::PodGc,
     policy_status::PolicyStatus,
     replicaset::ReplicaSetController,
@@ -98,6 +99,7 @@ fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfi
         ServiceCidrController::controller(client, informers),
         AttributesClassKeeper::controller(client, informers),
         BootstrapTokens::controller(client, informers),
+        NodeTtl::controller(client, informers),
     ];
     match config.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
         Some(Ok(keys)) => all.push(TokenSecrets::controller(client, informers, keys, &config.root_ca)),

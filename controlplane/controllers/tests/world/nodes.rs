@@ -1,8 +1,9 @@
 //! Nodes that stop reporting, and the pods on them.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::support::{deployment, World};
+use keelstone_client::DeleteOptions;
 use keelstone_controllers::{node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, ControllersConfig};
 use serde_json::json;
 use serde_json::Value;
@@ -159,4 +160,34 @@ async fn nodes_get_ranges_that_no_node_and_no_service_has_and_wait_for_a_freed_o
     assert_eq!([ranges("a").await, ranges("c").await], [json!(["10.97.0.0/16", "fd00::/64"]), json!(null)]);
     world.delete("nodes", "", "own", Default::default()).await;
     world.until("c has the freed range", || async { ranges("c").await[0] == "10.98.0.0/16" }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_learn_how_long_to_cache_and_a_new_leader_leaves_that_alone() {
+    const TTL: &str = "node.alpha.kubernetes.io/ttl";
+    let world = World::start().await;
+    let first_leader = world.controllers(ControllersConfig::default());
+    let all_have = |seconds: &'static str| {
+        let world = &world;
+        move || async move {
+            world.list("nodes", "").await.iter().all(|node| node["metadata"]["annotations"][TTL] == seconds)
+        }
+    };
+    let node = |index: u32| json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": format!("w{index}")}});
+    for index in 0..100 {
+        world.create("nodes", node(index)).await.unwrap();
+    }
+    world.until("a small cluster does not cache", all_have("0")).await;
+    world.create("nodes", node(100)).await.unwrap();
+    world.until("one node more changes all", all_have("15")).await;
+
+    for index in 90..=100 {
+        world.delete("nodes", "", &format!("w{index}"), DeleteOptions::default()).await;
+    }
+    first_leader.cancel();
+    world.controllers_through("two", ControllersConfig::default(), Arc::new(|_| false));
+    sleep(Duration::from_secs(20)).await;
+    assert!(all_have("15")().await);
+    world.delete("nodes", "", "w0", DeleteOptions::default()).await;
+    world.until("one node less changes all", all_have("0")).await;
 }
