@@ -1,15 +1,20 @@
 //! The scheduler and the controllers as processes of their own; they act while they hold their lease.
 
-use std::path::{Path, PathBuf};
+use std::{
+    future::Future,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
-use keelstone_client::{CancellationToken, Client, LeaderConfig};
+use keelstone_client::{CancellationToken, LeaderConfig};
 use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig};
 use keelstone_env::Env;
-use keelstone_runtime::run_when_leader;
+use keelstone_runtime::{run_part, LeaderContext, Parts};
 use keelstone_scheduler::{Profile, SchedulerConfig};
 
-use super::{asked_to_stop, credentials, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments};
+use super::{
+    asked_to_stop, credentials, leading_status, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments,
+};
 use crate::Failure;
 
 #[derive(Args)]
@@ -20,6 +25,9 @@ pub struct LeadingArguments {
     /// Names this candidate in the lease [default: the host's name].
     #[arg(long)]
     name: Option<String>,
+    /// Where /healthz, /livez, /readyz and /metrics are served, as host:port, in plain HTTP to anybody [default: nowhere].
+    #[arg(long)]
+    listen_status: Option<String>,
 }
 
 #[derive(Args)]
@@ -50,16 +58,6 @@ pub struct ControllersArguments {
     node_ipam: NodeIpamArguments,
 }
 
-/// A client and the part of an election that all candidates share.
-fn candidate(arguments: &LeadingArguments, component: &str) -> Result<(Client, LeaderConfig), Failure> {
-    let env = Env::os();
-    let client = credentials(&arguments.kubeconfig)?.client(&env)?.named(component);
-    let host = super::read(Path::new("/proc/sys/kernel/hostname"))?.trim().to_owned();
-    let name = arguments.name.clone().unwrap_or(host);
-    let identity = format!("{name}_{}", env.random().uuid());
-    Ok((client, LeaderConfig::new("kube-system", component, &identity)))
-}
-
 pub fn scheduler_config(file: Option<&Path>) -> Result<SchedulerConfig, Failure> {
     let Some(file) = file else { return Ok(SchedulerConfig::default()) };
     let profiles = Profile::read(super::read(file)?.as_bytes());
@@ -69,14 +67,10 @@ pub fn scheduler_config(file: Option<&Path>) -> Result<SchedulerConfig, Failure>
 
 pub async fn scheduler(arguments: SchedulerArguments) -> Result<(), Failure> {
     let chosen = scheduler_config(arguments.config.as_deref())?;
-    let (client, config) = candidate(&arguments.leading, "kube-scheduler")?;
-    let stop = CancellationToken::new();
-    let work = run_when_leader(&client, config, &stop, |context| keelstone_scheduler::run(context, chosen.clone()));
-    until_stopped(&stop, work).await
+    stand(&arguments.leading, "kube-scheduler", |context| keelstone_scheduler::run(context, chosen.clone())).await
 }
 
 pub async fn controllers(arguments: ControllersArguments) -> Result<(), Failure> {
-    let (client, config) = candidate(&arguments.leading, "kube-controller-manager")?;
     let authority = match (&arguments.cluster_signing_cert_file, &arguments.cluster_signing_key_file) {
         (Some(certificate), Some(key)) => {
             Some(AuthorityFiles { certificate: super::read(certificate)?, key: super::read(key)? })
@@ -96,13 +90,25 @@ pub async fn controllers(arguments: ControllersArguments) -> Result<(), Failure>
         pod_ranges,
         ..ControllersConfig::default()
     };
-    let stop = CancellationToken::new();
-    let work = run_when_leader(&client, config, &stop, |context| keelstone_controllers::run(context, chosen.clone()));
-    until_stopped(&stop, work).await
+    let work = |context| keelstone_controllers::run(context, chosen.clone());
+    stand(&arguments.leading, "kube-controller-manager", work).await
 }
 
-/// Works until a signal comes, then gives the lease back.
-async fn until_stopped(stop: &CancellationToken, work: impl std::future::Future<Output = ()>) -> Result<(), Failure> {
+/// Stands for election, and works while it leads. When a signal comes, it gives the lease back.
+async fn stand<F: Future<Output = ()>>(
+    arguments: &LeadingArguments,
+    component: &str,
+    work: impl FnMut(LeaderContext) -> F,
+) -> Result<(), Failure> {
+    let env = Env::os();
+    let client = credentials(&arguments.kubeconfig)?.client(&env)?.named(component);
+    let host = super::read(Path::new("/proc/sys/kernel/hostname"))?.trim().to_owned();
+    let identity = format!("{}_{}", arguments.name.clone().unwrap_or(host), env.random().uuid());
+    let config = LeaderConfig::new("kube-system", component, &identity);
+    let (parts, stop) = (Parts::new(&env), CancellationToken::new());
+    let address = arguments.listen_status.as_deref().unwrap_or_default();
+    let _status = leading_status::serve(&env, address, component, &parts).await?;
+    let work = run_part(&client, config, &stop, &parts, work);
     let signal = async {
         let asked = asked_to_stop().await;
         stop.cancel();

@@ -9,6 +9,7 @@ pub mod dns;
 pub mod hollow;
 pub mod ingress;
 pub mod leading;
+mod leading_status;
 mod load_balancer;
 mod node_ipam;
 mod node_services;

@@ -2,6 +2,8 @@
 
 use std::{
     fs,
+    io::Write,
+    net::TcpStream,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -16,7 +18,7 @@ use tokio::{
     runtime::Runtime,
 };
 
-use crate::common::{eventually, ok, run, Running};
+use crate::common::{eventually, fails, free_address, ok, run, Running};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -133,4 +135,37 @@ fn a_master_whose_disk_is_lost_is_replaced() {
     successor.signal(Signal::SIGTERM);
     start(cluster.dir.path());
     eventually("they still do", || cluster.agree("after"));
+}
+
+/// The answer of a server without TLS; nothing if there is none.
+fn page(address: &str, path: &str) -> String {
+    let answer = || -> std::io::Result<String> {
+        let mut stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(Duration::from_secs(15)))?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        std::io::read_to_string(stream)
+    };
+    answer().unwrap_or_default()
+}
+
+#[test]
+fn scheduler_and_controllers_by_themselves_serve_health_and_metrics() {
+    let cluster = Cluster::up();
+    let kubeconfig = cluster.path("kubeconfig");
+    for command in ["scheduler", "controller-manager"] {
+        let address = free_address();
+        let arguments = [command, "--kubeconfig", kubeconfig.to_str().unwrap(), "--listen-status", &address];
+        let candidate = Running::start(&arguments);
+        // A master has the lease.
+        let waits = format!("leader_election_master_status{{name=\"kube-{command}\"}} 0");
+        eventually("the candidate says that it does not lead", || page(&address, "/metrics").contains(&waits));
+        assert!(
+            page(&address, "/metrics").contains(&format!("keelstone_part_restarts_total{{part=\"kube-{command}\"}} 0"))
+        );
+        for (path, code) in [("/healthz", 200), ("/livez", 200), ("/readyz", 200), ("/other", 404)] {
+            assert!(page(&address, path).starts_with(&format!("HTTP/1.0 {code}")), "{path}");
+        }
+        assert!(fails(&arguments).contains("--listen-status"), "the address is taken");
+        assert!(candidate.signal(Signal::SIGTERM).success());
+    }
 }
