@@ -41,7 +41,13 @@ impl Scale {
             let (at, value) = (path(pointer), object.pointer(pointer).unwrap_or(&Value::Null));
             match value.as_i64() {
                 None if value.is_null() => {}
-                None => causes.invalid(&at, 0, &format!("{at} accessor error: {value} is not an integer")),
+                None => {
+                    let why = match value.as_str() {
+                        Some(text) => format!("{text} is of the type string, expected int64"),
+                        None => format!("{value} is not an integer"),
+                    };
+                    causes.invalid(&at, 0, &format!("{at} accessor error: {why}"));
+                }
                 Some(number) if number < 0 => causes.invalid(&at, number, "should be a non-negative integer"),
                 Some(number) if number > i64::from(i32::MAX) => {
                     causes.invalid(&at, number, "should be less than or equal to 2147483647");

@@ -78,6 +78,12 @@ fn check_part(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
     }
     check_words(schema, place, at, causes);
     check_lists(schema, at, causes);
+    // Rules are compiled for sound schemas alone. A missing one is told of in any case.
+    for (index, rule) in items(schema, "x-kubernetes-validations").enumerate() {
+        if text(rule, "rule").trim().is_empty() {
+            causes.required(&at.child("x-kubernetes-validations").index(index).child("rule"), "rule is not specified");
+        }
+    }
     check_below(schema, place, at, causes);
 }
 
@@ -132,10 +138,7 @@ fn check_lists(schema: &Value, at: &Path, causes: &mut Causes) {
         ("x-kubernetes-map-type", "object", &["atomic", "granular"][..]),
         ("x-kubernetes-list-type", "array", &["atomic", "set", "map"]),
     ] {
-        let given = text(schema, name);
-        if given.is_empty() {
-            continue;
-        }
+        let Some(given) = schema[name].as_str() else { continue };
         let detail = format!("must be {kind} if {name} is specified");
         match text(schema, "type") {
             "" => causes.required(&at.child("type"), &detail),

@@ -142,7 +142,7 @@ fn nested(schema: &Value, skip_any: bool, at: &Path, causes: &mut Causes) {
     }
     let is_set = |name: &str| match &schema[name] {
         Value::Null | Value::Bool(false) => false,
-        Value::String(text) => !text.is_empty(),
+        Value::String(text) => !text.is_empty() || name.starts_with("x-kubernetes-"),
         Value::Array(list) => !list.is_empty(),
         _ => true,
     };
