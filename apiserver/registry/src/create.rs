@@ -105,6 +105,11 @@ impl ResourceStore {
         if causes.is_empty() {
             return Ok(());
         }
-        Err(ApiStatus::invalid(&self.info().gvk().group_kind(), meta::name(object), causes))
+        let mut kind = self.info().gvk().group_kind();
+        // The causes name the fields of the stored kind, so the error names its group.
+        if let Some(conversion) = self.resource.conversion() {
+            kind.group = conversion.resource.group;
+        }
+        Err(ApiStatus::invalid(&kind, meta::name(object), causes))
     }
 }

@@ -126,6 +126,11 @@ pub trait Resource: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// True if the object asks to be the default one of its kind. A Table of a list marks the newest of these.
+    fn is_default(&self, _object: &Value) -> bool {
+        false
+    }
+
     /// The value of a supported field selector beside metadata.name and metadata.namespace; `None` if the
     /// field is not supported.
     fn field(&self, _object: &Value, _path: &str) -> Option<String> {

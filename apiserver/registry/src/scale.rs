@@ -8,7 +8,7 @@ use keelstone_machinery::{
 };
 use serde_json::{json, Value};
 
-use crate::{PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
+use crate::{selector_text, PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
 
 impl ResourceStore {
     /// The autoscaling/v1 Scale of an object with `spec.replicas`, `status.replicas` and a selector.
@@ -95,11 +95,11 @@ impl Scale {
         let selector = &object["spec"]["selector"];
         // A ReplicationController's is a plain map of labels.
         let is_map = selector.as_object().is_some_and(|map| !map.is_empty() && map.values().all(Value::is_string));
-        let selector = if is_map { Ok(LabelSelector::from_map(selector)) } else { LabelSelector::from_value(selector) };
+        let selector = if is_map { LabelSelector::from_map(selector).to_string() } else { selector_text(selector) };
         Self {
             replicas: object["spec"]["replicas"].as_i64().unwrap_or(0),
             current_replicas: object["status"]["replicas"].as_i64().unwrap_or(0),
-            selector: selector.map(|selector| selector.to_string()).unwrap_or_default(),
+            selector,
         }
     }
 }

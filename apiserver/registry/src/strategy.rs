@@ -1,13 +1,16 @@
 //! What a kind makes of a new or changed object, and what it finds wrong with it. Pure: no store, no clock.
 
-use keelstone_machinery::{field::Causes, meta, validation, zeros};
+use keelstone_machinery::{
+    field::{Causes, Path},
+    meta, validation, zeros,
+};
 use serde_json::Value;
 
 use crate::{Resource, WriteContext};
 
 /// Gives a new object, which has its name, uid and time, what the server decides.
 pub fn prepare_new(resource: &dyn Resource, context: &WriteContext, object: &mut Value) {
-    for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "resourceVersion", "generation"] {
+    for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "resourceVersion"] {
         meta::set(object, field, Value::Null);
     }
     if !resource.info().namespaced {
@@ -24,6 +27,10 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
     let mut causes = Causes::new();
     let rule = |name: &str| resource.validate_name(name);
     validation::object_meta(object, resource.info().namespaced, &rule, &mut causes);
+    let generation = meta::generation(object);
+    if generation < 0 {
+        causes.invalid(&Path::from("metadata.generation"), generation, "must be greater than or equal to 0");
+    }
     if resource.has_strict_finalizers() {
         validation::standard_finalizers(object, &mut causes);
     }
@@ -47,6 +54,11 @@ pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut
 pub fn check_change(resource: &dyn Resource, context: &WriteContext, new: &Value, old: &Value) -> Causes {
     let mut causes = Causes::new();
     validation::object_meta_update(new, old, &mut causes);
+    let prefix = meta::generate_name(new);
+    if prefix != meta::generate_name(old) {
+        let faults = validation::path_segment_name(&format!("{prefix}a"));
+        causes.invalid_each(&Path::from("metadata.generateName"), prefix, &faults);
+    }
     if resource.has_strict_finalizers() {
         validation::standard_finalizers(new, &mut causes);
     }
