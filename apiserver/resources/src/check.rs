@@ -120,6 +120,18 @@ pub fn domain_prefixed_path(causes: &mut Causes, path: &str, value: &str) {
     }
 }
 
+/// The name of a driver of volumes or devices: a domain, in any case.
+pub fn driver_name(causes: &mut Causes, path: &str, name: &str) {
+    const BYTES_MAX: usize = 63;
+    if name.is_empty() {
+        return required(causes, path, "");
+    }
+    if name.len() > BYTES_MAX {
+        too_long(causes, path, BYTES_MAX);
+    }
+    dns_subdomain(causes, path, &name.to_lowercase());
+}
+
 /// A key of a ConfigMap or Secret.
 pub fn config_key(causes: &mut Causes, path: &str, key: &str) {
     each(causes, path, key, &validation::config_map_key(key));

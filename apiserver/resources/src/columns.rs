@@ -1,6 +1,7 @@
 //! Columns and cells that several kinds share, in kubectl's forms.
 
 use keelstone_machinery::meta;
+pub use keelstone_registry::selector_text as selector;
 use keelstone_registry::Column;
 use serde_json::Value;
 
@@ -123,31 +124,6 @@ pub fn labels(object: &Value, path: &str) -> String {
     } else {
         pairs.join(",")
     }
-}
-
-/// A label selector (matchLabels and matchExpressions) in its string form, requirements ordered by key;
-/// empty for the selector of everything.
-pub fn selector(selector: &Value) -> String {
-    let mut requirements: Vec<(&str, String)> = entries(selector, "matchLabels")
-        .map(|(key, value)| (key.as_str(), format!("{key}={}", value.as_str().unwrap_or(""))))
-        .collect();
-    for expression in items(selector, "matchExpressions") {
-        let key = text(expression, "key");
-        let mut values: Vec<&str> = items(expression, "values").iter().filter_map(Value::as_str).collect();
-        values.sort_unstable();
-        let values = values.join(",");
-        requirements.push((
-            key,
-            match text(expression, "operator") {
-                "In" => format!("{key} in ({values})"),
-                "NotIn" => format!("{key} notin ({values})"),
-                "DoesNotExist" => format!("!{key}"),
-                _ => key.to_owned(),
-            },
-        ));
-    }
-    requirements.sort_by(|a, b| a.0.cmp(b.0));
-    requirements.into_iter().map(|(_, text)| text).collect::<Vec<_>>().join(",")
 }
 
 /// The names and the images of the containers at `path`, each joined with commas.

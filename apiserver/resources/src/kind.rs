@@ -2,7 +2,7 @@ use keelstone_machinery::{field::Causes, validation, ResourceInfo};
 use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use crate::check;
+use crate::equal;
 use crate::json::{at, set};
 use crate::strategy;
 
@@ -40,6 +40,10 @@ pub struct Kind {
     pub check_update_of: fn(&WriteContext, &Value, &Value, &mut Causes),
     /// The fields by which objects can be selected, beside name and namespace.
     pub fields: &'static [&'static str],
+    /// The value of one of `fields`.
+    pub field: fn(&Value, &str) -> String,
+    /// True if the object asks to be the default one of its kind.
+    pub is_default: fn(&Value) -> bool,
     /// What clients are warned of, in the first object; the second one is what was there before.
     pub warn: fn(&Value, Option<&Value>) -> Vec<String>,
 }
@@ -70,6 +74,12 @@ impl Kind {
             check_update: |_, _, _| {},
             check_update_of: |_, _, _, _| {},
             fields: &[],
+            field: |object, path| match at(object, path) {
+                Value::String(text) => text.clone(),
+                Value::Null => String::new(),
+                other => other.to_string(),
+            },
+            is_default: |_| false,
             warn: |_, _| Vec::new(),
         }
     }
@@ -110,7 +120,7 @@ impl Resource for Kind {
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
         for path in self.fixed {
-            check::immutable(causes, path, at(new, path), at(old, path));
+            equal::immutable(causes, self.info, path, new, old);
         }
         (self.check_update)(new, old, causes);
     }
@@ -129,7 +139,7 @@ impl Resource for Kind {
     }
 
     fn generation_changes(&self, new: &Value, old: &Value) -> bool {
-        self.revised.is_some_and(|field| !check::same(at(new, field), at(old, field)))
+        self.revised.is_some_and(|field| equal::changed(self.info, field, new, old))
     }
 
     fn allows_unconditional_update(&self) -> bool {
@@ -149,15 +159,15 @@ impl Resource for Kind {
     }
 
     fn field(&self, object: &Value, path: &str) -> Option<String> {
-        self.fields.contains(&path).then(|| match at(object, path) {
-            Value::String(text) => text.clone(),
-            Value::Null => String::new(),
-            other => other.to_string(),
-        })
+        self.fields.contains(&path).then(|| (self.field)(object, path))
     }
 
     fn fields(&self) -> &'static [&'static str] {
         self.fields
+    }
+
+    fn is_default(&self, object: &Value) -> bool {
+        (self.is_default)(object)
     }
 
     fn columns(&self) -> &'static [Column] {

@@ -20,6 +20,7 @@ pub mod constants;
 mod coordination;
 mod core;
 mod discovery;
+mod equal;
 mod events;
 pub mod eviction;
 mod flowcontrol;

@@ -34,7 +34,8 @@ pub static MUTATING_ADMISSION_POLICIES: Kind = Kind {
 };
 
 /// The field that each type of patch has its expression in.
-const PATCHES: [(&str, &str); 2] = [("ApplyConfiguration", "applyConfiguration"), ("JSONPatch", "jsonPatch")];
+pub(super) const PATCHES: [(&str, &str); 2] =
+    [("ApplyConfiguration", "applyConfiguration"), ("JSONPatch", "jsonPatch")];
 
 fn check(object: &Value, causes: &mut Causes) {
     policy::check(object, causes);

@@ -6,10 +6,10 @@ use keelstone_machinery::{field::Causes, validation};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
-use super::{check_name, match_conditions, rules};
+use super::{check_name, match_conditions, mutating_admission_policy::PATCHES, rules};
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, default_if_absent, get_mut, has, items, items_mut, text};
+use crate::json::{at, default_if_absent, get_mut, has, items, items_mut, remove, text};
 
 const MATCH_POLICIES: &[&str] = &["Equivalent", "Exact"];
 /// Words of the language that no variable can be named by.
@@ -80,8 +80,8 @@ pub fn row(object: &Value, rules: &str, now: i64) -> Vec<Value> {
 pub fn binding_row(object: &Value, now: i64) -> Vec<Value> {
     let params = at(object, "spec.paramRef");
     let params = match (text(params, "namespace"), text(params, "name")) {
-        ("", "") if has(params, "selector") => columns::selector(at(params, "selector")),
-        ("", "") => "<unset>".into(),
+        (_, "") if has(params, "selector") => columns::selector(at(params, "selector")),
+        (_, "") => "<unset>".into(),
         ("", name) => format!("*/{name}"),
         (namespace, name) => format!("{namespace}/{name}"),
     };
@@ -119,7 +119,20 @@ pub fn check(object: &Value, causes: &mut Causes) {
             check::required(causes, &format!("{path}.expression"), "expression is not specified");
         }
     }
-    keelstone_cel::policy::validate(spec, causes);
+    keelstone_cel::policy::validate(&without_stray_patches(spec), causes);
+}
+
+/// A patch of another type than its mutation's is refused as a whole, so its expression is not compiled.
+fn without_stray_patches(spec: &Value) -> Value {
+    let mut spec = spec.clone();
+    for mutation in items_mut(&mut spec, "mutations") {
+        for (kind, field) in PATCHES {
+            if text(mutation, "patchType") != kind {
+                remove(mutation, field);
+            }
+        }
+    }
+    spec
 }
 
 fn is_identifier(name: &str) -> bool {

@@ -92,7 +92,18 @@ fn check_status(object: &Value, causes: &mut Causes) {
         for field in ["fieldRef", "warning"].iter().filter(|field| is_empty(warning, field)) {
             check::required(causes, &format!("{path}.{field}"), "");
         }
+        let reference = text(warning, "fieldRef").trim();
+        if !is_json_path(reference) {
+            check::invalid(causes, &format!("{path}.fieldRef"), &reference.into(), "invalid JSONPath");
+        }
     }
+}
+
+/// Nothing evaluates the path, so a rough look is enough: its brackets are closed, and what begins as a number is one.
+fn is_json_path(path: &str) -> bool {
+    let number = path.split(|c: char| !c.is_ascii_digit() && c != '.').next().unwrap_or_default();
+    let is_number = !number.starts_with(|c: char| c.is_ascii_digit()) || number.parse::<f64>().is_ok();
+    is_number && path.matches('[').count() == path.matches(']').count()
 }
 
 fn check_validation(causes: &mut Causes, path: &str, validation: &Value) {

@@ -4,7 +4,7 @@ use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
 use crate::columns;
-use crate::json::{at, copy, set};
+use crate::json::{at, copy, is_empty, set};
 use crate::strategy;
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -42,6 +42,9 @@ impl Resource for CustomResourceDefinitions {
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
         if context.subresource == "status" {
             copy(new, old, "spec");
+            if is_empty(new, "status.storedVersions") {
+                definition::note_stored_version(new);
+            }
         } else {
             copy(new, old, "status");
             definition::note_stored_version(new);

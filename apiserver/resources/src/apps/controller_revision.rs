@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, int, items, text};
+use crate::json::{at, int, is_new, items, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -47,6 +47,8 @@ fn check(object: &Value, causes: &mut Causes) {
     check::not_negative(causes, "revision", int(object, "revision"));
     match at(object, "data") {
         Value::Object(_) => {}
+        // An update is refused for the change alone.
+        _ if !is_new(object) => {}
         Value::Null => check::required(causes, "data", "data is mandatory"),
         _ => check::required(causes, "data", "data must be a valid JSON object"),
     }

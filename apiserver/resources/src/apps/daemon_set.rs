@@ -112,7 +112,8 @@ fn default(object: &mut Value) {
 }
 
 fn check(object: &Value, causes: &mut Causes) {
-    workload::check_pods(object, at(object, "spec.template"), &NAMES, causes);
+    let selector = workload::check_selector(object, &NAMES, causes);
+    workload::check_template(at(object, "spec.template"), selector.as_ref(), &NAMES, causes);
     for path in ["spec.minReadySeconds", "spec.revisionHistoryLimit"] {
         check::not_negative(causes, path, int(object, path));
     }

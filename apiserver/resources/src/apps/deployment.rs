@@ -5,6 +5,7 @@ use serde_json::{json, Value};
 use super::{rolling_update, workload};
 use crate::check;
 use crate::columns::{self, column, wide};
+use crate::equal;
 use crate::json::{at, child, copy, default_if_absent, default_if_zero, get_mut, has, int, set, text};
 use crate::pod_spec::defaults;
 use crate::pod_spec::warnings;
@@ -101,8 +102,7 @@ impl Resource for Deployments {
     }
 
     fn generation_changes(&self, new: &Value, old: &Value) -> bool {
-        !check::same(at(new, "spec"), at(old, "spec"))
-            || !check::same(at(new, "metadata.annotations"), at(old, "metadata.annotations"))
+        ["spec", "metadata.annotations"].iter().any(|path| equal::changed(&INFO, path, new, old))
     }
 
     fn validate(&self, object: &Value, causes: &mut Causes) {
@@ -118,19 +118,10 @@ impl Resource for Deployments {
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
-        check::immutable(causes, "spec.selector", at(new, "spec.selector"), at(old, "spec.selector"));
+        equal::immutable(causes, &INFO, "spec.selector", new, old);
         if !check::same(at(new, "status"), at(old, "status")) {
-            let parts = ["updatedReplicas", "readyReplicas", "availableReplicas", "unavailableReplicas"];
-            workload::check_status(new, &parts[..3], causes);
-            for count in ["unavailableReplicas", "terminatingReplicas", "collisionCount"] {
-                let path = format!("status.{count}");
-                check::not_negative(causes, &path, int(new, &path));
-            }
-            let (available, ready) = (int(new, "status.availableReplicas"), int(new, "status.readyReplicas"));
-            if let Some(available) = available.filter(|available| *available > ready.unwrap_or(0)) {
-                let detail = "cannot be greater than readyReplicas";
-                check::invalid(causes, "status.availableReplicas", &available.into(), detail);
-            }
+            let parts = ["updatedReplicas", "readyReplicas", "availableReplicas"];
+            workload::check_status(new, &parts, "readyReplicas", causes);
         }
     }
 

@@ -5,6 +5,7 @@ use serde_json::{json, Value};
 use super::workload;
 use crate::check;
 use crate::columns::{self, column, wide};
+use crate::equal;
 use crate::json::{at, child, default_if_absent, get_mut, int, set, text};
 use crate::pod_spec::defaults;
 use crate::pod_spec::warnings;
@@ -70,14 +71,10 @@ impl Resource for ReplicaSets {
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
-        check::immutable(causes, "spec.selector", at(new, "spec.selector"), at(old, "spec.selector"));
+        equal::immutable(causes, &INFO, "spec.selector", new, old);
         if !check::same(at(new, "status"), at(old, "status")) {
-            workload::check_status(new, &["fullyLabeledReplicas", "readyReplicas", "availableReplicas"], causes);
-            let (available, ready) = (int(new, "status.availableReplicas"), int(new, "status.readyReplicas"));
-            if let Some(available) = available.filter(|a| *a > ready.unwrap_or(0)) {
-                let detail = "cannot be greater than readyReplicas";
-                check::invalid(causes, "status.availableReplicas", &available.into(), detail);
-            }
+            let parts = ["fullyLabeledReplicas", "readyReplicas", "availableReplicas"];
+            workload::check_status(new, &parts, "readyReplicas", causes);
         }
     }
 

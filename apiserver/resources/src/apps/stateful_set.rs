@@ -108,7 +108,8 @@ fn check(object: &Value, causes: &mut Causes) {
         let path = format!("spec.persistentVolumeClaimRetentionPolicy.{field}");
         check::one_of(causes, &path, text(object, &path), &["Retain", "Delete"]);
     }
-    for (index, claim) in items(object, "spec.volumeClaimTemplates").iter().enumerate() {
+    // An update is refused for a change of the claims alone.
+    for (index, claim) in items(object, "spec.volumeClaimTemplates").iter().enumerate().filter(|_| is_new(object)) {
         let path = format!("spec.volumeClaimTemplates[{index}].spec");
         persistent_volume_claim::check_spec(at(claim, "spec"), &path, causes);
     }
@@ -169,12 +170,8 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     if check::same(at(new, "status"), at(old, "status")) {
         return;
     }
-    workload::check_status(new, &["readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"], causes);
-    let available = int(new, "status.availableReplicas").unwrap_or(0);
-    if available > int(new, "status.readyReplicas").unwrap_or(0) {
-        let detail = "cannot be greater than status.readyReplicas";
-        check::invalid(causes, "status.availableReplicas", &available.into(), detail);
-    }
+    let parts = ["readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"];
+    workload::check_status(new, &parts, "status.readyReplicas", causes);
 }
 
 #[cfg(test)]

@@ -27,6 +27,14 @@ pub fn check_spec(object: &Value, causes: &mut Causes) {
 
 /// Rules of the selector, and of `template`, whose pods it must select and restart for ever.
 pub fn check_pods(object: &Value, template: &Value, names: &Names, causes: &mut Causes) {
+    match check_selector(object, names, causes) {
+        Some(parsed) => check_template(template, Some(&parsed), names, causes),
+        None => check::invalid(causes, "spec.selector", at(object, "spec.selector"), "invalid label selector"),
+    }
+}
+
+/// Rules of the selector; `None` if it cannot be read.
+pub fn check_selector(object: &Value, names: &Names, causes: &mut Causes) -> Option<LabelSelector> {
     let selector = at(object, "spec.selector");
     if !has(object, "spec.selector") {
         check::required(causes, "spec.selector", "");
@@ -37,14 +45,12 @@ pub fn check_pods(object: &Value, template: &Value, names: &Names, causes: &mut 
             check::invalid(causes, "spec.selector", selector, &detail);
         }
     }
-    match LabelSelector::from_value(selector) {
-        Ok(parsed) => check_template(template, &parsed, names, causes),
-        Err(_) => check::invalid(causes, "spec.selector", selector, "invalid label selector"),
-    }
+    LabelSelector::from_value(selector).ok()
 }
 
-fn check_template(template: &Value, selector: &LabelSelector, names: &Names, causes: &mut Causes) {
-    if !selector.is_everything() && !selector.matches_object(template) {
+/// Rules of a template, whose pods the selector must select.
+pub fn check_template(template: &Value, selector: Option<&LabelSelector>, names: &Names, causes: &mut Causes) {
+    if selector.is_some_and(|selector| !selector.is_everything() && !selector.matches_object(template)) {
         let detail = "`selector` does not match template `labels`";
         check::invalid(causes, "spec.template.metadata.labels", at(template, "metadata.labels"), detail);
     }
@@ -57,19 +63,22 @@ fn check_template(template: &Value, selector: &LabelSelector, names: &Names, cau
     }
 }
 
-/// Rules of the counts in a status: none negative, the parts no more than the whole.
-pub fn check_status(object: &Value, parts: &[&str], causes: &mut Causes) {
-    let total = int(object, "status.replicas").unwrap_or(0);
-    check::not_negative(causes, "status.replicas", int(object, "status.replicas"));
-    check::not_negative(causes, "status.observedGeneration", int(object, "status.observedGeneration"));
-    for part in parts {
-        let path = format!("status.{part}");
-        let count = int(object, &path);
-        check::not_negative(causes, &path, count);
-        if count.is_some_and(|count| count > total) {
-            check::invalid(causes, &path, at(object, &path), "cannot be greater than status.replicas");
-        }
+/// Rules of the counts in a status: none negative, the parts no more than the whole. `ready` is what errors call the count of
+/// ready replicas.
+pub fn check_status(object: &Value, parts: &[&str], ready: &str, causes: &mut Causes) {
+    let count = |name: &str| int(at(object, "status"), name).unwrap_or(0);
+    let others = ["replicas", "observedGeneration", "unavailableReplicas", "terminatingReplicas", "collisionCount"];
+    for name in others.iter().chain(parts) {
+        check::not_negative(causes, &format!("status.{name}"), Some(count(name)));
     }
+    let mut at_most = |part: &str, whole: &str, shown: &str| {
+        if count(part) > count(whole) {
+            let detail = format!("cannot be greater than {shown}");
+            check::invalid(causes, &format!("status.{part}"), &count(part).into(), &detail);
+        }
+    };
+    parts.iter().for_each(|part| at_most(part, "replicas", "status.replicas"));
+    at_most("availableReplicas", "readyReplicas", ready);
 }
 
 /// The cells that `-o wide` adds: containers, images, selector.

@@ -56,6 +56,39 @@ const METRIC_FIELDS: &[(&str, &str, &str)] = &[
     ("external", "@AverageValue", "@.averageValue"),
 ];
 
+/// The amounts that v1 cannot leave out.
+const ALWAYS_SAID: &[(&str, &str)] = &[
+    ("object", "targetValue"),
+    ("object", "currentValue"),
+    ("pods", "targetAverageValue"),
+    ("pods", "currentAverageValue"),
+    ("resource", "currentAverageValue"),
+    ("containerResource", "currentAverageValue"),
+    ("external", "currentValue"),
+];
+
+/// The order of the keys in the annotations, which clients compare as texts. Other keys follow these.
+const KEY_ORDER: &[&str] = &[
+    "type",
+    "target",
+    "kind",
+    "name",
+    "metricName",
+    "metricSelector",
+    "targetValue",
+    "currentValue",
+    "targetAverageUtilization",
+    "currentAverageUtilization",
+    "targetAverageValue",
+    "currentAverageValue",
+    "selector",
+    "matchLabels",
+    "status",
+    "lastTransitionTime",
+    "reason",
+    "message",
+];
+
 /// HorizontalPodAutoscaler, autoscaling/v1.
 pub static HORIZONTAL_POD_AUTOSCALERS_1: Version = Version {
     info: &INFO,
@@ -85,6 +118,8 @@ fn metric_from_stored(metric: &Value, measured: &str) -> Value {
         let value = at(metric, &format!("{source}.{}", field(there, measured)));
         if !value.is_null() {
             made[source][field(here, measured)] = value.clone();
+        } else if has(metric, source) && ALWAYS_SAID.contains(&(source, field(here, measured).as_str())) {
+            made[source][field(here, measured)] = "0".into();
         }
     }
     made
@@ -157,6 +192,20 @@ fn keys(value: Value, change: fn(&char) -> char) -> Value {
     }
 }
 
+/// JSON with its keys in [`KEY_ORDER`].
+fn in_order(value: &Value) -> String {
+    match value {
+        Value::Object(fields) => {
+            let mut fields: Vec<_> = fields.iter().collect();
+            fields.sort_by_key(|(key, _)| KEY_ORDER.iter().position(|known| known == key).unwrap_or(usize::MAX));
+            let fields = fields.into_iter().map(|(key, value)| format!("{}:{}", json!(key), in_order(value)));
+            format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
+        }
+        Value::Array(items) => format!("[{}]", items.iter().map(in_order).collect::<Vec<_>>().join(",")),
+        other => other.to_string(),
+    }
+}
+
 fn annotation(object: &mut Value, name: &str, value: Option<String>) {
     let Some(metadata) = object.get_mut("metadata").filter(|metadata| metadata.is_object()) else { return };
     let key = format!("{ANNOTATIONS}{name}");
@@ -194,7 +243,7 @@ fn from_stored(object: &mut Value) {
         ("conditions", (!conditions.is_empty()).then(|| json!(conditions))),
     ];
     for (name, value) in texts {
-        annotation(object, name, value.map(|value| value.to_string()));
+        annotation(object, name, value.as_ref().map(in_order));
     }
     for (_, part, field) in KEPT {
         if let Some(part) = object.get_mut(*part) {
@@ -290,7 +339,7 @@ mod tests {
         let annotations = at(&object, "metadata.annotations");
         assert_eq!(
             annotations["autoscaling.alpha.kubernetes.io/metrics"],
-            r#"[{"object":{"metricName":"length","target":{"kind":"Service","name":"q"},"targetValue":"10"},"type":"Object"}]"#
+            r#"[{"type":"Object","object":{"target":{"kind":"Service","name":"q"},"metricName":"length","targetValue":"10"}}]"#
         );
         assert!(is_empty(&object, "spec.metrics") && is_empty(&object, "spec.behavior"));
         to_stored(&mut object);

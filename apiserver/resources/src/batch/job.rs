@@ -1,17 +1,18 @@
 use keelstone_machinery::{field::Causes, selector::LabelSelector, validation, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
-use serde_json::Value;
+use serde_json::{json, Value};
 
 use super::{job_spec, job_status};
 use crate::apps::workload;
 use crate::check;
 use crate::columns::{self, column, wide};
+use crate::equal;
 use crate::json::{at, child, flag, get_mut, has, int, is_empty, is_new, set, text};
 use crate::kind::Kind;
 use crate::pod_spec::warnings;
 use crate::strategy;
 
-static INFO: ResourceInfo = ResourceInfo {
+pub(super) static INFO: ResourceInfo = ResourceInfo {
     group: "batch",
     kind: "Job",
     plural: "jobs",
@@ -62,11 +63,13 @@ pub static JOBS: Kind = Kind {
     check,
     check_update: |new, old, causes| {
         job_spec::check_update(new, old, causes);
-        if !check::same(at(new, "status"), at(old, "status")) {
+        if equal::changed(&INFO, "status", new, old) {
             job_status::check(new, old, causes);
         }
     },
     fields: &["status.successful"],
+    // The selector has an older name of the field.
+    field: |object, _| int(object, "status.succeeded").unwrap_or(0).to_string(),
     warn: |new, old| warnings::workload(new, old, "spec.template"),
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let [containers, images, selector] = workload::wide_cells(object);
@@ -128,16 +131,22 @@ fn check(object: &Value, causes: &mut Causes) {
     }
 }
 
-/// Labels that a client gave beforehand must be those that the job needs.
+/// Labels and a selector that a client gave beforehand must be those that the job needs.
 fn check_labels(object: &Value, causes: &mut Causes) {
     let labels = at(object, "spec.template.metadata.labels");
+    let mut needed = json!({"metadata": {"labels": {}}});
     for (keys, of) in [(UID_LABELS, "metadata.uid"), (NAME_LABELS, "metadata.name")] {
         for key in keys {
+            needed["metadata"]["labels"][key] = text(object, of).into();
             if labels.get(key).is_some_and(|value| value.as_str() != Some(text(object, of))) {
                 let detail = format!("must be '{}'", text(object, of));
                 check::invalid(causes, &format!("spec.template.metadata.labels[{key}]"), labels, &detail);
             }
         }
+    }
+    let selector = at(object, "spec.selector");
+    if !selector.is_null() && LabelSelector::from_value(selector).is_ok_and(|parsed| !parsed.matches_object(&needed)) {
+        check::invalid(causes, "spec.selector", selector, "`selector` not auto-generated");
     }
 }
 
@@ -227,5 +236,12 @@ mod tests {
         object["status"]["conditions"] = json!([{"type": "Complete", "status": "True"}]);
         object["status"]["completionTime"] = "1970-01-01T00:00:15Z".into();
         assert_eq!(cells(&JOBS, &object, 40)[..4], ["pi", "Complete", "1/1", "5s"]);
+    }
+
+    #[test]
+    fn jobs_are_selected_by_their_successes() {
+        let of =
+            |status: Value| keelstone_registry::Resource::field(&JOBS, &json!({"status": status}), "status.successful");
+        assert_eq!((of(json!({})), of(json!({"succeeded": 2}))), (Some("0".into()), Some("2".into())));
     }
 }

@@ -3,8 +3,9 @@
 use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
-use super::{failure_policy, success_policy};
+use super::{failure_policy, job, success_policy};
 use crate::check;
+use crate::equal;
 use crate::json::{at, copy, default_if_absent, flag, get_mut, has, int, items, remove, text};
 use crate::pod_spec::{defaults, validate};
 
@@ -128,8 +129,7 @@ fn check_indexed(spec: &Value, path: &str, causes: &mut Causes) {
 /// What an update may change: all but what the job's pods were made from.
 pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     for field in FIXED {
-        let path = format!("spec.{field}");
-        check::immutable(causes, &path, at(new, &path), at(old, &path));
+        equal::immutable(causes, &job::INFO, &format!("spec.{field}"), new, old);
     }
     let completions = "spec.completions";
     if !check::same(at(new, completions), at(old, completions)) {

@@ -83,13 +83,15 @@ fn check_times(job: &Value, old: &Value, causes: &mut Causes) {
     if has(job, end) && has(old, end) && at(job, end) != at(old, end) {
         wrong(end, "field is immutable");
     }
-    if has(old, start) && at(job, start) != at(old, start) && !flag(job, "spec.suspend") {
+    let resumes = is(old, "Suspended") && text(condition(job, "Suspended"), "status") == "False";
+    if has(old, start) && at(job, start) != at(old, start) && !flag(job, "spec.suspend") && !resumes {
         wrong(start, "field is immutable for unsuspended job once set");
     }
     if is(job, "Complete") && !has(job, end) {
         check::required(causes, end, "completionTime is required for Complete jobs");
     }
-    if (is(job, "Complete") || is(job, "Failed")) && !has(job, start) {
+    let never_starts = flag(job, "spec.suspend") && int(job, "spec.completions") == Some(0);
+    if (is(job, "Complete") || is(job, "Failed")) && !has(job, start) && !never_starts {
         check::required(causes, start, "startTime is required for finished job");
     }
 }
@@ -100,8 +102,11 @@ fn check_counts(job: &Value, old: &Value, causes: &mut Causes) {
         let path = format!("status.{name}");
         check::invalid(causes, &path, at(job, &path), detail);
     };
+    // Such a job can be scaled down, and then loses indexes that have succeeded.
+    let is_elastic =
+        text(job, "spec.completionMode") == "Indexed" && int(job, "spec.completions") == int(job, "spec.parallelism");
     for name in ["failed", "succeeded"] {
-        if count(job, name) < count(old, name) {
+        if count(job, name) < count(old, name) && !(is_elastic && name == "succeeded") {
             wrong(name, &format!("cannot decrease the {name} counter"));
         }
     }

@@ -8,7 +8,7 @@ use super::{issued, signer};
 use crate::check;
 use crate::columns::{self, column};
 use crate::conditions;
-use crate::json::{at, int, is_empty, items, remove, text};
+use crate::json::{at, child, default_if_absent, int, is_empty, items, remove, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -38,6 +38,7 @@ static COLUMNS: &[Column] = &[
 const UID_BYTES_MAX: usize = 128;
 const REQUEST_BYTES_MAX: usize = 10 * 1024;
 const EXPIRATION_S_MIN: i64 = 3600;
+const EXPIRATION_S_DEFAULT: i64 = 24 * 3600;
 /// What can become of a request, once.
 const OUTCOMES: [&str; 3] = ["Denied", "Failed", "Issued"];
 const RSA_BITS: [usize; 2] = [3072, 4096];
@@ -48,6 +49,11 @@ pub static POD_CERTIFICATE_REQUESTS: Kind = Kind {
     fixed: &["spec"],
     checked_once: true,
     unconditional_update: false,
+    default: |object| {
+        if let Some(spec) = child(object, "spec") {
+            default_if_absent(spec, "maxExpirationSeconds", EXPIRATION_S_DEFAULT);
+        }
+    },
     check,
     check_update_of: |context, new, old, causes| {
         if context.subresource == "status" {
@@ -169,8 +175,12 @@ fn check_status(context: &WriteContext, new: &Value, old: &Value, causes: &mut C
     let known = causes.len();
     let mut outcomes = 0;
     for (index, condition) in items(new, "status.conditions").iter().enumerate() {
-        let (path, kind) = (format!("status.conditions[{index}]"), text(condition, "type"));
-        check::one_of(causes, &format!("{path}.type"), kind, &OUTCOMES);
+        // The dot before the index is Kubernetes' own spelling of the path.
+        let (path, kind) = (format!("status.conditions.[{index}]"), text(condition, "type"));
+        if !OUTCOMES.contains(&kind) {
+            check::one_of(causes, &format!("{path}.type"), kind, &OUTCOMES);
+            continue;
+        }
         check::one_of(causes, &format!("{path}.status"), text(condition, "status"), &["True"]);
         outcomes += 1;
         if outcomes > 1 {
@@ -231,7 +241,6 @@ mod tests {
             ("nodeName", json!("")),
             ("maxExpirationSeconds", json!(EXPIRATION_S_MIN - 1)),
             ("maxExpirationSeconds", json!(91 * 86400 + 1)),
-            ("maxExpirationSeconds", Value::Null),
             ("stubPKCS10Request", json!("YWJj")),
             ("stubPKCS10Request", json!(BASE64_STANDARD.encode([0; REQUEST_BYTES_MAX + 1]))),
             ("pkixPublicKey", json!("YWJj")),
@@ -240,6 +249,7 @@ mod tests {
             assert_eq!(with(field, value.clone()), 1, "{field} {value}");
         }
         assert_eq!(with("maxExpirationSeconds", json!(91 * 86400)), 0);
+        assert_eq!(with("maxExpirationSeconds", Value::Null), 0, "it has a default");
     }
 
     #[test]

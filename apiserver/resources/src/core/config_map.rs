@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::check;
 use crate::columns::{self, column};
 use crate::constants::DATA_BYTES_MAX;
+use crate::equal;
 use crate::json::{at, entries, flag, has, size};
 use crate::strategy;
 
@@ -52,7 +53,7 @@ impl Resource for ConfigMaps {
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
-        immutable_data(new, old, &["data", "binaryData"], causes);
+        immutable_data(&INFO, new, old, &["data", "binaryData"], causes);
     }
 
     fn columns(&self) -> &'static [Column] {
@@ -66,7 +67,7 @@ impl Resource for ConfigMaps {
 }
 
 /// What `immutable: true` on a ConfigMap or Secret forbids.
-pub(super) fn immutable_data(new: &Value, old: &Value, fields: &[&str], causes: &mut Causes) {
+pub(super) fn immutable_data(info: &ResourceInfo, new: &Value, old: &Value, fields: &[&str], causes: &mut Causes) {
     if !flag(old, "immutable") {
         return;
     }
@@ -75,7 +76,7 @@ pub(super) fn immutable_data(new: &Value, old: &Value, fields: &[&str], causes: 
         check::forbidden(causes, "immutable", detail);
     }
     for field in fields {
-        if !check::same(at(new, field), at(old, field)) {
+        if equal::changed(info, field, new, old) {
             check::forbidden(causes, field, detail);
         }
     }
@@ -110,5 +111,11 @@ mod tests {
             update_errors(&ConfigMaps, json!({"data": {"a": "1"}}), old),
             vec![format!("immutable: Forbidden: {text}")]
         );
+    }
+
+    #[test]
+    fn an_empty_entry_is_a_change() {
+        let (new, old) = (json!({"data": {"a": ""}, "immutable": true}), json!({"immutable": true}));
+        assert_eq!(update_errors(&ConfigMaps, new, old).len(), 1);
     }
 }

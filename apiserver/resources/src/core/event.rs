@@ -11,7 +11,7 @@ use crate::strategy;
 /// Event, v1.
 pub struct Events;
 
-static INFO: ResourceInfo = ResourceInfo {
+pub static INFO: ResourceInfo = ResourceInfo {
     group: "",
     version: "v1",
     kind: "Event",
@@ -154,7 +154,8 @@ impl Resource for Events {
 
     fn row(&self, object: &Value, now_unix_s: i64) -> Vec<Value> {
         let first_seen = first(object, &["firstTimestamp", "eventTime"]);
-        let last_seen = match first(object, &["series.lastObservedTime", "lastTimestamp"]) {
+        let last_seen = match text(object, "lastTimestamp") {
+            _ if has(object, "series") => text(object, "series.lastObservedTime"),
             "" => first_seen,
             last => last,
         };

@@ -117,7 +117,8 @@ fn check_order(limit: &Value, name: &str, path: &str, causes: &mut Causes) {
         let (Some(low), Some(high)) = (amount(lower), amount(upper)) else { continue };
         if low > high {
             let detail = format!("{lower_name} value {low} is greater than {upper_name} value {high}");
-            let shown = if wrong == lower { low } else { high };
+            // Of a default above the maximum, Kubernetes shows the maximum.
+            let shown = if wrong == lower && wrong != "default" { low } else { high };
             check::invalid(causes, &format!("{path}.{wrong}[{name}]"), &shown.to_string().into(), &detail);
         }
     }

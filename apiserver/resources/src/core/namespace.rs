@@ -4,7 +4,7 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, child, copy, default_if_zero, has, items, set, text};
+use crate::json::{at, child, copy, default_if_zero, has, is_new, items, set, text};
 use crate::strategy;
 
 /// Namespace, v1. It goes away in two steps: a deletion marks it `Terminating`, and the object is removed once
@@ -13,6 +13,8 @@ pub struct Namespaces;
 
 /// The finalizer that every namespace has until its content is gone.
 pub const FINALIZER: &str = "kubernetes";
+/// Kubernetes' own spelling of the path, which clients may know.
+const PHASE_IN_ERRORS: &str = "status.Phase";
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -79,10 +81,11 @@ impl Resource for Namespaces {
 
     fn validate(&self, object: &Value, causes: &mut Causes) {
         for (index, finalizer) in items(object, "spec.finalizers").iter().enumerate() {
-            let path = format!("spec.finalizers[{index}]");
+            // Kubernetes names the place in the list for `finalize` alone.
+            let path = if is_new(object) { "spec.finalizers".to_owned() } else { format!("spec.finalizers[{index}]") };
             let name = finalizer.as_str().unwrap_or("");
             check::qualified_name(causes, &path, name);
-            if !name.contains('/') && name != FINALIZER {
+            if !name.contains('/') && ![FINALIZER, "orphan", "foregroundDeletion"].contains(&name) {
                 check::invalid(
                     causes,
                     &path,
@@ -102,11 +105,11 @@ impl Resource for Namespaces {
         }
         if !deleted && phase != "Active" {
             let detail = "may only be 'Active' if `deletionTimestamp` is empty";
-            check::invalid(causes, "status.phase", at(new, "status.phase"), detail);
+            check::invalid(causes, PHASE_IN_ERRORS, at(new, "status.phase"), detail);
         }
         if deleted && phase != "Terminating" {
             let detail = "may only be 'Terminating' if `deletionTimestamp` is not empty";
-            check::invalid(causes, "status.phase", at(new, "status.phase"), detail);
+            check::invalid(causes, PHASE_IN_ERRORS, at(new, "status.phase"), detail);
         }
     }
 
@@ -175,7 +178,7 @@ mod tests {
         let errors = update_errors(&Namespaces, json!({"status": {"phase": "Terminating"}}), old);
         assert_eq!(
             errors,
-            vec!["status.phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"]
+            vec!["status.Phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"]
         );
     }
 }

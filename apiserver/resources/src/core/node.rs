@@ -87,10 +87,10 @@ fn system_info(object: &Value, field: &str) -> Value {
 
 /// The kernel's version and the architecture that it is for.
 fn kernel(object: &Value) -> Value {
-    match (text(object, "status.nodeInfo.kernelVersion"), text(object, "status.nodeInfo.architecture")) {
-        ("", _) => UNKNOWN.into(),
-        (version, "") => version.into(),
-        (version, architecture) => format!("{version} ({architecture})").into(),
+    let version = Some(text(object, "status.nodeInfo.kernelVersion")).filter(|v| !v.is_empty()).unwrap_or(UNKNOWN);
+    match text(object, "status.nodeInfo.architecture") {
+        "" => version.into(),
+        architecture => format!("{version} ({architecture})").into(),
     }
 }
 
@@ -163,6 +163,12 @@ impl Resource for Nodes {
                 check::invalid(causes, &format!("spec.podCIDRs[{index}]"), range, detail);
             }
         }
+        let ranges = items(object, "spec.podCIDRs");
+        let ipv6 = ranges.iter().filter_map(Value::as_str).filter(|range| range.contains(':')).count();
+        if ipv6 > 1 || ranges.len() - ipv6 > 1 {
+            let detail = "may specify no more than one CIDR for each IP family";
+            check::invalid(causes, "spec.podCIDRs", at(object, "spec.podCIDRs"), detail);
+        }
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
@@ -176,6 +182,9 @@ impl Resource for Nodes {
         if !is_empty(old, "spec.podCIDRs") && changed("spec.podCIDRs") {
             let detail = "node updates may not change podCIDR except from \"\" to valid";
             check::forbidden(causes, "spec.podCIDRs", detail);
+        }
+        if changed("spec.externalID") {
+            check::forbidden(causes, "spec.externalID", "may not be updated");
         }
         if has(old, "spec.providerID") && !is_empty(old, "spec.providerID") && changed("spec.providerID") {
             let detail = "node updates may not change providerID except from \"\" to valid";

@@ -4,7 +4,10 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column, wide};
-use crate::json::{at, child, default_if_absent, default_if_zero, entries, has, is_empty, items, set, text};
+use crate::equal;
+use crate::json::{
+    at, child, copy, default_if_absent, default_if_zero, entries, has, is_empty, items, items_mut, set, text,
+};
 use crate::kind::Kind;
 use crate::pod_spec::{defaults, validate};
 use crate::strategy;
@@ -70,7 +73,16 @@ const ACCESS_MODES: [(&str, &str); 4] =
     [("ReadWriteOnce", "RWO"), ("ReadOnlyMany", "ROX"), ("ReadWriteMany", "RWX"), ("ReadWriteOncePod", "RWOP")];
 
 /// The annotation by which a class was named before there was a field for it.
-const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
+pub const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
+
+/// Labels of nodes that have a newer name, with that name.
+const RENAMED_LABELS: [(&str, &str); 5] = [
+    ("failure-domain.beta.kubernetes.io/zone", "topology.kubernetes.io/zone"),
+    ("failure-domain.beta.kubernetes.io/region", "topology.kubernetes.io/region"),
+    ("beta.kubernetes.io/os", "kubernetes.io/os"),
+    ("beta.kubernetes.io/arch", "kubernetes.io/arch"),
+    ("beta.kubernetes.io/instance-type", "node.kubernetes.io/instance-type"),
+];
 
 /// PersistentVolume, v1.
 pub static PERSISTENT_VOLUMES: Kind = Kind {
@@ -198,6 +210,9 @@ fn check_source(spec: &Value, causes: &mut Causes) {
         return;
     };
     // Upstream takes this one beside another.
+    if *kind != "flexVolume" && has(spec, "flexVolume") {
+        validate::volume_source("flexVolume", at(spec, "flexVolume"), "spec.flexVolume", causes);
+    }
     for another in sources.filter(|another| **another != "flexVolume") {
         let another = if *another == "cephfs" { "cephFS" } else { another };
         check::forbidden(causes, &format!("spec.{another}"), "may not specify more than 1 volume type");
@@ -232,18 +247,54 @@ fn check_source(spec: &Value, causes: &mut Causes) {
         }
         _ => validate::volume_source(kind, source, &path, causes),
     }
+    // A persistent volume has no namespace, so its references name one.
+    match *kind {
+        "cinder" | "storageos" if has(source, "secretRef") => require(&["secretRef.namespace"], causes),
+        "iscsi" if has(source, "secretRef") => require(&["secretRef.name"], causes),
+        "glusterfs" if has(source, "endpointsNamespace") => {
+            check::dns_label(causes, &format!("{path}.endpointsNamespace"), text(source, "endpointsNamespace"));
+        }
+        _ => {}
+    }
 }
 
 fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
-    if SOURCES.iter().any(|source| !check::same(at(new, &format!("spec.{source}")), at(old, &format!("spec.{source}"))))
-    {
+    let allowed = with_allowed_changes(new, old);
+    let changed = |path: &str| equal::changed(&INFO, path, new, &allowed);
+    if SOURCES.iter().any(|source| changed(&format!("spec.{source}"))) {
         let detail = "spec.persistentvolumesource is immutable after creation";
         check::forbidden(causes, "spec.persistentvolumesource", detail);
     }
-    if causes.is_empty() && !at(old, "spec.nodeAffinity").is_null() {
-        check::immutable(causes, "nodeAffinity", at(new, "spec.nodeAffinity"), at(old, "spec.nodeAffinity"));
+    if has(old, "spec.nodeAffinity") && changed("spec.nodeAffinity") {
+        let detail = "field is immutable, except for updating from beta label to GA";
+        check::invalid(causes, "nodeAffinity", at(new, "spec.nodeAffinity"), detail);
     }
     check::immutable(causes, "volumeMode", at(new, "spec.volumeMode"), at(old, "spec.volumeMode"));
+    let class = "spec.volumeAttributesClassName";
+    if has(old, class) && !has(new, class) {
+        check::forbidden(causes, class, "update from non-nil value to nil is forbidden");
+    }
+}
+
+/// The old volume with what it may gain from the new one: a secret for growing, and the newer names of labels.
+fn with_allowed_changes(new: &Value, old: &Value) -> Value {
+    let mut allowed = old.clone();
+    let secret = "controllerExpandSecretRef";
+    if let Some(csi) = allowed.pointer_mut("/spec/csi").filter(|csi| !has(csi, secret)) {
+        copy(csi, at(new, "spec.csi"), secret);
+    }
+    if let Some(selector) = allowed.pointer_mut("/spec/nodeAffinity/required") {
+        let terms = items(new, "spec.nodeAffinity.required.nodeSelectorTerms");
+        for (before, now) in items_mut(selector, "nodeSelectorTerms").zip(terms) {
+            for (before, now) in items_mut(before, "matchExpressions").zip(items(now, "matchExpressions")) {
+                // An empty key has an error of its own.
+                if is_empty(now, "key") || RENAMED_LABELS.contains(&(text(before, "key"), text(now, "key"))) {
+                    copy(before, now, "key");
+                }
+            }
+        }
+    }
+    allowed
 }
 
 #[cfg(test)]
@@ -294,5 +345,20 @@ mod tests {
             cells(&PERSISTENT_VOLUMES, &object, 0),
             ["pv1", "1Gi", "RWO", "", "Bound", "n/c", "fast", "<unset>", "", "<unknown>", "<unset>"]
         );
+    }
+
+    #[test]
+    fn a_volume_can_gain_a_secret_for_growing_and_newer_labels() {
+        let with = |secret: Value, label: &str| {
+            let term = json!({"matchExpressions": [{"key": label, "operator": "Exists"}]});
+            volume(json!({
+                "csi": {"driver": "d", "volumeHandle": "h", "controllerExpandSecretRef": secret},
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+            }))
+        };
+        let (before, now) = RENAMED_LABELS[0];
+        let (new, old) = (with(json!({"name": "s", "namespace": "n"}), now), with(Value::Null, before));
+        assert_eq!(update_errors(&PERSISTENT_VOLUMES, new.clone(), old.clone()), [""; 0]);
+        assert_eq!(update_errors(&PERSISTENT_VOLUMES, old, new).len(), 2);
     }
 }

@@ -4,8 +4,9 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column, wide};
-use crate::core::persistent_volume::{access_modes, check_access_modes, class};
-use crate::json::{at, child, default_if_absent, default_if_zero, get_mut, has, is_empty, remove, set, text};
+use crate::core::persistent_volume::{access_modes, check_access_modes, class, CLASS_ANNOTATION};
+use crate::equal;
+use crate::json::{at, child, default_if_absent, default_if_zero, entries, get_mut, has, is_empty, remove, set, text};
 use crate::kind::Kind;
 use crate::strategy;
 use crate::warnings;
@@ -34,6 +35,13 @@ static COLUMNS: &[Column] = &[
 ];
 
 const STORAGE: &str = "storage";
+const RESIZE_STATES: [&str; 5] = [
+    "ControllerResizeInProgress",
+    "ControllerResizeInfeasible",
+    "NodeResizeInProgress",
+    "NodeResizeInfeasible",
+    "NodeResizePending",
+];
 
 /// PersistentVolumeClaim, v1.
 pub static PERSISTENT_VOLUME_CLAIMS: Kind = Kind {
@@ -56,8 +64,13 @@ pub static PERSISTENT_VOLUME_CLAIMS: Kind = Kind {
     },
     check: |object, causes| check_spec(at(object, "spec"), "spec", causes),
     check_update,
+    check_update_of: |context, new, old, causes| {
+        if context.subresource == "status" {
+            check_status(new, old, causes);
+        }
+    },
     warn: |new, _| {
-        let old = "volume.beta.kubernetes.io/storage-class";
+        let old = CLASS_ANNOTATION;
         let is_old = at(new, "metadata.annotations").get(old).is_some();
         let why = "deprecated since v1.8; use \"storageClassName\" attribute instead";
         let mut out: Vec<String> = is_old.then(|| format!("metadata.annotations[{old}]: {why}")).into_iter().collect();
@@ -164,22 +177,32 @@ pub fn check_spec(spec: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// Only the size of a bound claim, and its class of attributes, may change.
+/// A claim without a class can get one: that of its annotation, if it has one.
+fn gets_class(new: &Value, old: &Value) -> bool {
+    let (annotated, class) = (&at(old, "metadata.annotations")[CLASS_ANNOTATION], "spec.storageClassName");
+    !has(old, class) && (annotated.is_null() || annotated == at(new, class))
+}
+
+/// Only the size of a bound claim, and its class of attributes, may change. A volume and a class can be given once.
 fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     let may_change = |spec: &Value| {
         let mut spec = spec.clone();
         if text(new, "status.phase") == "Bound" {
             remove(&mut spec, "volumeAttributesClassName");
-            if let Some(requests) = get_mut(&mut spec, "resources").and_then(|r| get_mut(r, "requests")) {
+            let requests = get_mut(&mut spec, "resources").and_then(|r| get_mut(r, "requests"));
+            if let Some(requests) = requests.filter(|_| has(new, "spec.resources.requests")) {
                 remove(requests, STORAGE);
             }
         }
         if is_empty(old, "spec.volumeName") {
             remove(&mut spec, "volumeName");
         }
+        if gets_class(new, old) {
+            remove(&mut spec, "storageClassName");
+        }
         spec
     };
-    if !check::same(&may_change(at(new, "spec")), &may_change(at(old, "spec"))) {
+    if equal::differ(&INFO, "spec", &may_change(at(new, "spec")), &may_change(at(old, "spec"))) {
         let detail = "spec is immutable after creation except resources.requests and volumeAttributesClassName for \
                       bound claims";
         check::forbidden(causes, "spec", detail);
@@ -194,10 +217,39 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     check::immutable(causes, "volumeMode", at(new, "spec.volumeMode"), at(old, "spec.volumeMode"));
 }
 
+/// Only changed entries are judged: an earlier release may have stored anything.
+fn check_status(new: &Value, old: &Value, causes: &mut Causes) {
+    let changed = |path: &'static str| entries(new, path).filter(move |(name, value)| at(old, path)[name] != **value);
+    for (name, size) in changed("status.capacity") {
+        check::quantity(causes, &format!("status.capacity[{name}]"), size);
+    }
+    let path = "status.allocatedResourceStatuses";
+    for (name, state) in changed(path) {
+        check_resource(name, path, causes);
+        check::one_of(causes, path, state.as_str().unwrap_or(""), &RESIZE_STATES);
+    }
+    let path = "status.allocatedResources";
+    for (name, size) in changed(path) {
+        if check_resource(name, path, causes) {
+            check::quantity(causes, &format!("{path}[{name}]"), size);
+        }
+    }
+}
+
+/// A claim has storage, and resources of other domains than Kubernetes' own. False, with an error, for another name.
+fn check_resource(name: &str, path: &str, causes: &mut Causes) -> bool {
+    let known = causes.len();
+    check::qualified_name(causes, path, name);
+    if causes.len() == known && (!name.contains('/') || name.contains("kubernetes.io/")) {
+        check::one_of(causes, path, name, &[STORAGE]);
+    }
+    causes.len() == known
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{cells, errors, update_errors};
+    use crate::testing::{cells, errors, update_errors, update_errors_of};
 
     fn claim(size: &str) -> Value {
         json!({
@@ -251,5 +303,15 @@ mod tests {
         );
         let object = bound("2Gi");
         assert_eq!(cells(&PERSISTENT_VOLUME_CLAIMS, &object, 0)[1..5], ["Bound", "pv1", "2Gi", "RWO,ROX"]);
+    }
+
+    #[test]
+    fn a_status_that_was_stored_with_a_fault_can_change() {
+        let mut old = bound("2Gi");
+        old["status"]["allocatedResourceStatuses"] = json!({"storage": "Odd"});
+        let mut new = old.clone();
+        new["status"]["phase"] = "Lost".into();
+        assert_eq!(update_errors_of(&PERSISTENT_VOLUME_CLAIMS, "status", new.clone(), old), [""; 0]);
+        assert_eq!(update_errors_of(&PERSISTENT_VOLUME_CLAIMS, "status", new, bound("2Gi")).len(), 1);
     }
 }

@@ -3,7 +3,7 @@ use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
 use super::{pod_debug, pod_resize, pod_row, pod_status, pod_update};
-use crate::check;
+use crate::equal;
 use crate::json::{at, child, copy, default_if_absent, flag, get_mut, int, is_empty, items, set, text};
 use crate::pod_spec::{app_armor, defaults, label_keys, qos, totals, validate, warnings};
 use crate::strategy;
@@ -11,7 +11,7 @@ use crate::strategy;
 /// Pod, v1.
 pub struct Pods;
 
-static INFO: ResourceInfo = ResourceInfo {
+pub(super) static INFO: ResourceInfo = ResourceInfo {
     group: "",
     version: "v1",
     kind: "Pod",
@@ -164,7 +164,7 @@ impl Resource for Pods {
         // Being bound is not a change of what was asked for.
         let mut wanted = at(new, "spec").clone();
         copy(&mut wanted, at(old, "spec"), "nodeName");
-        !check::same(&wanted, at(old, "spec"))
+        equal::differ(&INFO, "spec", &wanted, at(old, "spec"))
     }
 
     fn grace_period_s(&self, object: &Value, requested: Option<i64>) -> Option<i64> {

@@ -1,10 +1,11 @@
 //! The subresource `ephemeralcontainers` of pods: containers that join a running pod for debugging.
 
 use keelstone_machinery::field::Causes;
-use serde_json::Value;
+use serde_json::{json, Value};
 
-use super::pod::is_static;
+use super::pod::{is_static, INFO};
 use crate::check;
+use crate::equal;
 use crate::json::{at, copy, items, text};
 
 const FIELD: &str = "spec.ephemeralContainers";
@@ -25,7 +26,7 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     for container in items(old, FIELD) {
         let name = text(container, "name");
         let problem = match items(new, FIELD).iter().find(|new| text(new, "name") == name) {
-            Some(new) if check::same(new, container) => continue,
+            Some(new) if !equal::differ(&INFO, FIELD, &json!([new]), &json!([container])) => continue,
             Some(_) => "changed",
             None => "removed",
         };

@@ -5,11 +5,12 @@ use serde_json::Value;
 
 use super::pod::is_static;
 use crate::check;
-use crate::json::{at, copy, entries, get_mut, has, items, items_mut, remove, text};
+use crate::json::{at, copy, entries, get_mut, has, is_empty, items, items_mut, remove, text};
 use crate::pod_spec::qos;
 
 const LISTS: [&str; 2] = ["containers", "initContainers"];
 const RESIZABLE: [&str; 2] = ["cpu", "memory"];
+const ONLY: &str = "only cpu and memory resources are mutable";
 
 /// Keeps all of the old pod but its resources. Returns the new specification.
 pub fn spec(new: &Value, old: &Value) -> Value {
@@ -45,36 +46,51 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     if running.is_some_and(|status| !has(status, "resources")) {
         check::forbidden(causes, "spec", "Pod running on node without support for resize");
     }
-    amounts(at(new, "spec"), at(old, "spec"), "spec", causes);
+    check_kept(at(new, "spec"), at(old, "spec"), "spec", causes);
+    // Claims of the pod itself have an error of their own.
+    if is_empty(new, "spec.resources.claims") && !check::same(&fixed(at(new, "spec")), &fixed(at(old, "spec"))) {
+        check::forbidden(causes, "spec", ONLY);
+    }
+    let known = causes.len();
+    LISTS.iter().for_each(|list| check_order(at(new, "spec"), at(old, "spec"), list, causes));
+    if causes.len() > known {
+        return;
+    }
     for list in LISTS {
-        let (new, old) = (items(new, &format!("spec.{list}")), items(old, &format!("spec.{list}")));
-        if new.len() != old.len() {
-            let detail = format!("{list} may not be added or removed on resize");
-            check::forbidden(causes, &format!("spec.{list}"), &detail);
-            continue;
-        }
+        let (new, old) = (items(at(new, "spec"), list), items(at(old, "spec"), list));
         for (index, (new, old)) in new.iter().zip(old).enumerate() {
             let path = format!("spec.{list}[{index}]");
-            if text(new, "name") != text(old, "name") {
-                let detail = format!("{list} may not be renamed or reordered on resize");
-                check::forbidden(causes, &format!("{path}.name"), &detail);
-                continue;
+            check_kept(new, old, &path, causes);
+            if !check::same(&fixed(new), &fixed(old)) || !check::same(at(new, "resizePolicy"), at(old, "resizePolicy"))
+            {
+                check::forbidden(causes, if list == "containers" { "spec" } else { &path }, ONLY);
             }
-            amounts(new, old, &path, causes);
         }
     }
 }
 
-/// The amounts of a container, or of the pod itself: given ones stay given, and only some may change.
-fn amounts(new: &Value, old: &Value, path: &str, causes: &mut Causes) {
+/// The containers of a list stay the same ones.
+fn check_order(new: &Value, old: &Value, list: &str, causes: &mut Causes) {
+    let (new, old) = (items(new, list), items(old, list));
+    if new.len() != old.len() {
+        let detail = format!("{list} may not be added or removed on resize");
+        return check::forbidden(causes, &format!("spec.{list}"), &detail);
+    }
+    for (index, (new, old)) in new.iter().zip(old).enumerate() {
+        if text(new, "name") != text(old, "name") {
+            let detail = format!("{list} may not be renamed or reordered on resize");
+            check::forbidden(causes, &format!("spec.{list}[{index}].name"), &detail);
+        }
+    }
+}
+
+/// The amounts that a container, or the pod itself, has given stay given.
+fn check_kept(new: &Value, old: &Value, path: &str, causes: &mut Causes) {
     for list in ["requests", "limits"] {
         let field = format!("resources.{list}");
         if entries(old, &field).any(|(name, _)| at(new, &field).get(name).is_none()) {
             check::forbidden(causes, &format!("{path}.{field}"), &format!("resource {list} cannot be removed"));
         }
-    }
-    if !check::same(&fixed(new), &fixed(old)) || !check::same(at(new, "resizePolicy"), at(old, "resizePolicy")) {
-        check::forbidden(causes, "spec", "only cpu and memory resources are mutable");
     }
 }
 

@@ -3,7 +3,9 @@
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
+use super::pod::INFO;
 use crate::check;
+use crate::equal;
 use crate::json::{at, copy, get_mut, int, is_empty, items, text};
 
 const MAY_CHANGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,\
@@ -28,7 +30,7 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     }
     scheduling_gates(new_spec, old_spec, causes);
     let comparable = with_mutable_fields_of(new_spec, old_spec, gated);
-    if !check::same(&comparable, old_spec) {
+    if equal::differ(&INFO, "spec", &comparable, old_spec) {
         let changed = changed_fields(&comparable, old_spec).join(", ");
         check::forbidden(causes, "spec", &format!("{MAY_CHANGE}\nchanged: {changed}"));
     }
@@ -102,12 +104,11 @@ fn with_mutable_fields_of(new: &Value, old: &Value, gated: bool) -> Value {
 
 /// The paths that differ, for the reader of the error: named to the depth of a list or map.
 fn changed_fields(new: &Value, old: &Value) -> Vec<String> {
-    let (Some(new), Some(old)) = (new.as_object(), old.as_object()) else { return vec!["spec".into()] };
-    let mut changed: Vec<String> = new
-        .keys()
-        .chain(old.keys())
-        .filter(|key| !check::same(new.get(*key).unwrap_or(&Value::Null), old.get(*key).unwrap_or(&Value::Null)))
-        .map(|key| format!("spec.{key}"))
+    let keys = [new, old].into_iter().filter_map(Value::as_object).flat_map(|spec| spec.keys());
+    let mut changed: Vec<String> = keys
+        .map(|key| (format!("spec.{key}"), key))
+        .filter(|(path, key)| equal::differ(&INFO, path, &new[key], &old[key]))
+        .map(|(path, _)| path)
         .collect();
     changed.sort();
     changed.dedup();

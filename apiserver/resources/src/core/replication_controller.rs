@@ -44,7 +44,8 @@ pub static REPLICATION_CONTROLLERS: Kind = Kind {
     check,
     check_update: |new, old, causes| {
         if !check::same(at(new, "status"), at(old, "status")) {
-            workload::check_status(new, &["fullyLabeledReplicas", "readyReplicas", "availableReplicas"], causes);
+            let parts = ["fullyLabeledReplicas", "readyReplicas", "availableReplicas"];
+            workload::check_status(new, &parts, "readyReplicas", causes);
         }
     },
     fields: &["status.replicas"],

@@ -103,6 +103,11 @@ fn is_standard(name: &str) -> bool {
         || name.starts_with("requests.hugepages-")
 }
 
+/// A resource of another domain than Kubernetes' own, such as `count/pods` or `example.com/gpu`.
+fn is_extended(name: &str) -> bool {
+    name.contains('/') && !name.contains("kubernetes.io/") && !name.starts_with("requests.")
+}
+
 fn check_amounts(object: &Value, list: &str, causes: &mut Causes) {
     for (name, amount) in entries(object, list) {
         let path = format!("{list}[{name}]");
@@ -112,7 +117,9 @@ fn check_amounts(object: &Value, list: &str, causes: &mut Causes) {
             check::invalid(causes, &path, &name, "must be a standard resource type or fully qualified");
             check::invalid(causes, &path, &name, "must be a standard resource for quota");
         }
-        check::amount(causes, &path, amount, COUNTED.contains(&name.as_str()));
+        // The status repeats amounts that an earlier release may have accepted.
+        let is_whole = COUNTED.contains(&name.as_str()) || list == "spec.hard" && is_extended(name);
+        check::amount(causes, &path, amount, is_whole);
     }
 }
 
@@ -160,18 +167,18 @@ fn check_selector(object: &Value, causes: &mut Causes) {
                           ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity";
             check::invalid(causes, &format!("{path}.operator"), &operator.into(), detail);
         }
-        let (path, values) = (format!("{path}.values"), at(expression, "values"));
+        let (of_values, values) = (format!("{path}.values"), at(expression, "values"));
         match (operator, is_empty(expression, "values")) {
             ("In" | "NotIn", true) => {
                 let detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector";
-                check::required(causes, &path, detail);
+                check::required(causes, &of_values, detail);
             }
             ("Exists" | "DoesNotExist", false) => {
                 let detail = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector";
-                check::invalid(causes, &path, values, detail);
+                check::invalid(causes, &of_values, values, detail);
             }
             ("In" | "NotIn" | "Exists" | "DoesNotExist", _) => {}
-            _ => check::invalid(causes, &path, &operator.into(), "not a valid selector operator"),
+            _ => check::invalid(causes, &format!("{path}.operator"), &operator.into(), "not a valid selector operator"),
         }
     }
 }

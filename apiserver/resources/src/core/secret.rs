@@ -7,6 +7,7 @@ use super::config_map::immutable_data;
 use crate::check;
 use crate::columns::{self, column};
 use crate::constants::DATA_BYTES_MAX;
+use crate::equal;
 use crate::json::{at, child, copy, default_if_zero, entries, has, is_empty, remove, set, size, text};
 use crate::strategy;
 
@@ -118,8 +119,8 @@ impl Resource for Secrets {
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {
-        check::immutable(causes, "type", at(new, "type"), at(old, "type"));
-        immutable_data(new, old, &["data"], causes);
+        equal::immutable(causes, &INFO, "type", new, old);
+        immutable_data(&INFO, new, old, &["data"], causes);
     }
 
     fn fields(&self) -> &'static [&'static str] {

@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::check;
 use crate::columns::{self, column};
 use crate::constants::{ENDPOINT_ADDRESSES_MAX, SLICE_ENDPOINTS_MAX, SLICE_PORTS_MAX};
-use crate::json::{at, default_if_absent, default_if_zero, has, int, items, items_mut, text};
+use crate::equal;
+use crate::json::{at, default_if_absent, has, int, items, items_mut, text};
 use crate::strategy;
 use crate::warnings;
 
@@ -113,7 +114,7 @@ fn check_ports(object: &Value, causes: &mut Causes) {
         if !names.insert(name) {
             check::duplicate(causes, &format!("{path}.name"), name);
         }
-        check::protocol(causes, &format!("{path}.protocol"), text(port, "protocol"));
+        check::one_of(causes, &format!("{path}.protocol"), text(port, "protocol"), &["SCTP", "TCP", "UDP"]);
         if has(port, "appProtocol") {
             check::qualified_name(causes, &format!("{path}.appProtocol"), text(port, "appProtocol"));
         }
@@ -128,7 +129,7 @@ impl Resource for EndpointSlices {
     fn default(&self, object: &mut Value) {
         for port in items_mut(object, "ports") {
             default_if_absent(port, "name", "");
-            default_if_zero(port, "protocol", "TCP");
+            default_if_absent(port, "protocol", "TCP");
         }
     }
 
@@ -137,7 +138,10 @@ impl Resource for EndpointSlices {
     }
 
     fn generation_changes(&self, new: &Value, old: &Value) -> bool {
-        ["addressType", "endpoints", "ports"].iter().any(|key| !check::same(at(new, key), at(old, key)))
+        // The labels say which Service the slice is for.
+        ["addressType", "endpoints", "ports", "metadata.labels"]
+            .iter()
+            .any(|path| equal::changed(&INFO, path, new, old))
     }
 
     fn validate(&self, object: &Value, causes: &mut Causes) {

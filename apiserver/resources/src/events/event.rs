@@ -3,7 +3,8 @@ use serde_json::Value;
 
 use crate::check;
 use crate::core::event::{self, Events};
-use crate::json::{at, has, int, is_empty, text};
+use crate::equal;
+use crate::json::{at, has, int, is_empty, is_new, text};
 use crate::strategy;
 use crate::version::Version;
 
@@ -92,6 +93,10 @@ fn rename(object: &mut Value, names: impl Iterator<Item = (&'static str, &'stati
 fn check(object: &Value, causes: &mut Causes) {
     event::check(object, "reportingController", causes);
     check_series(object, causes);
+    // An update may change none of the other fields, and the event may have been made in v1.
+    if !is_new(object) {
+        return;
+    }
     if !has(object, "eventTime") {
         check::required(causes, "eventTime", "");
     }
@@ -123,8 +128,9 @@ fn check_series(object: &Value, causes: &mut Causes) {
 }
 
 fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
-    for field in FIXED {
-        check::immutable(causes, field, at(new, field), at(old, field));
+    for field in FIXED.iter().filter(|field| equal::changed(&event::INFO, field, new, old)) {
+        let shown = if *field == "reportingComponent" { "reportingController" } else { field };
+        check::invalid(causes, shown, at(new, field), "field is immutable");
     }
 }
 

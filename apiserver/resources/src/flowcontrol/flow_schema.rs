@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{defaults, rules};
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, default_if_zero, get_mut, has, int, items, text};
+use crate::json::{at, child, default_if_zero, has, int, items, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -45,7 +45,7 @@ pub static FLOW_SCHEMAS: Kind = Kind {
     has_status: true,
     revised: Some("spec"),
     default: |object| {
-        if let Some(spec) = get_mut(object, "spec").filter(|spec| spec.is_object()) {
+        if let Some(spec) = child(object, "spec") {
             default_if_zero(spec, "matchingPrecedence", PRECEDENCE_DEFAULT);
         }
     },

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{defaults, flow_schema};
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, default_if_absent, default_if_zero, get_mut, has, int, remove, text};
+use crate::json::{at, default_if_absent, default_if_zero, get_mut, has, int, is_empty, remove, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -107,6 +107,9 @@ fn check(object: &Value, causes: &mut Causes) {
             for level in ["exempt", "limited"].iter().filter(|level| has(spec, level)) {
                 let detail = "may only be set for its own type";
                 check::forbidden(causes, &format!("spec.{level}"), detail);
+            }
+            if has(spec, "limited") && is_empty(spec, "limited.limitResponse.type") {
+                check::required(causes, "spec.limited.limitResponse.type", "");
             }
         }
     }

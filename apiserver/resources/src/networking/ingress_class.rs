@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, default_if_absent, get_mut, has, is_empty, text};
+use crate::json::{at, default_if_absent, get_mut, has, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -85,7 +85,7 @@ fn check(object: &Value, causes: &mut Causes) {
     }
     let (scope, namespace) = (text(reference, "scope"), format!("{path}.namespace"));
     check::one_of(causes, &format!("{path}.scope"), scope, &["Cluster", "Namespace"]);
-    match (scope, is_empty(reference, "namespace")) {
+    match (scope, !has(reference, "namespace")) {
         ("Namespace", true) => check::required(causes, &namespace, "`parameters.scope` is set to 'Namespace'"),
         ("Namespace", false) => check::dns_label(causes, &namespace, text(reference, "namespace")),
         ("Cluster", false) => check::forbidden(causes, &namespace, "`parameters.scope` is set to 'Cluster'"),

@@ -30,6 +30,7 @@ const PATH: &str = "spec.cidrs";
 /// ServiceCIDR, networking.k8s.io/v1: a range of addresses for Services.
 pub static SERVICE_CIDRS: Kind = Kind {
     has_status: true,
+    checked_once: true,
     check,
     check_update,
     ..Kind::new(&INFO, COLUMNS, |object, now| {
@@ -54,7 +55,8 @@ fn check(object: &Value, causes: &mut Causes) {
             check::invalid(causes, &format!("{PATH}[{index}]"), &(*range).into(), &detail);
         }
     }
-    if ranges.len() == 2 && ranges[0].contains(':') == ranges[1].contains(':') {
+    let are_sound = ranges.iter().all(|range| wrong(range).is_none());
+    if are_sound && ranges.len() == 2 && ranges[0].contains(':') == ranges[1].contains(':') {
         let detail = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64";
         check::invalid(causes, PATH, at(object, PATH), detail);
     }
@@ -87,6 +89,9 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     }
     for (index, (now, _)) in now.iter().zip(&before).enumerate().filter(|(_, (now, before))| now != before) {
         check::invalid(causes, &format!("{PATH}[{index}]"), &(*now).into(), "field is immutable");
+    }
+    if now.len() > before.len() {
+        check(new, causes);
     }
 }
 

@@ -18,6 +18,10 @@ pub fn is_latest(reference: &str) -> bool {
 
 /// Whether the text has the form of a reference: an optional host, and a path in lower case.
 fn is_reference(text: &str) -> bool {
+    // That is the id of an image, which no repository may be named like.
+    if text.len() == 64 && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f')) {
+        return false;
+    }
     let path = match text.split_once('/') {
         Some((host, path)) if host.contains(['.', ':']) || host == "localhost" => path,
         _ => text,

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use super::{claim_spec, claim_spec::RequestNames, names, taints};
+use super::{claim_spec, claim_spec::RequestNames, names, resource_claim, taints};
 use crate::check;
 use crate::conditions;
+use crate::equal;
 use crate::json::{at, child, has, items, remove, set, text};
 use crate::pod_spec::validate::node_selector;
 
@@ -52,7 +53,7 @@ pub fn check(new: &Value, old: &Value, causes: &mut Causes) {
     check_users(new, old, causes);
     let (allocation, before) = (at(new, "status.allocation"), at(old, "status.allocation"));
     if allocation.is_object() && before.is_object() {
-        check::immutable(causes, "status.allocation", allocation, before);
+        equal::immutable(causes, &resource_claim::INFO, "status.allocation", new, old);
     } else if allocation.is_object() {
         check_allocation(allocation, &RequestNames::of(at(new, "spec")), causes);
     }
@@ -128,13 +129,17 @@ fn check_allocation(allocation: &Value, requests: &RequestNames<'_>, causes: &mu
 }
 
 fn check_names(device: &Value, path: &str, causes: &mut Causes) {
-    names::driver(causes, &format!("{path}.driver"), text(device, "driver"));
+    check::driver_name(causes, &format!("{path}.driver"), text(device, "driver"));
     names::pool(causes, &format!("{path}.pool"), text(device, "pool"));
     check::dns_label(causes, &format!("{path}.device"), text(device, "device"));
 }
 
 fn check_device(device: &Value, path: &str, causes: &mut Causes) {
     check_names(device, path, causes);
+    if has(device, "shareID") && !is_uuid(text(device, "shareID")) {
+        let detail = "must be a UUID in lower case, as `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx`";
+        check::invalid(causes, &format!("{path}.shareID"), at(device, "shareID"), detail);
+    }
     let count = items(device, "conditions").len();
     if count > CONDITIONS_MAX {
         check::too_many(causes, &format!("{path}.conditions"), count, CONDITIONS_MAX);
@@ -168,6 +173,10 @@ fn check_device(device: &Value, path: &str, causes: &mut Causes) {
             check::duplicate(causes, &path, address);
         }
     }
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f' | '-'))
 }
 
 /// An address in its shortest form, with the length of its network.

@@ -10,6 +10,7 @@ use super::{names, taints};
 use crate::check;
 use crate::json::{at, default_if_zero, get_mut, has, int, items, items_mut, remove, text};
 
+const MODES: [&str; 2] = ["All", "ExactCount"];
 const REQUESTS_MAX: usize = 32;
 const CONSTRAINTS_MAX: usize = 32;
 const ALTERNATIVES_MAX: usize = 8;
@@ -145,7 +146,10 @@ fn check_request(request: &Value, path: &str, causes: &mut Causes) {
     let detail = "exactly one of `exactly` or `firstAvailable` is required";
     match (has(request, "exactly"), !alternatives.is_empty()) {
         (false, false) => check::required(causes, path, detail),
-        (true, true) => check::invalid(causes, path, &Value::Null, &format!("{detail}, but multiple fields are set")),
+        (true, true) => {
+            check::invalid(causes, path, &Value::Null, &format!("{detail}, but multiple fields are set"));
+            check_stray_alternatives(alternatives, &format!("{path}.firstAvailable"), causes);
+        }
         (true, false) => check_devices(at(request, "exactly"), &format!("{path}.exactly"), causes),
         (false, true) => {
             let path = format!("{path}.firstAvailable");
@@ -156,18 +160,35 @@ fn check_request(request: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-fn check_devices(request: &Value, path: &str, causes: &mut Causes) {
+/// Of alternatives beside an exact request, Kubernetes names some faults as well.
+fn check_stray_alternatives(alternatives: &[Value], path: &str, causes: &mut Causes) {
+    let mut seen = BTreeSet::new();
+    for (index, request) in alternatives.iter().enumerate() {
+        let path = format!("{path}[{index}]");
+        check_class(request, &path, causes);
+        check::one_of(causes, &format!("{path}.allocationMode"), text(request, "allocationMode"), &MODES);
+        if !seen.insert(text(request, "name")) {
+            check::duplicate(causes, &path, text(request, "name"));
+        }
+    }
+}
+
+fn check_class(request: &Value, path: &str, causes: &mut Causes) {
     match text(request, "deviceClassName") {
         "" => check::required(causes, &format!("{path}.deviceClassName"), ""),
         name => check::dns_subdomain(causes, &format!("{path}.deviceClassName"), name),
     }
+}
+
+fn check_devices(request: &Value, path: &str, causes: &mut Causes) {
+    check_class(request, path, causes);
     check_selectors(request, path, causes);
     let (mode, count) = (text(request, "allocationMode"), int(request, "count").unwrap_or(0));
     let mut refuse = |detail: &str| check::invalid(causes, &format!("{path}.count"), &count.into(), detail);
     match mode {
         "All" if count != 0 => refuse("must not be specified when allocationMode is 'All'"),
         "ExactCount" if count <= 0 => refuse("must be greater than zero"),
-        mode => check::one_of(causes, &format!("{path}.allocationMode"), mode, &["All", "ExactCount"]),
+        mode => check::one_of(causes, &format!("{path}.allocationMode"), mode, &MODES),
     }
     let path = format!("{path}.tolerations");
     if fits(items(request, "tolerations"), TOLERATIONS_MAX, &path, causes) {
@@ -207,12 +228,12 @@ fn check_expression(expression: &str, path: &str, causes: &mut Causes) {
 
 fn check_constraint(constraint: &Value, names: &RequestNames<'_>, path: &str, causes: &mut Causes) {
     names.check_list(constraint, path, causes);
-    let field = ["matchAttribute", "distinctAttribute"].into_iter().find(|field| has(constraint, field));
-    match field {
-        Some(field) => names::fully_qualified(causes, &format!("{path}.{field}"), text(constraint, field)),
-        None => {
-            check::required(causes, path, r#"exactly one of "matchAttribute" or "distinctAttribute" is required"#);
-        }
+    let fields = ["matchAttribute", "distinctAttribute"];
+    for field in fields.iter().filter(|field| has(constraint, field)) {
+        names::fully_qualified(causes, &format!("{path}.{field}"), text(constraint, field));
+    }
+    if !fields.iter().any(|field| has(constraint, field)) {
+        check::required(causes, path, r#"exactly one of "matchAttribute" or "distinctAttribute" is required"#);
     }
 }
 
@@ -222,7 +243,7 @@ pub fn check_config(config: &Value, path: &str, causes: &mut Causes) {
     if !has(config, "opaque") {
         return check::required(causes, &path, "");
     }
-    names::driver(causes, &format!("{path}.driver"), text(config, "opaque.driver"));
+    check::driver_name(causes, &format!("{path}.driver"), text(config, "opaque.driver"));
     check_raw(at(config, "opaque.parameters"), PARAMETERS_BYTES_MAX, &format!("{path}.parameters"), causes);
 }
 

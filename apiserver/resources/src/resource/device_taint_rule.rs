@@ -83,7 +83,7 @@ fn prepare_update(context: &WriteContext, new: &mut Value, old: &Value) {
 
 fn check(object: &Value, causes: &mut Causes) {
     let selector = at(object, "spec.deviceSelector");
-    for (field, rule) in [("driver", names::driver as fn(&mut Causes, &str, &str)), ("pool", names::pool)] {
+    for (field, rule) in [("driver", check::driver_name as fn(&mut Causes, &str, &str)), ("pool", names::pool)] {
         if has(selector, field) {
             rule(causes, &format!("spec.deviceSelector.{field}"), text(selector, field));
         }

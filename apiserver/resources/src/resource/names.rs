@@ -1,23 +1,11 @@
-//! The names of drivers, pools, devices and their attributes.
+//! The names of pools, devices and their attributes.
 
 use keelstone_machinery::field::Causes;
 
 use crate::check;
 
-const DRIVER_BYTES_MAX: usize = 63;
 const POOL_BYTES_MAX: usize = 253;
 const ID_BYTES_MAX: usize = 32;
-
-/// A driver's name: a domain, in any case.
-pub fn driver(causes: &mut Causes, path: &str, name: &str) {
-    if name.is_empty() {
-        return check::required(causes, path, "");
-    }
-    if name.len() > DRIVER_BYTES_MAX {
-        check::too_long(causes, path, DRIVER_BYTES_MAX);
-    }
-    check::dns_subdomain(causes, path, &name.to_lowercase());
-}
 
 /// A pool's name: domains with slashes between them.
 pub fn pool(causes: &mut Causes, path: &str, name: &str) {
@@ -38,7 +26,7 @@ pub fn qualified(causes: &mut Causes, path: &str, name: &str) {
     };
     match domain {
         Some("") => check::invalid(causes, path, &"".into(), "the domain must not be empty"),
-        Some(domain) => driver(causes, path, domain),
+        Some(domain) => check::driver_name(causes, path, domain),
         None => {}
     }
     if id.is_empty() && domain.is_some() {
@@ -78,6 +66,7 @@ mod tests {
     #[test]
     fn names_at_their_bounds() {
         let long = |bytes: usize| "x".repeat(bytes);
+        let driver = check::driver_name;
         assert_eq!((errors(driver, &long(63)), errors(driver, &long(64)), errors(driver, "")), (0, 1, 1));
         assert_eq!((errors(pool, "a/b"), errors(pool, "a//b"), errors(pool, &long(254))), (0, 1, 2));
         assert_eq!((errors(qualified, &long(32)), errors(qualified, &long(33))), (0, 1));

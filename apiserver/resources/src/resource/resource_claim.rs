@@ -10,7 +10,7 @@ use crate::strategy;
 
 const GROUP: &str = "resource.k8s.io";
 
-static INFO: ResourceInfo = ResourceInfo {
+pub(super) static INFO: ResourceInfo = ResourceInfo {
     group: GROUP,
     kind: "ResourceClaim",
     plural: "resourceclaims",

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{device, names, taints};
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{at, get_mut, has, int, is_empty, items, items_mut, remove, size, text};
+use crate::json::{at, default_if_absent, get_mut, has, int, is_empty, items, items_mut, remove, size, text};
 use crate::kind::Kind;
 use crate::pod_spec::validate::node_selector;
 use crate::strategy;
@@ -37,6 +37,7 @@ const COUNTER_SETS_MAX: usize = 8;
 pub static RESOURCE_SLICES: Kind = Kind {
     revised: Some("spec"),
     fixed: &["spec.pool.name", "spec.driver", "spec.nodeName"],
+    default,
     prepare: |context, object| prepare(context, object),
     prepare_update: |context, new, _| prepare(context, new),
     check,
@@ -51,6 +52,20 @@ pub static RESOURCE_SLICES: Kind = Kind {
         ]
     })
 };
+
+/// An amount that is left out is zero.
+fn default(object: &mut Value) {
+    let fill = |owner: &mut Value, field: &str| {
+        let amounts = get_mut(owner, field).and_then(Value::as_object_mut);
+        amounts.into_iter().flat_map(|map| map.values_mut()).for_each(|amount| default_if_absent(amount, "value", "0"));
+    };
+    let Some(spec) = get_mut(object, "spec") else { return };
+    items_mut(spec, "sharedCounters").for_each(|set| fill(set, "counters"));
+    for device in items_mut(spec, "devices") {
+        fill(device, "capacity");
+        items_mut(device, "consumesCounters").for_each(|set| fill(set, "counters"));
+    }
+}
 
 /// Dates taints, and takes out what this version of Kubernetes has only as experiments that are off.
 fn prepare(context: &WriteContext, object: &mut Value) {
@@ -68,7 +83,7 @@ fn prepare(context: &WriteContext, object: &mut Value) {
 
 fn check(object: &Value, causes: &mut Causes) {
     let spec = at(object, "spec");
-    names::driver(causes, "spec.driver", text(spec, "driver"));
+    check::driver_name(causes, "spec.driver", text(spec, "driver"));
     names::pool(causes, "spec.pool.name", text(spec, "pool.name"));
     let slices = int(spec, "pool.resourceSliceCount").unwrap_or(0);
     if slices <= 0 {
@@ -76,6 +91,11 @@ fn check(object: &Value, causes: &mut Causes) {
     }
     check::not_negative(causes, "spec.pool.generation", int(spec, "pool.generation"));
     check_place(spec, "spec", &["nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"], causes);
+    let terms = "spec.nodeSelector.nodeSelectorTerms";
+    // The scheduler joins the terms of several slices into one.
+    if has(spec, "nodeSelector") && items(object, terms).len() != 1 {
+        check::invalid(causes, terms, at(object, terms), "must have exactly one node selector term");
+    }
     let (devices, sets) = (items(spec, "devices"), items(spec, "sharedCounters"));
     if has(spec, "sharedCounters") && has(spec, "devices") {
         check::invalid(causes, "spec", &"".into(), "only one of `sharedCounters` or `devices` is allowed");

@@ -1,11 +1,12 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{field::Causes, meta, ResourceInfo};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column};
+use crate::equal;
 use crate::json::{at, child, default_if_absent, flag, has, int, is_empty, items, set, text};
 use crate::kind::Kind;
 use crate::strategy;
@@ -49,6 +50,12 @@ pub static CSI_DRIVERS: Kind = Kind {
             set(spec, "volumeLifecycleModes", json!(["Persistent"]));
         }
     },
+    // A new driver has no generation, and yet its changes are counted.
+    prepare_update: |_, new, old| {
+        if equal::changed(&INFO, "spec", new, old) {
+            meta::set_generation(new, meta::generation(old).saturating_add(1));
+        }
+    },
     check,
     check_update: |new, old, causes| {
         // Kubernetes' own name of the path, which clients may know.
@@ -69,9 +76,9 @@ pub static CSI_DRIVERS: Kind = Kind {
             at(object, "spec.attachRequired").as_bool().unwrap_or(true).into(),
             flag(object, "spec.podInfoOnMount").into(),
             flag(object, "spec.storageCapacity").into(),
-            match has(object, "spec.tokenRequests") {
-                true => tokens.collect::<Vec<_>>().join(",").into(),
-                false => "<unset>".into(),
+            match is_empty(object, "spec.tokenRequests") {
+                true => "<unset>".into(),
+                false => tokens.collect::<Vec<_>>().join(",").into(),
             },
             flag(object, "spec.requiresRepublish").into(),
             columns::or_none(&modes.collect::<Vec<_>>().join(",")),

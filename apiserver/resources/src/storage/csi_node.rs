@@ -53,10 +53,7 @@ fn check(object: &Value, causes: &mut Causes) {
     for (index, driver) in items(object, "spec.drivers").iter().enumerate() {
         let path = format!("spec.drivers[{index}]");
         let (name, id) = (text(driver, "name"), text(driver, "nodeID"));
-        match name {
-            "" => check::required(causes, &format!("{path}.name"), ""),
-            name => check::dns_subdomain(causes, &format!("{path}.name"), &name.to_lowercase()),
-        }
+        check::driver_name(causes, &format!("{path}.name"), name);
         if id.is_empty() {
             check::required(causes, &format!("{path}.nodeID"), "");
         } else if id.len() > NODE_ID_BYTES_MAX {
@@ -69,6 +66,9 @@ fn check(object: &Value, causes: &mut Causes) {
         }
         let mut keys = BTreeSet::new();
         for key in items(driver, "topologyKeys").iter().filter_map(Value::as_str) {
+            if key.is_empty() {
+                check::required(causes, &path, "");
+            }
             if !keys.insert(key) {
                 check::duplicate(causes, &path, key);
             }

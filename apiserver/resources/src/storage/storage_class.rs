@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::parameters;
 use crate::check;
 use crate::columns::{self, column};
+use crate::equal;
 use crate::json::{at, default_if_absent, flag, is_empty, items, text};
 use crate::kind::Kind;
 use crate::strategy;
@@ -34,9 +35,10 @@ static COLUMNS: &[Column] = &[
 const DEFAULT_ANNOTATIONS: [&str; 2] =
     ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
+const FIXED: [&str; 4] = ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"];
+
 /// StorageClass, storage.k8s.io/v1.
 pub static STORAGE_CLASSES: Kind = Kind {
-    fixed: &["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"],
     default: |object| {
         default_if_absent(object, "reclaimPolicy", "Delete");
         default_if_absent(object, "volumeBindingMode", "Immediate");
@@ -49,6 +51,13 @@ pub static STORAGE_CLASSES: Kind = Kind {
         let mode = text(object, "volumeBindingMode");
         check::one_of(causes, "volumeBindingMode", mode, &["Immediate", "WaitForFirstConsumer"]);
     },
+    check_update: |new, old, causes| {
+        for path in FIXED.iter().filter(|path| equal::changed(&INFO, path, new, old)) {
+            // Kubernetes shows no value here.
+            check::invalid(causes, path, &Value::Null, "field is immutable");
+        }
+    },
+    is_default,
     warn: |new, _| {
         let mut out = Vec::new();
         for (index, topology) in items(new, "allowedTopologies").iter().enumerate() {
@@ -60,9 +69,8 @@ pub static STORAGE_CLASSES: Kind = Kind {
         out
     },
     ..Kind::new(&INFO, COLUMNS, |object, now| {
-        let name = text(object, "metadata.name");
         vec![
-            if is_default(object) { format!("{name} (default)").into() } else { name.into() },
+            columns::name(object),
             columns::cell(object, "provisioner"),
             columns::cell(object, "reclaimPolicy"),
             columns::cell(object, "volumeBindingMode"),
@@ -93,7 +101,8 @@ fn check_topologies(object: &Value, causes: &mut Causes) {
                 check::duplicate(causes, &format!("{path}.key"), key);
             }
         }
-        if terms.contains(&term) {
+        // Kubernetes refuses an empty term in this way.
+        if term.is_empty() || terms.contains(&term) {
             check::duplicate(causes, &path, "");
         }
         terms.push(term);
@@ -123,6 +132,6 @@ mod tests {
     fn row() {
         let metadata = json!({"name": "fast", "annotations": {DEFAULT_ANNOTATIONS[0]: "true"}});
         let object = json!({"metadata": metadata, "provisioner": "p"});
-        assert_eq!(cells(&STORAGE_CLASSES, &object, 0), ["fast (default)", "p", "", "", "false", "<unknown>"]);
+        assert_eq!(cells(&STORAGE_CLASSES, &object, 0), ["fast", "p", "", "", "false", "<unknown>"]);
     }
 }

@@ -4,7 +4,7 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{flag, has, set, text};
+use crate::json::{flag, has, int, is_empty, set, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -21,7 +21,7 @@ static SUBRESOURCES: &[SubresourceInfo] = &[strategy::status("storage.k8s.io", "
 
 static COLUMNS: &[Column] = &[
     columns::NAME,
-    column("Attacher", "string", "The driver that attaches the volume."),
+    Column { format: "name", ..column("Attacher", "string", "The driver that attaches the volume.") },
     column("PV", "string", "The volume."),
     column("Node", "string", "The node that the volume is for."),
     column("Attached", "boolean", "Whether the volume is attached."),
@@ -50,26 +50,24 @@ pub static VOLUME_ATTACHMENTS: Kind = Kind {
 };
 
 fn check(object: &Value, causes: &mut Causes) {
-    match text(object, "spec.attacher") {
-        "" => check::required(causes, "spec.attacher", ""),
-        attacher => check::dns_subdomain(causes, "spec.attacher", &attacher.to_lowercase()),
-    }
+    check::driver_name(causes, "spec.attacher", text(object, "spec.attacher"));
     let detail = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
-    match (has(object, "spec.source.inlineVolumeSpec"), has(object, "spec.source.persistentVolumeName")) {
+    let volume = "spec.source.persistentVolumeName";
+    match (has(object, "spec.source.inlineVolumeSpec"), has(object, volume)) {
         (false, false) => check::required(causes, "spec.source", detail),
         (true, true) => check::forbidden(causes, "spec.source", detail),
-        (false, true) => match text(object, "spec.source.persistentVolumeName") {
-            "" => check::required(
-                causes,
-                "spec.source.persistentVolumeName",
-                "must specify non empty persistentVolumeName",
-            ),
-            name => check::dns_subdomain(causes, "spec.source.persistentVolumeName", name),
-        },
-        (true, false) => {}
+        (false, true) if is_empty(object, volume) => {
+            check::required(causes, volume, "must specify non empty persistentVolumeName");
+        }
+        _ => {}
+    }
+    if has(object, volume) {
+        check::dns_subdomain(causes, volume, text(object, volume));
     }
     check::dns_subdomain(causes, "spec.nodeName", text(object, "spec.nodeName"));
     for error in ["status.attachError", "status.detachError"] {
+        let code = format!("{error}.errorCode");
+        check::not_negative(causes, &code, int(object, &code));
         let path = format!("{error}.message");
         if text(object, &path).len() > MESSAGE_BYTES_MAX {
             check::too_long(causes, &path, MESSAGE_BYTES_MAX);

@@ -23,7 +23,7 @@ static INFO: ResourceInfo = ResourceInfo {
 static SUBRESOURCES: &[SubresourceInfo] = &[strategy::status(GROUP, "v1", "StorageVersionMigration")];
 
 static COLUMNS: &[Column] = &[
-    columns::NAME,
+    Column { format: "", ..columns::NAME },
     column("Resource", "string", "GroupResource to migrate"),
     column("Status", "string", "Status of the migration"),
 ];

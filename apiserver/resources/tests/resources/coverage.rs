@@ -64,7 +64,13 @@ fn columns_and_rows_agree() {
     for resource in all() {
         let kind = resource.info().kind;
         let columns = resource.columns();
-        assert_eq!(columns.iter().filter(|c| c.format == "name").count(), 1, "{kind}");
+        // Kubernetes marks another number of columns as names in two kinds.
+        let names = match kind {
+            "VolumeAttachment" => 2,
+            "StorageVersionMigration" => 0,
+            _ => 1,
+        };
+        assert_eq!(columns.iter().filter(|c| c.format == "name").count(), names, "{kind}");
         // An event's name says nothing, so its columns start with when it was seen, as in Kubernetes.
         assert_eq!(columns[0].name, if kind == "Event" { "Last Seen" } else { "Name" }, "{kind}");
         assert!(columns.iter().all(|c| !c.description.is_empty()), "{kind}");

@@ -196,7 +196,9 @@ fn compare_change(resource: &dyn Resource, base: &Base, line: &Value) -> Vec<Dif
         None => Ok(with(&sent, &line["made"])),
     };
     let mut out = compare(&ours, &theirs);
-    if let Ok(theirs) = theirs {
+    if let Ok(mut theirs) = theirs {
+        // The answers leave out changes between empty values, and both servers print an object as they read it from their store.
+        resource.restore(&mut theirs);
         let mut row = base.row.clone();
         for (index, cell) in line["cells"].as_object().into_iter().flatten() {
             row[index.parse::<usize>().expect("the number of a cell")] = cell.clone();

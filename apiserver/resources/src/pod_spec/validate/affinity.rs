@@ -41,6 +41,13 @@ pub fn node_selector(selector: &Value, path: &str, causes: &mut Causes) {
     }
     for (index, term) in terms.iter().enumerate() {
         node_term(term, &format!("{path}[{index}]"), causes);
+        // A preference may name values that no label can have, a requirement may not.
+        for (number, expression) in items(term, "matchExpressions").iter().enumerate() {
+            for (place, value) in items(expression, "values").iter().enumerate() {
+                let path = format!("{path}[{index}].matchExpressions[{number}].values[{place}]");
+                check::label_value(causes, &path, value.as_str().unwrap_or(""));
+            }
+        }
     }
 }
 

@@ -10,6 +10,9 @@ use crate::check;
 use crate::json::{at, flag, has, int, is_empty, items, text};
 
 /// Checks all containers. `volumes` are the names that may be mounted.
+const RESTART_RULES_MAX: usize = 20;
+const EXIT_CODES_MAX: usize = 255;
+
 pub fn check_all(spec: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mut Causes) {
     if is_empty(spec, "containers") {
         check::required(causes, &format!("{path}.containers"), "");
@@ -23,6 +26,7 @@ pub fn check_all(spec: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mu
                 check::duplicate(causes, &format!("{path}.name"), name);
             }
             check_common(container, &path, volumes, causes);
+            env::check_files(container, &path, spec, causes);
             security::container(container, &path, at(spec, "hostUsers") == &Value::Bool(false), causes);
             check_resize_policy(container, &path, text(spec, "restartPolicy"), causes);
             match list {
@@ -55,23 +59,24 @@ fn check_common(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes:
     check_ports(container, path, causes);
     check_mounts(container, path, volumes, causes);
     check_devices(container, path, volumes, causes);
-    check_restart_rules(container, path, causes);
     env::check(container, path, causes);
     resources::check(at(container, "resources"), &format!("{path}.resources"), causes);
 }
 
 fn check_main(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut Causes) {
-    if has(container, "restartPolicy") {
-        check::forbidden(causes, &format!("{path}.restartPolicy"), "may not be set for non-init containers");
-    }
+    check_restart_policy(container, path, causes);
+    check_restart_rules(container, path, causes);
     probe::check_all(container, path, causes);
     probe::lifecycle(container, path, grace_s, causes);
 }
 
 /// Only init containers that keep running can be probed.
 fn check_init(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut Causes) {
+    check_restart_policy(container, path, causes);
     if has(container, "restartPolicy") {
-        check::one_of(causes, &format!("{path}.restartPolicy"), text(container, "restartPolicy"), &["Always"]);
+        check_restart_rules(container, path, causes);
+    }
+    if text(container, "restartPolicy") == "Always" {
         probe::check_all(container, path, causes);
         probe::lifecycle(container, path, grace_s, causes);
         return;
@@ -92,7 +97,7 @@ fn check_ephemeral(container: &Value, path: &str, spec: &Value, causes: &mut Cau
     if !target.is_empty() && !targets.any(|container| text(container, "name") == target) {
         check::not_found(causes, &format!("{path}.targetContainerName"), target);
     }
-    let fields = ["ports", "resources", "resizePolicy", "restartPolicy"];
+    let fields = ["ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules"];
     for field in fields.iter().chain(&["livenessProbe", "readinessProbe", "startupProbe", "lifecycle"]) {
         if !is_empty(container, field) {
             check::forbidden(causes, &format!("{path}.{field}"), DETAIL);
@@ -237,19 +242,32 @@ fn check_devices(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes
     }
 }
 
+/// A container can have another policy than its pod, and must have its own to have rules.
+fn check_restart_policy(container: &Value, path: &str, causes: &mut Causes) {
+    let path = format!("{path}.restartPolicy");
+    if has(container, "restartPolicy") {
+        check::one_of(causes, &path, text(container, "restartPolicy"), &["Always", "Never", "OnFailure"]);
+    } else if !is_empty(container, "restartPolicyRules") {
+        check::required(causes, &path, "must specify restartPolicy when restart rules are used");
+    }
+}
+
 /// Whether a container starts again can depend on how it ended.
 fn check_restart_rules(container: &Value, path: &str, causes: &mut Causes) {
     let rules = items(container, "restartPolicyRules");
-    if !rules.is_empty() && !has(container, "restartPolicy") {
-        let detail = "must specify restartPolicy when restart rules are used";
-        check::required(causes, &format!("{path}.restartPolicy"), detail);
+    if rules.len() > RESTART_RULES_MAX {
+        check::too_many(causes, &format!("{path}.restartPolicyRules"), rules.len(), RESTART_RULES_MAX);
     }
     for (index, rule) in rules.iter().enumerate() {
         let path = format!("{path}.restartPolicyRules[{index}]");
-        check::one_of(causes, &format!("{path}.action"), text(rule, "action"), &["Restart"]);
+        check::one_of(causes, &format!("{path}.action"), text(rule, "action"), &["Restart", "RestartAllContainers"]);
         if has(rule, "exitCodes") {
             let operator = text(rule, "exitCodes.operator");
             check::one_of(causes, &format!("{path}.exitCodes.operator"), operator, &["In", "NotIn"]);
+            let codes = items(rule, "exitCodes.values").len();
+            if codes > EXIT_CODES_MAX {
+                check::too_many(causes, &format!("{path}.exitCodes.values"), codes, EXIT_CODES_MAX);
+            }
         } else {
             check::required(causes, &format!("{path}.exitCodes"), "must be specified");
         }
@@ -377,6 +395,23 @@ mod tests {
             init(Value::Null),
             vec!["spec.initContainers[0].livenessProbe: Forbidden: may not be set for init containers without restartPolicy=Always"]
         );
-        assert_eq!(container_errors("restartPolicy", "Always".into()).len(), 1);
+        assert_eq!(init("Never".into()), init(Value::Null));
+    }
+
+    #[test]
+    fn containers_have_restart_policies_and_rules_of_their_own() {
+        let with = |list: &str, policy: &str, rules: usize, codes: usize| {
+            let rule =
+                json!({"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": vec![1; codes]}});
+            let container =
+                json!({"name": "own", "image": "i", "restartPolicy": policy, "restartPolicyRules": vec![rule; rules]});
+            errors(|s| s[list] = json!([container])).len()
+        };
+        for list in ["containers", "initContainers"] {
+            assert_eq!(with(list, "Never", super::RESTART_RULES_MAX, super::EXIT_CODES_MAX), 0);
+            assert_eq!(with(list, "Never", super::RESTART_RULES_MAX + 1, 1), 1);
+            assert_eq!(with(list, "OnFailure", 1, super::EXIT_CODES_MAX + 1), 1);
+            assert_eq!(with(list, "Sometimes", 0, 0), 1);
+        }
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::check;
 use crate::json::{has, is_empty, items, text};
 
-const SOURCES: [&str; 4] = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef"];
+const SOURCES: [&str; 5] = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"];
 /// Fields of the pod that a variable may take its value from.
 const ENV_FIELDS: &[&str] = &[
     "metadata.name",
@@ -62,7 +62,7 @@ fn check_variable(variable: &Value, path: &str, causes: &mut Causes) {
     }
     match SOURCES.iter().filter(|key| has(source, key)).count() {
         0 => {
-            let detail = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`";
+            let detail = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`";
             check::invalid(causes, &path, &empty, detail);
         }
         1 => {}
@@ -77,6 +77,38 @@ fn check_variable(variable: &Value, path: &str, causes: &mut Causes) {
     for key in ["configMapKeyRef", "secretKeyRef"] {
         if let Some(selector) = source.get(key) {
             key_ref(selector, &format!("{path}.{key}"), causes);
+        }
+    }
+    if has(source, "fileKeyRef") {
+        file_key_ref(&source["fileKeyRef"], &format!("{path}.fileKeyRef"), causes);
+    }
+}
+
+fn file_key_ref(selector: &Value, path: &str, causes: &mut Causes) {
+    for field in ["key", "volumeName", "path"] {
+        let path = format!("{path}.{field}");
+        match (field, text(selector, field)) {
+            (_, "") => check::required(causes, &path, ""),
+            ("key", key) => check::env_name(causes, &path, key),
+            ("volumeName", name) => check::dns_label(causes, &path, name),
+            (_, file) if file.split('/').any(|part| part == "..") => {
+                check::invalid(causes, &path, &file.into(), "must not contain '..'");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A file of variables lies in an emptyDir of the pod, where another container has left it.
+pub fn check_files(container: &Value, path: &str, spec: &Value, causes: &mut Causes) {
+    let variables = items(container, "env").iter().enumerate();
+    for (index, variable) in variables.filter(|(_, variable)| has(variable, "valueFrom.fileKeyRef")) {
+        let path = format!("{path}.env[{index}].valueFrom.fileKeyRef.volumeName");
+        let name = text(variable, "valueFrom.fileKeyRef.volumeName");
+        match items(spec, "volumes").iter().find(|volume| text(volume, "name") == name) {
+            None => check::not_found(causes, &path, name),
+            Some(volume) if has(volume, "emptyDir") => {}
+            Some(_) => check::invalid(causes, &path, &name.into(), "referenced volume must be of type emptyDir"),
         }
     }
 }
@@ -171,7 +203,7 @@ pub(super) fn resource_field_ref(field: &Value, path: &str, named: bool, causes:
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::container_errors;
+    use super::super::testing::{container_errors, errors};
     use serde_json::{json, Value};
 
     fn env(variable: Value) -> Vec<String> {
@@ -194,7 +226,7 @@ mod tests {
             from(json!({})),
             vec![
                 "spec.containers[0].env[0].valueFrom: Invalid value: \"\": must specify one of: `fieldRef`, \
-                 `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`"
+                 `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
             ]
         );
         assert_eq!(from(json!({"fieldRef": {"fieldPath": "spec.x"}})).len(), 1);
@@ -215,5 +247,18 @@ mod tests {
         assert!(from(json!({"prefix": "A_", "configMapRef": {"name": "c"}})).is_empty());
         assert_eq!(from(json!({})).len(), 1);
         assert_eq!(from(json!({"secretRef": {}})).len(), 1);
+    }
+
+    #[test]
+    fn a_file_of_variables_lies_in_an_empty_dir() {
+        let from = |volume: &str, path: &str| {
+            errors(|s| {
+                s["volumes"] = json!([{"name": "own", "emptyDir": {}}, {"name": "map", "configMap": {"name": "m"}}]);
+                let source = json!({"fileKeyRef": {"volumeName": volume, "path": path, "key": "A"}});
+                s["containers"][0]["env"] = json!([{"name": "A", "valueFrom": source}]);
+            })
+        };
+        assert_eq!(from("own", "a.env"), [""; 0]);
+        assert_eq!([from("map", "a.env"), from("none", "a.env"), from("own", "../a.env")].map(|e| e.len()), [1; 3]);
     }
 }

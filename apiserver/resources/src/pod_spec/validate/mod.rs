@@ -30,6 +30,7 @@ pub fn pod(pod: &Value, causes: &mut Causes) {
     if is_new(pod) {
         app_armor::check(pod, "metadata.annotations", "spec", causes);
     }
+    volume::check_claim_names(pod, causes);
     if !is_empty(pod, "spec.schedulingGates") && !is_empty(pod, "spec.nodeName") {
         check::forbidden(causes, "spec.nodeName", "cannot be set until all schedulingGates have been cleared");
     }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::field::Causes;
+use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;
 
 use super::volume_source;
 use crate::check;
-use crate::json::{at, has, text};
+use crate::json::{at, has, items, text};
 
 /// What a volume can be made from, in the order in which it is looked for: of two, the second is one too many.
 const KINDS: [&str; 30] = [
@@ -64,6 +64,22 @@ pub fn check_all<'a>(volumes: &'a [Value], path: &str, causes: &mut Causes) -> B
         }
     }
     names
+}
+
+/// The claim of an ephemeral volume is named after the pod and the volume.
+pub fn check_claim_names(pod: &Value, causes: &mut Causes) {
+    for (index, volume) in items(pod, "spec.volumes").iter().enumerate().filter(|(_, volume)| has(volume, "ephemeral"))
+    {
+        let (owner, name) = (text(pod, "metadata.name"), text(volume, "name"));
+        if owner.is_empty() || name.is_empty() {
+            continue;
+        }
+        let claim = format!("{owner}-{name}");
+        for message in validation::dns1123_subdomain(&claim) {
+            let detail = format!("PVC name {claim:?}: {message}");
+            check::invalid(causes, &format!("spec.volumes[{index}].name"), &name.into(), &detail);
+        }
+    }
 }
 
 fn check_sources(volume: &Value, path: &str, causes: &mut Causes) {
