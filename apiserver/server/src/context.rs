@@ -65,9 +65,14 @@ impl Context {
     /// # Errors
     /// 406.
     pub fn negotiate(&self, tables: bool) -> ApiResult<(Style, Form)> {
-        let accept: Vec<&str> = self.headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok()).collect();
-        let Negotiated { encoding, form } = negotiate(&accept.join(","), tables)?;
+        let Negotiated { encoding, form } = negotiate(&self.accept(), tables)?;
         Ok((Style { encoding, pretty: self.pretty() }, form))
+    }
+
+    /// All Accept headers as one.
+    pub fn accept(&self) -> String {
+        let accept: Vec<&str> = self.headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok()).collect();
+        accept.join(",")
     }
 
     /// How errors are written, whatever the Accept header says.

@@ -78,6 +78,12 @@ pub fn negotiate(accept: &str, table: bool) -> ApiResult<Negotiated> {
     }
 }
 
+/// True if the client wants the metadata of a single object most, which a list cannot be shown as.
+pub fn wants_metadata_of_one(accept: &str) -> bool {
+    let first = clauses(accept).into_iter().find(|clause| offer(clause, true).is_some());
+    first.is_some_and(|clause| clause.parameter("as") == "PartialObjectMetadata")
+}
+
 fn offer(clause: &Clause<'_>, table: bool) -> Option<Negotiated> {
     let encoding = match clause.media_type {
         "application/json" | "*/*" | "application/*" => Encoding::Json,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use keelstone_machinery::{
+    meta,
     status::{ApiResult, ApiStatus},
     ResourceInfo,
 };
@@ -54,6 +55,29 @@ pub fn table(
     })
 }
 
+/// A Table of a list. Of the objects that ask to be the default, it marks the one that counts: the newest.
+pub fn of_list(
+    resource: &dyn Resource,
+    objects: impl Iterator<Item = Arc<Value>>,
+    metadata: Value,
+    include: IncludeObject,
+    now_unix_s: i64,
+) -> Value {
+    let mut newest: Option<(usize, String)> = None;
+    let objects = objects.enumerate().map(|(index, object)| {
+        let created = meta::creation_timestamp(&object);
+        if resource.is_default(&object) && newest.as_ref().is_none_or(|(_, time)| created > time.as_str()) {
+            newest = Some((index, created.to_owned()));
+        }
+        object
+    });
+    let mut table = table(resource, objects, metadata, include, true, now_unix_s);
+    if let Some(Value::String(name)) = newest.and_then(|(index, _)| table["rows"][index]["cells"].get_mut(0)) {
+        name.push_str(" (default)");
+    }
+    table
+}
+
 fn row(resource: &dyn Resource, object: &Value, include: IncludeObject, now_unix_s: i64) -> Value {
     let mut row = json!({"cells": resource.row(object, now_unix_s)});
     let conditions = resource.row_conditions(object);
@@ -94,4 +118,24 @@ pub fn bookmark_object(info: &ResourceInfo, revision: i64, initial_events_end: b
         metadata.insert("annotations".into(), json!({"k8s.io/initial-events-end": "true"}));
     }
     json!({"kind": info.kind, "apiVersion": info.gvk().api_version(), "metadata": metadata})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_marks_the_newest_default() {
+        let classes = keelstone_resources::all().into_iter().find(|kind| kind.info().kind == "StorageClass").unwrap();
+        let objects = [("a", 2020, "true"), ("b", 2021, "true"), ("c", 2021, "true"), ("d", 2022, "false")];
+        let objects = objects.into_iter().map(|(name, year, is_default)| {
+            Arc::new(json!({"metadata": {
+                "name": name, "creationTimestamp": format!("{year}-01-01T00:00:00Z"),
+                "annotations": {"storageclass.kubernetes.io/is-default-class": is_default},
+            }}))
+        });
+        let table = of_list(classes, objects, Value::Null, IncludeObject::None, 0);
+        let names: Vec<&Value> = table["rows"].as_array().unwrap().iter().map(|row| &row["cells"][0]).collect();
+        assert_eq!(names, ["a", "b (default)", "c", "d"]);
+    }
 }

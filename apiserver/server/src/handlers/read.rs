@@ -13,7 +13,7 @@ use super::{perturbed::at_revision, Call};
 use crate::{
     body::Body,
     context::Context,
-    negotiate::{Encoding, Form},
+    negotiate::{self, Encoding, Form},
     respond, table,
 };
 
@@ -32,6 +32,11 @@ impl Call<'_> {
 
     pub(super) async fn list(&self) -> ApiResult<Response<Body>> {
         self.context.negotiate(true)?;
+        if negotiate::wants_metadata_of_one(&self.context.accept()) {
+            let kind = self.store.info().list_kind();
+            let text = format!("you requested PartialObjectMetadata, but the requested object is a list ({kind})");
+            return Err(ApiStatus::new(406, "NotAcceptable", text));
+        }
         let mut params = list_params(self.context)?;
         if let Some(revision) = self.old_revision(&params.resource_version) {
             params = at_revision(&params, revision);
@@ -68,7 +73,7 @@ impl Call<'_> {
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
                 let now = self.context.now_unix_s;
-                let table = table::table(&**self.store.resource(), values, metadata(page), include, true, now);
+                let table = table::of_list(&**self.store.resource(), values, metadata(page), include, now);
                 respond::object(StatusCode::OK, &table, style)
             }
         })
