@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{charge, growth, Amounts},
+    quota::{charge, growth_in, Amounts},
 };
 use keelstone_machinery::{
     meta,
@@ -34,7 +34,7 @@ impl Call<'_> {
         let Some(store) = self.state.registry.get("", "v1", "resourcequotas") else { return Ok(()) };
         let new_pod = (group.is_empty() && resource == "pods" && old.is_none()).then_some(object);
         for quota in quotas {
-            let more = growth(&quota, group, resource, object, old);
+            let more = growth_in(&*self.state.lister, &quota, group, resource, object, old);
             if more.is_empty() || matches!(charge(&quota, &more, new_pod), Ok(None)) {
                 continue;
             }

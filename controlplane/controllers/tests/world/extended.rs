@@ -101,7 +101,11 @@ async fn the_only_device_goes_from_one_pod_to_the_next_and_is_counted_once() {
     let requests = json!([{"name": "r", "exactly": {"deviceClassName": "gpu", "count": 3}}]);
     let mut large = of("ResourceClaim", "large", json!({"devices": {"requests": requests}}));
     large["metadata"]["namespace"] = "default".into();
-    assert!(world.create("resourceclaims", large).await.is_err_and(|error| error.is_forbidden()));
+    assert!(world.create("resourceclaims", large.clone()).await.is_err_and(|error| error.is_forbidden()));
+    world.patch("resourcequotas", "default", "q", json!({"spec": {"hard": {asked.as_str(): "2", DEVICES: "5"}}})).await;
+    sleep(Duration::from_secs(30)).await;
+    let refusal = world.create("resourceclaims", large).await.unwrap_err();
+    assert!(refusal.is_forbidden() && refusal.to_string().contains(&asked), "{refusal}");
 }
 
 #[tokio::test(start_paused = true)]
