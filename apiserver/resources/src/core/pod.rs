@@ -130,6 +130,12 @@ impl Resource for Pods {
         if context.subresource == "status" {
             if let Some(status) = child(new, "status") {
                 default_if_absent(status, "qosClass", text(old, "status.qosClass"));
+                // A client that is older than these fields leaves them out, and the pod would lose its devices.
+                for field in ["resourceClaimStatuses", "extendedResourceClaimStatus"] {
+                    if let Some(known) = at(old, "status").get(field) {
+                        default_if_absent(status, field, known.clone());
+                    }
+                }
             }
             if let Some(metadata) = child(new, "metadata") {
                 copy(metadata, at(old, "metadata"), "ownerReferences");
@@ -240,6 +246,16 @@ mod tests {
         let mut new = json!({"metadata": {}, "spec": {"a": 2}});
         Pods.prepare_for_update(&context(""), &mut new, &old);
         assert_eq!((&new["spec"], &new["status"]), (&json!({"a": 2}), &old["status"]));
+    }
+
+    #[test]
+    fn a_status_without_the_pods_claims_keeps_them() {
+        let status = json!({"qosClass": "Burstable", "resourceClaimStatuses": [{"name": "a"}],
+            "extendedResourceClaimStatus": {"resourceClaimName": "b"}});
+        let old = json!({"metadata": {}, "spec": {}, "status": status});
+        let mut new = json!({"metadata": {}, "status": {}});
+        Pods.prepare_for_update(&context("status"), &mut new, &old);
+        assert_eq!(new["status"], status);
     }
 
     #[test]
