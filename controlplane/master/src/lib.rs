@@ -139,10 +139,7 @@ impl Companions for LeadingParts {
     }
 
     fn metrics(&self) -> String {
-        let name = "keelstone_part_restarts_total";
-        let restarts = self.0.restarts().into_iter();
-        let lines = restarts.map(|(part, restarts)| format!("{name}{{part={part:?}}} {restarts}\n"));
-        format!("# TYPE {name} counter\n{}{}", lines.collect::<String>(), self.0.metrics().render())
+        self.0.render()
     }
 }
 

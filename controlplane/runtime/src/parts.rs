@@ -54,6 +54,13 @@ impl Parts {
         self.lock().iter().map(|(name, part)| (name.clone(), part.restarts)).collect()
     }
 
+    /// The restarts and the metrics of the parts, in Prometheus' text format.
+    pub fn render(&self) -> String {
+        let name = "keelstone_part_restarts_total";
+        let lines = self.restarts().into_iter().map(|(part, restarts)| format!("{name}{{part={part:?}}} {restarts}\n"));
+        format!("# TYPE {name} counter\n{}{}", lines.collect::<String>(), self.metrics.render())
+    }
+
     /// Why a part failed last, if that was in the last [`RESTART_CALM_S`].
     pub fn failure(&self, name: &str) -> Option<String> {
         let parts = self.lock();

@@ -26,13 +26,7 @@ fn status(path: &str, part: &str, parts: &Parts) -> Answer {
         }
         // A candidate that waits for the lease is as well as the leader.
         "/healthz" | "/livez" | "/readyz" => text(StatusCode::OK, "ok"),
-        "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", metrics(parts)),
+        "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", parts.render()),
         _ => text(StatusCode::NOT_FOUND, "there are /healthz, /livez, /readyz and /metrics"),
     }
-}
-
-fn metrics(parts: &Parts) -> String {
-    let name = "keelstone_part_restarts_total";
-    let lines = parts.restarts().into_iter().map(|(part, restarts)| format!("{name}{{part={part:?}}} {restarts}\n"));
-    format!("# TYPE {name} counter\n{}{}", lines.collect::<String>(), parts.metrics().render())
 }
