@@ -101,7 +101,9 @@ async fn limits_and_confinement_hold() {
     let Some(bed) = Bed::new() else { return };
     let spec = bed.sandbox("tight");
     let sandbox = bed.runtime.start_sandbox(&spec).await.unwrap();
-    let hungry = ContainerSpec { memory_limit_bytes: 16 << 20, ..script("hungry", "x=a; while :; do x=$x$x; done") };
+    // containerd listens for the kernel's word on memory only once the start has returned; an earlier end is an `Error` to it.
+    let hungry =
+        ContainerSpec { memory_limit_bytes: 16 << 20, ..script("hungry", "sleep 3; x=a; while :; do x=$x$x; done") };
     let id = bed.runtime.start_container(&sandbox, &spec, &hungry).await.unwrap();
     let killed = |c: &ContainerState| matches!(&c.phase, ContainerPhase::Exited { code: 137, reason, .. } if reason == "OOMKilled");
     bed.until(&id, killed).await;
