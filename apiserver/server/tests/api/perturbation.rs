@@ -71,7 +71,11 @@ impl Watching {
             return Err(response.status().as_u16());
         }
         let frames = BodyStream::new(response.into_body().map_err(|error| error.to_string()));
-        Ok(Self(Box::pin(frames.map(|frame| serde_json::from_slice(&frame.unwrap().into_data().unwrap()).unwrap()))))
+        let events = frames.flat_map(|frame| {
+            let lines = frame.unwrap().into_data().unwrap();
+            futures::stream::iter(serde_json::Deserializer::from_slice(&lines).into_iter().collect::<Vec<_>>())
+        });
+        Ok(Self(Box::pin(events.map(Result::unwrap))))
     }
 
     /// The next event and when it came; `None` once the watch has ended.
