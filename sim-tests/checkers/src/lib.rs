@@ -12,6 +12,7 @@ pub mod durability;
 pub mod election;
 mod ending;
 pub mod eviction;
+pub mod exclusive;
 mod graph;
 pub mod history;
 pub mod identity;
@@ -37,7 +38,6 @@ pub mod set;
 pub mod state_hash;
 pub mod terms;
 pub mod untouched;
-pub mod volumes;
 pub mod watch;
 pub mod watch_prev_kv;
 

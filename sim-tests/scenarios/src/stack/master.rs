@@ -2,13 +2,16 @@ use std::{net::IpAddr, time::Duration};
 
 use keelstone_access::admission::AdmissionConfig;
 use keelstone_apiserver::ApiServerConfig;
-use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, ControllersConfig};
+use keelstone_controllers::{
+    load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, AccountKey,
+    ControllersConfig,
+};
 use keelstone_env::{ClientTls, ServerTls};
 use keelstone_master::{Election, Master, MasterConfig};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_world::{simulated_certificate, Host};
 
-use super::{API_PORT, NODE_GRACE, POD_TOLERATION_S};
+use super::{workloads::addresses::BALANCER_RANGE, API_PORT, NODE_GRACE, POD_TOLERATION_S};
 use crate::{
     constants::TICK,
     member::{self, Members},
@@ -92,6 +95,9 @@ fn config(setup: &MasterSetup) -> MasterConfig {
         controllers: ControllersConfig {
             node_lifecycle: if usual_periods { NodeLifecycleConfig::default() } else { node_lifecycle() },
             root_ca: "the cluster's authority".into(),
+            account_key: Some(AccountKey(SERVICE_ACCOUNT_KEY.into())),
+            load_balancer: LoadBalancerConfig { ranges: vec![BALANCER_RANGE.parse().expect("a range")], class: None },
+            pod_ranges: vec![PodRange::new("10.88.0.0/16".parse().expect("a range"), 24).expect("a longer prefix")],
             ..ControllersConfig::default()
         },
     }

@@ -73,7 +73,8 @@ fn config(setup: &WorkerSetup, worker: &Worker) -> AgentConfig {
         port: AGENT_PORT + worker.index,
         labels: BTreeMap::from([("kubernetes.io/hostname".to_owned(), node.clone())]),
         root_dir: format!("agent/{node}").into(),
-        pod_cidr: format!("10.88.{}.0/24", worker.index),
+        // The controllers give the node its range; hollow pods do not heed it.
+        pod_cidr: String::new(),
         cluster_dns: vec!["10.96.0.10".into()],
         cluster_domain: "cluster.local".into(),
         capacity: Capacity {

@@ -1,8 +1,11 @@
 //! What users do on the API. A workload is one file: tasks that act, and what must hold of the changes that the store's
 //! log then has. To add one, write the file and add it to [`all`].
 
+pub mod addresses;
 mod applies;
+mod attachments;
 pub mod configs;
+mod devices;
 mod drains;
 pub mod garbage;
 mod identities;
@@ -14,6 +17,7 @@ mod restarts;
 pub mod sets;
 mod tenant;
 mod tokens;
+mod upkeep;
 pub mod web;
 
 use async_trait::async_trait;
@@ -48,7 +52,17 @@ pub trait Workload: Sync {
 pub const ALWAYS: &str = "web";
 
 /// These are drawn half as often as the others, so that a run with its many pods stays short.
-pub const RARE: [&str; 5] = [jobs::NAME, sets::NAME, drains::NAME, quotas::NAME, tokens::NAME];
+pub const RARE: [&str; 9] = [
+    jobs::NAME,
+    sets::NAME,
+    drains::NAME,
+    quotas::NAME,
+    tokens::NAME,
+    addresses::NAME,
+    attachments::NAME,
+    devices::NAME,
+    upkeep::NAME,
+];
 
 /// Every workload; the first one says the most and is always drawn.
 pub fn all() -> Vec<Box<dyn Workload>> {
@@ -65,5 +79,9 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(drains::Drains),
         Box::new(quotas::Quotas),
         Box::new(tokens::Tokens),
+        Box::new(addresses::Addresses),
+        Box::new(attachments::Attachments),
+        Box::new(devices::Devices),
+        Box::new(upkeep::Upkeep),
     ]
 }

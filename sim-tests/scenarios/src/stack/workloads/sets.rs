@@ -2,8 +2,8 @@
 //! for two pods of one name (13), `node_services.rs` asks for the pods' addresses.
 
 use async_trait::async_trait;
-use keelstone_checkers::{daemons, objects::Change, volumes, Violation};
-use keelstone_client::{ClientResult, DeleteOptions, Object, Patch, PatchOptions};
+use keelstone_checkers::{daemons, exclusive, objects::Change, Violation};
+use keelstone_client::{ClientResult, DeleteOptions, Object};
 use keelstone_env::Random;
 use serde_json::{json, Value};
 use tokio::task::JoinHandle;
@@ -19,7 +19,7 @@ pub const NAME: &str = "sets";
 pub const DATABASE: &str = "db";
 pub const REPLICAS_MAX: u64 = 3;
 const DAEMON: &str = "daemon";
-const THINK_MS_MAX: u64 = 5_000;
+const THINK_MS_MAX: u64 = 2_500;
 
 pub struct Sets;
 
@@ -35,7 +35,7 @@ impl Workload for Sets {
 
     fn check(&self, changes: &[Change]) -> Result<(), Violation> {
         let own = within(NAME, changes);
-        daemons::check(&own).and(volumes::check(&own))
+        daemons::check(&own).and(exclusive::VOLUMES.check(&own))
     }
 
     async fn unsettled(&self, scenario: &Scenario) -> ClientResult<Option<String>> {
@@ -88,7 +88,6 @@ async fn run(user: Tenant) {
                 continue;
             }
         };
-        let patch = Patch::Merge(json!({"spec": spec}));
-        user.note("sets_changed", user.api(resource).patch(name, &patch, &PatchOptions::default()).await);
+        user.merge(resource, name, json!({"spec": spec})).await;
     }
 }

@@ -3,7 +3,9 @@
 use std::{fmt::Debug, time::Duration};
 
 use keelstone_checkers::objects::Change;
-use keelstone_client::{Client, ClientResult, DynamicApi, DynamicObject, ListOptions};
+use keelstone_client::{
+    Client, ClientResult, DeleteOptions, DynamicApi, DynamicObject, ListOptions, Object, Patch, PatchOptions,
+};
 use keelstone_env::Random;
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_world::SeededRandom;
@@ -12,6 +14,20 @@ use serde_json::{json, Value};
 use crate::stack::Scenario;
 
 const RETRY_MS_MAX: u64 = 400;
+/// The resources without a namespace that tenants use.
+const OF_THE_CLUSTER: [&str; 11] = [
+    "clusterroles",
+    "deviceclasses",
+    "devicetaintrules",
+    "namespaces",
+    "nodes",
+    "persistentvolumes",
+    "resourceslices",
+    "servicecidrs",
+    "storageversionmigrations",
+    "validatingadmissionpolicies",
+    "volumeattachments",
+];
 
 pub struct Tenant {
     pub scenario: Scenario,
@@ -30,7 +46,7 @@ impl Tenant {
     /// `resource` is `pods` or `jobs.batch`.
     pub fn api(&self, resource: &str) -> DynamicApi {
         let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
-        let namespace = if ["namespaces", "persistentvolumes"].contains(&plural) { "" } else { self.namespace };
+        let namespace = if OF_THE_CLUSTER.contains(&plural) { "" } else { self.namespace };
         self.client.dynamic(&GroupVersionResource::new(group, "v1", plural)).within(namespace)
     }
 
@@ -40,7 +56,7 @@ impl Tenant {
         self.scenario.effort.goes_on()
     }
 
-    /// Makes the namespace and these objects, each in as many tries as it takes, unless the load ends first.
+    /// Makes the namespace and these objects, each in as many tries as it takes: the end of a run is judged by them.
     pub async fn move_in(&self, objects: Vec<(&str, DynamicObject)>) {
         for (resource, object) in [("namespaces", object(self.namespace, json!({})))].into_iter().chain(objects) {
             while let Err(error) = self.api(resource).create(&object).await {
@@ -48,11 +64,28 @@ impl Tenant {
                 if error.is_already_exists() {
                     break;
                 }
-                if !self.goes_on(RETRY_MS_MAX).await {
-                    return;
-                }
+                tokio::time::sleep(Duration::from_millis(self.random.below(RETRY_MS_MAX))).await;
             }
         }
+    }
+
+    /// Creates the object, or deletes it if it is there.
+    pub async fn toggle(&self, resource: &str, object: DynamicObject) {
+        let api = self.api(resource);
+        match api.create(&object).await {
+            Err(error) if error.is_already_exists() => {
+                self.note("objects_deleted", api.delete(object.name(), &DeleteOptions::default()).await);
+            }
+            Err(error) if error.is_invalid() => panic!("{error}"),
+            created => drop(self.note("objects_created", created)),
+        }
+    }
+
+    pub async fn merge(&self, resource: &str, name: &str, patch: Value) {
+        self.note(
+            "objects_patched",
+            self.api(resource).patch(name, &Patch::Merge(patch), &PatchOptions::default()).await,
+        );
     }
 
     pub async fn list(&self, resource: &str) -> ClientResult<Vec<DynamicObject>> {
