@@ -285,9 +285,13 @@ fn os_image(release: &str) -> String {
 
 /// Renews the node's lease; the control plane takes a lease that is too old for a dead node.
 pub async fn renew_lease_forever(shared: Arc<Shared>) {
+    let mut written = None;
     loop {
-        let pause = match renew(&shared).await {
-            Ok(()) => shared.config.lease_renew_period,
+        let pause = match renew(&shared, written.take()).await {
+            Ok(lease) => {
+                written = Some(lease);
+                shared.config.lease_renew_period
+            }
             Err(error) => {
                 tracing::debug!(%error, "node lease not renewed");
                 RETRY.min(shared.config.lease_renew_period)
@@ -297,18 +301,20 @@ pub async fn renew_lease_forever(shared: Arc<Shared>) {
     }
 }
 
-async fn renew(shared: &Shared) -> keelstone_client::ClientResult<()> {
+/// `written` is the answer to the last renewal. Nobody else writes the lease, so it is read only after a failure.
+async fn renew(shared: &Shared, written: Option<Lease>) -> keelstone_client::ClientResult<Lease> {
     let name = &shared.config.node_name;
     let api = shared.client.namespaced::<Lease>(LEASE_NAMESPACE);
     let renewed = Some(MicroTime(now(shared)));
     fault::pause(Point::AgentLease).await;
-    match api.get_opt(name).await? {
+    let known = if written.is_some() { written } else { api.get_opt(name).await? };
+    match known {
         Some(mut lease) => {
             let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
             spec.renew_time = renewed;
             spec.holder_identity = Some(name.clone());
             spec.lease_duration_seconds = Some(shared.config.lease_duration_s);
-            api.update(&lease).await.map(drop)
+            api.update(&lease).await
         }
         None => {
             let node = shared.client.resource::<Node>().get_opt(name).await?;
@@ -333,7 +339,7 @@ async fn renew(shared: &Shared) -> keelstone_client::ClientResult<()> {
                     ..LeaseSpec::default()
                 }),
             };
-            api.create(&lease).await.map(drop)
+            api.create(&lease).await
         }
     }
 }
