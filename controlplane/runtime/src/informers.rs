@@ -21,6 +21,8 @@ pub struct SharedInformers {
 struct Key {
     resource: GroupVersionResource,
     kind: TypeId,
+    /// Only objects of this name are followed.
+    name: Option<&'static str>,
 }
 
 trait AnyInformer: Send {
@@ -50,7 +52,12 @@ impl SharedInformers {
 
     /// The store of all objects of a type, in all namespaces; the first call starts its informer.
     pub fn store<T: Object + Resource>(&self) -> Store<T> {
-        self.follow(self.client.resource())
+        self.follow(self.client.resource(), None)
+    }
+
+    /// The same with the objects of one name alone, so that the others take no memory.
+    pub fn store_named<T: Object + Resource>(&self, name: &'static str) -> Store<T> {
+        self.follow(self.client.resource(), Some(name))
     }
 
     /// The store of all objects of any resource, as JSON.
@@ -60,7 +67,7 @@ impl SharedInformers {
 
     /// The store of all objects of any resource, as a type that holds a part of them.
     pub fn store_as<T: Object>(&self, resource: &GroupVersionResource) -> Store<T> {
-        self.follow(self.client.read_as(resource))
+        self.follow(self.client.read_as(resource), None)
     }
 
     /// Stops the informer of a resource that is no longer served. Stores handed out stay as they are.
@@ -70,15 +77,15 @@ impl SharedInformers {
 
     /// The same for an informer of [`SharedInformers::store_as`].
     pub fn stop<T: Object>(&self, resource: &GroupVersionResource) {
-        let key = Key { resource: resource.clone(), kind: TypeId::of::<T>() };
+        let key = Key { resource: resource.clone(), kind: TypeId::of::<T>(), name: None };
         self.informers.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
     }
 
-    fn follow<T: Object>(&self, api: Api<T>) -> Store<T> {
-        let key = Key { resource: api.gvr().clone(), kind: TypeId::of::<T>() };
+    fn follow<T: Object>(&self, api: Api<T>, name: Option<&'static str>) -> Store<T> {
+        let key = Key { resource: api.gvr().clone(), kind: TypeId::of::<T>(), name };
+        let options = name.map(|name| InformerOptions::fields(format!("metadata.name={name}"))).unwrap_or_default();
         let mut informers = self.informers.lock().unwrap_or_else(PoisonError::into_inner);
-        let informer =
-            informers.entry(key).or_insert_with(|| Box::new(Informer::spawn(api, InformerOptions::default())));
+        let informer = informers.entry(key).or_insert_with(|| Box::new(Informer::spawn(api, options)));
         let informer = informer.as_any().downcast_ref::<Informer<T>>().expect("the key holds the type");
         informer.store().clone()
     }

@@ -24,7 +24,11 @@ impl BootstrapTokens {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
         let of_type = InformerOptions::fields(format!("type={}", BootstrapToken::SECRET_TYPE));
         let secrets = Informer::spawn(informers.client().namespaced(BootstrapToken::NAMESPACE), of_type);
-        let this = Arc::new(Self { client: client.named("bootstrap-signer"), secrets, maps: informers.store() });
+        let this = Arc::new(Self {
+            client: client.named("bootstrap-signer"),
+            secrets,
+            maps: informers.store_named("cluster-info"),
+        });
         Controller::new(client.env(), this.clone())
             .watch_mapped(this.secrets.store(), |secret| vec![secret.key(), CLUSTER_INFO.into()])
             .watch_some(&this.maps, |map| map.key() == CLUSTER_INFO)

@@ -20,16 +20,12 @@ impl RootCaPublisher {
     /// `root_ca` is PEM text.
     pub fn controller(client: &Client, informers: &SharedInformers, root_ca: &str) -> Controller {
         let client = client.named("root-ca-cert-publisher");
-        let (namespaces, maps) = (informers.store::<Namespace>(), informers.store::<ConfigMap>());
+        let (namespaces, maps) = (informers.store::<Namespace>(), informers.store_named::<ConfigMap>(NAME));
         let env = client.env().clone();
         let this = Self { client, namespaces: namespaces.clone(), maps: maps.clone(), root_ca: root_ca.to_owned() };
-        Controller::new(&env, Arc::new(this)).watch(&namespaces).watch_mapped(&maps, |map: &ConfigMap| {
-            if map.name() == NAME {
-                vec![map.namespace().to_owned()]
-            } else {
-                Vec::new()
-            }
-        })
+        Controller::new(&env, Arc::new(this))
+            .watch(&namespaces)
+            .watch_mapped(&maps, |map: &ConfigMap| vec![map.namespace().to_owned()])
     }
 }
 

@@ -258,3 +258,15 @@ async fn nothing_is_created_again_and_again_for_an_owner_that_is_gone() {
     let (created, _) = counts(&api);
     assert!(created <= 12, "{created} pods were created for nobody");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_store_of_one_name_keeps_no_other_object() {
+    let api = FakeApi::new();
+    for (namespace, name) in [("a", "wanted"), ("a", "other"), ("b", "wanted")] {
+        api.put("configmaps", json!({"metadata": {"namespace": namespace, "name": name}}));
+    }
+    let informers = SharedInformers::new(&api.client());
+    let (named, all) = (informers.store_named::<ConfigMap>("wanted"), informers.store::<ConfigMap>());
+    informers.wait_synced().await;
+    assert_eq!((named.keys(), all.len()), (vec!["a/wanted".to_owned(), "b/wanted".to_owned()], 3));
+}
