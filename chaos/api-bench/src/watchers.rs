@@ -84,8 +84,9 @@ pub async fn run(plane: &ControlPlane, clients: &[Client], load: Load, length: D
 /// What informers do after the start of a control plane: all ask for the state as the first events of a watch.
 pub async fn watch_lists(plane: &ControlPlane, clients: &[Client]) -> Outcome<Sample> {
     let path = fill(plane, clients, "watch-lists", WATCH_LIST_OBJECTS).await?;
-    let path =
-        format!("{path}?watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true");
+    let state = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
+    // Controllers put a ConfigMap of their own into the namespace.
+    let path = format!("{path}?watch=true&labelSelector=app&{state}");
     let informers = clients.iter().cycle().take(WATCH_LISTS).map(|client| {
         let (client, path) = (client.clone(), path.clone());
         async move |_| {
