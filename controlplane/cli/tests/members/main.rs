@@ -9,6 +9,7 @@ mod common;
 mod damage;
 mod masters;
 mod place;
+mod released;
 mod upgrade;
 
 use common::{eventually, fails, free_address, ok, run};

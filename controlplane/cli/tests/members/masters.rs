@@ -23,15 +23,15 @@ use crate::common::{eventually, fails, free_address, ok, run, Running};
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 /// Three masters without workers, as `keelstone up` makes them; stopped with the test.
-struct Cluster {
+pub struct Cluster {
     dir: TempDir,
     runtime: Runtime,
     admin: Arc<dyn TlsConnector>,
 }
 
 impl Cluster {
-    fn up() -> Self {
-        let dir = TempDir::new().unwrap();
+    /// Starts the cluster that `dir` has, or a new one.
+    pub fn up_in(dir: TempDir) -> Self {
         start(dir.path());
         let read = |name: &str| fs::read_to_string(dir.path().join("pki").join(name)).unwrap();
         let identity = Some((read("admin.crt"), read("admin.key")));
@@ -40,7 +40,7 @@ impl Cluster {
         Self { runtime: Runtime::new().unwrap(), admin, dir }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     /// What a master's API server answers; nothing if it does not.
-    fn ask(&self, master: usize, method: &str, path: &str, body: &str) -> String {
+    pub fn ask(&self, master: usize, method: &str, path: &str, body: &str) -> String {
         let port = self.port(master, "api_port");
         let exchange = async {
             let io = Env::os().net().connect("127.0.0.1", port).await?;
@@ -82,11 +82,13 @@ impl Cluster {
         self.ask(master, "POST", CONFIG_MAPS, &object).contains(" 201 ")
     }
 
+    pub fn get(&self, master: usize, path: &str) -> Option<Value> {
+        serde_json::from_str(self.ask(master, "GET", path, "").split_once("\r\n\r\n")?.1).ok()
+    }
+
     /// The ConfigMaps that a master knows.
     fn objects(&self, master: usize) -> Option<Value> {
-        let answer = self.ask(master, "GET", CONFIG_MAPS, "");
-        let mut list: Value = serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
-        Some(list["items"].take()).filter(Value::is_array)
+        Some(self.get(master, CONFIG_MAPS)?["items"].take()).filter(Value::is_array)
     }
 
     /// Whether all three answer with the same objects, `name` among them.
@@ -110,7 +112,7 @@ fn start(dir: &Path) {
 
 #[test]
 fn a_master_whose_disk_is_lost_is_replaced() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
     assert!(cluster.creates(2, "before"));
     let mut arguments = cluster.arguments("m3");
     ok(&["kill", "--dir", cluster.dir.path().to_str().unwrap(), "m3"]);
@@ -150,7 +152,7 @@ fn page(address: &str, path: &str) -> String {
 
 #[test]
 fn scheduler_and_controllers_by_themselves_serve_health_and_metrics() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
     let kubeconfig = cluster.path("kubeconfig");
     for command in ["scheduler", "controller-manager"] {
         let address = free_address();

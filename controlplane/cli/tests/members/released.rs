@@ -1,0 +1,62 @@
+//! What a released program stored opens whole. `released/record` makes the archives.
+
+use std::{fs, net::SocketAddr, path::Path, process::Command};
+
+use serde_json::{json, Value};
+use tempfile::TempDir;
+
+use crate::{
+    common::{eventually, free_address},
+    masters::Cluster,
+};
+
+const WEB: &str = "/apis/apps/v1/namespaces/shop/deployments/web";
+
+#[test]
+fn every_object_of_the_first_release_is_read_and_its_cluster_goes_on() {
+    let cluster = Cluster::up_in(unpacked("dad875d"));
+    let lists = fs::read_to_string(cluster.path("lists")).unwrap();
+    assert_eq!(lists.lines().count(), 18, "the kinds of that release");
+    for (path, list) in lists.lines().map(|line| line.split_once(' ').unwrap()) {
+        let old: Value = serde_json::from_str(list).unwrap();
+        // The controllers are at work again, so the question is for the same revision.
+        let revision = old["metadata"]["resourceVersion"].as_str().unwrap();
+        let new = cluster.get(0, &format!("{path}?resourceVersion={revision}&resourceVersionMatch=Exact")).unwrap();
+        assert!(old["items"].as_array().is_some_and(|items| !items.is_empty()), "{path} proves nothing");
+        assert!(has_all_of(&new["items"], &old["items"]), "{path}: {new:#}\nwas {old:#}");
+    }
+
+    let scale = json!({"metadata": {"name": "web"}, "spec": {"replicas": 3}});
+    assert!(cluster.ask(0, "PUT", &format!("{WEB}/scale"), &scale.to_string()).contains(" 200 "));
+    eventually("the Deployment has grown", || {
+        cluster.get(0, WEB).is_some_and(|web| web["status"]["readyReplicas"] == 3)
+    });
+    let sets = cluster.get(0, "/apis/apps/v1/namespaces/shop/replicasets").unwrap();
+    assert_eq!(sets["items"].as_array().unwrap().len(), 2, "an upgrade starts no rollout");
+}
+
+/// The folder of a release, with ports that are free here.
+fn unpacked(commit: &str) -> TempDir {
+    let dir = TempDir::new().unwrap();
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/members/released/{commit}.tar.gz"));
+    assert!(Command::new("tar").arg("-xf").arg(archive).current_dir(&dir).status().unwrap().success());
+    let file = dir.path().join("cluster.json");
+    let mut spec: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let of_master = ["api_port", "store_client_port", "store_peer_port"].map(|port| format!("/masters/0/{port}"));
+    for port in of_master.iter().map(String::as_str).chain(["/balancer_port", "/workers/0/agent_port"]) {
+        *spec.pointer_mut(port).unwrap() = free_address().parse::<SocketAddr>().unwrap().port().into();
+    }
+    fs::write(file, spec.to_string()).unwrap();
+    dir
+}
+
+/// Later releases may add defaults to what they read, and change nothing.
+fn has_all_of(new: &Value, old: &Value) -> bool {
+    match (new, old) {
+        (Value::Object(_), Value::Object(old)) => old.iter().all(|(field, old)| has_all_of(&new[field], old)),
+        (Value::Array(new), Value::Array(old)) => {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| has_all_of(new, old))
+        }
+        _ => new == old,
+    }
+}
