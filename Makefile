@@ -62,7 +62,7 @@ export COMPLETE ?=
 test: build lint unit sim-short e2e chaos-short ## all that CI runs (COMPLETE=1: nothing may be left out)
 	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
 
-nightly: sim madsim differential bugs chaos ## what takes longer than make test
+nightly: sim madsim differential bugs chaos e2e-long ## what takes longer than make test
 	@echo "all of it passed"
 
 lint: install ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
@@ -107,9 +107,9 @@ with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set
 e2e: build-chaos ## every kubectl that is found against a real cluster
 	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone)
 
-TABLES ?= workloads dual-stack helm database
+TABLES ?= kinds workloads dual-stack helm database
 
-e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="workloads dual-stack helm database" (root, Go)
+e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$(.ci/go-program helm)";) $(if $(filter database,$(TABLES)),.ci/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/suite/tables/$$table.txt; done
