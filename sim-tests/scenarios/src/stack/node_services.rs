@@ -55,11 +55,12 @@ impl Kernel {
         ["ip keelstone", "ip6 keelstone"].iter().position(|name| text.contains(name)).map(|family| &self.0[family])
     }
 
-    /// The addresses to which new connections to port 80 go: only `web` has it.
+    /// The addresses to which new connections to the Service `web` go.
     fn endpoints(&self) -> Vec<String> {
         let table = self.0[0].table.lock().expect("no panic under this lock");
         let targets = table.iter().flat_map(|table| table.sets.values()).flat_map(|set| set.values());
-        targets.filter_map(|target| target.strip_suffix(" . 80")).map(str::to_owned).collect()
+        let port = format!(" . {}", web::PORT);
+        targets.filter_map(|target| target.strip_suffix(&port)).map(str::to_owned).collect()
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{effort::Effort, plan::Knobs, stack::Scenario};
 
 pub const NAME: &str = "web";
 pub const SELECTOR: &str = "app=web";
+/// No other pod has this port, so it tells the endpoints of this Service from those of others, odd ones too.
+pub const PORT: u16 = 8481;
 pub const SURGE: i64 = 1;
 /// At most so many; with the surge they fit on the three nodes.
 pub const REPLICAS_MAX: u64 = 5;
@@ -56,7 +58,7 @@ fn deployment(knobs: &Knobs) -> DynamicObject {
                     "terminationGracePeriodSeconds": 1,
                     "containers": [{
                         "name": "web", "image": "web:1",
-                        "ports": [{"containerPort": 80}],
+                        "ports": [{"containerPort": PORT}],
                         "resources": {"requests": requests},
                     }],
                 },
@@ -69,7 +71,7 @@ fn service() -> DynamicObject {
     DynamicObject(json!({
         "apiVersion": "v1", "kind": "Service",
         "metadata": {"name": NAME, "namespace": "default"},
-        "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]},
+        "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": PORT}]},
     }))
 }
 
