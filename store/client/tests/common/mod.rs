@@ -6,8 +6,10 @@
 
 use std::{
     net::TcpListener,
+    ops::Range,
     path::PathBuf,
     process::{Child, Command, Stdio},
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -126,9 +128,16 @@ pub fn find(variable: &str, default: &str) -> Option<PathBuf> {
     None
 }
 
-/// Ports that were free a moment ago.
+/// Below the ports that the kernel gives to outgoing connections, one of which could take a port before its server starts.
+const PORTS: Range<u32> = 12_000..32_000;
+/// Each test program begins in another part of them.
+const PORTS_A_PROGRAM: u32 = 499;
+
+/// Free ports that this program hands out to nobody else.
 pub fn free_ports(count: usize) -> Vec<u16> {
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    listeners.iter().map(|listener| listener.local_addr().expect("an address").port()).collect()
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    let first = std::process::id().wrapping_mul(PORTS_A_PROGRAM);
+    let next = |_| PORTS.start + first.wrapping_add(TRIED.fetch_add(1, Relaxed)) % (PORTS.end - PORTS.start);
+    let all = PORTS.map(next).map(|port| u16::try_from(port).expect("a port"));
+    all.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect()
 }
