@@ -30,6 +30,8 @@ use crate::{
 };
 
 const MANAGED_BY_US: &str = "kubernetes.io/job-controller";
+/// In a key, in place of a job's name: the namespace's pods whose job was deleted and left them as orphans.
+const ORPHANS: &str = "";
 
 /// Runs Jobs.
 pub struct JobController {
@@ -45,6 +47,12 @@ fn selector_of(job: &Job) -> LabelSelector {
     selector.map_or_else(LabelSelector::nothing, selector::of)
 }
 
+/// The name of the pod's job, or [`ORPHANS`].
+fn job_of(pod: &Pod) -> &str {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    owners.find(|owner| owner.controller == Some(true) && owner.kind == "Job").map_or(ORPHANS, |owner| &owner.name)
+}
+
 impl JobController {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
         let client = client.named("job-controller");
@@ -52,10 +60,11 @@ impl JobController {
         let pods = OwnedPods::new(&client, informers, "job-controller");
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), jobs.clone());
         let this = Self { client, jobs: jobs.clone(), pods, written: Mutex::default() };
-        Controller::new(&env, Arc::new(this))
-            .workers(CONTROLLER_WORKERS)
-            .watch(&jobs)
-            .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, selector_of))
+        Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&jobs).watch_mapped(&all, move |pod| {
+            let mut keys = owners_of(pod, &of_pod, selector_of);
+            keys.extend((is_tracked(pod) && job_of(pod) == ORPHANS).then(|| format!("{}/{ORPHANS}", pod.namespace())));
+            keys
+        })
     }
 
     async fn write_status(&self, job: &Job, plan: &plan::Plan) -> ClientResult<()> {
@@ -115,12 +124,8 @@ impl Reconciler for JobController {
         let job = self.jobs.get_in(namespace, name);
         let gone = job.is_none();
         let Some(job) = job.filter(|job| !job.is_terminating()) else {
-            let of_job = |pod: &Arc<Pod>| {
-                let mut owners = pod.metadata.owner_references.iter().flatten();
-                owners.any(|owner| owner.controller == Some(true) && owner.kind == "Job" && owner.name == name)
-            };
             let mut left = self.pods.store().list_in(namespace);
-            left.retain(|pod| is_tracked(pod) && of_job(pod) && (gone || pod.is_terminating()));
+            left.retain(|pod| is_tracked(pod) && job_of(pod) == name && (gone || pod.is_terminating()));
             if left.is_empty() {
                 self.forget(key);
                 return Ok(Action::Done);

@@ -149,3 +149,18 @@ async fn a_namespace_goes_with_its_content() {
     world.patch("configmaps", "team", "held", json!({"metadata": {"finalizers": null}})).await;
     world.until("the namespace to go", || async { world.get("namespaces", "", "team").await.is_none() }).await;
 }
+
+/// A plain DELETE of a Job leaves its pods as orphans, and nobody would count them and take their finalizer.
+#[tokio::test(start_paused = true)]
+async fn the_orphans_of_a_job_can_be_deleted() {
+    let world = World::start().await;
+    world.controllers(ControllersConfig::default());
+    let template = json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}});
+    let metadata = json!({"name": "j", "namespace": "default"});
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": template}});
+    world.create("jobs", job).await.unwrap();
+    world.until("a pod", || async { world.list("pods", "default").await.len() == 1 }).await;
+    world.delete("jobs", "default", "j", DeleteOptions::default()).await;
+    let is_free = |pod: &Value| ["ownerReferences", "finalizers"].iter().all(|list| pod["metadata"][list][0].is_null());
+    world.until("a free orphan", || async { world.list("pods", "default").await.first().is_some_and(is_free) }).await;
+}
