@@ -47,6 +47,10 @@ pub(crate) fn allowed(
     request: pb::CompactionRequest,
 ) -> Result<Option<pb::CompactionRequest>, ApiError> {
     let Some(retention) = member.limits.history_retention else { return Ok(Some(request)) };
+    // By the time that the request is applied the revision may be there, and nothing would hold it back then.
+    if request.revision > member.mvcc.revision() {
+        return Err(ApiError::FutureRevision);
+    }
     let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
     let unreadable = |error: MvccError| {
         tracing::error!(%error, "the noted times cannot be read");
