@@ -23,6 +23,11 @@ pub const PING_INTERVAL_MS: u64 = 1_000;
 pub const PING_TIMEOUT_MS: u64 = 1_500;
 /// Idle HTTP/1.1 connections kept to one master.
 pub const IDLE_CONNECTIONS_MAX: usize = 16;
+/// Open requests on one HTTP/2 connection; a further one gets another connection. kube-apiserver allows this number, and RFC 9113 asks
+/// every server to allow no fewer.
+pub const STREAMS_PER_CONNECTION_MAX: usize = 100;
+/// HTTP/2 connections to one master. When all their streams are taken, a request goes to the next master, or fails.
+pub const HTTP2_CONNECTIONS_MAX: usize = 32;
 /// Rounds over all masters before a request that reached none of them fails.
 pub const ROUNDS_MAX: usize = 2;
 /// The pause between two rounds.

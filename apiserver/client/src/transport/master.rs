@@ -21,21 +21,22 @@ use tokio::{
     time::{timeout, Instant},
 };
 
-use super::{Body, BoxError, TransportError};
+use super::{
+    streams::{Stream, Streams},
+    Body, BoxError, TransportError,
+};
 use crate::constants::{
     CONNECTION_WINDOW_BYTES, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, STREAM_WINDOW_BYTES,
 };
 
 type Http1 = http1::SendRequest<Full<Bytes>>;
-type Http2 = http2::SendRequest<Full<Bytes>>;
 
 enum Link {
     Http1(Http1),
-    Http2(Http2),
+    Http2(Stream),
 }
 
-/// The connections to one master: one HTTP/2 connection, or a pool of HTTP/1.1 connections, whichever the
-/// server speaks.
+/// The connections to one master, with HTTP/2 or HTTP/1.1, whichever the server speaks.
 pub(super) struct Master {
     env: Env,
     pub address: String,
@@ -44,8 +45,10 @@ pub(super) struct Master {
     tls: Option<Arc<dyn TlsConnector>>,
     http2_plain: bool,
     connect_timeout: Duration,
+    /// See [`super::TcpTransport::patient`].
+    patience: u32,
     idle: Mutex<Vec<Http1>>,
-    shared: Mutex<Option<Http2>>,
+    streams: Mutex<Streams>,
     /// The tasks of all open connections.
     connections: Mutex<Vec<AbortHandle>>,
     /// Held while dialling, so that one failure answers all who wait; inside: when it last failed.
@@ -64,6 +67,7 @@ impl Master {
         tls: Option<Arc<dyn TlsConnector>>,
         http2_plain: bool,
         connect_timeout: Duration,
+        patience: u32,
     ) -> Option<Self> {
         let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -76,8 +80,9 @@ impl Master {
             tls,
             http2_plain,
             connect_timeout,
+            patience,
             idle: Mutex::default(),
-            shared: Mutex::default(),
+            streams: Mutex::default(),
             connections: Mutex::default(),
             dialling: tokio::sync::Mutex::default(),
         })
@@ -88,8 +93,8 @@ impl Master {
         let mut request = self.addressed(request.map(Full::new))?;
         for _ in 0..=IDLE_CONNECTIONS_MAX {
             let sent = match self.link().await? {
-                Link::Http2(mut link) => match link.try_send_request(request).await {
-                    Ok(response) => Ok(response.map(|body| body.map_err(boxed).boxed_unsync())),
+                Link::Http2(mut stream) => match stream.link.try_send_request(request).await {
+                    Ok(response) => Ok(response.map(|body| holding(body, stream))),
                     Err(error) => Err(error),
                 },
                 Link::Http1(mut link) => {
@@ -126,10 +131,7 @@ impl Master {
     }
 
     fn existing(&self) -> Option<Link> {
-        if let Some(link) = lock(&self.shared).as_ref().filter(|link| !link.is_closed()) {
-            return Some(Link::Http2(link.clone()));
-        }
-        None
+        lock(&self.streams).take().map(Link::Http2)
     }
 
     async fn link(&self) -> Result<Link, TransportError> {
@@ -151,6 +153,9 @@ impl Master {
         let mut failed = self.dialling.lock().await;
         if let Some(link) = self.existing() {
             return Ok(link);
+        }
+        if !lock(&self.streams).may_connect() {
+            return Err(TransportError::NotSent(format!("{}: too many requests are open", self.address)));
         }
         if failed.is_some_and(|at| at > waiting_since) {
             return Err(TransportError::NotSent(format!("{}: just failed to connect", self.address)));
@@ -180,16 +185,15 @@ impl Master {
         if http2 {
             let (link, connection) = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
-                .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS))
-                .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS))
+                .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS) * self.patience)
+                .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS) * self.patience)
                 .initial_stream_window_size(STREAM_WINDOW_BYTES)
                 .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
                 .handshake(TokioIo::new(io))
                 .await
                 .map_err(io::Error::other)?;
             self.drive(connection);
-            *lock(&self.shared) = Some(link.clone());
-            return Ok(Link::Http2(link));
+            return Ok(Link::Http2(lock(&self.streams).add(link)));
         }
         let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
         self.drive(connection);
@@ -211,7 +215,7 @@ impl Master {
 
     /// Closes all connections, those in use too.
     pub fn disconnect(&self) {
-        *lock(&self.shared) = None;
+        *lock(&self.streams) = Streams::default();
         lock(&self.idle).clear();
         lock(&self.connections).drain(..).for_each(|connection| connection.abort());
     }
@@ -234,6 +238,15 @@ impl Master {
 
 fn boxed(error: hyper::Error) -> BoxError {
     Box::new(error)
+}
+
+/// The same body, which frees its stream when it is dropped.
+fn holding(body: Incoming, stream: Stream) -> Body {
+    let with_stream = move |error| {
+        let _held = &stream;
+        boxed(error)
+    };
+    body.map_err(with_stream).boxed_unsync()
 }
 
 /// HTTP/1.1 sends path and query only.

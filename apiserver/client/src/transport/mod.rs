@@ -2,6 +2,7 @@
 
 mod in_process;
 mod master;
+mod streams;
 mod tcp;
 
 use async_trait::async_trait;

@@ -84,6 +84,7 @@ struct Shared {
     current: AtomicUsize,
     authorization: Option<HeaderValue>,
     read_attempt_timeout: Duration,
+    patience: u32,
     probing: AtomicBool,
 }
 
@@ -91,6 +92,16 @@ impl TcpTransport {
     /// # Errors
     /// If there are no addresses, an address is not `host:port`, or TLS material or token cannot be used.
     pub fn new(env: &Env, options: TcpOptions) -> io::Result<Self> {
+        Self::patient(env, options, 1)
+    }
+
+    /// The same for a client of which a cluster has thousands: it pings and probes its master `patience` times as seldom, waits as
+    /// many times as long for the answer, and so leaves a failed master later.
+    ///
+    /// # Errors
+    /// As [`TcpTransport::new`].
+    pub fn patient(env: &Env, options: TcpOptions, patience: u32) -> io::Result<Self> {
+        let patience = patience.max(1);
         let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
         if options.addresses.is_empty() {
             return Err(invalid("no API server address".into()));
@@ -114,7 +125,7 @@ impl TcpTransport {
             }
         };
         let masters = options.addresses.iter().map(|address| {
-            Master::new(env, address, tls.clone(), options.http2_plain, options.connect_timeout)
+            Master::new(env, address, tls.clone(), options.http2_plain, options.connect_timeout, patience)
                 .map(Arc::new)
                 .ok_or_else(|| invalid(format!("not an address of the form host:port: {address:?}")))
         });
@@ -124,6 +135,7 @@ impl TcpTransport {
             current: AtomicUsize::new(0),
             authorization,
             read_attempt_timeout: options.read_attempt_timeout,
+            patience,
             probing: AtomicBool::new(false),
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -138,7 +150,7 @@ impl TcpTransport {
     fn probe(&self) {
         let shared = &self.shared;
         if shared.masters.len() > 1 && !shared.probing.swap(true, Ordering::Relaxed) {
-            shared.env.spawn(probe_all(Arc::downgrade(shared), shared.env.clone()));
+            shared.env.spawn(probe_all(Arc::downgrade(shared), shared.env.clone(), shared.patience));
         }
     }
 }
@@ -146,11 +158,11 @@ impl TcpTransport {
 /// Watches over the current master for as long as the transport lives. A master can lose the quorum and still
 /// answer watches, with silence: when its /readyz fails repeatedly and another's does not, all connections to it
 /// are closed, so that watches begin anew at the other.
-async fn probe_all(shared: Weak<Shared>, env: Env) {
+async fn probe_all(shared: Weak<Shared>, env: Env, patience: u32) {
     let mut failures = 0;
     loop {
         let pause_ms = PROBE_INTERVAL_MS + env.random().below(PROBE_INTERVAL_MS / 4);
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        tokio::time::sleep(Duration::from_millis(pause_ms) * patience).await;
         let Some(shared) = shared.upgrade() else { return };
         let current = shared.current.load(Ordering::Relaxed);
         if shared.is_ready(current).await {
@@ -181,7 +193,7 @@ impl Shared {
         *request.uri_mut() = Uri::from_static("/readyz");
         self.authorize(&mut request);
         let probe = self.masters[index].send(request);
-        let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS), probe).await;
+        let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS) * self.patience, probe).await;
         // A 404 or 403 comes from a server that is at least alive and well enough to say so.
         matches!(answer, Ok(Ok(response)) if !response.status().is_server_error())
     }

@@ -18,10 +18,15 @@ use hyper_util::{
     server::conn::auto,
 };
 use k8s_openapi::api::core::v1::ConfigMap;
-use keelstone_client::{Body, Client, Informer, InformerOptions, ListOptions, TcpOptions, Transport};
+use keelstone_client::{
+    constants::{HTTP2_CONNECTIONS_MAX, PROBE_INTERVAL_MS, STREAMS_PER_CONNECTION_MAX},
+    Body, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport,
+};
 use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor};
 use serde_json::json;
 use tokio::time::{sleep, timeout, Instant};
+
+const STREAMS_OF_KUBE_APISERVER: u32 = 100;
 
 /// A master that serves a fake API on a free port.
 struct Master {
@@ -57,7 +62,9 @@ impl Master {
                         },
                     };
                     let service = service_fn(move |request| answer(api.clone(), flags.clone(), request));
-                    let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(io), service).await;
+                    let mut builder = auto::Builder::new(TokioExecutor::new());
+                    builder.http2().max_concurrent_streams(STREAMS_OF_KUBE_APISERVER);
+                    let _ = builder.serve_connection(TokioIo::new(io), service).await;
                 });
             }
         });
@@ -118,6 +125,48 @@ async fn connections_are_reused_with_both_protocols() {
         assert!(both.iter().all(Result::is_ok));
         assert_eq!(master.connections() == 1, http2);
         assert_eq!(master.http2.load(Ordering::Relaxed), http2);
+    }
+}
+
+#[tokio::test]
+async fn watches_that_fill_a_connection_hold_no_request_up() {
+    let master = Master::start(&FakeApi::new(), None).await;
+    let options = TcpOptions { http2_plain: true, ..TcpOptions::new(vec![master.address.clone()]) };
+    let transport = TcpTransport::new(&Env::os(), options).unwrap();
+    let watch = || async {
+        let request = Request::get("/api/v1/configmaps?watch=true").body(Bytes::new()).unwrap();
+        timeout(Duration::from_secs(20), transport.send(request)).await.expect("no request waits for a watch")
+    };
+    let mut open = Vec::new();
+    for watches in 1..=HTTP2_CONNECTIONS_MAX * STREAMS_PER_CONNECTION_MAX {
+        open.push(watch().await.unwrap());
+        assert_eq!(master.connections(), watches.div_ceil(STREAMS_PER_CONNECTION_MAX));
+    }
+    assert!(watch().await.unwrap_err().to_string().contains("too many requests are open"));
+    open.pop();
+    assert!(watch().await.is_ok());
+    assert_eq!(master.connections(), HTTP2_CONNECTIONS_MAX);
+}
+
+#[tokio::test]
+async fn a_patient_client_leaves_an_unready_master_later() {
+    let api = FakeApi::new();
+    let (one, two) = (Master::start(&api, None).await, Master::start(&api, None).await);
+    let options = TcpOptions::new(vec![one.address.clone(), two.address.clone()]);
+    let [prompt, patient] =
+        [1, 2].map(|patience| TcpTransport::patient(&Env::os(), options.clone(), patience).unwrap());
+    let begin = Instant::now();
+    for transport in [&prompt, &patient] {
+        transport.send(Request::get("/readyz").body(Bytes::new()).unwrap()).await.unwrap();
+    }
+    one.unready.store(true, Ordering::Relaxed);
+    // Two probes have to fail.
+    for (transport, intervals) in [(prompt, 2), (patient, 4)] {
+        while transport.current_address() == one.address {
+            assert!(begin.elapsed() < Duration::from_secs(60));
+            sleep(Duration::from_millis(50)).await;
+        }
+        assert!(begin.elapsed() >= Duration::from_millis(intervals * PROBE_INTERVAL_MS));
     }
 }
 
