@@ -33,6 +33,7 @@ mod negotiate;
 mod node_client;
 mod openapi;
 mod options;
+mod parts;
 mod paths;
 pub mod perturb;
 mod query;

@@ -9,9 +9,10 @@ use crate::{
     body::{self, Body},
     constants::{WARNINGS_MAX, WARNING_BYTES_MAX, WARNING_CHARS_CUT},
     negotiate::{Encoding, ACCEPTED},
+    parts,
 };
 
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
+pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const YAML: HeaderValue = HeaderValue::from_static("application/yaml");
 pub const PROTOBUF: HeaderValue = HeaderValue::from_static("application/vnd.kubernetes.protobuf");
 const PROTOBUF_EVENTS: HeaderValue = HeaderValue::from_static("application/vnd.kubernetes.protobuf;stream=watch");
@@ -95,7 +96,16 @@ pub fn json(value: &Value, pretty: bool) -> Response<Body> {
 }
 
 pub fn bytes(code: StatusCode, content_type: HeaderValue, bytes: Bytes) -> Response<Body> {
-    let mut response = Response::new(body::full(bytes));
+    answer(code, content_type, body::full(bytes))
+}
+
+/// A list, from parts that other answers share.
+pub fn list(content_type: HeaderValue, parts: Vec<Bytes>) -> Response<Body> {
+    answer(StatusCode::OK, content_type, parts::body(parts))
+}
+
+fn answer(code: StatusCode, content_type: HeaderValue, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
     *response.status_mut() = code;
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     response

@@ -1,7 +1,7 @@
 use std::{pin::Pin, time::Duration};
 
 use async_trait::async_trait;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use futures::Stream;
 use keelstone_machinery::{
     gvk::GroupResource,
@@ -95,6 +95,11 @@ pub struct ListPage {
 impl ListPage {
     /// The list as JSON, made by joining the objects' encoded forms.
     pub fn to_json(&self, api_version: &str, list_kind: &str) -> Bytes {
+        self.json_parts(api_version, list_kind).concat().into()
+    }
+
+    /// The same in parts, which share the bytes of the objects.
+    pub fn json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());
         if !self.continue_token.is_empty() {
@@ -109,17 +114,8 @@ impl ListPage {
             Value::from(api_version),
             Value::Object(metadata)
         );
-        let size = head.len() + 2 + self.objects.iter().map(|o| o.json().len() + 1).sum::<usize>();
-        let mut out = BytesMut::with_capacity(size);
-        out.put_slice(head.as_bytes());
-        for (i, object) in self.objects.iter().enumerate() {
-            if i > 0 {
-                out.put_u8(b',');
-            }
-            out.put_slice(object.json());
-        }
-        out.put_slice(b"]}");
-        out.freeze()
+        let items = self.objects.iter().flat_map(|object| [Bytes::from_static(b","), object.json().clone()]).skip(1);
+        [head.into()].into_iter().chain(items).chain([Bytes::from_static(b"]}")]).collect()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Lists and events in protobuf, put together from objects that are encoded already.
 
+use bytes::Bytes;
 use serde_json::Value;
 
 use super::{
-    protobuf::{encode, envelope, message},
-    wire::put_bytes,
+    protobuf::{encode, envelope_begin, message, ENVELOPE_END},
+    wire::{put_bytes, put_length},
 };
 use crate::{meta, status::ApiResult};
 
@@ -19,11 +20,25 @@ const FRAME_BYTES: usize = 32;
 /// # Errors
 /// 406 if the kind has no protobuf form.
 pub fn list<'a>(list: &Value, items: impl Iterator<Item = ApiResult<&'a [u8]>>) -> ApiResult<Vec<u8>> {
-    let mut whole = message(&encode(list)?)?.to_vec();
+    Ok(list_parts(list, items.map(|item| item.map(Bytes::copy_from_slice)))?.concat())
+}
+
+/// The same in parts, which share the bytes of the items.
+///
+/// # Errors
+/// As [`list`].
+pub fn list_parts(list: &Value, items: impl Iterator<Item = ApiResult<Bytes>>) -> ApiResult<Vec<Bytes>> {
+    let mut parts = vec![Bytes::copy_from_slice(message(&encode(list)?)?)];
     for item in items {
-        put_bytes(&mut whole, ITEMS, message(item?)?);
+        let (item, mut field) = (item?, Vec::new());
+        let item = item.slice_ref(message(&item)?);
+        put_length(&mut field, ITEMS, item.len());
+        parts.extend([field.into(), item]);
     }
-    Ok(envelope(&meta::gvk(list), &whole))
+    let length = parts.iter().map(Bytes::len).sum();
+    parts.insert(0, envelope_begin(&meta::gvk(list), length).into());
+    parts.push(Bytes::from_static(ENVELOPE_END));
+    Ok(parts)
 }
 
 /// An event of a watch's stream: a length of four bytes, then the event's message. The object is in its envelope.

@@ -15,7 +15,7 @@ use crate::status::{ApiResult, ApiStatus};
 use super::duration;
 use super::time::is_writable;
 use super::too_many_values;
-use super::wire::{put_bytes, put_double, put_int, Raw, Reader};
+use super::wire::{put_bytes, put_double, put_int, put_length, Raw, Reader};
 
 pub(super) const MAGIC: &[u8] = b"k8s\0";
 
@@ -318,16 +318,21 @@ pub(super) fn encode(object: &Value) -> ApiResult<Vec<u8>> {
 }
 
 /// Puts an object's message into its envelope.
-pub(super) fn envelope(gvk: &GroupVersionKind, raw: &[u8]) -> Vec<u8> {
+fn envelope(gvk: &GroupVersionKind, raw: &[u8]) -> Vec<u8> {
+    [&envelope_begin(gvk, raw.len()), raw, ENVELOPE_END].concat()
+}
+
+/// What follows the message: the fields 3 and 4, both empty.
+pub(super) const ENVELOPE_END: &[u8] = b"\x1a\x00\x22\x00";
+
+/// What stands before a message of this length.
+pub(super) fn envelope_begin(gvk: &GroupVersionKind, length: usize) -> Vec<u8> {
     let mut type_meta = Vec::new();
     put_bytes(&mut type_meta, 1, gvk.api_version().as_bytes());
     put_bytes(&mut type_meta, 2, gvk.kind.as_bytes());
-    let mut out = Vec::with_capacity(raw.len() + type_meta.len() + 24);
-    out.extend_from_slice(MAGIC);
+    let mut out = MAGIC.to_vec();
     put_bytes(&mut out, 1, &type_meta);
-    put_bytes(&mut out, 2, raw);
-    put_bytes(&mut out, 3, b"");
-    put_bytes(&mut out, 4, b"");
+    put_length(&mut out, 2, length);
     out
 }
 

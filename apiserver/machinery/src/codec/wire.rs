@@ -133,9 +133,14 @@ pub(super) fn put_double(out: &mut Vec<u8>, number: u32, value: f64) {
 }
 
 pub(super) fn put_bytes(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
-    put_varint(out, (u64::from(number) << 3) | 2);
-    put_varint(out, bytes.len() as u64);
+    put_length(out, number, bytes.len());
     out.extend_from_slice(bytes);
+}
+
+/// Begins a field whose bytes follow.
+pub(super) fn put_length(out: &mut Vec<u8>, number: u32, length: usize) {
+    put_varint(out, (u64::from(number) << 3) | 2);
+    put_varint(out, length as u64);
 }
 
 #[cfg(test)]

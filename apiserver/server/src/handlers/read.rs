@@ -65,8 +65,11 @@ impl Call<'_> {
         Ok(match form {
             Form::Object if style.encoding == Encoding::Protobuf => {
                 let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(page)});
-                let items = page.objects.iter().map(|o| o.protobuf().map(|bytes| &bytes[..]));
-                respond::bytes(StatusCode::OK, respond::PROTOBUF, codec::parts::list(&list, items)?.into())
+                let items = page.objects.iter().map(|o| o.protobuf().cloned());
+                respond::list(respond::PROTOBUF, codec::parts::list_parts(&list, items)?)
+            }
+            Form::Object if style.encoding == Encoding::Json && !style.pretty => {
+                respond::list(respond::JSON, page.json_parts(&api_version, &kind))
             }
             Form::Object => respond::encoded(StatusCode::OK, &page.to_json(&api_version, &kind), style),
             Form::Partial => respond::object(StatusCode::OK, &table::partial_list(values, metadata(page)), style),
