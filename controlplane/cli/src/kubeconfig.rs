@@ -1,9 +1,15 @@
 //! Kubeconfig files (API document "Organizing Cluster Access Using kubeconfig Files").
 
+use std::time::Duration;
+
 use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_client::{Client, TcpOptions};
+use keelstone_client::{Client, TcpOptions, TcpTransport};
 use keelstone_env::{ClientTls, Env};
 use serde_json::{json, Value};
+
+/// A client of patience 1 leaves a master without a quorum within 5 s; an agent does within two periods of its lease.
+const RENEW_S_PER_PATIENCE: u64 = 3;
+const AGENT_PATIENCE_MAX: u64 = 3;
 
 /// A user's credentials and the addresses that lead to one cluster, each under its own context name.
 pub struct Kubeconfig<'a> {
@@ -53,12 +59,26 @@ impl Credentials {
     /// # Errors
     /// If the certificates cannot be used.
     pub fn client(&self, env: &Env) -> std::io::Result<Client> {
+        Client::tcp(env, self.options())
+    }
+
+    /// The same for an agent that renews its lease with this period. Its node's grace period is several times as long, so it has no
+    /// need to leave a failed master within seconds; and at rest the pings and probes of all agents are most of a master's work.
+    ///
+    /// # Errors
+    /// As [`Credentials::client`].
+    pub fn agent_client(&self, env: &Env, lease_renew_period: Duration) -> std::io::Result<Client> {
+        let patience = (lease_renew_period.as_secs() / RENEW_S_PER_PATIENCE).min(AGENT_PATIENCE_MAX) as u32;
+        Ok(Client::new(env.clone(), TcpTransport::patient(env, self.options(), patience)?).named("kubelet"))
+    }
+
+    fn options(&self) -> TcpOptions {
         let tls = ClientTls {
             ca: self.ca.clone(),
             identity: Some((self.certificate.clone(), self.key.clone())),
             alpn: vec!["h2".into(), "http/1.1".into()],
         };
-        Client::tcp(env, TcpOptions::new(self.masters.clone()).tls(tls))
+        TcpOptions::new(self.masters.clone()).tls(tls)
     }
 
     /// Reads a kubeconfig with embedded data, as [`Kubeconfig::to_yaml`] writes it.

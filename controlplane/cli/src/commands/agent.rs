@@ -120,7 +120,7 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     let credentials = credentials(&arguments.kubeconfig)?;
     let parts = arguments.services.parts(&arguments.runtime);
     let config = config(&arguments, &credentials, &parts)?;
-    let client = credentials.client(&env)?.named("kubelet");
+    let client = credentials.agent_client(&env, config.lease_renew_period)?;
     let runtime = runtime(&env, &arguments).await?;
     node_services::start(&env, parts, &arguments, &credentials)?;
     let agent = Agent::start(env, config, client, runtime).await?;

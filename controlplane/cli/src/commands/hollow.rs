@@ -44,11 +44,12 @@ pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
     let (env, credentials) = (Env::os(), credentials(&arguments.kubeconfig)?);
     let mut agents = Vec::new();
     for number in 0..arguments.nodes {
-        // Each has connections of its own, as if it were a machine.
-        let client = credentials.client(&env)?.named("kubelet");
         let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
         let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
-        agents.push(Agent::start(env.clone(), config(&arguments, number, &pods), client, runtime).await?);
+        let config = config(&arguments, number, &pods);
+        // Each has connections of its own, as if it were a machine.
+        let client = credentials.agent_client(&env, config.lease_renew_period)?;
+        agents.push(Agent::start(env.clone(), config, client, runtime).await?);
     }
     tracing::info!(nodes = arguments.nodes, "the nodes pretend to run pods");
     asked_to_stop().await

@@ -5,6 +5,7 @@ use keelstone_apiserver::ApiServerConfig;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
+use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_master::{Election, Master, MasterConfig};
 use keelstone_store_server::{InitialMember, PeerTls, StoreConfig};
@@ -15,6 +16,10 @@ use super::{
     node_services::pod_routes, perturbation, stop_within, store::open_state, store_ended, PkiFolder,
 };
 use crate::Failure;
+
+/// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
+const ENGINE_CACHE_BYTES: usize = 16 << 20;
+const ENGINE_UNFLUSHED_BYTES: usize = 16 << 20;
 
 #[derive(Args)]
 pub struct ServerArguments {
@@ -104,7 +109,12 @@ pub struct ServerArguments {
 pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     let config = config(&arguments)?;
     let env = Env::os();
-    let (state, engine) = open_state(&env, &arguments.data_dir, &config.store).await?;
+    let options = RocksOptions {
+        cache_bytes: ENGINE_CACHE_BYTES,
+        write_buffer_bytes: ENGINE_UNFLUSHED_BYTES,
+        ..RocksOptions::default()
+    };
+    let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let masters = config.masters.clone();
     let master = Master::start(env.clone(), config, engine).await?;

@@ -50,9 +50,10 @@ pub async fn open_state(
     env: &Env,
     data_dir: &Path,
     config: &StoreConfig,
+    options: RocksOptions,
 ) -> Result<(StateFolder, Arc<dyn Engine>), Failure> {
     let folder = StateFolder::new(env.clone(), engine_dir(data_dir)?, config);
-    let engine = folder.open(|dir| RocksEngine::open(dir, RocksOptions::default())).await?;
+    let engine = folder.open(|dir| RocksEngine::open(dir, options)).await?;
     Ok((folder, Arc::new(engine)))
 }
 

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_store_server::{
     flags::{self, Command, FlagsError, LogSettings, Settings, TlsFiles},
@@ -80,7 +81,7 @@ async fn serve(settings: Settings) -> Result<(), Failure> {
     if let Some(dir) = &settings.wal_dir {
         wal_dir::link(data_dir, dir, has_data)?;
     }
-    let (state, engine) = open_state(&env, data_dir, &settings.store).await?;
+    let (state, engine) = open_state(&env, data_dir, &settings.store, RocksOptions::default()).await?;
     let mut config = settings.store;
     config.client_tls = server_tls(&settings.client_tls)?;
     config.peer_tls = peer_tls(&settings.peer_tls)?;
