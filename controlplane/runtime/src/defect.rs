@@ -30,6 +30,12 @@ pub enum Defect {
     UncountedObjects,
     /// An EndpointSlice keeps its first endpoints for ever.
     LingeringEndpoint,
+    /// A volume for one node is attached to the next before the last has let it go.
+    SecondAttachment,
+    /// Each node gets the first range for pods.
+    ReusedRange,
+    /// The collector of pods takes a node that is not ready for one that does not exist.
+    SilentForGone,
 }
 
 impl Defect {
@@ -43,6 +49,9 @@ impl Defect {
         Self::ForgottenEviction,
         Self::UncountedObjects,
         Self::LingeringEndpoint,
+        Self::SecondAttachment,
+        Self::ReusedRange,
+        Self::SilentForGone,
     ];
 
     pub fn id(self) -> &'static str {
@@ -56,6 +65,9 @@ impl Defect {
             Self::ForgottenEviction => "forgotten-eviction",
             Self::UncountedObjects => "uncounted-objects",
             Self::LingeringEndpoint => "lingering-endpoint",
+            Self::SecondAttachment => "second-attachment",
+            Self::ReusedRange => "reused-range",
+            Self::SilentForGone => "silent-for-gone",
         }
     }
 

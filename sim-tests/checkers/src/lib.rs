@@ -24,6 +24,7 @@ pub mod lock;
 pub mod mirror;
 pub mod node_times;
 pub mod objects;
+pub mod orphans;
 pub mod overcommit;
 pub mod quota;
 pub mod ran;

@@ -132,6 +132,9 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
             ControllerDefect::ForgottenEviction => &[keelstone_checkers::budget::INVARIANT],
             ControllerDefect::UncountedObjects => &[keelstone_checkers::quota::INVARIANT],
             ControllerDefect::LingeringEndpoint => &[keelstone_checkers::routes::INVARIANT],
+            ControllerDefect::SecondAttachment => &[keelstone_checkers::exclusive::ATTACHMENTS.invariant],
+            ControllerDefect::ReusedRange => &[keelstone_checkers::exclusive::POD_RANGES.invariant],
+            ControllerDefect::SilentForGone => &[keelstone_checkers::orphans::INVARIANT],
         },
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use keelstone_runtime::Defect;
+
 /// A node that has the volume, or is about to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attachment {
@@ -48,7 +50,7 @@ pub fn plan(wanted: &BTreeSet<String>, attachments: &[Attachment], is_shared: bo
         if attachments.iter().any(|found| found.node == *node) {
             continue;
         }
-        if is_shared || holders.is_empty() {
+        if is_shared || holders.is_empty() || Defect::SecondAttachment.is_in() {
             steps.push(Step::Attach(node.clone()));
             holders.push(node.clone());
         } else {

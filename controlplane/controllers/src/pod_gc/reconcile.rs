@@ -7,11 +7,14 @@ use std::{
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelstone_client::{CancellationToken, Client, ClientResult, DeleteOptions, Object, Store};
 use keelstone_env::contained;
-use keelstone_runtime::SharedInformers;
+use keelstone_runtime::{Defect, SharedInformers};
 use tokio::time::Instant;
 
 use super::plan;
-use crate::common::{clock, pods};
+use crate::{
+    common::{clock, pods},
+    node_lifecycle::plan::{ready, Ready},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodGcConfig {
@@ -60,7 +63,10 @@ impl PodGc {
 
     async fn collect(&mut self) {
         let all = self.pods.list();
-        let gone = self.gone(&all).await;
+        let mut gone = self.gone(&all).await;
+        if Defect::SilentForGone.is_in() {
+            gone.extend(self.nodes.list().iter().filter(|node| ready(node) != Ready::True).map(|node| node.key()));
+        }
         let finished_max = if self.config.finished_max == 0 { usize::MAX } else { self.config.finished_max };
         let unserved = plan::unserved_nodes(&self.nodes.list());
         let plan = plan::plan(&all, &gone, &unserved, finished_max);

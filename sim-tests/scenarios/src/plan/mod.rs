@@ -76,6 +76,7 @@ impl Plan {
             Some(Plant::Overlooked(Defect::EarlyPermission)) => knobs.users = 1,
             Some(Plant::Overlooked(Defect::QuietForOld)) => knobs.retention_ms = RETENTION_MS,
             Some(Plant::Overlooked(Defect::LastingAlarm)) => (knobs.quota_kib, knobs.cut_after) = (SMALL_QUOTA_KIB, 1),
+            Some(Plant::OfControllers(ControllerDefect::SilentForGone)) => knobs.node_loss = 1,
             Some(Plant::OfControllers(ControllerDefect::UncountedMemory)) => {
                 (knobs.pod_cpu_millis, knobs.pod_memory_mib) = (LIGHT_POD_CPU_MILLIS, LARGE_POD_MEMORY_MIB);
             }
@@ -115,6 +116,7 @@ impl Plan {
             }
             Some(Plant::OfControllers(ControllerDefect::ForgottenEviction)) => name == "drains",
             Some(Plant::OfControllers(ControllerDefect::UncountedObjects)) => name == "quotas",
+            Some(Plant::OfControllers(ControllerDefect::SecondAttachment)) => name == "attachments",
             _ => false,
         };
         let percent = |name: &str| if stack::RARE_WORKLOADS.contains(&name) { 33 } else { 65 };

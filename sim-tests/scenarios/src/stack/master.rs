@@ -3,8 +3,8 @@ use std::{net::IpAddr, time::Duration};
 use keelstone_access::admission::AdmissionConfig;
 use keelstone_apiserver::ApiServerConfig;
 use keelstone_controllers::{
-    load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, AccountKey,
-    ControllersConfig,
+    load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
+    AccountKey, AuthorityFiles, ControllersConfig,
 };
 use keelstone_env::{ClientTls, ServerTls};
 use keelstone_master::{Election, Master, MasterConfig};
@@ -22,6 +22,8 @@ use crate::{
 /// Signs service account tokens in the simulation, and nothing else anywhere. ECDSA as in RFC 6979 draws no
 /// randomness.
 const SERVICE_ACCOUNT_KEY: &str = include_str!("service_account_key.pem");
+/// A certificate and its key, for the simulation alone. Ed25519 draws no randomness either.
+const AUTHORITY: &str = include_str!("authority.pem");
 const ELECTION: Election =
     Election { lease_s: 4, renew_deadline: Duration::from_millis(2_500), retry_period: Duration::from_millis(500) };
 
@@ -94,11 +96,12 @@ fn config(setup: &MasterSetup) -> MasterConfig {
         scheduler: SchedulerConfig::default(),
         controllers: ControllersConfig {
             node_lifecycle: if usual_periods { NodeLifecycleConfig::default() } else { node_lifecycle() },
+            pod_gc: if usual_periods { PodGcConfig::default() } else { pod_gc() },
+            authority: Some(AuthorityFiles { certificate: AUTHORITY.into(), key: AUTHORITY.into() }),
             root_ca: "the cluster's authority".into(),
             account_key: Some(AccountKey(SERVICE_ACCOUNT_KEY.into())),
             load_balancer: LoadBalancerConfig { ranges: vec![BALANCER_RANGE.parse().expect("a range")], class: None },
             pod_ranges: vec![PodRange::new("10.88.0.0/16".parse().expect("a range"), 24).expect("a longer prefix")],
-            ..ControllersConfig::default()
         },
     }
 }
@@ -110,6 +113,10 @@ fn node_lifecycle() -> NodeLifecycleConfig {
         startup_grace_period: 2 * NODE_GRACE,
         ..NodeLifecycleConfig::default()
     }
+}
+
+fn pod_gc() -> PodGcConfig {
+    PodGcConfig { period: Duration::from_secs(2), quarantine: Duration::from_secs(3), ..PodGcConfig::default() }
 }
 
 /// The master after `name`, the first after the last.

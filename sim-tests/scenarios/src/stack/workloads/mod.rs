@@ -10,6 +10,7 @@ mod drains;
 pub mod garbage;
 mod identities;
 mod jobs;
+mod joins;
 pub mod namespaces;
 pub mod odd;
 mod quotas;
@@ -52,7 +53,7 @@ pub trait Workload: Sync {
 pub const ALWAYS: &str = "web";
 
 /// These are drawn half as often as the others, so that a run with its many pods stays short.
-pub const RARE: [&str; 9] = [
+pub const RARE: [&str; 10] = [
     jobs::NAME,
     sets::NAME,
     drains::NAME,
@@ -62,6 +63,7 @@ pub const RARE: [&str; 9] = [
     attachments::NAME,
     devices::NAME,
     upkeep::NAME,
+    joins::NAME,
 ];
 
 /// Every workload; the first one says the most and is always drawn.
@@ -83,5 +85,6 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(attachments::Attachments),
         Box::new(devices::Devices),
         Box::new(upkeep::Upkeep),
+        Box::new(joins::Joins),
     ]
 }

@@ -15,7 +15,8 @@ use crate::stack::Scenario;
 
 const RETRY_MS_MAX: u64 = 400;
 /// The resources without a namespace that tenants use.
-const OF_THE_CLUSTER: [&str; 11] = [
+const OF_THE_CLUSTER: [&str; 12] = [
+    "certificatesigningrequests",
     "clusterroles",
     "deviceclasses",
     "devicetaintrules",
