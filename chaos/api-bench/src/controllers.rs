@@ -96,9 +96,7 @@ async fn measure(plane: &ControlPlane, controllers: u32, deployments: u64) -> Ou
     let (begin, before) = (Instant::now(), writes(&clients[0]).await?);
     let (cpu, servers_cpu) = (usage::cpu_time(controllers), plane.cpu_time());
     let created = counted(plane, deployments, clients.iter().map(|client| create(client.clone())).collect()).await;
-    if created.failed > 0 {
-        return Err(Failure::Failed(format!("{} Deployments could not be created", created.failed)));
-    }
+    created.all_created("Deployments")?;
     let mut rest = Rest::default();
     let mut seen = before;
     while begin.elapsed() < rest.took + CONTROLLERS_REST {

@@ -29,10 +29,9 @@ pub async fn measure(
 ) -> Outcome<Restart> {
     let clients = Client::open_many(&plane.access, CLIENTS).await?;
     make_namespace(&clients[0], NAMESPACE).await?;
-    let created = creates(&plane, &clients, NAMESPACE, "configmaps", objects, |n| config_map(n, "")).await;
-    if created.failed > 0 {
-        return Err(Failure::Failed(format!("{} objects could not be created", created.failed)));
-    }
+    creates(&plane, &clients, NAMESPACE, "configmaps", objects, |n| config_map(n, ""))
+        .await
+        .all_created("ConfigMaps")?;
     drop((clients, plane));
 
     let begin = Instant::now();

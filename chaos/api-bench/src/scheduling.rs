@@ -69,7 +69,7 @@ async fn measure(plane: &ControlPlane, nodes: u64, pods: u64) -> Outcome<Vec<Sch
     let senders = clients.iter().cloned().map(|client| {
         async move |number| client.send(Method::POST, "/api/v1/nodes", JSON, node(number)).await.map(drop)
     });
-    none_failed(counted(plane, nodes, senders.collect()).await.failed)?;
+    counted(plane, nodes, senders.collect()).await.all_created("nodes")?;
     for shape in SHAPES {
         make_namespace(&clients[0], shape).await?;
     }
@@ -77,7 +77,7 @@ async fn measure(plane: &ControlPlane, nodes: u64, pods: u64) -> Outcome<Vec<Sch
     let mut all = Vec::new();
     for shape in SHAPES {
         let (begin, cpu_before) = (Instant::now(), plane.cpu_time());
-        none_failed(creates(plane, &clients, shape, "pods", pods, move |number| pod(shape, number)).await.failed)?;
+        creates(plane, &clients, shape, "pods", pods, move |number| pod(shape, number)).await.all_created("pods")?;
         while some_wait(&clients[0], shape).await? {
             if begin.elapsed() > SCHEDULING_TIME_MAX {
                 return Err(Failure::Failed(format!("{shape}: pods have no node after {SCHEDULING_TIME_MAX:?}")));
@@ -87,10 +87,6 @@ async fn measure(plane: &ControlPlane, nodes: u64, pods: u64) -> Outcome<Vec<Sch
         all.push(Scheduled { took: begin.elapsed(), cpu: plane.cpu_time().saturating_sub(cpu_before) });
     }
     Ok(all)
-}
-
-fn none_failed(failed: u64) -> Outcome<()> {
-    (failed == 0).then_some(()).ok_or_else(|| Failure::Failed(format!("{failed} objects could not be created")))
 }
 
 async fn some_wait(client: &Client, namespace: &str) -> Outcome<bool> {

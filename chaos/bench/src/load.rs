@@ -9,7 +9,7 @@ use std::{
 
 use tokio::time::{sleep, sleep_until, timeout, Instant};
 
-use crate::{histogram::Histogram, Outcome};
+use crate::{histogram::Histogram, Failure, Outcome};
 
 /// A call that takes longer counts as failed.
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(20);
@@ -48,6 +48,17 @@ impl Sample {
         self.took += other.took;
         self.cpu += other.cpu;
         self.resident_bytes = self.resident_bytes.max(other.resident_bytes);
+    }
+
+    /// For requests that create what a benchmark needs.
+    ///
+    /// # Errors
+    /// If one of them failed.
+    pub fn all_created(&self, what: &str) -> Outcome<()> {
+        match self.failed {
+            0 => Ok(()),
+            failed => Err(Failure::Failed(format!("{failed} {what} could not be created"))),
+        }
     }
 
     pub fn count(&self) -> u64 {

@@ -58,17 +58,12 @@ impl Drop for Etcd {
     }
 }
 
-#[allow(clippy::disallowed_methods)]
-fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    listener.local_addr().unwrap().port()
-}
-
 /// `None` where etcd is not installed.
 #[allow(clippy::disallowed_methods)]
 async fn etcd() -> Option<Etcd> {
     let data = tempfile::tempdir().unwrap();
-    let (client, peer) = (free_port(), free_port());
+    let ports = crate::ports::free_ports(2);
+    let (client, peer) = (ports[0], ports[1]);
     let (client_url, peer_url) = (format!("http://127.0.0.1:{client}"), format!("http://127.0.0.1:{peer}"));
     let process = Command::new("etcd")
         .arg("--data-dir")

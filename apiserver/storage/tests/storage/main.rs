@@ -4,4 +4,6 @@ mod cache;
 mod encryption;
 mod implementations;
 mod law;
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
 mod suite;

@@ -125,9 +125,5 @@ async fn fill(plane: &ControlPlane, plan: &Plan, listeners: &proxies::Listeners)
             Ok(())
         }
     });
-    let created = counted(plane, plan.services, senders.collect()).await;
-    match created.failed {
-        0 => Ok(()),
-        failed => Err(Failure::Failed(format!("{failed} Services could not be created"))),
-    }
+    counted(plane, plan.services, senders.collect()).await.all_created("Services")
 }

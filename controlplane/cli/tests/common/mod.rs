@@ -2,8 +2,10 @@
 
 #![allow(dead_code)] // not every test file needs all of it
 
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
+
 use std::{
-    net::TcpListener,
     process::{Child, Command, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
 };
@@ -100,5 +102,5 @@ pub fn fails(arguments: &[&str]) -> String {
 
 /// An address that was free a moment ago.
 pub fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", ports::free_ports(1)[0])
 }

@@ -4,11 +4,14 @@
 #![allow(clippy::disallowed_methods)]
 
 mod member;
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
 
 use std::{path::Path, process::Command, time::Duration};
 
-use member::{etcd, free_ports, Ctl, Member};
+use member::{etcd, Ctl, Member};
 use nix::sys::signal::Signal;
+use ports::free_ports;
 use tempfile::TempDir;
 
 /// Exit code and output.

@@ -24,6 +24,7 @@ use crate::{
     common::{
         clock,
         owned_pods::{owners_of, OwnedPods},
+        ownership::controller_of,
         selector,
     },
     constants::{CONTROLLER_WORKERS, REQUESTS_PER_KEY_MAX},
@@ -49,8 +50,7 @@ fn selector_of(job: &Job) -> LabelSelector {
 
 /// The name of the pod's job, or [`ORPHANS`].
 fn job_of(pod: &Pod) -> &str {
-    let mut owners = pod.metadata.owner_references.iter().flatten();
-    owners.find(|owner| owner.controller == Some(true) && owner.kind == "Job").map_or(ORPHANS, |owner| &owner.name)
+    controller_of(&pod.metadata).filter(|owner| owner.kind == "Job").map_or(ORPHANS, |owner| &owner.name)
 }
 
 impl JobController {

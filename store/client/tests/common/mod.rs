@@ -1,20 +1,20 @@
 //! A real etcd for tests: started on free ports with a folder of its own, ended with the test.
 
 #![allow(dead_code)]
-// A test bed starts processes and looks for free ports.
+// A test bed starts processes.
 #![allow(clippy::disallowed_methods)]
 
+mod ports;
+
 use std::{
-    net::TcpListener,
-    ops::Range,
     path::PathBuf,
     process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU32, Ordering::Relaxed},
     time::Duration,
 };
 
 use keelstone_env::Env;
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
+pub use ports::free_ports;
 use tempfile::TempDir;
 
 /// Time that a started etcd has to answer.
@@ -126,18 +126,4 @@ pub fn find(variable: &str, default: &str) -> Option<PathBuf> {
     }
     println!("SKIPPED: {} is missing (set ${variable})", path.display());
     None
-}
-
-/// Below the ports that the kernel gives to outgoing connections, one of which could take a port before its server starts.
-const PORTS: Range<u32> = 12_000..32_000;
-/// Each test program begins in another part of them.
-const PORTS_A_PROGRAM: u32 = 499;
-
-/// Free ports that this program hands out to nobody else.
-pub fn free_ports(count: usize) -> Vec<u16> {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    let first = std::process::id().wrapping_mul(PORTS_A_PROGRAM);
-    let next = |_| PORTS.start + first.wrapping_add(TRIED.fetch_add(1, Relaxed)) % (PORTS.end - PORTS.start);
-    let all = PORTS.map(next).map(|port| u16::try_from(port).expect("a port"));
-    all.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect()
 }

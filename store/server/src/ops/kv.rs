@@ -170,11 +170,7 @@ impl Member {
     ) -> Result<pb::CompactionResponse, RaftError> {
         let _place = self.admit_write(&request)?;
         let physical = request.physical;
-        if self.limits.history_retention.is_some() && request.revision > self.mvcc.revision() {
-            // This member may lag, and has to know the revision before it can hold the request back.
-            self.read_index().await?;
-        }
-        let Some(request) = retention::allowed(self, request)? else {
+        let Some(request) = retention::allowed(self, request).await? else {
             return Ok(pb::CompactionResponse { header: Some(self.header(self.mvcc.revision())) });
         };
         match self.propose_for(Op::Compact(request), credentials).await? {

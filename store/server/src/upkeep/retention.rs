@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_etcd_api::{pb, ApiError};
 use keelstone_mvcc::{Defect, Moment, MvccError, Op};
+use keelstone_raft::RaftError;
 
 use crate::{
     constants::{MOMENTS_PER_RETENTION, MOMENT_INTERVAL_MAX, MOMENT_INTERVAL_MIN},
@@ -42,14 +43,18 @@ fn unix_ms(member: &Member) -> i64 {
 }
 
 /// What of a compaction may be done now; `None` if all that it would take has to be kept.
-pub(crate) fn allowed(
+pub(crate) async fn allowed(
     member: &Member,
     request: pb::CompactionRequest,
-) -> Result<Option<pb::CompactionRequest>, ApiError> {
+) -> Result<Option<pb::CompactionRequest>, RaftError> {
     let Some(retention) = member.limits.history_retention else { return Ok(Some(request)) };
+    if request.revision > member.mvcc.revision() {
+        // This member may lag, and has to know the revision before it can hold the request back.
+        member.read_index().await?;
+    }
     // By the time that the request is applied the revision may be there, and nothing would hold it back then.
     if request.revision > member.mvcc.revision() {
-        return Err(ApiError::FutureRevision);
+        return Err(ApiError::FutureRevision.into());
     }
     let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
     let unreadable = |error: MvccError| {
@@ -64,14 +69,13 @@ pub(crate) fn allowed(
             return Ok(Some(request));
         }
     }
-    let (compacted, current) = (member.mvcc.compacted_revision(), member.mvcc.revision());
-    Ok(cut(request, kept_from.unwrap_or(0), compacted, current))
+    Ok(cut(request, kept_from.unwrap_or(0), member.mvcc.compacted_revision()))
 }
 
 /// Holds `request` back to `kept_from`. One that is refused anyway goes its way to be refused.
-fn cut(request: pb::CompactionRequest, kept_from: i64, compacted: i64, current: i64) -> Option<pb::CompactionRequest> {
+fn cut(request: pb::CompactionRequest, kept_from: i64, compacted: i64) -> Option<pb::CompactionRequest> {
     let wanted = request.revision;
-    if wanted <= compacted || wanted > current || wanted <= kept_from {
+    if wanted <= compacted || wanted <= kept_from {
         return Some(request);
     }
     (kept_from > compacted && kept_from > 0).then_some(pb::CompactionRequest { revision: kept_from, ..request })
@@ -85,7 +89,7 @@ mod tests {
     fn compactions_take_only_what_is_older() {
         let cut = |wanted, kept_from, compacted| {
             let request = pb::CompactionRequest { revision: wanted, physical: true };
-            super::cut(request, kept_from, compacted, 100).map(|request| request.revision)
+            super::cut(request, kept_from, compacted).map(|request| request.revision)
         };
         assert_eq!(cut(50, 80, -1), Some(50));
         assert_eq!(cut(80, 80, -1), Some(80));
@@ -93,7 +97,6 @@ mod tests {
         assert_eq!(cut(90, 80, 80), None);
         assert_eq!(cut(90, 0, -1), None);
         // Refused by the state machine, as without a retention.
-        assert_eq!(cut(101, 80, -1), Some(101));
         assert_eq!(cut(70, 80, 75), Some(70));
     }
 }
