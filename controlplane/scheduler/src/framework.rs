@@ -78,6 +78,11 @@ pub trait Judge: Send {
     fn is_outdated(&self) -> bool {
         false
     }
+
+    /// What the judge has counted depends on the nodes' taints: another judge has to be prepared when they change.
+    fn counts_by_taints(&self) -> bool {
+        false
+    }
 }
 
 /// Nodes with equal marks.

@@ -9,12 +9,14 @@ pub enum Change {
     Pod(Arc<PodInfo>, i64),
     /// What the node has, or who is expected there, is another; its labels and taints are the same.
     Node(Arc<str>),
+    /// The same, and the node has other taints: every new node loses one, and every silent node gets one.
+    Taints(Arc<str>),
 }
 
 /// The newest changes of a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
-    /// Changes of the cluster's shape: nodes that come and go, their labels and taints, namespaces. They are not told one by one.
+    /// Changes of the cluster's shape: nodes that come and go, their labels, namespaces. They are not told one by one.
     shapes: u64,
     /// How many changes were forgotten.
     forgotten: u64,

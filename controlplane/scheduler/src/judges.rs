@@ -44,6 +44,10 @@ impl Judges {
         self.0.iter().any(|seat| seat.judge.is_outdated())
     }
 
+    pub fn count_by_taints(&self) -> bool {
+        self.0.iter().any(|seat| seat.judge.counts_by_taints())
+    }
+
     /// What the first plugin says that refuses the node for what it is and for the pods on it.
     pub fn filter_alone(&self, node: &NodeInfo) -> Option<Refusal> {
         self.0.iter().find_map(|seat| seat.judge.filter(node))

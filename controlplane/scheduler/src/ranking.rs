@@ -101,7 +101,8 @@ impl Ranking {
                         touched.insert(pod.node());
                     }
                 }
-                Change::Node(node) => drop(touched.insert(node)),
+                Change::Taints(_) if self.judges.count_by_taints() => return false,
+                Change::Node(node) | Change::Taints(node) => drop(touched.insert(node)),
             }
         }
         self.read = snapshot.journal.position();

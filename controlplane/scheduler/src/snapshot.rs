@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::{
-    core::v1::{Node, Pod},
+    core::v1::{Node, Pod, Taint},
     policy::v1::PodDisruptionBudget,
 };
 use keelstone_client::Object;
@@ -86,10 +86,10 @@ impl Snapshot {
         info.set_node(Some(node.clone()));
         self.existing += usize::from(old.is_none());
         self.images.replace(old.as_deref(), Some(&node));
-        if old.is_some_and(|old| has_shape_of(&old, &node)) {
-            self.journal.note(Change::Node(name));
-        } else {
-            self.journal.note_shape();
+        match old.filter(|old| old.metadata.labels == node.metadata.labels) {
+            Some(old) if taints(&old) == taints(&node) => self.journal.note(Change::Node(name)),
+            Some(_) => self.journal.note(Change::Taints(name)),
+            None => self.journal.note_shape(),
         }
     }
 
@@ -186,8 +186,6 @@ impl Snapshot {
     }
 }
 
-/// The nodes have the same labels and taints.
-fn has_shape_of(old: &Node, new: &Node) -> bool {
-    let taints = |node: &Node| node.spec.as_ref().and_then(|spec| spec.taints.clone()).unwrap_or_default();
-    old.metadata.labels == new.metadata.labels && taints(old) == taints(new)
+fn taints(node: &Node) -> &[Taint] {
+    node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
 }

@@ -137,6 +137,10 @@ impl Judge for Judgement {
         }
     }
 
+    fn counts_by_taints(&self) -> bool {
+        self.required.iter().chain(&self.preferred).any(|constraint| constraint.honor_taints)
+    }
+
     fn compare(&self, groups: &[Group<'_>], _: &Snapshot) -> Vec<i64> {
         if self.preferred.is_empty() {
             return Vec::new();

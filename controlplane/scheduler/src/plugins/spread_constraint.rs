@@ -23,7 +23,7 @@ pub struct Constraint {
     pub max_skew: i64,
     pub min_domains: usize,
     honor_affinity: bool,
-    honor_taints: bool,
+    pub honor_taints: bool,
     selected: Arc<PodSelector>,
     /// The pod that is to be placed counts, too.
     pub counts_itself: bool,

@@ -57,4 +57,8 @@ impl Judge for OnlyScores {
     fn is_outdated(&self) -> bool {
         self.0.is_outdated()
     }
+
+    fn counts_by_taints(&self) -> bool {
+        self.0.counts_by_taints()
+    }
 }

@@ -23,6 +23,11 @@ fn pod(name: &str, shape: u8, node: Option<u8>) -> PodInfo {
         7 => json!({"affinity": {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
             {"weight": 7, "podAffinityTerm": near("b", zone)[0]}]}}}),
         8 => json!({"priority": 5}),
+        10 => {
+            let mut constraints = spread(zone, "DoNotSchedule");
+            constraints[0]["nodeTaintsPolicy"] = "Honor".into();
+            json!({"topologySpreadConstraints": constraints})
+        }
         _ => json!({"affinity": {"nodeAffinity": {required: {"nodeSelectorTerms": [
             {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]}}}}),
     };
@@ -50,6 +55,7 @@ fn node(name: u8, zone: u8, cpu: u8) -> Value {
 #[derive(Clone, Debug)]
 enum Step {
     SetNode(u8, u8, u8),
+    Taint(u8, Option<&'static str>),
     RemoveNode(u8),
     Run(u8, u8, u8),
     End(u8),
@@ -59,10 +65,12 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         2 => (0..6_u8, 0..4_u8, 1..5_u8).prop_map(|(name, zone, cpu)| Step::SetNode(name, zone, cpu)),
+        3 => (0..6_u8, 0..3_usize).prop_map(|(name, at)| Step::Taint(name, ["NoSchedule", "PreferNoSchedule"].get(at).copied())),
         1 => (0..6_u8).prop_map(Step::RemoveNode),
         2 => (0..9_u8, 0..9_u8, 0..6_u8).prop_map(|(name, shape, node)| Step::Run(name, shape, node)),
         2 => (0..9_u8).prop_map(Step::End),
         9 => (0..10_u8).prop_map(Step::Ask),
+        3 => Just(Step::Ask(10)),
     ]
 }
 
@@ -76,6 +84,12 @@ proptest! {
             match step {
                 Step::SetNode(name, zone, cpu) => {
                     snapshot.set_node(Arc::new(serde_json::from_value(node(name, zone, cpu)).unwrap()));
+                }
+                Step::Taint(name, effect) => {
+                    let Some(node) = snapshot.node(&format!("n{name}")).and_then(|info| info.node.clone()) else { continue };
+                    let mut node = json!(node);
+                    node["spec"] = json!({"taints": effect.map(|effect| [json!({"key": "k", "effect": effect})])});
+                    snapshot.set_node(Arc::new(serde_json::from_value(node).unwrap()));
                 }
                 Step::RemoveNode(name) => snapshot.remove_node(&format!("n{name}")),
                 Step::Run(name, shape, node) => snapshot.set_pod(pod(&format!("p{name}"), shape, Some(node)).pod),
