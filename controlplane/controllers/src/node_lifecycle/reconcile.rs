@@ -254,11 +254,12 @@ impl NodeLifecycle {
             }
         }
         let now = self.client.env().now();
-        for node in nodes {
-            let zone = zones::of(&node);
+        let mut decided = Vec::new();
+        for node in &nodes {
+            let zone = zones::of(node);
             let eviction = if suspended {
                 Eviction::Suspended
-            } else if wants_eviction(&node) {
+            } else if wants_eviction(node) {
                 let rate = counts.get(&zone).map_or(0.0, |count| count.rate(&rates));
                 match self.limiters.entry(zone).or_default().allow(now, rate) {
                     true => Eviction::Allowed,
@@ -267,8 +268,12 @@ impl NodeLifecycle {
             } else {
                 Eviction::Hold
             };
-            self.write_taints(&node, eviction).await;
+            decided.push((node, eviction));
         }
+        // Thousands of nodes may join at once, and take no pod until their taint is gone.
+        let writes: Vec<_> =
+            decided.into_iter().map(|(node, eviction)| self.write_taints(node, eviction).boxed()).collect();
+        stream::iter(writes).buffer_unordered(REQUESTS_PER_KEY_MAX).collect::<()>().await;
     }
 
     async fn write_taints(&self, node: &Node, eviction: Eviction) {
