@@ -12,13 +12,14 @@ pub struct Table {
     systems: Vec<&'static str>,
     rates: Vec<String>,
     figures: Vec<String>,
+    failures: Vec<String>,
     about: String,
 }
 
 impl Table {
     /// `about` says how it was measured.
     pub fn new(systems: Vec<&'static str>, about: String) -> Self {
-        Self { systems, rates: Vec::new(), figures: Vec::new(), about }
+        Self { systems, rates: Vec::new(), figures: Vec::new(), failures: Vec::new(), about }
     }
 
     /// Adds a row of requests; `samples` in the order of the systems.
@@ -35,6 +36,8 @@ impl Table {
         println!("{line}");
         for (system, sample) in self.systems.iter().zip(samples).filter(|(_, sample)| sample.failed > 0) {
             println!("  {system}: {} requests failed", sample.failed);
+            self.failures
+                .push(format!("- {name}: {} failed with {system}; the row counts only the others.", sample.failed));
         }
         self.rates.push(line);
     }
@@ -53,6 +56,9 @@ impl Table {
             text.push_str("\n| row | per second | p50 ms | p99 ms | servers' CPU us a request | resident MiB |\n");
             text.push_str("|---|---|---|---|---|---|\n");
             self.rates.iter().for_each(|line| text.push_str(&format!("{line}\n")));
+        }
+        if !self.failures.is_empty() {
+            text.push_str(&format!("\n{}\n", self.failures.join("\n")));
         }
         if !self.figures.is_empty() {
             text.push_str(&format!("\n| row | {order} = ratio |\n|---|---|\n"));

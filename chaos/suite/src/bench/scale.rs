@@ -48,6 +48,8 @@ pub async fn scale(keelstone: &Path, masters: u32, nodes: u32, pods: u32) -> Out
         let log = std::fs::File::create(cluster.dir.join("logs/hollow.log"))?;
         let mut hollow = Command::new(&cluster.keelstone);
         hollow.args(["hollow", "--nodes", &nodes.to_string(), "--kubeconfig"]).arg(cluster.kubeconfig_path());
+        // No container of these pods ends, and the nodes share their processors with the masters.
+        hollow.args(["--observe-every-ms", "60000"]);
         let hollow = hollow.stdin(Stdio::null()).stderr(log).kill_on_drop(true).spawn()?;
         let pid = hollow.id().unwrap_or(0);
         let connection = Connection::new(&Endpoint::new(&cluster.balancer()?)?);

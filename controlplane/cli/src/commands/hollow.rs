@@ -17,6 +17,8 @@ use crate::Failure;
 const FIRST_PODS: u32 = 100;
 const NODES_A_BYTE: u32 = 250;
 const NODES_MAX: i64 = 30_000;
+/// A node whose runtime was not asked for three minutes is not ready.
+const OBSERVE_MS_MAX: u64 = 60_000;
 
 #[derive(Args)]
 pub struct HollowArguments {
@@ -38,6 +40,9 @@ pub struct HollowArguments {
     /// The memory that each node offers.
     #[arg(long, default_value_t = 128 << 30)]
     memory_bytes: u64,
+    /// How often each node looks for containers that have ended, in milliseconds. With many pods, most of this process's time goes into it.
+    #[arg(long, default_value_t = OBSERVE_EVERY_MS, value_parser = clap::value_parser!(u64).range(1..=OBSERVE_MS_MAX))]
+    observe_every_ms: u64,
 }
 
 pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
@@ -82,7 +87,7 @@ fn config(arguments: &HollowArguments, number: u32, pods: &str) -> AgentConfig {
         lease_renew_period: Duration::from_secs(10),
         lease_duration_s: 40,
         server_tls: None,
-        clock: AgentClock { observe_every: Duration::from_millis(OBSERVE_EVERY_MS) },
+        clock: AgentClock { observe_every: Duration::from_millis(arguments.observe_every_ms) },
         settings: Settings::default(),
     }
 }
