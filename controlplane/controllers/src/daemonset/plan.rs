@@ -123,11 +123,11 @@ fn status(
     };
     let (mut updated, mut available) = (0, 0);
     for place in places {
-        if place.wanted == Wanted::Remove {
+        if place.wanted != Wanted::Run {
             status.number_misscheduled += i32::from(!place.pods.is_empty());
             continue;
         }
-        status.desired_number_scheduled += i32::from(place.wanted == Wanted::Run);
+        status.desired_number_scheduled += 1;
         // The newest one is what the node comes to.
         let Some(pod) = place.pods.iter().rev().max_by_key(|pod| (pods::is_ready(pod), is_new(pod))) else { continue };
         status.current_number_scheduled += 1;
@@ -209,6 +209,21 @@ mod tests {
         assert_eq!((plan.status.desired_number_scheduled, plan.status.number_ready), (3, 1));
         let plan = decide(&set, &nodes(1), &[pod(0, "new", true), pod(1, "new", true)]);
         assert_eq!((plan.create.len(), names(&plan.delete)), (0, vec!["p1new"]), "its node is gone");
+    }
+
+    #[test]
+    fn a_pod_on_a_node_that_takes_no_new_one_stays_and_counts_as_misscheduled() {
+        let tainted = json!({"metadata": {"name": "n1"}, "spec": {"taints": [{"key": "k", "effect": "NoSchedule"}]}});
+        let nodes = [nodes(1), vec![Arc::new(serde_json::from_value(tainted).unwrap())]].concat();
+        let plan = decide(&set(json!({"type": "OnDelete"})), &nodes, &[pod(0, "old", false), pod(1, "new", true)]);
+        assert!(plan.delete.is_empty());
+        let status = plan.status;
+        assert_eq!(
+            (status.desired_number_scheduled, status.current_number_scheduled, status.number_misscheduled),
+            (1, 1, 1)
+        );
+        // By these `kubectl rollout status` would take the update for done.
+        assert_eq!((status.updated_number_scheduled, status.number_available), (Some(0), Some(0)));
     }
 
     #[test]
