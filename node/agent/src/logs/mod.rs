@@ -95,7 +95,7 @@ pub fn stream(
     wish: LogWish,
     ended: impl Fn() -> bool + Send + 'static,
 ) -> std::io::Result<impl Stream<Item = std::io::Result<Bytes>> + Send> {
-    let mut reader = Reader::open(path, wish.tail_lines)?;
+    let mut reader = Reader::open(path, wish.tail_lines, wish.follow)?;
     let mut show = Show::of(&wish);
     let mut left = wish.limit_bytes.unwrap_or(u64::MAX);
     Ok(async_stream::stream! {
@@ -126,7 +126,7 @@ pub fn stream(
 /// # Errors
 /// If the file cannot be read.
 pub fn last_words(path: &Path, lines_max: usize, bytes_max: usize) -> std::io::Result<Vec<u8>> {
-    let mut reader = Reader::open(path, Some(lines_max))?;
+    let mut reader = Reader::open(path, Some(lines_max), false)?;
     let (mut show, mut text) = (Show::default(), Vec::new());
     while let Some(lines) = reader.more()? {
         lines.split(|b| *b == b'\n').for_each(|line| show.add(line, &mut text));
@@ -181,6 +181,15 @@ mod tests {
         );
         assert_eq!(last_words(&path, 3, 100).unwrap(), b"two-three\n\n");
         assert_eq!(last_words(&path, 3, 4).unwrap(), b"ee\n\n");
+        std::fs::remove_file(path).unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_tail_has_no_line_that_comes_while_it_is_read() {
+        let path = log("tail", &LINES[..1]);
+        let lines = stream(Env::os(), &path, LogWish { tail_lines: Some(1), ..LogWish::default() }, || false).unwrap();
+        write(&path, &LINES);
+        assert_eq!(lines.map(Result::unwrap).collect::<Vec<_>>().await, ["one\n"]);
         std::fs::remove_file(path).unwrap();
     }
 

@@ -15,28 +15,32 @@ pub struct Reader {
     file: File,
     /// The beginning of a line whose end has not come yet.
     rest: Vec<u8>,
+    /// How much more is read; `None` while the log is followed.
+    bytes_left: Option<u64>,
 }
 
 impl Reader {
-    /// Begins with the last so many lines, or with the first.
-    pub fn open(path: &Path, tail_lines: Option<usize>) -> Result<Self> {
+    /// Begins with the last so many lines, or with the first. Without `follow` it ends where the file ends now.
+    pub fn open(path: &Path, tail_lines: Option<usize>, follow: bool) -> Result<Self> {
         let mut file = File::open(path)?;
+        let length = file.seek(SeekFrom::End(0))?;
         let offset = match tail_lines {
-            Some(0) => file.seek(SeekFrom::End(0))?,
-            Some(lines) => tail_offset(&mut file, lines)?,
+            Some(0) => length,
+            Some(lines) => tail_offset(&mut file, length, lines)?,
             None => 0,
         };
         file.seek(SeekFrom::Start(offset))?;
-        Ok(Self { path: path.to_owned(), file, rest: Vec::new() })
+        Ok(Self { path: path.to_owned(), file, rest: Vec::new(), bytes_left: (!follow).then_some(length - offset) })
     }
 
     /// Whole lines that have come since the last call; `None` if there are no more now.
     pub fn more(&mut self) -> Result<Option<Vec<u8>>> {
         loop {
             // Asked before reading: once there is a new file, nothing more comes into the old one.
-            let rotated = self.is_rotated()?;
+            let rotated = self.bytes_left.is_none() && self.is_rotated()?;
             let mut piece = vec![0; READ_BYTES_MAX];
-            let length = self.file.read(&mut piece)?;
+            let length = (&self.file).take(self.bytes_left.unwrap_or(u64::MAX)).read(&mut piece)?;
+            self.bytes_left = self.bytes_left.map(|left| left - length as u64);
             self.rest.extend_from_slice(&piece[..length]);
             if let Some(end) = self.rest.iter().rposition(|b| *b == b'\n') {
                 let mut lines: Vec<u8> = self.rest.drain(..=end).collect();
@@ -60,8 +64,7 @@ impl Reader {
 }
 
 /// Where the last `lines` lines of a file begin, reading it from its end.
-fn tail_offset(file: &mut File, lines: usize) -> Result<u64> {
-    let length = file.seek(SeekFrom::End(0))?;
+fn tail_offset(file: &mut File, length: u64, lines: usize) -> Result<u64> {
     let (mut at, mut found) = (length, 0);
     let mut block = vec![0; READ_BYTES_MAX];
     while at > 0 {
