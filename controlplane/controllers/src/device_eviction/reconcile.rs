@@ -173,7 +173,11 @@ impl DeviceEviction {
                 return Ok(Action::Requeue(period - age));
             }
         }
-        let mut condition = status::condition(rule, self.count(rule), now);
+        let counts = self.count(rule);
+        if status::is_settled(rule, counts) {
+            return Ok(Action::Done);
+        }
+        let mut condition = status::condition(rule, counts, now);
         let is_going_on = condition.status == "True";
         if let Some(told) = told {
             // The time is that of the last change of anything.

@@ -67,3 +67,30 @@ pub fn told(rule: &DeviceTaintRule) -> Option<&Condition> {
     let conditions = rule.status.as_ref().and_then(|status| status.conditions.as_ref());
     conditions.into_iter().flatten().find(|condition| condition.type_ == CONDITION)
 }
+
+/// The rule has its last word already. A controller that starts later has counted no eviction, and must not tell that none has begun.
+pub fn is_settled(rule: &DeviceTaintRule, counts: Counts) -> bool {
+    let is_last = |told: &Condition| told.status == "False" && told.observed_generation == rule.metadata.generation;
+    let is_going_on = rule.spec.taint.effect == NO_EXECUTE && counts.pods > 0;
+    told(rule).is_some_and(is_last) && !is_going_on && counts.evicted == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_new_leader_leaves_a_completed_eviction_as_it_is() {
+        let rule = json!({"metadata": {"generation": 1}, "spec": {"taint": {"key": "k", "effect": NO_EXECUTE}}});
+        let mut rule: DeviceTaintRule = serde_json::from_value(rule).unwrap();
+        assert!(!is_settled(&rule, Counts::default()), "nothing is told yet");
+        let completed = condition(&rule, Counts { evicted: 2, ..Counts::default() }, Timestamp::UNIX_EPOCH);
+        rule.status.get_or_insert_default().conditions = Some(vec![completed]);
+        assert!(is_settled(&rule, Counts::default()));
+        assert!(!is_settled(&rule, Counts { pods: 1, ..Counts::default() }));
+        rule.metadata.generation = Some(2);
+        assert!(!is_settled(&rule, Counts::default()));
+    }
+}

@@ -76,6 +76,8 @@ impl Plan {
             Some(Plant::Overlooked(Defect::EarlyPermission)) => knobs.users = 1,
             Some(Plant::Overlooked(Defect::QuietForOld)) => knobs.retention_ms = RETENTION_MS,
             Some(Plant::Overlooked(Defect::LastingAlarm)) => (knobs.quota_kib, knobs.cut_after) = (SMALL_QUOTA_KIB, 1),
+            // The informer of pods has to lag.
+            Some(Plant::OfControllers(ControllerDefect::HastyDaemon)) => knobs.points_percent = 100,
             Some(Plant::OfControllers(ControllerDefect::SilentForGone)) => knobs.node_loss = 1,
             Some(Plant::OfControllers(ControllerDefect::UncountedMemory)) => {
                 (knobs.pod_cpu_millis, knobs.pod_memory_mib) = (LIGHT_POD_CPU_MILLIS, LARGE_POD_MEMORY_MIB);

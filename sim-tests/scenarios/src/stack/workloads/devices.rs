@@ -48,6 +48,10 @@ impl Workload for Devices {
             return Ok(Some(format!("{wanted} pods with devices are wanted: {status}, {claims} claims")));
         }
         let rule = user.api(RULES).get_opt(NAME).await?;
+        // The controller tells the end of an eviction some seconds after it.
+        if let Some(rule) = rule.as_ref().filter(|rule| rule.0["status"]["conditions"][0]["status"] != "False") {
+            return Ok(Some(format!("the rule that taints a device says {}", rule.0["status"])));
+        }
         let tainted = rule.map(|rule| rule.0["spec"]["deviceSelector"]["pool"].clone());
         let is_sound = |claim: &Value| {
             let pool = &claim["status"]["allocation"]["devices"]["results"][0]["pool"];
