@@ -142,7 +142,7 @@ fn check_block(block: &Value, path: &str, causes: &mut Causes) {
         let path = format!("{path}.except[{index}]");
         match range(except) {
             None => check::invalid(causes, &path, &except.into(), NO_CIDR),
-            Some(part) if !(whole.1 < part.1 && bits(whole.0) ^ bits(part.0) < 1 << (width(whole.0) - whole.1)) => {
+            Some(part) if !is_strictly_within(part, whole) => {
                 check::invalid(causes, &path, &except.into(), "must be a strict subset of `cidr`");
             }
             Some(_) => {}
@@ -167,12 +167,13 @@ fn width(address: IpAddr) -> u32 {
     }
 }
 
-/// The address as a number. Those of IPv4 and IPv6 are far apart.
-fn bits(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u128::from(u32::from(address)),
-        IpAddr::V6(address) => u128::from(address),
-    }
+fn is_strictly_within(part: (IpAddr, u32), whole: (IpAddr, u32)) -> bool {
+    let common_bits = match (part.0, whole.0) {
+        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+        _ => return false,
+    };
+    whole.1 < part.1 && whole.1 <= common_bits
 }
 
 #[cfg(test)]
@@ -204,8 +205,11 @@ mod tests {
         assert_eq!(from(json!({"podSelector": {}, "ipBlock": {"cidr": "10.0.0.0/8"}})).len(), 1);
         let block = |except: &str| from(json!({"ipBlock": {"cidr": "10.1.0.0/16", "except": [except]}}));
         assert_eq!(block("10.1.2.0/24"), [""; 0]);
-        for outside in ["10.2.0.0/24", "10.1.0.0/16", "10.0.0.0/8", "::1/128", "x"] {
+        for outside in ["10.2.0.0/24", "10.1.0.0/16", "10.0.0.0/8", "::1/128", "::a01:200/120", "x"] {
             assert_eq!(block(outside).len(), 1, "{outside}");
+        }
+        for (all, except) in [("0.0.0.0/0", "10.0.0.0/8"), ("::/0", "fd00::/8")] {
+            assert_eq!(from(json!({"ipBlock": {"cidr": all, "except": [except]}})), [""; 0], "{all}");
         }
     }
 
