@@ -243,6 +243,13 @@ mod tests {
     }
 
     #[test]
+    fn one_master_takes_the_agents_proxies_and_name_servers_of_5000_nodes() {
+        let mut counts = Counts::default();
+        assert!((0..OTHERS_CONNECTIONS_MAX).all(|ip| counts.take([address(ip)]).is_some()));
+        assert!((0..3 * 5000).all(|nth| counts.take([member(&(nth / 3).to_string())]).is_some()));
+    }
+
+    #[test]
     fn members_are_those_whom_the_cluster_needs() {
         for (name, groups, member) in [
             ("system:node:n1", &[NODES_GROUP][..], true),

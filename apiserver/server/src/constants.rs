@@ -57,8 +57,8 @@ pub const NEWCOMERS_MAX: usize = 1024;
 pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub const NEWCOMER_TIME_MIN: Duration = Duration::from_secs(2);
 /// Connections that are served at once, and those among them that are not of nodes, masters and the control plane. The
-/// requests on more are a 429.
-pub const CONNECTIONS_MAX: usize = 4096;
+/// requests on more are a 429. When the other masters are away, one master has the connections of all nodes.
+pub const CONNECTIONS_MAX: usize = 32_768;
 pub const OTHERS_CONNECTIONS_MAX: usize = 3072;
 /// Connections of one node, master or other part of the cluster; more count as those of others.
 pub const MEMBER_CONNECTIONS_MAX: usize = 256;

@@ -32,13 +32,10 @@ pub struct BalancerConfig {
 pub async fn run(env: Env, config: BalancerConfig) -> std::io::Result<()> {
     let tls = env.tls().client(&ClientTls { ca: config.ca, identity: None, alpn: vec!["http/1.1".into()] })?;
     let listener = env.net().bind(&config.listen).await?;
-    let mut all = BTreeMap::new();
+    let (sender, all) = watch::channel(config.masters.iter().map(|master| (master.clone(), Health::Dead)).collect());
     for master in &config.masters {
-        let (sender, receiver) = watch::channel(Health::Dead);
-        all.insert(master.clone(), receiver);
-        env.spawn(check_forever(env.clone(), tls.clone(), master.clone(), sender));
+        env.spawn(check_forever(env.clone(), tls.clone(), master.clone(), sender.clone()));
     }
-    let all = Arc::new(all);
     let mut turn = 0_usize;
     loop {
         let (io, _) = match listener.accept().await {
@@ -63,9 +60,9 @@ enum Health {
     Ready,
 }
 
-type Healths = BTreeMap<String, watch::Receiver<Health>>;
+type Healths = BTreeMap<String, Health>;
 
-async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, health: watch::Sender<Health>) {
+async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, all: watch::Sender<Healths>) {
     let mut failures = CHECK_FAILURES_MAX;
     loop {
         let check = probe::get(&env, &*tls, &master, "/readyz", Duration::from_millis(CHECK_TIMEOUT_MS)).await;
@@ -75,12 +72,11 @@ async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, hea
             (false, Ok(_)) => Health::Unready,
             (false, Err(_)) => Health::Dead,
         };
-        health.send_if_modified(|was| {
-            let changed = *was != now;
+        all.send_if_modified(|all| {
+            let changed = all.insert(master.clone(), now) != Some(now);
             if changed {
                 tracing::info!(%master, health = ?now, "a master's health changed");
             }
-            *was = now;
             changed
         });
         tokio::time::sleep(Duration::from_millis(CHECK_EVERY_MS)).await;
@@ -89,7 +85,7 @@ async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, hea
 
 /// The masters in the order in which they are tried: the healthiest first, equals in turn.
 fn order(all: &Healths, turn: usize) -> Vec<String> {
-    let mut order: Vec<(&String, Health)> = all.iter().map(|(master, health)| (master, *health.borrow())).collect();
+    let mut order: Vec<(&String, Health)> = all.iter().map(|(master, health)| (master, *health)).collect();
     let count = order.len().max(1);
     order.rotate_left(turn % count);
     order.sort_by_key(|(_, health)| std::cmp::Reverse(*health));
@@ -97,27 +93,28 @@ fn order(all: &Healths, turn: usize) -> Vec<String> {
 }
 
 /// Resolves once a connection to `master` is better cut.
-async fn outlived(all: &Healths, master: &str) {
-    loop {
+async fn outlived(mut all: watch::Receiver<Healths>, master: &str) {
+    // While all are dead there is nowhere better to go.
+    let is_worse = |all: &Healths| all.get(master) < all.values().max();
+    while all.wait_for(is_worse).await.is_ok() {
+        // Masters that recover together are not checked at the same moment.
         tokio::time::sleep(Duration::from_millis(CHECK_EVERY_MS)).await;
-        let own = all.get(master).map_or(Health::Dead, |h| *h.borrow());
-        let best = all.values().map(|h| *h.borrow()).max().unwrap_or(Health::Dead);
-        // While all are dead there is nowhere better to go.
-        if own < best {
+        if is_worse(&all.borrow()) {
             return;
         }
     }
 }
 
-async fn forward(env: Env, mut client: BoxedIo, all: Arc<Healths>, turn: usize) {
-    for master in order(&all, turn) {
+async fn forward(env: Env, mut client: BoxedIo, all: watch::Receiver<Healths>, turn: usize) {
+    let masters = order(&all.borrow(), turn);
+    for master in masters {
         let Ok((host, port)) = split(&master) else { continue };
         let connect = timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), env.net().connect(host, port)).await;
         let Ok(Ok(mut server)) = connect else { continue };
         tokio::select! {
             biased;
             _ = tokio::io::copy_bidirectional(&mut client, &mut server) => {}
-            () = outlived(&all, &master) => {}
+            () = outlived(all, &master) => {}
         }
         return;
     }
@@ -127,12 +124,23 @@ async fn forward(env: Env, mut client: BoxedIo, all: Arc<Healths>, turn: usize) 
 mod tests {
     use super::*;
 
+    fn healths(of_each: &[Health]) -> Healths {
+        ('a'..).zip(of_each).map(|(name, health)| (name.to_string(), *health)).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_is_cut_only_for_a_better_master() {
+        let (sender, all) = watch::channel(healths(&[Health::Ready, Health::Ready]));
+        let mut cut = std::pin::pin!(outlived(all, "a"));
+        for (other, is_cut) in [(Health::Dead, false), (Health::Unready, true)] {
+            sender.send_replace(healths(&[Health::Dead, other]));
+            assert_eq!(timeout(Duration::from_secs(1), &mut cut).await.is_ok(), is_cut);
+        }
+    }
+
     #[test]
     fn the_healthiest_come_first_and_equals_take_turns() {
-        let senders: Vec<_> =
-            [Health::Unready, Health::Ready, Health::Dead, Health::Ready].into_iter().map(watch::channel).collect();
-        let names = ["a", "b", "c", "d"];
-        let all: Healths = names.iter().zip(&senders).map(|(name, (_, r))| ((*name).to_owned(), r.clone())).collect();
+        let all = healths(&[Health::Unready, Health::Ready, Health::Dead, Health::Ready]);
         assert_eq!(order(&all, 0), ["b", "d", "a", "c"]);
         assert_eq!(order(&all, 2), ["d", "b", "a", "c"]);
     }

@@ -32,6 +32,7 @@ mod plugins;
 pub mod pod;
 mod probes;
 mod resize;
+mod retry;
 pub mod runtime;
 mod server;
 mod shutdown;

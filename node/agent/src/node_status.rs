@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use k8s_openapi::{
@@ -26,6 +25,7 @@ use crate::{
     constants::{NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
     eviction::signals::Condition,
     offer::{self, HugePages},
+    retry::Retry,
     volumes::provisioned,
 };
 
@@ -34,16 +34,17 @@ const CLAIMS: &str = "keelstone.io/volumes";
 /// Says that a controller attaches the node's volumes, not the node itself.
 const ATTACHED_BY_CONTROLLER: &str = "volumes.kubernetes.io/controller-managed-attach-detach";
 const LEASE_NAMESPACE: &str = "kube-node-lease";
-const RETRY: Duration = Duration::from_millis(500);
 /// Sizes that processors have.
 const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
 
 /// Registers the node, then tells its status at least once in each period.
 pub async fn report_forever(shared: Arc<Shared>) {
+    let period = shared.config.status_period;
+    let mut retry = Retry::within(period);
     loop {
-        let period = shared.config.status_period;
         match report(&shared).await {
             Ok(()) => {
+                retry = Retry::within(period);
                 // A volume that is to be mounted waits until the API knows.
                 tokio::select! {
                     biased;
@@ -54,7 +55,7 @@ pub async fn report_forever(shared: Arc<Shared>) {
             }
             Err(error) => {
                 tracing::debug!(%error, "node status not written");
-                tokio::time::sleep(RETRY.min(period)).await;
+                tokio::time::sleep(retry.pause(&shared.env)).await;
             }
         }
     }
@@ -285,16 +286,17 @@ fn os_image(release: &str) -> String {
 
 /// Renews the node's lease; the control plane takes a lease that is too old for a dead node.
 pub async fn renew_lease_forever(shared: Arc<Shared>) {
-    let mut written = None;
+    let period = shared.config.lease_renew_period;
+    let (mut written, mut retry) = (None, Retry::within(period));
     loop {
         let pause = match renew(&shared, written.take()).await {
             Ok(lease) => {
-                written = Some(lease);
-                shared.config.lease_renew_period
+                (written, retry) = (Some(lease), Retry::within(period));
+                period
             }
             Err(error) => {
                 tracing::debug!(%error, "node lease not renewed");
-                RETRY.min(shared.config.lease_renew_period)
+                retry.pause(&shared.env)
             }
         };
         tokio::time::sleep(pause).await;

@@ -96,7 +96,7 @@ impl TcpTransport {
     }
 
     /// The same for a client of which a cluster has thousands: it pings and probes its master `patience` times as seldom, waits as
-    /// many times as long for the answer, and so leaves a failed master later.
+    /// many times as long for the answer and for a new connection, and so leaves a failed master later.
     ///
     /// # Errors
     /// As [`TcpTransport::new`].
@@ -124,8 +124,10 @@ impl TcpTransport {
                 Some(value)
             }
         };
+        // When thousands connect at once, a handshake that is given up and begun again only adds to the master's work.
+        let connect_timeout = options.connect_timeout * patience;
         let masters = options.addresses.iter().map(|address| {
-            Master::new(env, address, tls.clone(), options.http2_plain, options.connect_timeout, patience)
+            Master::new(env, address, tls.clone(), options.http2_plain, connect_timeout, patience)
                 .map(Arc::new)
                 .ok_or_else(|| invalid(format!("not an address of the form host:port: {address:?}")))
         });

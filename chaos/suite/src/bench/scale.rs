@@ -26,6 +26,8 @@ const STEP_MAX: Duration = Duration::from_secs(1_800);
 /// After the last step, until the masters count as at rest, and how long they are watched then.
 const REST: Duration = Duration::from_secs(15);
 const WATCHED: Duration = Duration::from_secs(30);
+/// Between two looks. After a slow one the pause is longer: a list of 5,000 nodes costs as much as many pods.
+const LOOK_PAUSE_MIN: Duration = Duration::from_millis(500);
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
 
 /// What the masters and the nodes have used so far.
@@ -127,6 +129,7 @@ impl Scale {
         let connection = &mut self.connection;
         let (begun, count) = (Instant::now(), &count);
         loop {
+            let asked = Instant::now();
             let (seen, wanted) = match connection.get(path, STEP_MAX).await.success() {
                 Ok(value) => count(&value),
                 Err(why) if begun.elapsed() > STEP_MAX => return Err(Failure::Broken(why)),
@@ -138,7 +141,7 @@ impl Scale {
             if begun.elapsed() > STEP_MAX {
                 return Err(Failure::broken(format!("{what}: {seen} of {wanted} after {STEP_MAX:?}")));
             }
-            sleep(Duration::from_millis(500)).await;
+            sleep(LOOK_PAUSE_MIN.max(asked.elapsed())).await;
         }
     }
 

@@ -17,12 +17,14 @@ use crate::Failure;
 const FIRST_PODS: u32 = 100;
 const NODES_A_BYTE: u32 = 250;
 const NODES_MAX: i64 = 30_000;
+/// All nodes show one certificate from one address, for which a master has about twice this number of connections.
+const CLIENTS_MAX: u32 = 1_000;
 /// A node whose runtime was not asked for three minutes is not ready.
 const OBSERVE_MS_MAX: u64 = 60_000;
 
 #[derive(Args)]
 pub struct HollowArguments {
-    /// How many nodes there are.
+    /// How many nodes there are. Up to 1,000 have connections of their own; more share them.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=NODES_MAX))]
     nodes: u32,
     /// How the names of the nodes begin.
@@ -47,13 +49,15 @@ pub struct HollowArguments {
 
 pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
     let (env, credentials) = (Env::os(), credentials(&arguments.kubeconfig)?);
-    let mut agents = Vec::new();
+    let (mut agents, mut clients) = (Vec::new(), Vec::new());
     for number in 0..arguments.nodes {
         let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
         let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
         let config = config(&arguments, number, &pods);
-        // Each has connections of its own, as if it were a machine.
-        let client = credentials.agent_client(&env, config.lease_renew_period)?;
+        if number < CLIENTS_MAX {
+            clients.push(credentials.agent_client(&env, config.lease_renew_period)?);
+        }
+        let client = clients[(number % CLIENTS_MAX) as usize].clone();
         agents.push(Agent::start(env.clone(), config, client, runtime).await?);
     }
     tracing::info!(nodes = arguments.nodes, "the nodes pretend to run pods");
