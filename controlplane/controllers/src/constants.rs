@@ -81,3 +81,7 @@ pub const MIGRATION_PAGE_OBJECTS: u32 = 500;
 pub const MIGRATION_RESOURCE_WAIT_S: u64 = 60;
 /// The pods' range is cut into at most 2 to the power of this number of parts.
 pub const NODE_RANGE_BITS_MAX: u8 = 16;
+/// A token that was made automatically is refused when nobody has used it for more than this time, and deleted after as long again.
+pub const UNUSED_TOKEN_DAYS: i64 = 365;
+/// Such a token is looked at once in this time.
+pub const UNUSED_TOKEN_LOOK_S: u64 = 24 * 60 * 60;

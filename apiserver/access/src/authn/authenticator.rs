@@ -3,7 +3,11 @@ use std::sync::Arc;
 use keelstone_env::Identity;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 
-use super::{bootstrap_token, secret_token, Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook};
+use super::{
+    bootstrap_token, secret_token,
+    token_use::{Day, TokenUses},
+    Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook,
+};
 use crate::{user::ANONYMOUS, Lister, User};
 
 /// What an [`Authenticator`] accepts.
@@ -21,11 +25,12 @@ pub struct Authenticator {
     issuers: Option<Arc<Issuers>>,
     webhook: Option<TokenWebhook>,
     bootstrap_tokens: bool,
+    uses: TokenUses,
 }
 
 impl Authenticator {
     pub fn new(config: AuthnConfig, lister: Arc<dyn Lister>) -> Self {
-        Self { config, lister, issuers: None, webhook: None, bootstrap_tokens: false }
+        Self { config, lister, issuers: None, webhook: None, bootstrap_tokens: false, uses: TokenUses::default() }
     }
 
     /// Accepts the tokens of these issuers as well.
@@ -44,6 +49,11 @@ impl Authenticator {
     #[must_use]
     pub fn with_bootstrap_tokens(self, accepted: bool) -> Self {
         Self { bootstrap_tokens: accepted, ..self }
+    }
+
+    /// The uses of tokens in Secrets that are still to be recorded.
+    pub fn uses(&self) -> &TokenUses {
+        &self.uses
     }
 
     pub fn issuers(&self) -> Option<Arc<Issuers>> {
@@ -128,7 +138,8 @@ impl Authenticator {
             found = bootstrap_token::authenticate(token, &*self.lister, now_s);
         }
         if found.is_none() {
-            found = secret_token::authenticate(&self.config.issuer.keys, token, &self.lister).await?;
+            let used = |secret: &serde_json::Value| self.uses.note(secret, Day::of(now_s));
+            found = secret_token::authenticate(&self.config.issuer.keys, token, &self.lister, used).await?;
         }
         if let (None, Some(issuers)) = (&found, &self.issuers) {
             let known = issuers.authenticate(token, now_s).await;

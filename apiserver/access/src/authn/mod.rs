@@ -10,6 +10,7 @@ mod secret_token;
 mod service_account;
 mod static_tokens;
 mod token_key;
+pub mod token_use;
 mod webhook;
 
 pub use authenticator::{Authenticator, AuthnConfig};

@@ -7,11 +7,10 @@ use keelstone_machinery::meta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{secret_text, service_account::check_alive, BoundObject, TokenError, TokenKeys};
+use super::{secret_text, service_account::check_alive, token_use::INVALID_SINCE, BoundObject, TokenError, TokenKeys};
 use crate::{Lister, User};
 
 const ISSUER: &str = "kubernetes/serviceaccount";
-const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
 
 /// Other programs read these claims by their names, Vault for example.
 #[derive(Deserialize, Serialize)]
@@ -19,6 +18,8 @@ struct Claims {
     iss: String,
     sub: String,
     /// The Secret's uid. Signatures are deterministic: without it, a new Secret of the same name would revive a revoked token.
+    /// Tokens that Kubernetes has made lack it.
+    #[serde(default)]
     jti: String,
     #[serde(rename = "kubernetes.io/serviceaccount/namespace")]
     namespace: String,
@@ -43,11 +44,12 @@ pub fn secret_token(keys: &TokenKeys, namespace: &str, account: BoundObject, sec
     })
 }
 
-/// The user of such a token; `None` for a token of another kind.
+/// The user of such a token; `None` for a token of another kind. `used` is given the Secret that holds it.
 pub(super) async fn authenticate(
     keys: &TokenKeys,
     token: &str,
     lister: &Arc<dyn Lister>,
+    used: impl Fn(&Value),
 ) -> Result<Option<User>, TokenError> {
     let Claims { namespace, secret, account, account_uid, .. } =
         match keys.verify_any(token, |claims: &Claims| claims.iss == ISSUER) {
@@ -55,8 +57,12 @@ pub(super) async fn authenticate(
             claims => claims?,
         };
     let holds_token = |secret: &Value| {
-        let is_revoked = meta::deletion_timestamp(secret).is_some() || meta::label(secret, INVALID_SINCE).is_some();
-        !is_revoked && secret_text(secret, "token") == token
+        let is_there = meta::deletion_timestamp(secret).is_none() && secret_text(secret, "token") == token;
+        if is_there {
+            // Also a refused use: it shows that somebody still needs the token.
+            used(secret);
+        }
+        is_there && meta::label(secret, INVALID_SINCE).is_none()
     };
     if !lister.get("", "secrets", &namespace, &secret).is_some_and(|secret| holds_token(&secret)) {
         let newest = lister.get_fresh("", "secrets", &namespace, &secret).await.map_err(TokenError::Unchecked)?;

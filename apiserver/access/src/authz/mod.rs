@@ -16,6 +16,6 @@ pub use bootstrap::{bootstrap_objects, BootstrapObject};
 pub use config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig, WebhookFlags};
 pub use decision::Decision;
 pub(crate) use escalation::is_only_for_collector;
-pub use node::NodeAuthorizer;
+pub use node::{references::secrets as secrets_of_pod, NodeAuthorizer};
 pub use rbac::Rbac;
 pub use rule::PolicyRule;

@@ -9,6 +9,7 @@ mod identity;
 mod node_services;
 mod objects;
 mod storage;
+mod token_uses;
 
 use std::sync::{atomic::Ordering, Arc};
 
@@ -31,7 +32,11 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     let caller = ApiCaller::new(LocalService::new(state.clone(), User::api_server()));
     let work = async {
         first_start(&state, &caller).await;
-        tokio::join!(repair_loop(&state, &caller), identity_loop(&state, &caller));
+        tokio::join!(
+            repair_loop(&state, &caller),
+            identity_loop(&state, &caller),
+            token_uses::record_forever(&state, &caller)
+        );
     };
     tokio::select! {
         biased;
@@ -40,9 +45,14 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     }
 }
 
+async fn ensure(state: &State, caller: &ApiCaller) -> ApiResult<()> {
+    objects::ensure(caller, &state.config).await?;
+    token_uses::announce(state, caller).await
+}
+
 async fn first_start(state: &State, caller: &ApiCaller) {
     loop {
-        match objects::ensure(caller, &state.config).await {
+        match ensure(state, caller).await {
             Ok(()) => break,
             Err(error) => tracing::info!(%error, "the cluster's first objects cannot be written yet"),
         }
@@ -58,7 +68,7 @@ async fn repair_loop(state: &State, caller: &ApiCaller) {
             tracing::info!(%error, "the repair of addresses and ports was put off");
         }
         tokio::time::sleep(REPAIR_INTERVAL).await;
-        if let Err(error) = objects::ensure(caller, &state.config).await {
+        if let Err(error) = ensure(state, caller).await {
             tracing::info!(%error, "the cluster's first objects cannot be checked now");
         }
     }

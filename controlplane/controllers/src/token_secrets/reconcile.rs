@@ -1,12 +1,24 @@
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
-use keelstone_access::authn::{secret_token, BoundObject, TokenKeys};
-use keelstone_client::{Client, DeleteOptions, Informer, InformerOptions, Object, Store};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
+use keelstone_access::{
+    authn::{
+        secret_token,
+        token_use::{Day, INVALID_SINCE, TRACKING},
+        BoundObject, TokenKeys,
+    },
+    authz::secrets_of_pod,
+};
+use keelstone_client::{Client, ClientResult, DeleteOptions, Informer, InformerOptions, ListOptions, Object, Store};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use serde_json::json;
 
-use super::plan::{account_name, belongs_to, filled};
+use super::{
+    plan::{account_name, belongs_to, filled},
+    unused::{self, Step},
+};
+use crate::constants::UNUSED_TOKEN_LOOK_S;
 
 /// Keeps the Secrets that hold tokens of service accounts.
 pub struct TokenSecrets {
@@ -34,6 +46,29 @@ impl TokenSecrets {
             all.iter().filter(|secret| account_name(secret) == account.name()).map(|secret| secret.key()).collect()
         })
     }
+
+    /// Invalidates or deletes an automatic token if it is unused. That is rare, so no cache is kept for it.
+    async fn clean(&self, secret: &Secret) -> ClientResult<()> {
+        let tracking = self.client.namespaced::<ConfigMap>("kube-system").get_opt(TRACKING).await?;
+        let since = tracking.and_then(|map| Day::parse(map.data?.get("since")?));
+        let today = Day::of(self.client.env().unix_time_s());
+        let Some(step) = since.and_then(|since| unused::plan(secret, since, today)) else { return Ok(()) };
+        let pods = self.client.namespaced::<Pod>(secret.namespace()).list_all(&ListOptions::default()).await?;
+        if pods.items.iter().any(|pod| secrets_of_pod(&json!(pod)).any(|name| name == secret.name())) {
+            return Ok(());
+        }
+        let api = self.client.namespaced::<Secret>(secret.namespace());
+        match step {
+            Step::Invalidate => {
+                let mut invalid = secret.clone();
+                invalid.metadata.labels.get_or_insert_default().insert(INVALID_SINCE.into(), today.to_string());
+                api.update(&invalid).await?;
+            }
+            Step::Delete => drop(api.delete(secret.name(), &DeleteOptions::unchanged(secret)).await?),
+        }
+        tracing::info!(secret = secret.key(), ?step, "nobody has used this Secret's token for a year");
+        Ok(())
+    }
 }
 
 fn bound(object: &impl Object) -> BoundObject {
@@ -57,8 +92,14 @@ impl Reconciler for TokenSecrets {
         let written = match account.filter(|account| belongs_to(&secret, account)) {
             Some(account) => {
                 let token = || secret_token(&self.keys, namespace, bound(&account), bound(&*secret));
-                let Some(filled) = filled(&secret, &account, &self.root_ca, &token) else { return Ok(Action::Done) };
-                api.update(&filled).await.map(drop)
+                match filled(&secret, &account, &self.root_ca, &token) {
+                    Some(filled) => api.update(&filled).await.map(drop),
+                    None if unused::is_automatic(&secret, &account) => {
+                        self.clean(&secret).await?;
+                        return Ok(Action::Requeue(Duration::from_secs(UNUSED_TOKEN_LOOK_S)));
+                    }
+                    None => Ok(()),
+                }
             }
             None => api.delete(secret.name(), &DeleteOptions::unchanged(&*secret)).await.map(drop),
         };

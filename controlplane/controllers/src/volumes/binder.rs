@@ -220,7 +220,10 @@ impl Reconciler for ClaimBinder {
             name => self.volumes.get(name).into_iter().collect(),
         };
         match claim::plan(&claim, &volumes, self.classes.get(class_of(&claim)).as_deref()) {
-            Step::Bind(volume) => self.bind(claim, &volume).await?,
+            Step::Bind(volume) => {
+                self.say(&claim, claim::growth(&claim, &volume));
+                self.bind(claim, &volume).await?;
+            }
             Step::MakeFolder(node) => self.make_folder(&claim, &node).await?,
             Step::Ask(provisioner) => self.ask(&claim, &provisioner).await?,
             Step::Lose(why) if !self.lose(&claim, why).await? => {

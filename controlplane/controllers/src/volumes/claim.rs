@@ -6,8 +6,8 @@ use k8s_openapi::api::{
 };
 use keelstone_client::Object;
 use keelstone_runtime::claims::{
-    best, class_of, is_reserved_for, serves, volume_of, waits_for_pod, FOLDER_PROVISIONER, NO_PROVISIONER,
-    SELECTED_NODE,
+    best, capacity, class_of, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted, FOLDER_PROVISIONER,
+    NO_PROVISIONER, SELECTED_NODE,
 };
 
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
@@ -83,6 +83,16 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         }
         (other, _) => Step::Ask(other.to_owned()),
     }
+}
+
+/// The event for a bound claim that asks for more than its volume has. Only a storage driver's resizer can grow a volume.
+pub fn growth(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> Reason {
+    if !is_bound(claim) || wanted(claim) <= capacity(volume) {
+        return Reason::default();
+    }
+    let is_of_driver = volume.spec.as_ref().is_some_and(|spec| spec.csi.is_some());
+    let waiting = Reason::normal("ExternalExpanding", "waiting for an external controller to expand this PVC");
+    Reason { is_fault: !is_of_driver, ..waiting }
 }
 
 /// The claim names its volume already.
@@ -166,6 +176,18 @@ mod tests {
         assert_eq!(said(&plan(&new, &[], None)), "ProvisioningFailed");
         let kept = [volume(json!({"namespace": "x", "name": "data"}))];
         assert_eq!(said(&plan(&new, &kept, Some(&waiting))), "bind", "whoever made the volume has decided");
+    }
+
+    #[test]
+    fn a_claim_that_has_grown_says_what_it_waits_for() {
+        let mut volume = (*volume(Value::Null)).clone();
+        let mut claim = claim(json!({BIND_COMPLETED: "yes"}), "pv");
+        claim.status.get_or_insert_default().phase = Some("Bound".into());
+        assert_eq!(growth(&claim, &volume), Reason::default());
+        volume.spec = serde_json::from_value(json!({"capacity": {"storage": "1G"}})).unwrap();
+        assert!(growth(&claim, &volume).is_fault, "nobody grows a volume without a driver");
+        volume.spec.get_or_insert_default().csi = Some(Default::default());
+        assert!(matches!(growth(&claim, &volume), Reason { is_fault: false, reason: "ExternalExpanding", .. }));
     }
 
     #[test]

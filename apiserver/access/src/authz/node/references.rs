@@ -41,7 +41,8 @@ pub(crate) fn service_account(pod: &Value) -> Option<&str> {
     text(pod, "/spec/serviceAccountName").or_else(|| text(pod, "/spec/serviceAccount"))
 }
 
-pub(crate) fn secrets(pod: &Value) -> impl Iterator<Item = &str> {
+/// The names of the Secrets that a pod reads.
+pub fn secrets(pod: &Value) -> impl Iterator<Item = &str> {
     let of_volumes = items(pod, "/spec/volumes").flat_map(|v| SECRETS_OF_VOLUMES.iter().filter_map(|p| text(v, p)));
     items(pod, "/spec/imagePullSecrets")
         .filter_map(|reference| text(reference, "/name"))
