@@ -48,8 +48,7 @@ impl NodeInfo {
     }
 
     pub fn taints(&self) -> &[Taint] {
-        let spec = self.node.as_ref().and_then(|n| n.spec.as_ref());
-        spec.and_then(|s| s.taints.as_deref()).unwrap_or_default()
+        self.node.as_deref().map(crate::snapshot::taints).unwrap_or_default()
     }
 
     pub fn is_unschedulable(&self) -> bool {

@@ -186,6 +186,6 @@ impl Snapshot {
     }
 }
 
-fn taints(node: &Node) -> &[Taint] {
+pub(crate) fn taints(node: &Node) -> &[Taint] {
     node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
 }

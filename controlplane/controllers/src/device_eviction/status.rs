@@ -26,8 +26,12 @@ fn several(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
+fn is_going_on(rule: &DeviceTaintRule, counts: Counts) -> bool {
+    rule.spec.taint.effect == NO_EXECUTE && counts.pods > 0
+}
+
 pub fn condition(rule: &DeviceTaintRule, counts: Counts, now: Timestamp) -> Condition {
-    let (pods, is_going_on) = (counts.pods, rule.spec.taint.effect == NO_EXECUTE && counts.pods > 0);
+    let (pods, is_going_on) = (counts.pods, is_going_on(rule, counts));
     let places = several(counts.namespaces, "namespace", "different namespaces");
     let (reason, mut message) = match rule.spec.taint.effect.as_str() {
         NO_EXECUTE if is_going_on => {
@@ -71,8 +75,7 @@ pub fn told(rule: &DeviceTaintRule) -> Option<&Condition> {
 /// The rule has its last word already. A controller that starts later has counted no eviction, and must not tell that none has begun.
 pub fn is_settled(rule: &DeviceTaintRule, counts: Counts) -> bool {
     let is_last = |told: &Condition| told.status == "False" && told.observed_generation == rule.metadata.generation;
-    let is_going_on = rule.spec.taint.effect == NO_EXECUTE && counts.pods > 0;
-    told(rule).is_some_and(is_last) && !is_going_on && counts.evicted == 0
+    told(rule).is_some_and(is_last) && !is_going_on(rule, counts) && counts.evicted == 0
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::{
 use futures::{future::BoxFuture, stream, FutureExt, StreamExt};
 use k8s_openapi::api::{
     coordination::v1::Lease,
-    core::v1::{Node, Pod},
+    core::v1::{Node, Pod, Taint},
 };
 use keelstone_client::{
     CancellationToken, Client, ClientError, ClientResult, EventRecorder, EventType, Object, ObjectRef, Patch,
@@ -135,7 +135,9 @@ impl NodeLifecycle {
             self.evict().await;
         } else {
             let eviction = if self.suspended { Eviction::Suspended } else { Eviction::Hold };
-            self.write_taints(node, eviction).await;
+            if let Some(taints) = plan::taints(node, eviction, clock::now(self.client.env())) {
+                self.write_taints(node, taints).await;
+            }
         }
         let was_ready = old.is_some_and(|old| plan::ready(old) == Ready::True);
         if was_ready && plan::ready(node) == Ready::False {
@@ -268,16 +270,15 @@ impl NodeLifecycle {
             } else {
                 Eviction::Hold
             };
-            decided.push((node, eviction));
+            decided.extend(plan::taints(node, eviction, clock::now(self.client.env())).map(|taints| (node, taints)));
         }
         // Thousands of nodes may join at once, and take no pod until their taint is gone.
         let writes: Vec<_> =
-            decided.into_iter().map(|(node, eviction)| self.write_taints(node, eviction).boxed()).collect();
+            decided.into_iter().map(|(node, taints)| self.write_taints(node, taints).boxed()).collect();
         stream::iter(writes).buffer_unordered(REQUESTS_PER_KEY_MAX).collect::<()>().await;
     }
 
-    async fn write_taints(&self, node: &Node, eviction: Eviction) {
-        let Some(taints) = plan::taints(node, eviction, clock::now(self.client.env())) else { return };
+    async fn write_taints(&self, node: &Node, taints: Vec<Taint>) {
         let taints = if taints.is_empty() { Value::Null } else { json!(taints) };
         let patch = Patch::Merge(json!({
             "metadata": {"uid": node.uid(), "resourceVersion": node.resource_version()}, "spec": {"taints": taints},
