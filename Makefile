@@ -16,7 +16,7 @@ BIN := $(CARGO_TARGET_DIR)/debug
 # Builds RocksDB's library if it is not there, and tells cargo where it is.
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
+.PHONY: real-short nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -59,8 +59,13 @@ demo: build-chaos ## loses a master, a quorum and workers of that cluster, and s
 # COMPLETE=1 fails where a test or a target leaves something out; without it, that is only said.
 export COMPLETE ?=
 
-test: build lint unit sim-short e2e chaos-short ## all that CI runs (COMPLETE=1: nothing may be left out)
+# Simulations only compute, and real processes under faults mostly wait: they run at the same time.
+test: build lint unit ## all that CI runs (COMPLETE=1: nothing may be left out)
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=recurse sim-short real-short
 	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
+
+real-short:
+	@$(MAKE) --no-print-directory --jobs=1 e2e chaos-short
 
 nightly: sim madsim differential bugs chaos e2e-long ## what takes longer than make test
 	@echo "all of it passed"
@@ -84,7 +89,7 @@ SIM := nice $(BIN)/keelstone-sim
 sim: build-sim ## the CI set of simulations: 60 mixed seeds, 10 twice with equal hashes; every fault point, sight and kind of fault occurs
 	$(SIM) --seeds $(SEEDS) --twice-first 10 --jobs 2 --demand-all
 
-sim-short: build-sim ## five minutes of simulations, as `make test` runs them
+sim-short: build-sim ## four minutes of simulations, as `make test` runs them
 	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 240
 
 # What runs long has a build of its own, optimised like a release but for our assertions and fault points.
