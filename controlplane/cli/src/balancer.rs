@@ -16,7 +16,7 @@ const CHECK_TIMEOUT_MS: u64 = 600;
 const CHECK_FAILURES_MAX: u32 = 2;
 const CONNECT_TIMEOUT_MS: u64 = 500;
 
-/// What the balancer needs to know.
+/// The settings of the balancer.
 pub struct BalancerConfig {
     pub listen: String,
     /// `host:port` of each master's API server.
@@ -51,7 +51,7 @@ pub async fn run(env: Env, config: BalancerConfig) -> std::io::Result<()> {
     }
 }
 
-/// What a master's last checks said; better is greater.
+/// The result of a master's last checks; better is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Health {
     Dead,

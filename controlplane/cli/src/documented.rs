@@ -1,4 +1,4 @@
-//! The manual and `--help` say the same: every flag has a help text, and those of masters and agents a row with their
+//! The manual and `--help` agree: every flag has a help text, and each flag of masters and agents has a row with its
 //! default in docs/operating.md.
 
 use clap::{Arg, Command, CommandFactory};

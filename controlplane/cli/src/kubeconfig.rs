@@ -43,7 +43,8 @@ impl Kubeconfig<'_> {
     }
 }
 
-/// What a component needs of a kubeconfig: addresses of all clusters in it, and the current user's credentials.
+/// The parts of a kubeconfig that a component needs: addresses of all clusters in it, and the current user's
+/// credentials.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     /// `host:port`, the current context's first.

@@ -29,7 +29,7 @@ pub enum PkiError {
     Io { path: PathBuf, source: io::Error },
 }
 
-/// Whose signature a certificate has.
+/// The authority that signs a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authority {
     Api,
@@ -46,7 +46,7 @@ impl Authority {
     }
 }
 
-/// What a certificate is for.
+/// The subject of a certificate.
 pub struct Subject<'a> {
     pub authority: Authority,
     pub file: &'a str,

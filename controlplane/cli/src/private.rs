@@ -19,7 +19,7 @@ pub fn folder(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
-        // It belongs to another user, who let this one in on purpose: the process still has to start.
+        // The folder belongs to another user, who let this one in on purpose: the process still has to start.
         tracing::warn!(path = %path.display(), %error, "other users may read this folder; it should have mode 0700");
     }
     Ok(())

@@ -173,7 +173,7 @@ async fn backups_are_made_checked_and_restored() {
     assert_eq!(get(&three[2].kv().await).await.1, b"of three");
     drop(running);
 
-    // What etcd's users bring keeps its revisions.
+    // A snapshot that etcd's users import keeps its revisions.
     let moved = Place::new(dir.path(), "moved");
     ok(&["store", "import", &snapshot, "--data-dir", moved.data(), "--initial-cluster", &moved.cluster]);
     let (imported, kv) = moved.start(&[]).await;

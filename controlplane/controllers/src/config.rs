@@ -4,14 +4,14 @@ use crate::{
     load_balancer::LoadBalancerConfig, node_ipam::PodRange, node_lifecycle::NodeLifecycleConfig, pod_gc::PodGcConfig,
 };
 
-/// What can be chosen about the controllers; the defaults are those of Kubernetes.
+/// The settings of the controllers; the defaults are those of Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ControllersConfig {
     pub node_lifecycle: NodeLifecycleConfig,
     pub pod_gc: PodGcConfig,
     /// PEM text of the certificates that verify the API server; published in each namespace unless empty.
     pub root_ca: String,
-    /// What signs certificates for nodes and users; without it none are signed.
+    /// The authority that signs certificates for nodes and users; without it none are signed.
     pub authority: Option<AuthorityFiles>,
     pub load_balancer: LoadBalancerConfig,
     /// Without it, Secrets that ask for a service account's token stay empty.

@@ -63,7 +63,7 @@ pub const SCALE_LOOK_S: u64 = 15;
 pub const SCALE_TOLERANCE: f64 = 0.1;
 /// Fewer pods are recommended for so long before some are removed.
 pub const SCALE_DOWN_WINDOW_S: u64 = 300;
-/// What an autoscaler remembers: no window or period of a policy is longer.
+/// The length of an autoscaler's history: no window or period of a policy is longer.
 pub const SCALE_HISTORY_S: u64 = 3_600;
 /// For so long after its start a pod may use its processor to get ready.
 pub const CPU_INITIALIZATION_S: u64 = 300;
@@ -73,7 +73,7 @@ pub const READINESS_DELAY_S: u64 = 30;
 pub const METRIC_WINDOW_S: f64 = 60.0;
 /// A controller that gives things away waits so long until its cache shows what it has given.
 pub const SEEN_MS_MAX: u64 = 5_000;
-/// What a DeviceTaintRule does is told again after this time, while pods have to go because of it.
+/// The status of a DeviceTaintRule is written again after this time, while pods have to go because of the rule.
 pub const DEVICE_RULE_STATUS_S: u64 = 10;
 /// Objects that are read at once while all of a resource are written again.
 pub const MIGRATION_PAGE_OBJECTS: u32 = 500;

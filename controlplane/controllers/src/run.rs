@@ -119,7 +119,7 @@ fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfi
     all
 }
 
-/// What signs certificates. One that cannot be read is as good as none: the other controllers go on.
+/// The authority that signs certificates. If it cannot be read there is none: the other controllers go on.
 fn authority(config: &ControllersConfig) -> Option<Authority> {
     let files = config.authority.as_ref()?;
     let read = Authority::new(&files.certificate, &files.key);

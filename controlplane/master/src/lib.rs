@@ -48,7 +48,7 @@ impl Default for Election {
     }
 }
 
-/// What a master is started with.
+/// The settings that a master is started with.
 pub struct MasterConfig {
     pub store: StoreConfig,
     pub api: ApiServerConfig,
@@ -130,7 +130,7 @@ fn component(env: &Env, masters: &[String], tls: Option<ClientTls>, name: &str) 
     Ok(Client::tcp(env, options)?.named(name))
 }
 
-/// What the API server of this master tells of the parts beside it.
+/// The health checks and metrics that this master's API server reports for the parts beside it.
 struct LeadingParts(Parts);
 
 impl Companions for LeadingParts {

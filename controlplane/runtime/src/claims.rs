@@ -21,7 +21,7 @@ pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
 
 const OLD_CLASS: &str = "volume.beta.kubernetes.io/storage-class";
 
-/// The names of the claims that the pod uses, also of those that are made for it.
+/// The names of the claims that the pod uses, including the claims that are made for it.
 pub fn of_pod(pod: &Pod) -> Vec<String> {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     let name = |volume: &k8s_openapi::api::core::v1::Volume| match &volume.persistent_volume_claim {
@@ -67,7 +67,7 @@ pub fn reference(claim: &PersistentVolumeClaim) -> serde_json::Value {
     })
 }
 
-/// The volume is kept for this claim: by the binder, or by whoever made the volume.
+/// The volume is kept for this claim: by the binder, or by the volume's creator.
 pub fn is_reserved_for(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
     let Some(reference) = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref()) else { return false };
     let uid = reference.uid.as_deref().unwrap_or_default();
@@ -76,7 +76,7 @@ pub fn is_reserved_for(volume: &PersistentVolume, claim: &PersistentVolumeClaim)
         && (uid.is_empty() || uid == claim.uid())
 }
 
-/// The volume has what the claim asks for, whoever it is kept for.
+/// The volume has what the claim asks for, whichever claim it is kept for.
 pub fn serves(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
     let (Some(has), Some(wants)) = (&volume.spec, &claim.spec) else { return false };
     let mode = |mode: &Option<String>| mode.as_deref().unwrap_or("Filesystem") == "Block";

@@ -32,5 +32,5 @@ pub const RESTART_RETRY_PERIODS: u32 = 3;
 pub const RESTART_MS_MAX: u64 = 60_000;
 /// A part that has gone on for this long since it failed is healthy again.
 pub const RESTART_CALM_S: u64 = 300;
-/// Changes of pods within this time are looked at together by those who count them.
+/// The controllers that count pods handle the pods' changes within this time together.
 pub const GATHER_MS: u64 = 100;

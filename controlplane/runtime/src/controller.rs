@@ -17,7 +17,7 @@ use crate::{
     repeats::{Repeats, Turn},
 };
 
-/// What is to be done with a key after a successful reconciliation.
+/// The next step for a key after a successful reconciliation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Nothing until something changes.

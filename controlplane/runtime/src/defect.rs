@@ -98,7 +98,7 @@ impl Drop for PutIn {
     }
 }
 
-/// What [`Defect::OutlivedTerm`] keeps at work.
+/// The futures that [`Defect::OutlivedTerm`] keeps running.
 pub(crate) struct Outlived<F>(Mutex<Vec<Pin<Box<F>>>>);
 
 impl<F: Future<Output = ()>> Outlived<F> {
@@ -115,7 +115,7 @@ impl<F: Future<Output = ()>> Outlived<F> {
         pending().await
     }
 
-    /// Waits for `main`; what is kept at work goes on beside it.
+    /// Waits for `main`; the kept futures go on beside it.
     pub(crate) async fn beside<T>(&self, main: impl Future<Output = T>) -> T {
         let mut main = pin!(main);
         poll_fn(|context| {

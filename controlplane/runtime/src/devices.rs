@@ -1,5 +1,5 @@
-//! What pods claim of devices: what the scheduler, which gives devices away, and the controllers, which make claims and free
-//! them, agree on.
+//! Pods' claims of devices: the rules shared by the scheduler, which gives devices away, and the controllers, which
+//! make claims and free them.
 
 use k8s_openapi::api::{
     core::v1::{Pod, PodResourceClaim},
@@ -64,7 +64,7 @@ pub fn allocation(claim: &ResourceClaim) -> Option<&AllocationResult> {
     claim.status.as_ref()?.allocation.as_ref()
 }
 
-/// Who may use the claim's devices.
+/// The consumers that may use the claim's devices.
 pub fn users(claim: &ResourceClaim) -> &[ResourceClaimConsumerReference] {
     claim.status.as_ref().and_then(|status| status.reserved_for.as_deref()).unwrap_or_default()
 }

@@ -26,7 +26,7 @@ use crate::constants::{EXPECTATION_S_MAX, UNCERTAIN_MS_MAX};
 /// is stuck (its disk is full, or slow) may have the write in its log and commit it later. A log grows at its end only:
 /// what lies in any log when the renewal is proposed can be committed before the renewal, or never.
 ///
-/// What stays unseen for [`EXPECTATION_S_MAX`] is forgotten.
+/// A write that stays unseen for [`EXPECTATION_S_MAX`] is forgotten.
 pub struct Expectations {
     env: Env,
     by_key: Mutex<BTreeMap<String, Expected>>,

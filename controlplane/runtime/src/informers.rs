@@ -9,7 +9,7 @@ use k8s_openapi::Resource;
 use keelstone_client::{Api, Client, DynamicObject, Informer, InformerOptions, Object, Store};
 use keelstone_machinery::gvk::GroupVersionResource;
 
-/// One informer for each resource, shared by all who need it. Cheap to clone; informers stop when the last
+/// One informer for each resource, shared by all parts that need it. Cheap to clone; informers stop when the last
 /// clone is gone.
 #[derive(Clone)]
 pub struct SharedInformers {

@@ -18,7 +18,7 @@ use crate::{
     parts::Parts,
 };
 
-/// What work under leadership is given.
+/// The context of work that runs under leadership.
 #[derive(Clone)]
 pub struct LeaderContext {
     /// Refuses every write once leadership is lost or about to be.

@@ -1,4 +1,4 @@
-//! What every controller is made of: a work queue, a runner, shared informers, expectations, and work that
+//! The building blocks of every controller: a work queue, a runner, shared informers, expectations, and work that
 //! runs only while this process leads.
 //!
 //! Invariants: a key is never reconciled twice at a time; no write goes out once leadership is lost; a

@@ -1,10 +1,11 @@
-//! Which nodes a pod may be placed on: its node selector, its node affinity, and the taints that it tolerates.
+//! The rules for the nodes that a pod may be placed on: its node selector, its node affinity, and the taints that it
+//! tolerates.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration};
 
-/// What pods select nodes by.
+/// The name and labels by which pods select a node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeLabels<'a> {
     pub name: &'a str,

@@ -33,8 +33,8 @@ struct Inner {
 #[derive(Default)]
 struct State {
     ready: VecDeque<String>,
-    /// Keys that are to be worked on: those in `ready`, and those added while being worked on. Here and
-    /// below, each with the time since when.
+    /// Keys that are to be worked on: the keys in `ready`, and the keys added while being worked on. Here and below,
+    /// each key has the time since which it is in that state.
     dirty: BTreeMap<String, Instant>,
     processing: BTreeMap<String, Instant>,
     /// Keys to be added later, by due time and then in the order of adding.

@@ -26,7 +26,7 @@ struct Row {
     last: Instant,
 }
 
-/// What a key may do now.
+/// Whether a key may be reconciled now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     Go,

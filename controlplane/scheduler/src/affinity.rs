@@ -6,7 +6,7 @@ use keelstone_machinery::selector::LabelSelector;
 
 use crate::selectors::{label_selector, PodSelector};
 
-/// What a pod wants to be near to, and away from, ready to be matched.
+/// The terms for the pods that a pod wants to be near to, and away from, ready to be matched.
 #[derive(Debug, Default, PartialEq)]
 pub struct Affinity {
     pub near: Vec<Term>,

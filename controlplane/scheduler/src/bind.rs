@@ -9,7 +9,7 @@ use crate::{
 };
 use keelstone_env::fault::{self, Point};
 
-/// What became of a binding.
+/// The outcome of a binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The pod is assigned to the node.

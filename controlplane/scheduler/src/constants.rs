@@ -2,7 +2,7 @@
 
 /// The scheduler of pods that name none.
 pub const DEFAULT_SCHEDULER: &str = "default-scheduler";
-/// What a container without a request for CPU or memory counts as when nodes are compared (never when it is
+/// The requests assumed for a container without a request for CPU or memory when nodes are compared (never when it is
 /// decided whether a pod fits).
 pub const DEFAULT_CPU_MILLI: i64 = 100;
 pub const DEFAULT_MEMORY_BYTES: i64 = 200 << 20;
@@ -52,8 +52,8 @@ pub const HARD_POD_AFFINITY_WEIGHT: i64 = 1;
 /// Devices of one claim, as the API has it, and of all claims of a pod: the search for them goes so deep.
 pub const CLAIM_DEVICES_MAX: usize = 32;
 pub const POD_DEVICES_MAX: usize = 256;
-/// What the name of a claim for extended resources has of its pod's name and uid. It then has at most 63 characters, as
-/// generated names do.
+/// The characters that the name of a claim for extended resources takes from its pod's name and uid. The name then has
+/// at most 63 characters, as generated names do.
 pub const CLAIM_NAME_POD_CHARS_MAX: usize = 35;
 pub const CLAIM_NAME_UID_CHARS: usize = 8;
 /// Devices that are tried for one pod on one node before it is given up.

@@ -8,7 +8,7 @@ use keelstone_runtime::SharedInformers;
 
 use crate::{node_info::NodeInfo, selectors::label_selector, storage::Objects};
 
-/// What storage drivers say of themselves, of nodes, and of the room that is left.
+/// The reports of storage drivers on themselves, on nodes, and on the room that is left.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Drivers {
     pub about: Objects<CSIDriver>,

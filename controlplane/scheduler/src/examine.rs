@@ -14,7 +14,7 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// What every plugin says of every node for one pod: what a decision is made of.
+/// Every plugin's judgement on every node for one pod: the basis of a decision.
 #[derive(Debug, Default)]
 pub struct Examination {
     /// The weighted scores of nodes that will do, by plugin, and why the others will not.

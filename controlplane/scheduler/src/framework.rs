@@ -41,10 +41,11 @@ impl Refusal {
 
 /// A plugin's judgement on nodes, for pods of one shape.
 ///
-/// What follows from a node and its pods is asked once, and again only when that node changes: `filter` and `score`. What
-/// also depends on the rest of the cluster is asked for all nodes alike at once: a node's `marks` are what the judge has
-/// to know of it, and nodes with equal marks get equal answers from `filter_marked` and `compare`. So the cost of a
-/// decision grows with the number of different marks, not with the number of nodes.
+/// Answers that follow from a node and its pods are asked for once, and again only when that node changes: `filter` and
+/// `score`. Answers that also depend on the rest of the cluster are asked for once for all nodes that are alike: a
+/// node's `marks` are the facts that the judge has to know of it, and nodes with equal marks get equal answers from
+/// `filter_marked` and `compare`. So the cost of a decision grows with the number of different marks, not with the
+/// number of nodes.
 pub trait Judge: Send {
     /// Why the pod cannot run on this node; `None` if it can, as far as the node and its pods tell.
     fn filter(&self, _node: &NodeInfo) -> Option<Refusal> {
@@ -79,7 +80,7 @@ pub trait Judge: Send {
         false
     }
 
-    /// What the judge has counted depends on the nodes' taints: another judge has to be prepared when they change.
+    /// Whether the judge's counts depend on the nodes' taints: then another judge has to be prepared when they change.
     fn counts_by_taints(&self) -> bool {
         false
     }

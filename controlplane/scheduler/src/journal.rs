@@ -2,12 +2,12 @@ use std::{collections::VecDeque, sync::Arc};
 
 use crate::{constants::CHANGES_MAX, pod_info::PodInfo};
 
-/// What happened to a snapshot since something was worked out from it.
+/// A change to a snapshot since a result was worked out from it.
 #[derive(Clone, Debug)]
 pub enum Change {
     /// A pod came to its node (1) or went (-1).
     Pod(Arc<PodInfo>, i64),
-    /// What the node has, or who is expected there, is another; its labels and taints are the same.
+    /// The node's resources, or the pods nominated for it, have changed; its labels and taints are the same.
     Node(Arc<str>),
     /// The same, and the node has other taints: every new node loses one, and every silent node gets one.
     Taints(Arc<str>),

@@ -7,8 +7,8 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// What all plugins say about nodes for pods of one shape. Pods can be taken away from a node, or added to one, to see what
-/// that would change.
+/// The judgements of all plugins on nodes, for pods of one shape. Pods can be taken away from a node, or added to one,
+/// to see what that would change.
 pub struct Judges(Vec<Seat>);
 
 struct Seat {
@@ -48,7 +48,7 @@ impl Judges {
         self.0.iter().any(|seat| seat.judge.counts_by_taints())
     }
 
-    /// What the first plugin says that refuses the node for what it is and for the pods on it.
+    /// The refusal of the first plugin that refuses the node for its own properties and for the pods on it.
     pub fn filter_alone(&self, node: &NodeInfo) -> Option<Refusal> {
         self.0.iter().find_map(|seat| seat.judge.filter(node))
     }

@@ -13,7 +13,7 @@ use crate::{
     storage::Objects,
 };
 
-/// What tells which pods belong together: services and controllers.
+/// The objects that tell which pods belong together: services and controllers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Owners {
     pub services: Objects<Service>,

@@ -42,7 +42,7 @@ pub struct Queue {
     entries: BTreeMap<String, Entry>,
     active: BTreeSet<(Rank, String)>,
     timed: BTreeSet<(Instant, String)>,
-    /// Those that wait for a change in the cluster.
+    /// The pods that wait for a change in the cluster.
     unschedulable: BTreeSet<String>,
     arrivals: u64,
     /// Changes in the cluster that may have made room.

@@ -9,8 +9,8 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// What pods of one shape get to hear of every node. It is kept up to date with the snapshot: a change costs as much as
-/// the nodes that it touches, and a decision as much as there are groups of nodes that are alike.
+/// The judgements on every node for pods of one shape. The ranking is kept up to date with the snapshot: a change costs
+/// as much as the nodes that it touches, and a decision as much as there are groups of nodes that are alike.
 pub struct Ranking {
     pub judges: Judges,
     pod: Arc<PodInfo>,
@@ -40,7 +40,7 @@ enum Standing {
 type Member = (Reverse<i64>, u32);
 
 impl Ranking {
-    /// Looks at all nodes that exist, or only at those with these names.
+    /// Looks at all nodes that exist, or only at the nodes named in `only`.
     ///
     /// # Errors
     /// Why the pod cannot be placed on any node.
@@ -161,7 +161,7 @@ impl Ranking {
         Some(&self.places[best.1 as usize].node)
     }
 
-    /// What is wrong with each node, and how many there are of that.
+    /// The reasons for which nodes are refused, each with its number of nodes.
     pub fn refusals(&self) -> impl Iterator<Item = (Refusal, usize)> + '_ {
         self.groups.iter().filter_map(|(standing, members)| Some((self.refusal(standing)?, members.len())))
     }

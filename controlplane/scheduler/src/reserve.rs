@@ -108,7 +108,7 @@ impl Reservation {
         }
     }
 
-    /// What the claim is after a write that did not succeed, or of which that is not known.
+    /// Reads the claim after a write that failed, or whose outcome is not known.
     async fn read_after(&self, claim: &ResourceClaim, error: &ClientError) -> Option<ResourceClaim> {
         if error.is_outcome_unknown() {
             tokio::time::sleep(Duration::from_millis(BINDING_UNCERTAIN_MS)).await;
@@ -161,7 +161,7 @@ impl Reservation {
         api.update_status(&claim).await
     }
 
-    /// What no pure decision can know: the time, and new ids for shares of devices.
+    /// Adds the values that no pure decision can know: the time, and new ids for shares of devices.
     fn complete(&self, mut found: AllocationResult) -> AllocationResult {
         let env = self.client.env();
         found.allocation_timestamp = Some(now(env));

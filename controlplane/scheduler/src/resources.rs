@@ -80,7 +80,7 @@ impl Resources {
     }
 }
 
-/// What a container without a request for CPU or memory counts as.
+/// The requests assumed for a container without a request for CPU or memory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Defaults {
     cpu_milli: i64,
@@ -119,10 +119,10 @@ impl Defaults {
     }
 }
 
-/// What a pod takes from its node (the rule of component-helpers' PodRequests): the larger of what runs together (the
-/// containers and the sidecars) and of what each init container needs beside the sidecars started before it,
-/// or what the pod as a whole asks for, plus its overhead. While a running pod is being resized, the most of what it asks
-/// for, what it was promised and what it has counts.
+/// The resources that a pod takes from its node (the rule of component-helpers' PodRequests): the larger of the
+/// requests of all that run together (the containers and the sidecars) and of each init container's requests beside the
+/// sidecars started before it, or the requests of the pod as a whole, plus its overhead. While a running pod is being
+/// resized, the largest of its requested, promised and actual resources counts.
 pub fn pod_requests(pod: &Pod, defaults: Defaults) -> Resources {
     let Some(spec) = pod.spec.as_ref() else { return Resources::default() };
     let resize = pod.status.as_ref().and_then(Resize::of);
@@ -142,8 +142,8 @@ pub fn pod_requests(pod: &Pod, defaults: Defaults) -> Resources {
     requests
 }
 
-/// What a pod without a node takes when nodes are compared for it. What it asks for as a whole does not count here: Kubernetes
-/// leaves that out, and places it so.
+/// The resources that a pod without a node takes when nodes are compared for it. The requests of the pod as a whole do
+/// not count here: Kubernetes leaves them out, and places the pod accordingly.
 pub fn requests_for_score(spec: &PodSpec) -> Resources {
     let mut requests = together(spec, &|container| Defaults::ALL.read(requests_of(container)));
     requests.add(&Resources::read(spec.overhead.as_ref()));
@@ -154,7 +154,7 @@ fn requests_of(container: &Container) -> Option<&Quantities> {
     container.resources.as_ref().and_then(|resources| resources.requests.as_ref())
 }
 
-/// What the pod as a whole asks for, as far as that is possible.
+/// The requests of the pod as a whole, for the resources that can be requested so.
 fn pod_level(spec: &PodSpec) -> impl Iterator<Item = (&str, Quantity)> {
     let requests = spec.resources.iter().flat_map(|resources| resources.requests.iter().flatten());
     let possible =
@@ -181,7 +181,7 @@ fn together(spec: &PodSpec, of: &dyn Fn(&Container) -> Resources) -> Resources {
     together
 }
 
-/// What a node says about the resources that a pod's containers were promised and have.
+/// A node's report on the resources that a pod's containers were promised and have.
 struct Resize<'a> {
     status: &'a PodStatus,
     /// The node can never give what the pod asks for now: that does not count.
@@ -189,7 +189,7 @@ struct Resize<'a> {
 }
 
 impl<'a> Resize<'a> {
-    /// `None`: the node has said nothing, as that of nearly all pods.
+    /// `None`: the node has reported nothing, as for nearly all pods.
     fn of(status: &'a PodStatus) -> Option<Self> {
         let mut containers = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
         let is_said = status.resources.is_some()

@@ -21,7 +21,7 @@ pub enum Decision {
     Nowhere(String, Preemption),
 }
 
-/// What is wrong with the nodes that a pod with named nodes does not name.
+/// The reason for refusing all other nodes when a pod names its nodes.
 pub const OTHER_NODE: &str = "node(s) didn't satisfy plugin(s) [NodeAffinity]";
 
 /// Decides on a node for a pod, by the snapshot alone. Pure: the same snapshot and pod give the same decision.
@@ -29,7 +29,7 @@ pub fn schedule(plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &PodInfo)
     Rankings::default().schedule(plugins, snapshot, pod)
 }
 
-/// What was worked out for earlier pods. It changes no decision, only what the decision costs.
+/// The rankings that were worked out for earlier pods. They change no decision, only its cost.
 #[derive(Default)]
 pub struct Rankings {
     /// By the shape of the pods, with the time of the last use.
@@ -38,8 +38,8 @@ pub struct Rankings {
 }
 
 impl Rankings {
-    /// Decides on a node for a pod: the best of those that no plugin rejects; of equally good ones the first by name. A node
-    /// that was made free for the pod comes before all others.
+    /// Decides on a node for a pod: the best of the nodes that no plugin rejects; of equally good ones the first by
+    /// name. A node that was made free for the pod comes before all others.
     pub fn schedule(&mut self, plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &PodInfo) -> Decision {
         let nodes = snapshot.len();
         if nodes == 0 {

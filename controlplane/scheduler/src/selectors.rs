@@ -18,7 +18,7 @@ pub fn label_selector(selector: Option<&ApiSelector>) -> LabelSelector {
     value.and_then(|value| LabelSelector::from_value(&value).ok()).unwrap_or_else(LabelSelector::nothing)
 }
 
-/// A label selector, with conditions on further keys whose values are those of a pod: equal for `same`,
+/// A label selector, with conditions on further keys whose values come from a pod: equal for `same`,
 /// different for `other`. Keys that the pod does not have are left out.
 #[derive(Debug, PartialEq)]
 pub struct PodSelector {

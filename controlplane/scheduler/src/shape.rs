@@ -5,8 +5,8 @@ use keelstone_runtime::claims;
 
 use crate::{extended::Extended, pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
 
-/// All that plugins look at in a pod: pods of one shape get the same judgement on every node. `None`: it is the only one of
-/// its shape, as it uses claims, which are kept for one pod or another.
+/// All parts of a pod that plugins look at: pods of one shape get the same judgement on every node. `None`: the pod is
+/// the only one of its shape, as it uses claims, which are kept for one pod or another.
 pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     let spec = pod.spec();
     if !claims::of_pod(&pod.pod).is_empty() || spec.resource_claims.as_ref().is_some_and(|claims| !claims.is_empty()) {

@@ -61,7 +61,7 @@ impl<T: Object> Objects<T> {
     }
 
     pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Arc<T>> {
-        // What comes after "namespace/" in the order of keys.
+        // The range covers the keys that begin with "namespace/": '0' follows '/' in the order of keys.
         let (from, to) = (format!("{namespace}/"), format!("{namespace}0"));
         self.0.range(from..to).map(|(_, object)| object)
     }

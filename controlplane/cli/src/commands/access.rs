@@ -1,4 +1,4 @@
-//! The flags by which kube-apiserver is told who knows users and who decides on requests.
+//! The flags of kube-apiserver that configure authentication and authorization.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct AccessArguments {
-    /// Issuers whose tokens are accepted, and who needs none, as for kube-apiserver (docs/operating.md).
+    /// Issuers whose tokens are accepted, and requests that need none, as for kube-apiserver (docs/operating.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
     /// Accepts the bootstrap tokens in kube-system, with which kubelets ask for their first certificate.
@@ -26,10 +26,10 @@ pub struct AccessArguments {
     /// How long its answers are good.
     #[arg(long, default_value = "2m", value_parser = duration)]
     authentication_token_webhook_cache_ttl: Duration,
-    /// Who decides on requests, as for kube-apiserver (docs/operating.md).
+    /// The authorizers that decide on requests, as for kube-apiserver (docs/operating.md).
     #[arg(long, conflicts_with_all = ["authorization_mode", "authorization_webhook_config_file"])]
     authorization_config: Option<PathBuf>,
-    /// Who decides on requests, in this order: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.
+    /// The authorizers that decide on requests, in the order given: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.
     #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
     authorization_mode: Vec<String>,
     /// A kubeconfig that leads to the webhook of --authorization-mode.

@@ -83,13 +83,13 @@ pub struct AgentArguments {
     /// How full that disk is afterwards, in percent.
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u64).range(..=100))]
     image_gc_low_threshold: u64,
-    /// What pods are not given: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
+    /// The resources that pods are not given: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
     #[arg(long, visible_alias = "kube-reserved")]
     system_reserved: Vec<Reserved>,
-    /// What pods are given to end before the machine does, in seconds (with systemd); 0: nothing.
+    /// The time that pods get to end before the machine shuts down, in seconds (with systemd); 0: none.
     #[arg(long, default_value_t = 0)]
     shutdown_grace_period_s: u64,
-    /// The part of it, at the end, that critical pods are given.
+    /// The last part of that time, which critical pods are given.
     #[arg(long, default_value_t = 0)]
     shutdown_grace_period_critical_pods_s: u64,
     /// Labels of the node: key=value,...

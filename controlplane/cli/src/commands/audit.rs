@@ -12,7 +12,7 @@ const MEGABYTE: u64 = 1024 * 1024;
 
 #[derive(Args)]
 pub struct AuditArguments {
-    /// Which requests the audit log has, and how much of them: an audit.k8s.io/v1 Policy (docs/operating.md).
+    /// An audit.k8s.io/v1 Policy: which requests the audit log records, and in how much detail (docs/operating.md).
     #[arg(long)]
     audit_policy_file: Option<PathBuf>,
     /// The audit log; '-' is the standard output.
@@ -33,7 +33,8 @@ pub struct AuditArguments {
     /// The form of the lines: JSON, or the one-line texts of old.
     #[arg(long, default_value = "json", value_parser = ["json", "legacy"])]
     audit_log_format: String,
-    /// What a request waits for: its lines (blocking), also to be refused without them (blocking-strict), or nothing (batch).
+    /// Whether a request waits for its audit lines: it does (blocking), it does and is refused without them
+    /// (blocking-strict), or it does not (batch).
     #[arg(long, default_value = "blocking", value_parser = ["batch", "blocking", "blocking-strict"])]
     audit_log_mode: String,
     /// The number of lines that may wait to be written.
@@ -51,7 +52,7 @@ pub struct AuditArguments {
     /// A kubeconfig that leads to a webhook, which gets the audit events.
     #[arg(long)]
     audit_webhook_config_file: Option<PathBuf>,
-    /// What a request waits for: as --audit-log-mode.
+    /// Whether a request waits for the webhook: as --audit-log-mode.
     #[arg(long, default_value = "batch", value_parser = ["batch", "blocking", "blocking-strict"])]
     audit_webhook_mode: String,
     /// The pause after events could not be sent; the next ones are longer.

@@ -8,7 +8,7 @@ pub struct LoadBalancerArguments {
     /// another program has to give them.
     #[arg(long, value_delimiter = ',')]
     load_balancer_range: Vec<Range>,
-    /// Serves Services with this `loadBalancerClass` [default: those without one].
+    /// Serves Services with this `loadBalancerClass` [default: Services without a class].
     #[arg(long)]
     load_balancer_class: Option<String>,
 }

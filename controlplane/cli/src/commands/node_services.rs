@@ -1,4 +1,4 @@
-//! What runs beside the agent, in its process: the service proxy and cluster DNS.
+//! The services that run beside the agent, in its process: the service proxy and cluster DNS.
 
 use std::{
     future::Future,
@@ -26,12 +26,12 @@ const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub struct NodeServices {
-    /// Who forwards the traffic of Services on this node. nftables: this process; none: another program; auto: this process,
-    /// if it is root, `nft` is installed and no kube-proxy serves the node.
+    /// The program that forwards the traffic of Services on this node. nftables: this process; none: another program;
+    /// auto: this process, if it is root, `nft` is installed and no kube-proxy serves the node.
     #[arg(long, value_enum, default_value = "auto")]
     service_proxy: ServiceProxy,
-    /// Who answers the names of Services on this node. none: another program; auto: this process, if it also forwards their
-    /// traffic.
+    /// The program that resolves the names of Services on this node. none: another program; auto: this process, if it
+    /// also forwards their traffic.
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
     /// The certificate of the service proxy and of DNS [default: the node's own, which cannot read the pods of other nodes:

@@ -20,7 +20,7 @@ pub fn master_keys(name: &str) -> Vec<String> {
 
 pub fn server_unit(plan: &Plan, master: &Machine) -> String {
     let joins = plan.joining.contains(&master.name);
-    // Those that begin the cluster wait for none that comes later.
+    // The masters that begin the cluster do not wait for masters that join later.
     let members = plan.masters.iter().filter(|m| joins || !plan.joining.contains(&m.name));
     let members: Vec<String> = members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
     let servers: Vec<String> = plan.masters.iter().map(|m| m.at(API_PORT)).collect();
@@ -84,7 +84,7 @@ fn unit(description: &str, order: &str, more: &str, command: &str, flags: &[(&st
     )
 }
 
-/// The network of a worker's pods, for containerd. Routes join it with those of the others.
+/// The network of a worker's pods, for containerd. Routes join it with the pod networks of the other workers.
 pub fn pod_network(worker: &Worker) -> String {
     let everywhere = if worker.pod_cidr.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" };
     let network = json!({
@@ -169,7 +169,7 @@ fn install(what: &str, check: &str, place: &str, units: &[&str], wait: &str) -> 
     )
 }
 
-/// What the user types next.
+/// The commands that the user types next.
 pub fn next_steps(dir: &str, plan: &Plan, leaving: &[Leaving]) -> String {
     let workers = plan.workers();
     let copy = |machine: &Machine| {
@@ -228,7 +228,7 @@ mod tests {
         plan::join(None, wanted).unwrap().plan
     }
 
-    /// All that three machines are given, as one golden file.
+    /// All files that three machines are given, as one golden file.
     #[test]
     fn machines_get_what_is_written() {
         let plan = first();

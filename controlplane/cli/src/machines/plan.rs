@@ -73,7 +73,7 @@ mod text {
     }
 }
 
-/// What one call asks for.
+/// The machines and settings that one call asks for.
 #[derive(Default)]
 pub struct Wanted {
     pub masters: Vec<Machine>,
@@ -87,7 +87,7 @@ pub struct Wanted {
     pub ingress: bool,
 }
 
-/// What a call changes.
+/// The changes that a call makes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Change {
     pub plan: Plan,
@@ -134,10 +134,10 @@ impl Plan {
     }
 }
 
-/// Brings what is wanted into what is known.
+/// Merges the wanted machines and settings into the known plan.
 ///
 /// # Errors
-/// What cannot be, in the user's words.
+/// The reason why the request cannot be met, in the user's words.
 pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
     let Wanted { masters, workers, replaced, removed, endpoint, cluster_cidr, load_balancer_range, ingress } = wanted;
     let mut moved = Vec::new();
@@ -181,7 +181,7 @@ pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
 }
 
 impl Plan {
-    /// Masters that come later begin with nothing, also those that come to another machine. Returns the latter.
+    /// Masters that come later begin without data, as do masters that move to another machine. Returns the latter.
     fn take_masters(&mut self, masters: Vec<Machine>) -> Vec<String> {
         let mut moved = Vec::new();
         for machine in masters {
@@ -204,7 +204,7 @@ impl Plan {
         }
     }
 
-    /// Returns those that have another address now.
+    /// Returns the workers that have another address now.
     fn take_workers(&mut self, workers: Vec<Machine>) -> Result<Vec<String>, String> {
         let mut moved = Vec::new();
         for machine in workers {
@@ -269,7 +269,7 @@ fn check(plan: &Plan) -> Result<(), String> {
     Ok(())
 }
 
-/// Names of files beside those of machines.
+/// The names of files that lie beside the machines' files.
 const RESERVED: [&str; 12] = [
     "pki",
     "kubeconfig",

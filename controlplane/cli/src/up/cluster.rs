@@ -85,7 +85,7 @@ impl Cluster {
         let made = network::make(&self.dir, network, &self.spec);
         let anew = made.map_err(|error| Failure::Failed(format!("the cluster's network cannot be made: {error}")))?;
         for worker in anew {
-            // What still runs there is in a namespace that nobody reaches any more.
+            // Processes that still run on this worker are in a namespace that nobody reaches any more.
             let (runtime, ingress) = (containerd_name(&worker.name), ingress_name(&worker.name));
             if [&worker.name, &runtime, &ingress].into_iter().any(|name| self.processes.running(name).is_some()) {
                 self.processes.stop(&[worker.name.clone(), ingress]);

@@ -87,7 +87,7 @@ fn existing(arguments: &ClusterArguments) -> Result<(PathBuf, ClusterSpec, Proce
 pub async fn up(arguments: UpArguments) -> Result<(), Failure> {
     let begun = Instant::now();
     let dir = absolute(&arguments.cluster.dir)?;
-    // What cannot be read is said here, not in a master's log.
+    // A perturbation that cannot be read is reported here, not in a master's log.
     perturbation(arguments.perturbation.as_deref())?;
     let spec = match ClusterSpec::load(&dir)? {
         Some(spec) => {

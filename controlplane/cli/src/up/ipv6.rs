@@ -7,7 +7,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use super::spec::{ClusterSpec, WorkerSpec};
 
 pub const SERVICE_RANGES: &str = "10.96.0.0/16,fd4b:96::/112";
-/// What makes a worker forward, and use new links at once: all addresses are planned, so none needs to be tested for a duplicate.
+/// The command that makes a worker forward packets and use new links at once: all addresses are planned, so none needs
+/// to be tested for a duplicate.
 pub const KERNEL_SETTINGS: &str =
     "cd /proc/sys/net/ipv6/conf && echo 1 >all/forwarding && for link in *; do echo 0 >$link/accept_dad; done";
 

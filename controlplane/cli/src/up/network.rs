@@ -53,7 +53,7 @@ impl Network {
         }
     }
 
-    /// The addresses for Services of type LoadBalancer, beyond those of nodes.
+    /// The addresses for Services of type LoadBalancer, beyond the nodes' addresses.
     pub fn load_balancers(&self) -> String {
         let [a, b, c, _] = self.gateway.octets();
         let [first, last] = LOAD_BALANCERS.map(|last| Ipv4Addr::new(a, b, c, last));
@@ -137,7 +137,7 @@ fn hardware_address(ip: Ipv4Addr) -> String {
     format!("02:4b:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
 }
 
-/// What makes a new worker's links: in the machine's namespace, then in the worker's.
+/// The commands that make a new worker's links: in the machine's namespace, then in the worker's.
 fn worker_links(dir: &Path, worker: &WorkerSpec) -> [String; 2] {
     let port = namespace(dir, &worker.name);
     let (bridge, gateway) = (containerd::bridge(dir, &worker.name), pod_gateway(worker));
@@ -201,7 +201,7 @@ fn masquerade(table: &str, network: &Network) -> String {
 /// Makes what is missing of the cluster's network. Returns the workers whose namespace was made anew.
 ///
 /// # Errors
-/// What the machine does not allow, or a range that another network has by now.
+/// The machine does not allow a step, or another network has taken a range by now.
 pub fn make<'a>(dir: &Path, network: &Network, spec: &'a ClusterSpec) -> io::Result<Vec<&'a WorkerSpec>> {
     let (bridge, table) = names(dir);
     if ip(&["link", "show", &bridge]).is_err() {

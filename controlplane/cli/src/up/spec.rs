@@ -1,4 +1,4 @@
-//! What a cluster on one machine is made of; kept in `cluster.json`, so that a second `up` finds the same
+//! The description of a cluster on one machine; kept in `cluster.json`, so that a second `up` finds the same
 //! ports and data.
 
 use std::{
@@ -90,7 +90,7 @@ impl Timings {
         leader_retry_s: 2,
     };
 
-    /// Short ones, for one machine and for people who watch.
+    /// Short timings, for one machine and for people who watch.
     pub const FAST: Self = Self {
         node_monitor_grace_period_s: 8,
         node_monitor_period_s: 1,
@@ -102,7 +102,7 @@ impl Timings {
     };
 }
 
-/// What `up` was asked for.
+/// The cluster that `up` was asked for.
 pub struct Wanted {
     pub masters: usize,
     pub workers: usize,

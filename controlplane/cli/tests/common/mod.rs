@@ -16,7 +16,7 @@ use nix::{
 };
 
 pub const KEELSTONE: &str = env!("CARGO_BIN_EXE_keelstone");
-/// What is waited for at most.
+/// The longest time that a test waits.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A process that ends with the test.
@@ -93,7 +93,7 @@ pub fn ok(arguments: &[&str]) -> String {
     text
 }
 
-/// What a command that must fail says.
+/// The standard error of a command that must fail.
 pub fn fails(arguments: &[&str]) -> String {
     let output = run(arguments);
     assert!(!output.status.success(), "{arguments:?} succeeds");

@@ -106,7 +106,7 @@ impl Ctl {
         (output.status.success(), String::from_utf8(text).unwrap())
     }
 
-    /// What a command says that must succeed.
+    /// The output of a command that must succeed.
     pub fn run(&self, arguments: &[&str]) -> String {
         let (success, text) = self.try_run(arguments);
         assert!(success, "{arguments:?}: {text}");

@@ -50,7 +50,7 @@ impl Cluster {
         self.running[at].take().unwrap().signal(Signal::SIGTERM);
     }
 
-    /// What a supervisor does: starts a member again if it has ended, and says whether it had.
+    /// Acts as a supervisor: starts a member again if it has ended, and says whether it had.
     fn revive(&mut self, at: usize) -> bool {
         let ended = self.running[at].as_mut().unwrap().has_ended();
         if ended {

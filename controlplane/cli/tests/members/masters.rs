@@ -58,7 +58,7 @@ impl Cluster {
         line.trim_end_matches('\0').split('\0').skip(1).map(str::to_owned).collect()
     }
 
-    /// What a master's API server answers; nothing if it does not.
+    /// The answer of a master's API server; empty if it gives none.
     pub fn ask(&self, master: usize, method: &str, path: &str, body: &str) -> String {
         let port = self.port(master, "api_port");
         let exchange = async {

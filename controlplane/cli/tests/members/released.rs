@@ -1,4 +1,4 @@
-//! What a released program stored opens whole. `released/record` makes the archives.
+//! The data that a released program stored opens whole. `released/record` makes the archives.
 
 use std::{fs, net::SocketAddr, path::Path, process::Command};
 

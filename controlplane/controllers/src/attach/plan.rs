@@ -1,4 +1,4 @@
-//! What is to be done about one volume. Pure.
+//! The steps to take for one volume. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ pub fn plan(wanted: &BTreeSet<String>, attachments: &[Attachment], is_shared: bo
     }
     let mut holders: Vec<String> = attachments.iter().map(|found| found.node.clone()).collect();
     for node in wanted {
-        // One that is being taken away has to be gone first, on the same node too.
+        // An attachment that is being removed has to be gone first, on the same node too.
         if attachments.iter().any(|found| found.node == *node) {
             continue;
         }
@@ -113,7 +113,7 @@ mod tests {
                 }
                 !steps.is_empty()
             };
-            // What the driver's controller and the nodes do.
+            // Plays the part of the driver's controller and of the nodes.
             let world = |attachments: &mut Vec<Attachment>, wanted: &BTreeSet<String>| {
                 attachments.retain(|a| !a.is_leaving);
                 for a in attachments.iter_mut() {

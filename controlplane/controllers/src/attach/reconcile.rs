@@ -51,14 +51,14 @@ pub struct AttachController {
     memory: Mutex<BTreeMap<String, Memory>>,
 }
 
-/// What is remembered of a volume; a new leader begins without it.
+/// The controller's memory of a volume; a new leader begins without it.
 #[derive(Clone, Debug, Default)]
 struct Memory {
     /// Attachments that were made here, and that the cache may not show yet.
     made: BTreeSet<String>,
     /// Since when no pod of the node has needed it, by node.
     unwanted: BTreeMap<String, Instant>,
-    /// What was told last, by node.
+    /// The last message that was reported, by node.
     told: BTreeMap<String, String>,
 }
 
@@ -156,7 +156,7 @@ impl AttachController {
         users
     }
 
-    /// What there is, with what nodes say of it, and when to look again if a node is waited for.
+    /// The existing attachments, with the nodes' reports on them, and when to look again if a node is waited for.
     fn found(
         &self,
         volume: &str,
@@ -212,7 +212,8 @@ impl AttachController {
             let change = json!({"metadata": {"resourceVersion": found.resource_version()}, "status": {"volumesAttached": listed}});
             match nodes.patch_status(node, &Patch::Merge(change), &PatchOptions::default()).await {
                 Err(error) if error.is_conflict() && tries < LIST_TRIES_MAX => tries += 1,
-                // What the node says after it can no longer read that it has the volume counts.
+                // The report that counts is the node's status after the write, when it can no longer read that it has
+                // the volume.
                 changed => return changed.map(|changed| uses(&changed, name)),
             }
         }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::plan::signed;
 use crate::common::clock;
 
-/// The key for the signatures; all other keys are those of tokens.
+/// The key for the signatures; all other keys name tokens.
 const CLUSTER_INFO: &str = "kube-public/cluster-info";
 
 /// Signs with bootstrap tokens, and deletes them when they expire.

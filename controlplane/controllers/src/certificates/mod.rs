@@ -1,5 +1,5 @@
-//! Requests for certificates: those of nodes are approved, the cluster's authority signs what is approved, and old requests
-//! go away. The certificates of the API servers are published to whom they concern.
+//! Requests for certificates: nodes' requests are approved, the cluster's authority signs approved requests, and old
+//! requests go away. The certificates of the API servers are published for the pods that mount them.
 
 mod anchors;
 pub mod plan;

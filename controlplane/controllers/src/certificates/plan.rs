@@ -17,7 +17,7 @@ use crate::{
 const FOR_ITSELF: &str = "selfnodeclient";
 const FOR_ANY_NODE: &str = "nodeclient";
 
-/// What is to be done with a request.
+/// The next step for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Nothing until it changes, or for so long.

@@ -39,7 +39,8 @@ impl CertificateController {
         Controller::new(&env, Arc::new(this)).watch(&requests)
     }
 
-    /// Whether the user of a request may create a subresource of requests, which is how roles say whom to approve.
+    /// Whether the user of a request may create a subresource of requests, which is how roles name the users to
+    /// approve.
     async fn may(&self, request: &CertificateSigningRequest, subresource: &str) -> ClientResult<bool> {
         let spec = &request.spec;
         let attributes = ResourceAttributes {

@@ -1,4 +1,4 @@
-//! What the cluster's own signers sign.
+//! The rules for the requests that the cluster's own signers sign.
 
 use std::collections::BTreeSet;
 

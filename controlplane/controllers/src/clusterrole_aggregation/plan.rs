@@ -6,7 +6,7 @@ use keelstone_machinery::selector::LabelSelector;
 
 use crate::common::selector;
 
-/// The rules that an aggregated role is to have: those of the matching roles in the order of their names, each
+/// The rules that an aggregated role is to have: the rules of the matching roles in the order of their names, each
 /// once. `None` if the role has them, or is not aggregated.
 pub fn plan(role: &ClusterRole, all: &[Arc<ClusterRole>]) -> Option<Vec<PolicyRule>> {
     let rule = role.aggregation_rule.as_ref()?;

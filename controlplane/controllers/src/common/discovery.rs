@@ -20,7 +20,7 @@ impl ServedResource {
     }
 }
 
-/// What discovery says.
+/// The resources that discovery reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Served {
     /// Without subresources; one entry for each group and resource.

@@ -1,4 +1,4 @@
-//! What Endpoints and EndpointSlices have in common: which pods and ports stand behind a Service.
+//! The logic that Endpoints and EndpointSlices share: which pods and ports stand behind a Service.
 
 use k8s_openapi::{
     api::core::v1::{ObjectReference, Pod, Service, ServicePort},

@@ -1,4 +1,4 @@
-//! What several controllers need: reading pods and selectors, ownership, wall-clock times as the API has them.
+//! Helpers that several controllers need: reading pods and selectors, ownership, wall-clock times as the API has them.
 
 pub mod clock;
 pub mod discovery;

@@ -188,7 +188,7 @@ impl OwnedPods {
         Ok(())
     }
 
-    /// Deletes pods of the owner; those that are gone already are no error.
+    /// Deletes pods of the owner; a pod that is gone already is no error.
     ///
     /// # Errors
     /// The last error, after all were tried.

@@ -6,7 +6,7 @@ use keelstone_client::{Api, ClientResult, Object, Patch, PatchOptions};
 use keelstone_runtime::ReconcileError;
 use serde_json::{json, Value};
 
-/// What a controller does about an object that might be its own.
+/// A controller's decision on an object that might be its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// It is the controller's.

@@ -17,7 +17,7 @@ use crate::common::{clock, ownership};
 /// Says for which time a job was made. Jobs that people make from a CronJob lack it, and do not count as its runs.
 const SCHEDULED: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 
-/// What is to be done about a CronJob.
+/// The actions to take for a CronJob.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     /// A job is to be made for this time.
@@ -40,7 +40,7 @@ pub fn end_of(job: &Job) -> Option<&str> {
     ends.next().map(|condition| condition.type_.as_str())
 }
 
-/// `jobs` are those that the CronJob controls.
+/// `jobs` are the jobs that the CronJob controls.
 pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZone, now: Timestamp) -> Plan {
     let spec = cron.spec.clone();
     let old_status = cron.status.clone().unwrap_or_default();
@@ -134,7 +134,7 @@ fn reference(job: &Job) -> ObjectReference {
     }
 }
 
-/// Which runs are active, whatever version of them was seen.
+/// Whether the statuses differ. Active runs are compared by uid, whatever version of them was seen.
 pub fn differs(old: &CronJobStatus, new: &CronJobStatus) -> bool {
     let active = |status: &CronJobStatus| -> Vec<Option<String>> {
         let mut active: Vec<_> = status.active.iter().flatten().map(|run| run.uid.clone()).collect();

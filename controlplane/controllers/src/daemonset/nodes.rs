@@ -11,7 +11,7 @@ use keelstone_runtime::placement::{selects_node, untolerated, NodeLabels};
 
 use crate::common::{history::REVISION_LABEL, owned_pods, pods};
 
-/// What a node means for a DaemonSet.
+/// Whether a node is to have a DaemonSet's pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// The node runs the pod.
@@ -34,7 +34,7 @@ const TOLERATED: [(&str, &str); 6] = [
 const NETWORK_UNAVAILABLE: (&str, &str) = ("node.kubernetes.io/network-unavailable", "NoSchedule");
 const BY_NAME: &str = "metadata.name";
 
-/// What `node` means for the pods of `set`.
+/// Whether `node` is to have a pod of `set`.
 pub fn wanted(set: &DaemonSet, node: &Node) -> Wanted {
     let none = BTreeMap::new();
     let spec = set.spec.template.spec.clone().unwrap_or_default();

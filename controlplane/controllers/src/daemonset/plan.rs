@@ -18,7 +18,7 @@ use crate::{
     constants::REPLICA_BURST_MAX,
 };
 
-/// What is to be done now, at most [`REPLICA_BURST_MAX`] of each.
+/// The pods to create and to delete now, at most [`REPLICA_BURST_MAX`] of each.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// The nodes that get a pod.

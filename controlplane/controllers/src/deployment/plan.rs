@@ -11,7 +11,7 @@ use super::{
     revision, rollout, scale, sets, status,
 };
 
-/// What one look at a Deployment shows.
+/// The state of a Deployment, as one reconcile sees it.
 pub struct Observed<'a> {
     pub deployment: &'a Deployment,
     /// The ReplicaSets that it controls.
@@ -30,7 +30,7 @@ pub enum Action {
     Delete(ReplicaSet),
 }
 
-/// What is to be written, in this order: actions, then the Deployment's status.
+/// The writes to make, in this order: actions, then the Deployment's status.
 #[derive(Debug, Default)]
 pub struct Plan {
     pub actions: Vec<Action>,

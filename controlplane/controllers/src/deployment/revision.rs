@@ -41,7 +41,7 @@ pub fn new_set(deployment: &Deployment) -> ReplicaSet {
     }
 }
 
-/// Gives the set of the current template its annotations: those of the Deployment, and its revision, which it
+/// Gives the set of the current template its annotations: the Deployment's annotations, and its revision, which it
 /// takes anew when a rollback makes an old set the current one. True if that changed the set.
 pub fn annotate_new(deployment: &Deployment, set: &mut ReplicaSet, revision: i64, exists: bool) -> bool {
     let mut changed = false;

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use super::names::{DESIRED_REPLICAS, HASH_LABEL, MAX_REPLICAS, REVISION};
 use crate::common::share::share;
 
-/// What a Deployment asks for, with the API's defaults filled in.
+/// The number of pods that a Deployment asks for, with the API's default filled in.
 pub fn wanted(deployment: &Deployment) -> i32 {
     deployment.spec.replicas.unwrap_or(1).max(0)
 }
@@ -134,7 +134,7 @@ pub fn template_hash(template: &PodTemplateSpec, collisions: Option<i32>) -> Str
     digest.iter().take(10).map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])).collect()
 }
 
-/// The set whose pods are those of the Deployment's template now: the oldest if there are several.
+/// The set that has the Deployment's current template: the oldest if there are several.
 pub fn find_new<'a>(deployment: &Deployment, sets: &'a [ReplicaSet]) -> Option<&'a ReplicaSet> {
     let same = |set: &&ReplicaSet| same_template(set.spec.template.as_ref(), Some(&deployment.spec.template));
     sets.iter().filter(same).min_by(|a, b| by_age(a, b))

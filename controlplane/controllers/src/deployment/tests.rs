@@ -328,7 +328,7 @@ proptest! {
         world.change(json!({"spec": {"paused": false}}));
         let before = world.pods();
         let wanted = sets::wanted(&world.deployment);
-        // What was scaled while it was paused may be above the limit at first; from there it only shrinks.
+        // A Deployment that was scaled while paused may be above the limit at first; from there it only shrinks.
         for _ in 0..100 {
             world.run_pods();
             if !world.step() {

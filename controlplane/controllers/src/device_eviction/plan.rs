@@ -1,4 +1,4 @@
-//! Which taints a claim's devices have, and when pods have to go because of them. Pure.
+//! The taints of a claim's devices, and when pods have to go because of them. Pure.
 
 use k8s_openapi::api::resource::v1::{
     DeviceRequestAllocationResult, DeviceTaint, DeviceTaintRule, DeviceToleration, ResourceClaim, ResourceSlice,

@@ -28,7 +28,7 @@ use crate::{
 /// Index of slices by the pool that they are of.
 const BY_POOL: &str = "pool";
 
-/// Evicts pods from tainted devices. Its keys are those of pods, and the names of rules.
+/// Evicts pods from tainted devices. Its keys are the keys of pods and the names of rules.
 pub struct DeviceEviction {
     client: Client,
     events: EventRecorder,

@@ -1,4 +1,4 @@
-//! What the author of a DeviceTaintRule is told. Pure.
+//! The status that the author of a DeviceTaintRule reads. Pure.
 
 use k8s_openapi::{
     api::resource::v1::DeviceTaintRule,
@@ -10,7 +10,7 @@ use super::plan::NO_EXECUTE;
 
 pub const CONDITION: &str = "EvictionInProgress";
 
-/// What a rule concerns.
+/// The numbers of devices and pods that a rule concerns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub offered: usize,

@@ -21,8 +21,8 @@ use crate::{
 
 const ALLOWED: &str = "DisruptionAllowed";
 
-/// The status that a budget is to have. `pods` are those that it selects; `scale` is how many their controllers want, or why
-/// that is not known.
+/// The status that a budget is to have. `pods` are the pods that it selects; `scale` is how many their controllers
+/// want, or why that is not known.
 pub fn status(
     budget: &PodDisruptionBudget,
     pods: &[Arc<Pod>],

@@ -30,7 +30,7 @@ pub struct DisruptionController {
     controllers: Store<ReplicationController>,
 }
 
-/// Unlike those of workloads, an empty selector takes all pods of the namespace.
+/// Unlike a workload's selector, a budget's empty selector takes all pods of the namespace.
 fn selector_of(budget: &PodDisruptionBudget) -> LabelSelector {
     let selector = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref());
     let selector = selector.and_then(|selector| serde_json::to_value(selector).ok()).unwrap_or_default();

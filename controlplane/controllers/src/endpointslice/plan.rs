@@ -26,7 +26,7 @@ pub const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 pub const MANAGER: &str = "endpointslice-controller.k8s.io";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// What is to be written for one Service.
+/// The slices to write for one Service.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     pub create: Vec<EndpointSlice>,
@@ -287,7 +287,7 @@ mod tests {
         None
     }
 
-    /// What the API holds after a plan.
+    /// The slices that the API holds after a plan.
     fn apply(existing: &[Arc<EndpointSlice>], plan: Plan) -> Vec<Arc<EndpointSlice>> {
         let replaced = |name: &str| plan.update.iter().find(|s| s.name() == name).cloned().map(Arc::new);
         let gone = |name: &str| plan.delete.iter().any(|s| s.name() == name);

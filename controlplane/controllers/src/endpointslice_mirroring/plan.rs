@@ -19,7 +19,7 @@ pub const MANAGER: &str = "endpointslicemirroring-controller.k8s.io";
 const SKIP_LABEL: &str = "endpointslice.kubernetes.io/skip-mirror";
 /// Endpoints that were once used to elect a leader have it, and no addresses.
 const ELECTION: &str = "control-plane.alpha.kubernetes.io/leader";
-/// What is said about the Endpoints object itself.
+/// The annotations that describe the Endpoints object itself.
 const OWN_ANNOTATIONS: [&str; 2] =
     ["endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration"];
 
@@ -27,8 +27,8 @@ pub fn is_mirrored(endpoints: &Endpoints) -> bool {
     endpoints.label(SKIP_LABEL) != Some("true") && endpoints.annotation(ELECTION).is_none()
 }
 
-/// One slice for each set of ports and family of addresses. Also returns how many addresses are left out: those that are
-/// none, and those beyond the bound.
+/// One slice for each set of ports and family of addresses. Also returns how many addresses are left out: the invalid
+/// addresses, and the addresses beyond the bound.
 pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, usize, usize) {
     let (wanted, invalid) = wanted(endpoints);
     let mut by_group: BTreeMap<Group, Vec<&Arc<EndpointSlice>>> = BTreeMap::new();
@@ -60,7 +60,7 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
     (plan, invalid, beyond)
 }
 
-/// The endpoints of each group by their address, and how many addresses are none.
+/// The endpoints of each group by their address, and how many addresses are invalid.
 fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) {
     let (mut wanted, mut invalid): (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) = (BTreeMap::new(), 0);
     for subset in endpoints.subsets.iter().flatten() {

@@ -22,7 +22,7 @@ impl Owner {
     }
 }
 
-/// What a live read said about an owner.
+/// The state of an owner, as a live read showed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnerState {
     Solid,
@@ -32,7 +32,7 @@ pub enum OwnerState {
     Waiting,
 }
 
-/// What is to be done about an object that has owners and is not being deleted.
+/// The decision on an object that has owners and is not being deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     Keep,
@@ -167,7 +167,7 @@ mod tests {
         waits: bool,
     }
 
-    /// What the controller does about one object, on the state that live reads would show.
+    /// Does the controller's work for one object, on the state that live reads would show.
     fn work(world: &mut [Thing], place: usize) {
         let dependents = |of: usize| world.iter().filter(move |thing| !thing.gone && thing.owners.contains(&of));
         let (thing, has_dependents) = (world[place].clone(), dependents(place).next().is_some());

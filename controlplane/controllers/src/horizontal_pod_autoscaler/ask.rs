@@ -18,7 +18,7 @@ use crate::constants::METRIC_WINDOW_S;
 const CUSTOM: &str = "custom.metrics.k8s.io";
 const EXTERNAL: &str = "external.metrics.k8s.io";
 
-/// What an object's apiVersion and kind are called in URLs.
+/// The resource by which URLs name an object's apiVersion and kind.
 ///
 /// # Errors
 /// If the API does not serve them.

@@ -11,7 +11,7 @@ use crate::{
     constants::{CPU_INITIALIZATION_S, READINESS_DELAY_S},
 };
 
-/// What was measured of one pod: the mean over a window of time that ended then.
+/// A measurement of one pod: the mean over a window of time that ended at `at`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sample {
     pub value: i64,
@@ -35,7 +35,7 @@ impl Tolerance {
     }
 }
 
-/// What a metric of pods is to be.
+/// The target value of a metric of pods.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Wanted {
     /// A percentage of what the pods ask for, which is given by their names.
@@ -44,10 +44,10 @@ pub enum Wanted {
     Average(i64),
 }
 
-/// What a metric of pods is.
+/// The current value of a metric of pods.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Usage {
-    /// To what is wanted.
+    /// The ratio of the current value to the target.
     ratio: f64,
     pub average: i64,
     pub percent: Option<i32>,
@@ -76,7 +76,7 @@ impl Wanted {
         }
     }
 
-    /// What a pod is taken to use that was not measured, when it would be wrong to take too little.
+    /// The usage assumed for a pod that was not measured, when it would be wrong to assume too little.
     fn at_most(&self, pod: &str) -> i64 {
         match self {
             Self::Average(wanted) => *wanted,
@@ -208,7 +208,7 @@ pub fn by_share(value: i64, wanted: i64, current: i32, tolerance: Tolerance) -> 
     (replicas, share.ceil() as i64)
 }
 
-/// What each pod asks for of a resource, as a whole or in one container.
+/// Each pod's request for a resource, as a whole or in one container.
 ///
 /// # Errors
 /// If some container does not say it: then there is nothing to measure its use against.

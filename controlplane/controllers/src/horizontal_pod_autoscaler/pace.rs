@@ -13,11 +13,11 @@ use crate::{
     constants::{SCALE_DOWN_WINDOW_S, SCALE_HISTORY_S},
 };
 
-/// What an autoscaler did and thought lately. It is lost with the leadership; then the number of pods that is found
-/// counts as the last recommendation.
+/// An autoscaler's recent scalings and recommendations. They are lost with the leadership; then the number of pods that
+/// is found counts as the last recommendation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
-    /// Before any limit.
+    /// The recommended numbers of pods, before any limit.
     recommendations: Vec<(Timestamp, i32)>,
     /// By how many pods the number grew, or fell.
     ups: Vec<(Timestamp, i32)>,
@@ -56,7 +56,8 @@ impl History {
     }
 }
 
-/// What became of a wish, with the reason and message of the conditions `AbleToScale` and `ScalingLimited`.
+/// The number of pods that the limits allow, with the reason and message of the conditions `AbleToScale` and
+/// `ScalingLimited`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Allowed {
     pub replicas: i32,
@@ -202,7 +203,7 @@ impl Direction {
         }
     }
 
-    /// What the API server gives to rules without policies.
+    /// The policies that the API server gives to rules that have none.
     fn policies(self) -> Vec<HPAScalingPolicy> {
         let policy = |type_: &str, value| HPAScalingPolicy { type_: type_.into(), value, period_seconds: 15 };
         match self {

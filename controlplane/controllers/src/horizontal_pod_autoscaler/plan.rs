@@ -23,7 +23,7 @@ use super::{
 };
 use crate::constants::SCALE_TOLERANCE;
 
-/// What was measured for one metric of an autoscaler.
+/// The measurements for one metric of an autoscaler.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Measured {
     Pods(Samples),

@@ -38,11 +38,11 @@ pub struct HorizontalPodAutoscalers {
     known: Mutex<BTreeMap<String, Known>>,
 }
 
-/// What is remembered of an autoscaler.
+/// The controller's memory of an autoscaler.
 #[derive(Clone, Default)]
 struct Known {
     history: History,
-    /// Which pods it scales.
+    /// The selector of the pods that it scales.
     selector: Option<LabelSelector>,
     /// When it was looked at last, and what it asked for then.
     looked: Option<(Instant, HorizontalPodAutoscalerSpec)>,

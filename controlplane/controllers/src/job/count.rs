@@ -1,7 +1,8 @@
 //! Counts the pods of a job that have ended, each exactly once, whatever is deleted meanwhile.
 //!
 //! A pod holds a finalizer until it is counted. First its uid enters the job's status, then the finalizer goes, then the uid leaves
-//! the status and the counter grows: whoever goes on after a crash finds in the status which pods are counted.
+//! the status and the counter grows: the controller that goes on after a crash finds in the status which pods are
+//! counted.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -19,7 +19,7 @@ use crate::{
     constants::{JOB_BACKOFF_S, JOB_BACKOFF_S_MAX, REPLICA_BURST_MAX},
 };
 
-/// What is to be written, in this order.
+/// The writes to make, in this order.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     pub status: JobStatus,

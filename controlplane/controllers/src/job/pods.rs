@@ -14,7 +14,7 @@ const INDEX: &str = "batch.kubernetes.io/job-completion-index";
 const INDEX_FAILURES: &str = "batch.kubernetes.io/job-index-failure-count";
 const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 
-/// What a pod of a job has come to.
+/// The way in which a pod of a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Succeeded,
@@ -77,7 +77,7 @@ pub fn new_pod(job: &Job, index: Option<(i32, i32)>) -> Pod {
     pod
 }
 
-/// What the job's policy says of a failed pod: `FailJob`, `FailIndex`, `Ignore` or `Count`.
+/// The action of the job's policy for a failed pod: `FailJob`, `FailIndex`, `Ignore` or `Count`.
 pub fn action<'a>(job: &'a Job, pod: &Pod) -> &'a str {
     let policy = job.spec.as_ref().and_then(|spec| spec.pod_failure_policy.as_ref());
     let rules = policy.map_or(&[][..], |policy| &policy.rules);

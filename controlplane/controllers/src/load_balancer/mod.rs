@@ -10,11 +10,11 @@ mod reconcile;
 pub use range::Range;
 pub use reconcile::LoadBalancerController;
 
-/// Which Services are served, and from where.
+/// The Services that are served, and the ranges that their addresses come from.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LoadBalancerConfig {
-    /// Without any, nobody is served.
+    /// Without any range, no Service is served.
     pub ranges: Vec<Range>,
-    /// The `loadBalancerClass` of the Services that are served; `None`: those without one.
+    /// The `loadBalancerClass` of the Services that are served; `None`: the Services without a class.
     pub class: Option<String>,
 }

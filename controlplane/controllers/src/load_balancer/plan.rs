@@ -21,7 +21,7 @@ pub fn is_served(service: &Service, config: &LoadBalancerConfig) -> bool {
     spec.is_some_and(|spec| spec.type_.as_deref() == Some("LoadBalancer") && spec.load_balancer_class == config.class)
 }
 
-/// The addresses that a Service has by its status, whoever gave them.
+/// The addresses that a Service has by its status, whichever controller gave them.
 pub fn given(service: &Service) -> Vec<IpAddr> {
     let ingress = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
     ingress.into_iter().flatten().filter_map(|ingress| ingress.ip.as_ref()?.parse().ok()).collect()
@@ -33,10 +33,10 @@ pub fn is_older(one: &Service, other: &Service) -> bool {
     (age(one), one.uid()) < (age(other), other.uid())
 }
 
-/// Who else has an address: the oldest of them.
+/// Finds the oldest of the other Services that have an address.
 pub type Holder<'a> = &'a dyn Fn(&IpAddr) -> Option<Arc<Service>>;
 
-/// The addresses that a Service is to have: those that it wishes, or has, or the first that are free.
+/// The addresses that a Service is to have: the addresses that it asks for, or has, or the first that are free.
 ///
 /// # Errors
 /// Why it gets none, for its user.
@@ -147,7 +147,7 @@ mod tests {
         .unwrap()
     }
 
-    /// What a Service gets when `others` are there.
+    /// The addresses that a Service gets when `others` are there.
     fn get(service: &Service, ranges: &[&str], others: &[&Service]) -> Result<Vec<String>, String> {
         let ranges: Vec<Range> = ranges.iter().map(|range| range.parse().unwrap()).collect();
         let holder = |address: &IpAddr| {

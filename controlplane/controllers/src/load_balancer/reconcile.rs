@@ -25,7 +25,7 @@ const NAME: &str = "load-balancer-controller";
 const BY_ADDRESS: &str = "load-balancer-address";
 const BY_ANNOUNCER: &str = "announcer";
 const BY_SERVICE: &str = "load-balancer-service";
-/// The announcer of a Service that has an address, but nobody who announces it.
+/// The announcer of a Service that has an address, but no node that announces it.
 const NOBODY: &str = "";
 
 /// Gives addresses to Services and chooses the nodes that announce them.

@@ -45,7 +45,7 @@ pub fn stages(served: &Served) -> Vec<Vec<ServedResource>> {
 pub struct Outcome {
     /// Group versions that could not be asked.
     pub undiscovered: Vec<String>,
-    /// What could not be listed or deleted, and why.
+    /// The resources that could not be listed or deleted, and why.
     pub failed: Vec<String>,
     /// Objects that are still there, by `resource.group`.
     pub remaining: BTreeMap<String, usize>,

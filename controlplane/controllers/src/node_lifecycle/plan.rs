@@ -15,7 +15,7 @@ const PRESSURES: [(&str, &str); 4] = [
     ("PIDPressure", "node.kubernetes.io/pid-pressure"),
     ("NetworkUnavailable", "node.kubernetes.io/network-unavailable"),
 ];
-/// What becomes unknown when a node no longer reports.
+/// The conditions that become unknown when a node no longer reports.
 const REPORTED: [&str; 4] = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 pub const NO_SCHEDULE: &str = "NoSchedule";
 pub const NO_EXECUTE: &str = "NoExecute";
@@ -85,7 +85,7 @@ pub fn eviction_taint(node: &Node) -> Option<&'static str> {
     }
 }
 
-/// What may be done about taints with effect NoExecute.
+/// Whether taints with effect NoExecute may be added, or may stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
     /// Not now: the rate is used up. Taints that are there follow the condition.

@@ -107,7 +107,7 @@ impl NodeLifecycle {
                 _ = ticks.tick() => None,
                 change = changes.next() => Some(change),
             };
-            // What fails now is done with the next look at all nodes.
+            // Work that fails now is done at the next look at all nodes.
             if let Err(error) = contained(self.look(change)).await {
                 tracing::error!(%error, "the nodes could not be checked");
             }
@@ -124,14 +124,14 @@ impl NodeLifecycle {
         }
     }
 
-    /// What follows from a node's own report at once; everything else waits for the next look at all.
+    /// Acts at once on a node's own report; everything else waits for the next look at all nodes.
     async fn node_changed(&mut self, old: Option<&Node>, node: &Node) {
         let newest = self.nodes.get(node.name());
         if newest.is_none_or(|newest| newest.resource_version() != node.resource_version()) {
             return;
         }
         if wants_eviction(node) {
-            // Whether it may be depends on all others.
+            // Whether the node may be tainted for eviction depends on all other nodes.
             self.evict().await;
         } else {
             let eviction = if self.suspended { Eviction::Suspended } else { Eviction::Hold };
@@ -302,7 +302,8 @@ fn wants_eviction(node: &Node) -> bool {
     plan::eviction_taint(node).is_some() && !has(plan::NOT_READY) && !has(plan::UNREACHABLE)
 }
 
-/// What changes whenever a node reports. Writes of others to its status do not: a heartbeat has a time of its own.
+/// The signs of life that change whenever a node reports. Writes of others to its status do not change them: a
+/// heartbeat has a time of its own.
 fn signs(node: &Node, lease: Option<&Lease>, at: Instant) -> Seen {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let heartbeat = conditions.map(|condition| json!([condition.type_, condition.last_heartbeat_time])).collect();

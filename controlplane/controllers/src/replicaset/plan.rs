@@ -16,7 +16,7 @@ use crate::{
     constants::REPLICA_BURST_MAX,
 };
 
-/// What to do about the number of pods.
+/// The pods to create or to delete.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     pub create: usize,

@@ -1,5 +1,5 @@
-//! Claims of devices: makes those that pods describe by a template, and frees the devices of pods that have ended. The
-//! scheduler gives devices to claims.
+//! Claims of devices: makes the claims that pods describe by a template, and frees the devices of pods that have ended.
+//! The scheduler gives devices to claims.
 
 mod keeper;
 mod maker;

@@ -53,17 +53,17 @@ pub fn is_over(pod: &Pod) -> bool {
     pods::is_finished(pod) || pod.is_terminating() && pods::node_name(pod).is_empty()
 }
 
-/// What is to be written about a claim.
+/// The changes to write to a claim.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Release {
-    /// Its new status, if that changes: who is left, and no devices if that is nobody.
+    /// Its new status, if that changes: the users that are left, and no devices if none is left.
     pub status: Option<ResourceClaimStatus>,
     /// After that it has no devices, and nothing keeps it from being deleted.
     pub is_free: bool,
 }
 
-/// What follows from that only the users `left` need the claim. Devices are given back when the last user goes, so that the
-/// next one may get others; not before the first one has come.
+/// The changes to a claim that only the users in `left` still need. Devices are given back when the last user goes, so
+/// that the next user may get others; not before the first user has come.
 pub fn release(claim: &ResourceClaim, left: &[ResourceClaimConsumerReference]) -> Release {
     let has_lost = left.len() < users(claim).len();
     let is_given = claim.metadata.finalizers.iter().flatten().any(|name| name == IN_USE);

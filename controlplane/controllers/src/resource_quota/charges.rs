@@ -16,7 +16,7 @@ pub(super) struct Charges {
     /// The quota's spec for which they hold.
     spec: Value,
     by_object: BTreeMap<String, (String, Amounts)>,
-    /// What objects were seen to give back, and the quota's status still counts.
+    /// The amounts that objects were seen to give back, and that the quota's status still counts.
     pub released: Amounts,
 }
 

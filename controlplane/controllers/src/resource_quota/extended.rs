@@ -1,4 +1,5 @@
-//! What claims of devices use of extended resources. It also depends on classes and pods, so it is not kept between counts.
+//! The usage of extended resources by claims of devices. It also depends on classes and pods, so it is not kept between
+//! counts.
 
 use k8s_openapi::api::{
     core::v1::Pod,

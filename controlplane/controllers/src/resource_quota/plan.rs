@@ -12,11 +12,11 @@ pub struct Objects<'a> {
     pub all: Vec<Arc<DynamicObject>>,
 }
 
-/// What is to be done about a quota's status.
+/// The next step for a quota's status.
 #[derive(Debug, PartialEq)]
 pub enum Step {
     Keep,
-    /// Some of what is counted is not there. It may only be on its way: admission counts before it writes.
+    /// Some counted objects are not there. They may only be on their way: admission counts before it writes.
     WriteIfStill(Value),
     Write(Value),
 }
@@ -29,7 +29,7 @@ pub fn plan(quota: &Value, objects: &[Objects<'_>]) -> Step {
     plan_for_sum(quota, &sum, &Amounts::new())
 }
 
-/// What one object uses of a quota.
+/// The amounts that one object uses of a quota.
 pub(super) fn charge(quota: &Value, group: &str, resource: &str, object: &Value) -> Amounts {
     if !counts(quota, group, resource, object) {
         return Amounts::new();

@@ -8,7 +8,7 @@ use crate::{common::clock, constants::RANGE_ENDS_S};
 
 pub const FINALIZER: &str = "networking.k8s.io/service-cidr-finalizer";
 
-/// What is to be done with a range.
+/// The next step for a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Done,

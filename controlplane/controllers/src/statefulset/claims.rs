@@ -39,7 +39,7 @@ fn own((key, value): (&String, &String)) -> (String, String) {
     (key.clone(), value.clone())
 }
 
-/// Who a claim goes with: the pod that the set has given up (by its uid), the set itself, or nobody.
+/// The owner that a claim is deleted with: the pod that the set has given up (by its uid), the set itself, or none.
 pub fn wanted_owner(set: &StatefulSet, leaving: Option<OwnerReference>) -> Option<OwnerReference> {
     let policy = set.spec.persistent_volume_claim_retention_policy.as_ref();
     let deletes = |when: Option<&str>| when == Some("Delete");

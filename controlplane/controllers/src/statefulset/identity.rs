@@ -1,4 +1,4 @@
-//! What makes a pod of a StatefulSet the one that it is: its number, and with it name, host name and volumes.
+//! The identity of a StatefulSet's pod: its number, and with it name, host name and volumes.
 
 use k8s_openapi::api::{
     apps::v1::StatefulSet,

@@ -13,9 +13,9 @@ use crate::common::{clock, history::REVISION_LABEL, pods, share::share};
 /// The names of the revisions that pods are made from.
 #[derive(Clone, Copy, Debug)]
 pub struct Revisions<'a> {
-    /// What all pods had before the update that is under way.
+    /// The revision that all pods had before the update that is under way.
     pub current: &'a str,
-    /// What they get.
+    /// The revision that the pods get.
     pub update: &'a str,
 }
 

@@ -13,7 +13,7 @@ use keelstone_runtime::claims::{
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
 pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
 
-/// What is to be done about a claim.
+/// The next step for a claim.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Tie the claim and this volume to each other.
@@ -27,7 +27,7 @@ pub enum Step {
     Wait(Reason),
 }
 
-/// What users read about a claim that has no volume yet. Empty: there is nothing to say.
+/// The reason that users read for a claim that has no volume yet. Empty: there is nothing to say.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reason {
     pub is_fault: bool,

@@ -33,7 +33,7 @@ async fn a_volume_of_the_pods_own_gets_a_claim_that_goes_with_the_pod() {
     world.until("the claim is gone", || async { claim().await.is_none() }).await;
 }
 
-/// What the scheduler writes when it gives the claim's devices to a pod.
+/// Makes the writes with which the scheduler gives the claim's devices to a pod.
 async fn give(world: &World, claim: &str, pod: &str) {
     let uid = world.get("pods", "default", pod).await.unwrap()["metadata"]["uid"].clone();
     let api = world.client.dynamic(&crate::support::gvr("resourceclaims")).within("default");

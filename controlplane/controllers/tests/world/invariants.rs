@@ -1,4 +1,4 @@
-//! What must hold when caches are stale or cold, and when leadership moves.
+//! The invariants that must hold when caches are stale or cold, and when leadership moves.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! Addresses of load balancers: who gets which, and who announces them.
+//! Addresses of load balancers: which Service gets which, and which node announces them.
 
 use crate::support::World;
 use keelstone_client::DeleteOptions;

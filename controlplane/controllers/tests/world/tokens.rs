@@ -1,4 +1,4 @@
-//! Tokens that lie in Secrets: those of service accounts, and bootstrap tokens.
+//! Tokens that lie in Secrets: service account tokens and bootstrap tokens.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What many objects become at almost the same time is looked at once.
+//! Changes of many objects at almost the same time lead to one reconciliation.
 
 use std::{
     sync::{

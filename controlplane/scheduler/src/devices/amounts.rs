@@ -26,7 +26,8 @@ pub fn add(to: &mut Amounts, more: &Amounts) {
     }
 }
 
-/// What a request takes of each capacity. What it does not name it takes as the device says, or all of it.
+/// The amount that a request takes of each capacity. Of a capacity that it does not name it takes as much as the device
+/// says, or all of it.
 ///
 /// # Errors
 /// The request is for more than a number can say.

@@ -2,7 +2,7 @@ use k8s_openapi::api::resource::v1::{Device, DeviceAttribute, DeviceConstraint};
 
 use super::wish::Wish;
 
-/// What the devices of a claim have to have in common, or apart.
+/// An attribute in which the devices of a claim have to match, or to differ.
 pub struct Constraint<'c> {
     /// The requests that it is about; none stands for all.
     requests: &'c [String],

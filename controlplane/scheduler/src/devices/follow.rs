@@ -62,7 +62,7 @@ impl DeviceChanges {
 
     /// Takes over all changes that there are; false if there is none.
     pub fn follow(&mut self, devices: &mut Devices) -> bool {
-        // What comes after this is not in the changes below: it is not taken for seen.
+        // Read first: a later version may not be among the changes below, so it must not count as seen.
         let version = self.claims.store().version();
         let mut has_changed = false;
         while let Some(change) = self.next().now_or_never() {

@@ -1,4 +1,4 @@
-//! What a claim gets, in the words of the API.
+//! The allocation that a claim gets, in the words of the API.
 
 use k8s_openapi::{
     api::{
@@ -18,7 +18,7 @@ pub struct Given<'a> {
     pub wish: Wish<'a>,
     pub slice: &'a ResourceSlice,
     pub device: &'a Device,
-    /// What the request takes of a device that can be shared.
+    /// The amounts that the request takes of a device that can be shared.
     pub amounts: Option<Amounts>,
 }
 
@@ -51,7 +51,7 @@ fn result(given: &Given) -> DeviceRequestAllocationResult {
     }
 }
 
-/// What drivers are to know: of each class once, then what the claim says about requests that were chosen.
+/// The configuration for drivers: each class's once, then the claim's for the requests that were chosen.
 fn config(claim: &ResourceClaim, chosen: &[(Wish, &DeviceClass)]) -> Vec<DeviceAllocationConfiguration> {
     let mut all: Vec<DeviceAllocationConfiguration> = Vec::new();
     for (index, (_, class)) in chosen.iter().enumerate() {

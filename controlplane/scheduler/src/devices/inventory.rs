@@ -9,7 +9,7 @@ use crate::{node_info::NodeInfo, storage::Objects};
 /// All devices of the cluster, with what is taken of them.
 pub struct Inventory {
     slices: Vec<Arc<ResourceSlice>>,
-    /// The places of slices in the list: of those that belong to a node, and of all others.
+    /// The places of slices in the list: of the slices that belong to a node, and of all others.
     by_node: BTreeMap<String, Vec<usize>>,
     anywhere: Vec<usize>,
     /// By driver and pool.
@@ -55,7 +55,8 @@ impl Inventory {
         self.at(self.by_pool.get(&(driver.to_owned(), pool.to_owned())))
     }
 
-    /// What each of the claims gets if their pod runs on the node; `None` if they cannot all have what they ask for.
+    /// The allocation that each claim gets if their pod runs on the node; `None` if they cannot all have the devices
+    /// that they ask for.
     ///
     /// # Errors
     /// Something is wrong with a claim, or with what its class or its devices say.

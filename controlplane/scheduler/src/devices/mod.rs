@@ -26,14 +26,14 @@ pub use inventory::Inventory;
 pub use selectors::Selectors;
 pub use taken::Taken;
 
-/// What there is to know of devices, and of claims of them.
+/// The scheduler's view of devices and of their claims.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Devices {
     pub claims: Objects<ResourceClaim>,
     pub slices: Objects<ResourceSlice>,
     pub classes: Objects<DeviceClass>,
     pub rules: Objects<DeviceTaintRule>,
-    /// What claims are about to get, by their uid: the cache does not show it yet.
+    /// The allocations that claims are about to get, by the claim's uid: the cache does not show them yet.
     pending: BTreeMap<String, Pending>,
     pub selectors: Arc<Selectors>,
 }

@@ -19,7 +19,7 @@ pub struct Pool<'s> {
     pub name: &'s str,
     pub state: State,
     pub devices: Vec<(&'s ResourceSlice, &'s Device)>,
-    /// What devices that are in use leave of the counters that all devices share.
+    /// The amounts that devices in use leave of the counters that all devices share.
     pub counters: BTreeMap<CounterName<'s>, Quantity>,
 }
 
@@ -28,7 +28,7 @@ pub enum State {
     Usable,
     /// Its driver is at work on it.
     Incomplete,
-    /// What its slices say does not go together.
+    /// Its slices are inconsistent.
     Invalid,
 }
 
@@ -145,7 +145,7 @@ fn read<'s>(inventory: &Inventory, near: &[&'s ResourceSlice], far: &[&'s Resour
     Some((near, counters))
 }
 
-/// What the device takes of counters when it is in use.
+/// The counters that the device consumes when it is in use.
 pub fn consumed(device: &Device) -> impl Iterator<Item = (CounterName<'_>, &Counter)> {
     let sets = device.consumes_counters.iter().flatten();
     sets.flat_map(|set| set.counters.iter().map(|(name, counter)| ((&*set.counter_set, &**name), counter)))

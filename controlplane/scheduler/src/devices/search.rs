@@ -43,7 +43,7 @@ struct At {
     alternative: usize,
 }
 
-/// What is known of a request before the search.
+/// The facts about a request that are known before the search.
 struct Wanted<'a> {
     wish: Wish<'a>,
     class: Arc<DeviceClass>,
@@ -352,7 +352,7 @@ impl<'a> Search<'a> {
             return Ok(None);
         }
         let id = &self.places[place].id;
-        // Whoever has the first share of a device has counted its counters.
+        // The first share of a device has already counted the device's counters.
         let has_share = is_shared && (self.inventory.taken.share(id).is_some() || self.places[place].used.is_some());
         let counted = !has_share && consumed(device).next().is_some();
         if counted && !self.has_counters(pool, device) || !wish.tolerates(device.taints.as_ref()) {

@@ -46,7 +46,7 @@ impl PartialEq for Selectors {
 /// A device as expressions see it.
 ///
 /// # Errors
-/// What the driver says of it makes no sense.
+/// The driver's description of the device makes no sense.
 pub fn seen<'d>(driver: &'d str, device: &'d Device) -> Result<keelstone_cel::Device<'d>, String> {
     let attributes = device.attributes.iter().flatten();
     let attributes = attributes.map(|(name, attribute)| match value(attribute) {

@@ -9,11 +9,11 @@ pub fn id(driver: &str, pool: &str, device: &str) -> String {
     format!("{driver}/{pool}/{device}")
 }
 
-/// What claims have of devices.
+/// The devices, and shares of devices, that claims hold.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Taken {
     whole: BTreeSet<String>,
-    /// Devices that several claims can have, with what is used of them.
+    /// Devices that several claims can have, with the amounts that are used of them.
     shares: BTreeMap<String, Amounts>,
 }
 
@@ -36,7 +36,7 @@ impl Taken {
         self.whole.contains(id)
     }
 
-    /// What is used of a device that is shared; `None` if nobody has a share of it.
+    /// The amounts that are used of a shared device; `None` if no claim has a share of it.
     pub fn share(&self, id: &str) -> Option<&Amounts> {
         self.shares.get(id)
     }

@@ -6,7 +6,7 @@ use k8s_openapi::{
 };
 use keelstone_runtime::devices::tolerates;
 
-/// What a request of a claim asks for, or one of its alternatives.
+/// The devices that a request of a claim asks for, or that one of its alternatives asks for.
 #[derive(Clone, Copy, Debug)]
 pub struct Wish<'c> {
     request: &'c str,
@@ -15,7 +15,7 @@ pub struct Wish<'c> {
     pub selectors: &'c [DeviceSelector],
     pub mode: &'c str,
     pub count: i64,
-    /// The devices are used beside those who have them.
+    /// The devices are used beside the claims that hold them.
     pub is_admin: bool,
     pub tolerations: &'c [DeviceToleration],
     pub capacity: Option<&'c BTreeMap<String, ApiQuantity>>,

@@ -68,7 +68,7 @@ impl Extended {
     /// The claim that the pod needs on this node; `None` if device plug-ins serve all its resources there.
     ///
     /// # Errors
-    /// What an earlier attempt has written does not go with this node.
+    /// The claim that an earlier attempt has written does not go with this node.
     pub fn share_on(&self, node: &NodeInfo) -> Result<Option<Share>, &'static str> {
         let served = self.classes.iter().filter(|(resource, _)| self.serves(resource, node));
         let (requests, mappings) = self.pod.spec.as_ref().map(|spec| requests(spec, served)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What the claim for a pod's extended resources asks for, and which container gets which of its devices. Pure.
+//! The requests of the claim for a pod's extended resources, and which container gets which of its devices. Pure.
 
 use k8s_openapi::api::{
     core::v1::{Container, ContainerExtendedResourceRequest as Mapping, PodSpec},
@@ -6,7 +6,7 @@ use k8s_openapi::api::{
 };
 use keelstone_machinery::quantity::Quantity;
 
-/// What one container asks for of one resource.
+/// One container's request for one resource.
 struct Need<'p> {
     container: &'p str,
     /// Kubernetes' name for it, by the places of the container in the pod and of the resource in the container.
@@ -36,7 +36,8 @@ pub fn is_asked_for(spec: &PodSpec, resource: &str) -> bool {
 }
 
 /// The requests for resources, each of which comes with its class. A container that lasts has a request of its own. A passing
-/// one borrows the devices of those that start after it; all passing ones share one request for what they then lack.
+/// one borrows the devices of the containers that start after it; all passing ones share one request for the devices
+/// that they then lack.
 pub fn requests<'c>(
     spec: &PodSpec,
     served: impl Iterator<Item = (&'c String, &'c String)>,

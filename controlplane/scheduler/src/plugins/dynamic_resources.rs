@@ -22,10 +22,11 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// The devices that the pod's claims have can be used on the node, and those that they still need can be had there.
+/// The devices that the pod's claims have can be used on the node, and the devices that they still need are available
+/// there.
 pub struct DynamicResources;
 
-/// What the pod's claims have or get on a node, or why the pod cannot have them there.
+/// The devices that the pod's claims have or get on a node, or why the pod cannot have them there.
 type Found = Result<Arc<Vec<Share>>, Cow<'static, str>>;
 
 struct Judgement {
@@ -33,7 +34,7 @@ struct Judgement {
     extended: Option<Extended>,
     /// All devices that there are, unless all claims have theirs.
     inventory: Option<Inventory>,
-    /// What was found for nodes: pods that come or go change nothing about it.
+    /// The results found so far, by node: pods that come or go do not change them.
     found: RefCell<BTreeMap<Arc<str>, Found>>,
 }
 
@@ -119,10 +120,10 @@ fn reaches(claim: &ResourceClaim, node: &NodeInfo) -> bool {
     nodes_of(claim).is_none_or(|nodes| selector_matches(nodes, labels_of(node)))
 }
 
-/// What the pod's claims need before it can start on this node.
+/// The allocations that the pod's claims need before it can start on this node.
 ///
 /// # Errors
-/// It cannot.
+/// The pod cannot start on this node.
 pub fn shares(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Result<Vec<Share>, String> {
     let Some(judgement) = judge(pod, snapshot)? else { return Ok(Vec::new()) };
     judgement.share_out(snapshot.node(node).ok_or("the node is gone")?).map_err(Cow::into_owned)

@@ -11,7 +11,7 @@ use crate::{
     snapshot::{Namespaces, Snapshot},
 };
 
-/// Pods near to, or away from, other pods: required and preferred terms, of the pod and of those that run.
+/// Pods near to, or away from, other pods: required and preferred terms, of the pod and of the pods that run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct InterPodAffinity {
@@ -22,12 +22,12 @@ pub struct InterPodAffinity {
 /// Marks a node without the topology key.
 const MISSING: i64 = -1;
 
-/// What the terms with one topology key say of its domains.
+/// The domains of one topology key, with the counts that the terms with this key give them.
 struct Topology {
     key: String,
     numbers: BTreeMap<String, usize>,
     domains: Vec<Domain>,
-    /// No two nodes share a domain: a node's marks are then what is said of its domain, and otherwise the domain.
+    /// No two nodes share a domain: a node's marks are then the counts of its domain, and otherwise the domain.
     is_per_node: bool,
 }
 
@@ -39,7 +39,7 @@ struct Domain {
     avoided: i64,
     /// Pods that keep this one away.
     forbidden: i64,
-    /// The weights of all that is preferred.
+    /// The sum of the weights of the preferred terms.
     preferred: i64,
 }
 
@@ -80,7 +80,7 @@ impl Topology {
         [flag(domain.wanted, 1) + flag(domain.avoided, 2) + flag(domain.forbidden, 4), domain.preferred]
     }
 
-    /// What is said of a domain with these marks; `None` if the node has none.
+    /// The counts of the domain with these marks; `None` if the node has no domain.
     fn domain(&self, marks: &[i64]) -> Option<Domain> {
         let (first, preferred) = (marks[0], marks[1]);
         if first == MISSING {
@@ -153,7 +153,8 @@ impl Judgement {
         })
     }
 
-    /// What `other`, on this node, and the pod want of each other changes what is said of the node's domains.
+    /// Updates the counts of the node's domains by the terms that `other`, on this node, and the pod have for each
+    /// other.
     fn hear(&mut self, other: &PodInfo, node: &NodeInfo, by: i64, snapshot: Option<&Snapshot>) {
         let (pod, namespaces) = (self.pod.clone(), self.namespaces.clone());
         for (key, wish) in wishes(&pod, other, &namespaces, self.hard_weight) {
@@ -173,7 +174,7 @@ impl Judgement {
         }
     }
 
-    /// What is said of nodes with these marks, by topology.
+    /// The counts of the domains of nodes with these marks, by topology.
     fn domains<'a>(&'a self, marks: &'a [i64]) -> impl Iterator<Item = (&'a Topology, Option<Domain>)> {
         self.topologies.iter().zip(marks.chunks_exact(2)).map(|(topology, marks)| (topology, topology.domain(marks)))
     }
@@ -195,7 +196,8 @@ fn matches(term: &Term, pod: &PodInfo, namespaces: &Namespaces) -> bool {
     term.matches(pod.labels(), pod.namespace(), namespaces.get(pod.namespace()).unwrap_or(&NO_LABELS))
 }
 
-/// What the pod and a running one want of each other: a topology key, and what it says of the domain where the other runs.
+/// The terms that the pod and a running pod have for each other: each as a topology key, and its counts for the domain
+/// where the other runs.
 fn wishes<'a>(
     pod: &'a PodInfo,
     other: &'a PodInfo,

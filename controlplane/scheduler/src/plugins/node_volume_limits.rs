@@ -21,13 +21,13 @@ pub struct NodeVolumeLimits;
 type Volume = (String, String);
 
 struct Judgement {
-    /// Those that the pod needs.
+    /// The volumes that the pod needs.
     wanted: BTreeSet<Volume>,
     /// The volumes of all claims, as far as they are of drivers with limits.
     claims: BTreeMap<String, Volume>,
     /// By node and driver.
     limits: BTreeMap<String, BTreeMap<String, usize>>,
-    /// By node: also those that no pod has any more.
+    /// The attached volumes by node, including volumes that no pod has any more.
     attached: BTreeMap<String, BTreeSet<Volume>>,
     /// Drivers that keep pods from nodes where they are not, and where they are.
     picky: BTreeMap<String, BTreeSet<String>>,

@@ -73,7 +73,7 @@ impl Constraint {
         }
     }
 
-    /// Looks at all nodes; those without one of the `keys` do not count.
+    /// Looks at all nodes; nodes that lack one of the `keys` do not count.
     pub fn survey(&mut self, keys: &BTreeSet<String>, pod: &PodInfo, snapshot: &Snapshot) {
         for node in snapshot.nodes() {
             let Some(value) = node.label(&self.key) else { continue };
@@ -131,7 +131,7 @@ impl Constraint {
         *self.levels.entry(domain.pods).or_default() += 1;
     }
 
-    /// What tells the node's domain: see `is_per_node`.
+    /// The mark that stands for the node's domain: see `is_per_node`.
     pub fn mark(&self, node: &NodeInfo) -> i64 {
         let Some(number) = node.label(&self.key).and_then(|value| self.numbers.get(value)) else { return MISSING };
         if self.is_per_node {

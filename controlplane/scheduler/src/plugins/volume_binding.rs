@@ -64,7 +64,7 @@ fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Judgement, String> {
     Ok(Judgement { bound, waiting: Waiting::new(snapshot, waiting) })
 }
 
-/// What has to be done about the pod's claims before it can start on this node.
+/// The volume choices to carry out for the pod's claims before it can start on this node.
 pub fn choices(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Vec<Choice> {
     let judgement = judge(pod, snapshot).ok();
     let chosen = judgement.and_then(|judgement| judgement.waiting.choose(snapshot.node(node)?));

@@ -10,7 +10,8 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// What only one pod may use: claims with the mode ReadWriteOncePod in the whole cluster, and disks of old types on a node.
+/// The volumes that only one pod may use: claims with the mode ReadWriteOncePod in the whole cluster, and disks of old
+/// types on a node.
 pub struct VolumeRestrictions;
 
 struct Judgement {

@@ -27,7 +27,7 @@ impl<'a> Budgets<'a> {
             self.0.iter().zip(&mut left).any(|((budget, selector), left)| {
                 let name = pod.pod.name();
                 let disrupted = budget.status.as_ref().and_then(|status| status.disrupted_pods.as_ref());
-                // What is being evicted already is paid for.
+                // The budget has already paid for a pod that is being evicted.
                 let paid = disrupted.is_some_and(|pods| pods.contains_key(name));
                 if budget.namespace() != pod.namespace() || paid || !selector.matches(pod.labels()) {
                     return false;

@@ -26,7 +26,7 @@ use victims::{victims_on, Candidate};
 /// The reason of the condition `DisruptionTarget` that tells an evicted pod from any other that ends.
 pub const EVICTED_BY_SCHEDULER: &str = "PreemptionByScheduler";
 
-/// What evictions can do for a pod that fits nowhere. Its text is for users.
+/// The outcome of preemption for a pod that fits nowhere. Its text is for users.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Preemption {
     /// These pods have to go, the most important first; then there is room on the node.
@@ -38,7 +38,7 @@ pub enum Preemption {
 }
 
 impl Preemption {
-    /// All nodes but those with a reason of their own have one that evictions do not change.
+    /// The nodes without a reason of their own get the reason that evictions do not help.
     pub(crate) fn useless(nodes: usize, reasons: Vec<Cow<'static, str>>, examined: usize) -> Self {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         reasons.into_iter().for_each(|reason| *counts.entry(reason.into_owned()).or_default() += 1);

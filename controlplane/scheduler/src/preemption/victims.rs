@@ -16,7 +16,7 @@ pub struct Candidate<'n> {
 
 impl Candidate<'_> {
     /// The least is the best: fewest budgets violated, then the least important victims, then the fewest of them, then
-    /// those that have run for the shortest time.
+    /// the victims that have run for the shortest time.
     pub fn rank(&self) -> impl Ord {
         let highest = self.victims.first().map_or(i32::MIN, |victim| victim.priority());
         // Counted from the lowest priority there is, so that one pod more is never the smaller sum.

@@ -44,7 +44,7 @@ use crate::{
     schedule::{Decision, Rankings},
 };
 
-/// Which pods this scheduler is responsible for, and its name in events.
+/// The pods that this scheduler is responsible for, and its name in events.
 #[derive(Clone, Debug)]
 pub struct SchedulerConfig {
     /// Pods with this `spec.schedulerName`.
@@ -77,7 +77,7 @@ enum Done {
         node: String,
         outcome: Outcome,
         begun: Instant,
-        /// What became of the pod's claims of devices: their uids and versions.
+        /// The uids and resulting versions of the pod's claims of devices.
         decided: Vec<(String, u64)>,
     },
     /// Others are making room for the pod; false if that failed.

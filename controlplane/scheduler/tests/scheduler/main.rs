@@ -1,4 +1,4 @@
-//! What the scheduler decides, and how it binds.
+//! The scheduler's decisions and bindings.
 
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;

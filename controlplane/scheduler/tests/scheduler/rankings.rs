@@ -1,4 +1,4 @@
-//! What is kept from one decision to the next changes no decision.
+//! The rankings that are kept from one decision to the next change no decision.
 
 use std::sync::Arc;
 

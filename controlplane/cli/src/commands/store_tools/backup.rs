@@ -28,7 +28,7 @@ pub struct BackupArguments {
     status: bool,
 }
 
-/// What is kept of a backup.
+/// The retention and the intervals of a backup.
 #[derive(Args)]
 pub struct BackupPolicy {
     /// The number of full backups to keep, with all changes since the oldest of them.

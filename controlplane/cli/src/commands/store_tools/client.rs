@@ -27,7 +27,7 @@ pub struct ClientFlags {
     user: Option<String>,
 }
 
-/// What the flags say, with a token for the user.
+/// The connection settings from the flags, with a token for the user.
 pub struct Connection {
     pub endpoints: Vec<String>,
     pub tls: Option<ClientTls>,

@@ -19,7 +19,7 @@ pub struct ExportArguments {
     file: PathBuf,
 }
 
-/// What a stopped member has in its engine. After a crash the log may hold more: start and stop it first.
+/// Exports the data in a stopped member's engine. After a crash the log may hold more: start and stop the member first.
 pub async fn run(arguments: &ExportArguments) -> Result<(), Failure> {
     let env = Env::os();
     if !env.disk().exists(&arguments.data_dir.join("engine")) {

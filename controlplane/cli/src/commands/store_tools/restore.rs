@@ -60,14 +60,14 @@ pub struct RestoreArguments {
     keep_revisions: bool,
 }
 
-/// What happens to revisions if no flag says it.
+/// The treatment of revisions if no flag chooses one.
 #[derive(Clone, Copy)]
 pub enum Revisions {
     NewEpoch,
     Kept,
 }
 
-/// What is restored.
+/// The source of a restore.
 enum Source {
     File { path: PathBuf, skip_hash_check: bool },
     Moment { folder: Folder, plan: Plan },
@@ -114,7 +114,7 @@ impl RestoreArguments {
     }
 }
 
-/// What `keelstone store` takes if the flag is not given.
+/// The value that `keelstone store` takes if the flag is not given.
 fn default_of(flag: &str) -> &'static str {
     table::find(flag).map_or("", |flag| flag.default)
 }

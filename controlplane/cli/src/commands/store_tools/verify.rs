@@ -37,7 +37,7 @@ pub async fn run(arguments: VerifyArguments) -> Result<(), Failure> {
     }
 }
 
-/// What is there, or what is wrong with it.
+/// Lines that describe the data at `path`, or the faults found in it.
 fn verify(env: &Env, path: &Path) -> Result<Vec<String>, Vec<String>> {
     let disk = env.disk();
     if !disk.exists(path) {
