@@ -15,7 +15,7 @@ pub const BOLT_PAGE_READ_BYTES_MAX: u64 = 256 << 20;
 pub const BOLT_DEPTH_MAX: usize = 32;
 /// Buckets in buckets; deeper ones are refused as damage.
 pub const BOLT_NESTING_MAX: usize = 16;
-/// What one read of a file being checked or copied takes, in bytes.
+/// The size of one read of a file being checked or copied, in bytes.
 pub const COPY_BYTES: usize = 1 << 20;
 /// A message of `Maintenance.Snapshot`, in bytes; etcd's.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 32 << 10;

@@ -12,7 +12,7 @@ pub enum BackupError {
     /// The bytes are not what they should be; the text says what is wrong and where.
     #[error("damaged: {0}")]
     Damaged(String),
-    /// What was asked for cannot be done with what there is.
+    /// The request cannot be carried out with the data at hand.
     #[error("{0}")]
     Refused(String),
     #[error(transparent)]

@@ -5,7 +5,7 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::KvError;
 
-/// What a failed attempt tells about the request.
+/// The fate of a request, as far as a failed attempt tells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The store answered; another member would answer the same.

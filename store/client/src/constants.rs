@@ -11,7 +11,7 @@ pub const READ_ATTEMPT_MS_MAX: u64 = 2_000;
 /// [`PROBE_MS_MAX`] the attempt ends. So a frozen member costs a call the sum of both.
 pub const PATIENCE_MS: u64 = 500;
 pub const PROBE_MS_MAX: u64 = 700;
-/// How often all members are looked at: who answers, and who leads.
+/// How often all members are probed, to learn which ones answer and which one leads.
 pub const PROBE_INTERVAL_MS: u64 = 1_000;
 
 /// Time for a watch to be confirmed by one member.

@@ -58,8 +58,8 @@ impl GrpcKvOptions {
 
 /// [`EtcdKv`] over gRPC to a list of members: this project's store or a real etcd.
 ///
-/// What must pass through the log goes to the leader, other reads to all members in turn. A member that gives no sign
-/// of life is asked last until it does.
+/// Requests that must pass through the log go to the leader, other reads to all members in turn. A member that gives no
+/// sign of life is asked last until it does.
 pub struct GrpcKv {
     env: Env,
     members: Arc<Members>,

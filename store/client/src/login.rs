@@ -63,10 +63,10 @@ impl Login {
         self.state().token
     }
 
-    /// The token there is, or a new one. With `refused`, one that is not that.
+    /// The current token, or a new one. With `refused`, a token other than that one.
     ///
     /// # Errors
-    /// What the member answered to the password.
+    /// The status with which the member answered the password.
     pub async fn pass(&self, channel: &Channel, refused: Option<&Pass>) -> Result<Pass, Status> {
         let fresh = |state: &State| {
             let other = refused.is_none_or(|refused| refused.number != state.number);

@@ -19,14 +19,14 @@ use crate::{
     login::{wants_new_token, Login},
 };
 
-/// Which members a call goes to first.
+/// The members that a call goes to first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Prefer {
-    /// What must pass through the log: no second hop.
+    /// For requests that must pass through the log: it saves a second hop.
     Leader,
     /// In turns, so that reads burden all members alike.
     Any,
-    /// Always the same one while it answers: what is read there may be stale, but never goes back.
+    /// Always the same member while it answers: reads there may be stale, but never go back.
     First,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct Member {
 /// All members, and which of them leads.
 pub(crate) struct Members {
     list: Vec<Member>,
-    /// Who asks them, if the store has users.
+    /// The login with which the members are called, if the store has users.
     pub login: Option<Login>,
     /// Index of the leader; beyond the list while unknown.
     leader: AtomicUsize,
@@ -73,7 +73,7 @@ impl Member {
         let mut client = MaintenanceClient::new(self.channel.clone());
         match timeout(time_max, client.status(request)).await.ok()? {
             Ok(answer) => Some(answer.into_inner()),
-            // Who refuses is there. The next call gets a new token.
+            // A member that refuses the token is alive. The next call gets a new token.
             Err(status) if wants_new_token(&status) => Some(pb::StatusResponse::default()),
             Err(_) => None,
         }

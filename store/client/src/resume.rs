@@ -75,7 +75,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// What of a response is new, if anything.
+    /// The part of a response that is new, if any.
     fn take(&mut self, mut response: pb::WatchResponse) -> Option<pb::WatchResponse> {
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if response.created {

@@ -47,7 +47,7 @@ pub(crate) async fn open(
     Ok(OpenWatch { requests, created, answers })
 }
 
-/// Why a watch was refused, if it was for who asked for it.
+/// The error with which a watch was refused, if the reason was the caller's identity or permissions.
 fn refusal(created: &pb::WatchResponse) -> Option<ApiError> {
     let refusals =
         [ApiError::PermissionDenied, ApiError::InvalidAuthToken, ApiError::AuthOldRevision, ApiError::UserEmpty];

@@ -28,7 +28,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// What the next watch streams do, one script each: responses, then the stream breaks.
+/// The scripts of the next watch streams, one each: responses, then the stream breaks.
 type Scripts = Mutex<Vec<Vec<pb::WatchResponse>>>;
 
 /// A server that does what it is told.
@@ -38,7 +38,7 @@ struct Fake {
     leader: Arc<AtomicU64>,
     /// While true, nothing is answered.
     frozen: Arc<watch::Sender<bool>>,
-    /// What writes answer.
+    /// The error with which writes are answered.
     refusal: Arc<Mutex<Option<Status>>>,
     writes: Arc<AtomicUsize>,
     reads: Arc<AtomicUsize>,

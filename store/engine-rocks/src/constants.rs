@@ -10,9 +10,9 @@ pub const UNUSED_BUFFER_BYTES: usize = 64 << 10;
 pub const OPEN_FILES_MAX: i32 = 512;
 /// Background flushes and compactions at a time.
 pub const BACKGROUND_JOBS_MAX: i32 = 2;
-/// What flushes and compactions together write in a second at most. They take turns with the log on the same disk, and
-/// with everybody on the processors. They keep up with 39,000 puts of 256 B a second at two thirds of it; when they do
-/// not, RocksDB makes writers wait.
+/// The most bytes that flushes and compactions together write in a second. They take turns with the log on the same
+/// disk, and with all other threads on the processors. They keep up with 39,000 puts of 256 B a second at two thirds of
+/// this rate; when they do not, RocksDB makes writers wait.
 pub const BACKGROUND_BYTES_PER_S_MAX: i64 = 48 << 20;
 /// The interval at which they get their share of it, so that they write in small pieces.
 pub const BACKGROUND_REFILL_US: i64 = 20_000;

@@ -109,7 +109,7 @@ fn block<T>(wait: impl FnOnce() -> T) -> T {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What is inside changes by one assignment.
+    // Poisoning is harmless: the guarded value changes by one assignment.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

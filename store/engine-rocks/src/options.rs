@@ -3,7 +3,7 @@ use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, 
 
 use crate::{constants, engine::error};
 
-/// What an owner may choose.
+/// The settings that the engine's owner may choose.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
     /// See [`constants::CACHE_BYTES_DEFAULT`].
@@ -67,7 +67,7 @@ impl RocksOptions {
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
         table.set_bloom_filter(constants::BLOOM_BITS_PER_KEY, false);
-        // Indexes and filters in pieces: those of much data need not fit in the cache at once.
+        // Indexes and filters are partitioned, so that with much data they need not fit in the cache at once.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         table.set_partition_filters(true);
         table.set_pin_top_level_index_and_filter(true);

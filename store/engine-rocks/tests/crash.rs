@@ -51,7 +51,7 @@ fn write_for_ever(dir: &Path) -> ! {
     unreachable!("there are always more numbers")
 }
 
-/// What is not as after the last whole batch, or is missing although it was durable.
+/// Describes data that differs from the state after the last whole batch, or is missing although it was durable.
 fn wrong(dir: &Path, durable: u64) -> Option<String> {
     let engine = open(dir, true);
     let at = number(engine.get(Column::Meta, AT).unwrap());

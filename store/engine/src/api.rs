@@ -9,7 +9,7 @@ pub enum Column {
     Meta,
     /// Revision (big endian) to key-value.
     Revisions,
-    /// What finds revisions by key, by lease and by time.
+    /// The rows that find revisions by key, by lease and by time.
     Index,
     /// Leases and the keys that are attached to them.
     Leases,

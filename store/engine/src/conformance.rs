@@ -1,4 +1,4 @@
-//! What every [`Engine`] must do; run on all of them. Panics with a message where one does not.
+//! The checks that every [`Engine`] must pass; run on all engines. Panics with a message where one fails.
 //!
 //! An engine is described by a [`Site`]: a function that makes a fresh, empty place, and returns how to open
 //! it. Opening it again after the last handle was dropped is what a crash leaves.

@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use crate::fault::{self, PlantedPanic};
 
-/// What a panic said.
+/// The message of a panic.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("it panicked: {0}")]
 pub struct Panicked(String);

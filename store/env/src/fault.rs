@@ -125,7 +125,7 @@ names! {
     }
 }
 
-/// What decides at the points; the simulation's.
+/// The decisions at the fault points; the simulation implements it.
 pub trait FaultPoints {
     /// How long the task waits at this point; mostly zero.
     fn pause(&self, point: Point) -> Duration;
@@ -186,7 +186,7 @@ pub fn rare(point: Point) -> bool {
     ask(|points| points.rare(point)).unwrap_or(false)
 }
 
-/// What [`panic`] throws.
+/// The payload that [`panic`] throws.
 pub struct PlantedPanic;
 
 /// Panics now and then; never outside of the simulation.

@@ -24,7 +24,7 @@ pub struct TlsFiles {
     pub ca: Option<PathBuf>,
 }
 
-/// What the files hold.
+/// The contents of the files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Texts {
     certificate: Option<String>,
@@ -90,7 +90,7 @@ struct Following<T: ?Sized> {
 
 struct State<T: ?Sized> {
     current: Arc<T>,
-    /// What the files held when they were last read, usable or not.
+    /// The contents of the files when they were last read, usable or not.
     texts: Texts,
     looked: Instant,
 }

@@ -305,7 +305,7 @@ impl Wake for Signal {
     }
 }
 
-/// What wakes the connection, as against a call.
+/// The waker of the connection, as against that of a call.
 struct Source {
     woken: AtomicBool,
     signal: Arc<Signal>,

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 
 use crate::BoxedIo;
 
-/// Who the other side's verified certificate says it is. Kubernetes reads the common name as the user and
-/// the organizations as groups (API document "Authenticating", X509 client certificates).
+/// The identity in the other side's verified certificate. Kubernetes reads the common name as the user and the
+/// organizations as groups (API document "Authenticating", X509 client certificates).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     pub common_name: String,
@@ -64,7 +64,7 @@ pub trait Tls: Send + Sync + 'static {
     fn unverified(&self) -> io::Result<Arc<dyn TlsConnector>> {
         self.unverified_as(None)
     }
-    /// The same for a client that shows who it is: certificate and key, as PEM.
+    /// The same for a client that presents an identity: certificate and key, as PEM.
     fn unverified_as(&self, _identity: Option<&(String, String)>) -> io::Result<Arc<dyn TlsConnector>> {
         Err(io::Error::new(io::ErrorKind::Unsupported, "no TLS without verification in this world"))
     }

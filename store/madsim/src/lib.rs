@@ -1,4 +1,4 @@
-//! What the store's core uses of tokio, on madsim's executor and clock, under tokio's names.
+//! The parts of tokio that the store's core uses, on madsim's executor and clock, under tokio's names.
 //!
 //! With `--cfg madsim` (`make madsim`) the core's crates are built against this one instead of tokio; in every other
 //! build it is empty and nobody depends on it. Channels, locks and `select!` are tokio's own: they need no runtime.

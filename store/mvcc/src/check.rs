@@ -1,4 +1,4 @@
-//! What a request must satisfy before it is proposed, with etcd's errors in etcd's order
+//! The conditions that a request must satisfy before it is proposed, with etcd's errors in etcd's order
 //! (its `server/etcdserver/api/v3rpc/key.go`).
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,12 +11,13 @@ pub struct Command {
     pub proposer_term: u64,
     #[prost(oneof = "Op", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 30")]
     pub op: Option<Op>,
-    /// Whose permissions are checked when it is applied; without one it is the store's own, and may do all.
+    /// The caller whose permissions are checked when the command is applied. A command without one is the store's own,
+    /// and may do everything.
     #[prost(message, optional, tag = "15")]
     pub caller: Option<Caller>,
 }
 
-/// What a command does. Requests must have passed [`check`](crate::check) before they are proposed.
+/// The operation of a command. Requests must have passed [`check`](crate::check) before they are proposed.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Op {
     #[prost(message, tag = "2")]
@@ -82,7 +83,7 @@ pub enum Payload {
 /// How an entry ended.
 pub type Reply = Result<Response, ApiError>;
 
-/// What an entry answers. Headers carry only `revision`; the rest is filled in by the server.
+/// The response to an entry. Headers carry only `revision`; the rest is filled in by the server.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
     None,

@@ -81,7 +81,8 @@ pub fn step(shared: &Shared, budget: usize) -> Result<bool, MvccError> {
     Ok(more || shared.view().compacted > target)
 }
 
-/// What `version` of `key` made unreadable: the version that it replaced and, if it is a deletion, itself.
+/// Removes the versions that `version` of `key` made unreadable: the one that it replaced and, if it is a deletion,
+/// itself.
 fn remove_replaced(
     index: Index<'_>,
     target: i64,

@@ -30,7 +30,7 @@ pub const VALUES_PAGE_BYTES: usize = 1 << 20;
 pub const STREAM_PAGE_KEYS: usize = 1_024;
 /// Rows whose index is built in one engine batch when an older format is taken over.
 pub const INDEX_BUILD_BATCH_ROWS: usize = 10_000;
-/// What a key of an answer costs in memory beside its bytes, for admission.
+/// The memory that a key of an answer costs beside its bytes, for admission.
 pub const RANGE_KEY_OVERHEAD_BYTES: usize = 160;
 /// Keys whose newest version is remembered; one whose place another took is looked up.
 pub const RECENT_ROWS_MAX: usize = 32_768;

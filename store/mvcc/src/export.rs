@@ -128,7 +128,7 @@ impl Export {
     }
 }
 
-/// What an [`Import`] begins with.
+/// The header that an [`Import`] begins with.
 #[derive(Clone, Debug)]
 pub struct ImportHead {
     pub revision: i64,

@@ -22,7 +22,7 @@ const CHUNK_PAIRS: usize = 50;
 /// Answers that are read of each watch, and steps that compaction is given.
 const STEPS_MAX: usize = 100;
 
-/// What a bend does to the pairs and the state of a snapshot before it is cut into chunks.
+/// A corruption of the pairs or the state of a snapshot, made before it is cut into chunks.
 #[derive(Clone, Debug)]
 enum Bend {
     Byte {
@@ -165,7 +165,7 @@ fn chunks(state: StateRecord, pairs: &[Pair]) -> Vec<Bytes> {
     pairs.chunks(CHUNK_PAIRS).zip(0..).map(chunk).map(|chunk| chunk.encode_checked()).collect()
 }
 
-/// A right checksum, which says nothing about who made it, and the message.
+/// A right checksum, which says nothing about the message's origin, and the message.
 fn checked(message: &[u8]) -> Bytes {
     [&crc32c::crc32c(message).to_le_bytes()[..], message].concat().into()
 }
@@ -241,7 +241,7 @@ proptest! {
             return Ok(());
         }
         prop_assert_eq!(read_all(&mvcc), read_all(&open(&Arc::new(engine.crash()))), "a new start finds the same");
-        // What is damaged ends the member with an error; nothing else is to end it.
+        // Damaged data ends the member with an error; nothing else may end it.
         let _ = apply(&mvcc, index + 1, vec![put(1), put(2), delete("k", "l"), put(0)]);
         for _ in 0..STEPS_MAX {
             if !matches!(mvcc.compact_step(10), Ok(true)) {

@@ -8,7 +8,7 @@ pub struct LeaseInfo {
     pub ttl_s: i64,
 }
 
-/// What happened to the set of leases, in apply order.
+/// A change to the set of leases; the events come in apply order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseEvent {
     Granted(LeaseInfo),

@@ -272,7 +272,7 @@ impl Mvcc {
         self.shared.view().counts.total()
     }
 
-    /// What was applied since the start, and how watchers keep up.
+    /// Counts of the changes applied since the start, and of the watchers that lag.
     pub fn activity(&self) -> Activity {
         self.shared.hub.activity()
     }

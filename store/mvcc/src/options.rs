@@ -2,7 +2,7 @@ use keelstone_env::Env;
 
 use crate::constants;
 
-/// What an owner may choose. Nothing here changes what a command does: members may differ.
+/// The settings that the store's owner may choose. None changes the effect of a command: members may differ.
 #[derive(Clone)]
 pub struct MvccOptions {
     /// Where watchers that lag read their pages; without it they read in place.

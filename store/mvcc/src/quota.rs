@@ -2,9 +2,9 @@ use keelstone_etcd_api::pb::{self, request_op::Request};
 
 use crate::Op;
 
-/// What a key-value costs beside its key and value, in bytes; as in etcd.
+/// The cost of a key-value beside its key and value, in bytes; as in etcd.
 const KEY_VALUE_OVERHEAD_BYTES: usize = 256;
-/// What a lease costs, in bytes; as in etcd.
+/// The cost of a lease, in bytes; as in etcd.
 const LEASE_OVERHEAD_BYTES: usize = 64;
 
 /// Bytes that `op` may add to the store, roughly; 0 if it only reads or removes.

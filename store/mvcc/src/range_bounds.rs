@@ -20,7 +20,7 @@ impl RangeBounds {
         }
     }
 
-    /// What of a range lies at or after `start`.
+    /// The part of a range that lies at or after `start`.
     pub fn after(&self, start: Bytes) -> Option<Self> {
         match self {
             Self::Key(_) => None,

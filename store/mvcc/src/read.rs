@@ -115,9 +115,9 @@ pub fn admit_range(
     Ok(())
 }
 
-/// What a range comes to before any value is read.
+/// The result of a range before any value is read.
 struct Found {
-    /// In their order and up to the limit, unless their values decide on it.
+    /// The keys, sorted and cut to the limit, unless their values decide the order.
     keys: Vec<(Bytes, Version)>,
     count: i64,
     more: bool,
@@ -145,7 +145,7 @@ fn find(index: Index<'_>, request: &pb::RangeRequest, admit: Admit<'_>) -> Resul
     Ok(Found { keys, count, more })
 }
 
-/// What [`Defect::EarlierOfTwo`] does.
+/// Carries out [`Defect::EarlierOfTwo`].
 fn show_earlier(index: Index<'_>, keys: &mut [(Bytes, Version)]) -> Result<(), ReadError> {
     for (key, version) in keys {
         let before = index.before(key, version.at)?.filter(|before| !before.is_tombstone());

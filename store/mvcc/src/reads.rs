@@ -2,7 +2,7 @@ use keelstone_etcd_api::pb::{self, request_op::Request};
 
 use crate::Op;
 
-/// What a command may read for its answer, whichever branches it takes.
+/// The reads that a command may need for its answer, whichever branches it takes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reads {
     /// The ranges that it reads, and the ranges whose previous key-values it reads.

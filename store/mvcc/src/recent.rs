@@ -1,6 +1,6 @@
-//! What was written lately, in memory: index rows of keys, and their values if those are small. A write needs the
-//! version before it, and what was written is mostly written and read again: finding it here costs a tenth of
-//! searching the engine.
+//! A memory cache of recent writes: index rows of keys, and their values if those are small. A write needs the version
+//! before it, and a key that was written is mostly written and read again: finding it here costs a tenth of searching
+//! the engine.
 
 use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -53,7 +53,7 @@ struct Slot {
     bytes: Vec<u8>,
     row_end: usize,
     version_end: usize,
-    /// What the record is of; without one, nothing is behind the version.
+    /// The revision of the record; without a record, no bytes follow the version.
     at: Revision,
 }
 

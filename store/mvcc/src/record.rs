@@ -86,7 +86,7 @@ pub fn other_generation(generation: u8) -> u8 {
     generation ^ 1
 }
 
-/// What every batch writes along with its data.
+/// The record that every batch writes along with its data.
 #[derive(Clone, PartialEq, Message)]
 pub struct StateRecord {
     #[prost(uint32, tag = "1")]

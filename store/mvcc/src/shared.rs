@@ -18,7 +18,7 @@ use crate::{
     LeaseEvent, MvccError, MvccOptions,
 };
 
-/// What the handles (store, watchers, installers) share.
+/// The state that the handles (store, watchers, installers) share.
 pub struct Shared {
     pub engine: Arc<dyn Engine>,
     pub options: MvccOptions,

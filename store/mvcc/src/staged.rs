@@ -11,13 +11,13 @@ use crate::{
 
 type Written = BTreeMap<Bytes, Option<Bytes>>;
 
-/// Writes that wait for their batch, over the snapshot that they will change: what is read here is what the
-/// engine will hold. Reads within a batch of entries so are the same as those of everyone else.
+/// Writes that wait for their batch, over the snapshot that they will change: a read here sees the data that the engine
+/// will hold. So reads within a batch of entries give the same results as all other reads.
 pub struct Staged {
     base: Arc<dyn Snapshot>,
     /// By column: the new value, or `None` for a deletion.
     written: [Written; Column::ALL.len()],
-    /// What is known of the base.
+    /// The cache of the base's recently written rows.
     recent: Arc<Recent>,
 }
 

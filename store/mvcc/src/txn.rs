@@ -1,4 +1,4 @@
-//! What a txn comes to at one moment of the store: which branches it takes and, if it only reads, its answer.
+//! The outcome of a txn at one moment of the store: the branches that it takes and, if it only reads, its answer.
 //! [`crate::apply`] carries out the txns that write.
 
 use std::cmp::Ordering;

@@ -120,7 +120,7 @@ impl View {
         self.alarms.contains(&(0, pb::AlarmType::Corrupt as i32))
     }
 
-    /// What a reader of this view is told whose read failed.
+    /// The error that a reader of this view gets when its read has failed.
     pub fn refuse(&self, error: impl Into<ReadError>) -> ApiError {
         match error.into() {
             ReadError::Api(error) => error,

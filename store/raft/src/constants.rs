@@ -60,8 +60,8 @@ pub const PAUSE_GRACE: Duration = Duration::from_secs(1);
 pub const LEASES_LISTED_MAX: usize = 1_024;
 /// Pause before an error of the append stream is returned: openraft retries it at once.
 pub const STREAM_ERROR_PAUSE: Duration = Duration::from_millis(50);
-/// What this release can do. It rises with each command or format that older members do not know; a cluster
-/// uses those of the lowest level among its members. What each level brings is in `features.rs`.
+/// The feature level of this release. It rises with each command or format that older members do not know; a cluster
+/// uses the features of the lowest level among its members. `features.rs` lists each level's features.
 pub const FEATURE_LEVEL: u32 = 3;
 /// How long a command waits for the cluster to reach its level; then it is `not capable`.
 pub const LEVEL_TIME_MAX: Duration = Duration::from_secs(2);

@@ -286,8 +286,8 @@ impl RaftNode {
         let end = self.inner.reads.index(true, deadline).await?;
         core.wait_applied(end, deadline).await?;
         fault::pause(Point::LeaseRenew).await;
-        // What is promised counts from now. After a long wait, or if this process or its machine did not run, another leader
-        // may have begun to count before.
+        // The promised time to live counts from now. After a long wait, or if this process or its machine did not run,
+        // another leader may have begun to count before.
         while asked.is_older_than(&core.env, core.config.timing.confirmed_max()) {
             asked = Asked::now(&core.env);
             self.inner.reads.index(true, deadline).await?;

@@ -50,7 +50,7 @@ impl From<String> for Proposal {
     }
 }
 
-/// What the state machine said to a command.
+/// The state machine's answer to a command.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer(pub Result<Response, ApiError>);
 

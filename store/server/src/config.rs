@@ -70,7 +70,7 @@ pub struct StoreConfig {
     pub listen_peer: String,
     /// A plaintext listener for health and metrics alone; they are always served on the client listener too.
     pub listen_metrics: Option<String>,
-    /// What `MemberList` says about this member; the client listener's address if empty.
+    /// The client URLs that `MemberList` shows for this member; the client listener's address if empty.
     pub advertise_client_urls: Vec<String>,
     /// TLS towards clients; plaintext without.
     pub client_tls: Option<ServerTls>,
@@ -84,7 +84,7 @@ pub struct StoreConfig {
     pub peer_client_tls_files: Option<TlsFiles>,
     /// Learners that have caught up become voters by themselves.
     pub promote_learners: bool,
-    /// What this member says it can do: that of this release, but in tests of upgrades.
+    /// The feature level that this member reports: that of this release, except in tests of upgrades.
     pub feature_level: u32,
     pub timing: Timing,
     pub limits: Limits,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// What `Status` and `/version` say: the etcd release whose behaviour is followed. Clients compare it (a
+/// The version that `Status` and `/version` report: the etcd release whose behaviour is followed. Clients compare it (a
 /// kube-apiserver asks for watch progress only from versions that are known to answer rightly).
 pub const ETCD_VERSION: &str = "3.7.4";
 pub const CLUSTER_VERSION: &str = "3.7.0";
-/// What snapshots say: the oldest release that reads all that they hold.
+/// The version written into snapshots: the oldest release that reads all their content.
 pub const CLUSTER_VERSION_OF_SNAPSHOTS: &str = "3.5.0";
 pub const STORAGE_VERSION: &str = "3.7.0";
 /// The version before [`CLUSTER_VERSION`].
@@ -14,7 +14,7 @@ pub const DOWNGRADE_TARGET: [&str; 2] = ["3", "6"];
 
 /// A request's command in bytes, as etcd's `--max-request-bytes`; more is `request is too large`.
 pub const REQUEST_BYTES_MAX: usize = 3 << 19;
-/// What gRPC may add to a request before the connection refuses it, as etcd's.
+/// The bytes that gRPC may add to a request before the connection refuses it; as in etcd.
 pub const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
 
 /// Requests being worked on at one time; the next one is `too many requests`.
@@ -41,7 +41,7 @@ pub const APPLY_LAG_ENTRIES_MAX: u64 = 5_000;
 pub const REQUEST_BASE_MS: u64 = 5_000;
 /// The API server must be able to answer its own clients within 10 s.
 pub const REQUEST_MS_MAX: u64 = 7_500;
-/// What a request may wait beyond that outside of the log.
+/// The extra time that a request may wait outside of the log, beyond that limit.
 pub const REQUEST_GRACE: Duration = Duration::from_millis(200);
 /// A stream that asked for a leader ends after this number of election time-outs without one (etcd's bound).
 pub const LEADERLESS_ELECTIONS_MAX: u32 = 3;
@@ -97,7 +97,7 @@ pub const LEADER_TRANSFER_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often a watch of the gRPC health service looks.
 pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one call of physical compaction may look at, and the pause between two: compaction runs beside traffic.
+/// The most changes that one step of physical compaction looks at: compaction runs beside traffic.
 pub const COMPACT_STEP_BUDGET: usize = 200;
 /// After a step the removal rests for this number of times the step's duration: it uses a quarter of one core at
 /// most.

@@ -1,4 +1,4 @@
-//! What `/metrics` says, under the names that etcd's dashboards and alerts ask for.
+//! The text of `/metrics`, under the names that etcd's dashboards and alerts ask for.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -172,7 +172,7 @@ fn conditions(text: &mut String, member: &Member) {
     }
 }
 
-/// What the usual collectors say about a process; nothing where the kernel does not say it.
+/// The process metrics of the usual collectors; none where the kernel does not report them.
 fn process(text: &mut String) {
     let Some(stats) = keelstone_env::process_stats() else { return };
     family(text, "process_cpu_seconds_total", "counter", "CPU time spent.");

@@ -20,7 +20,7 @@ const STAGES: [&str; 2] = ["AllAlpha", "AllBeta"];
 /// Checks the value of `--feature-gates`: `Name=true,Other=false`.
 ///
 /// # Errors
-/// What is wrong, in etcd's words.
+/// A description of the mistake, in etcd's words.
 pub(crate) fn check(text: &str) -> Result<(), String> {
     for gate in text.split(',').map(str::trim).filter(|gate| !gate.is_empty()) {
         let Some((name, value)) = gate.split_once('=') else { return Err(format!("missing bool value for {gate}")) };

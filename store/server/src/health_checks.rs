@@ -1,4 +1,4 @@
-//! What the checks of `/livez` and `/readyz` have said.
+//! The results of the checks of `/livez` and `/readyz`.
 
 use std::{
     collections::BTreeMap,

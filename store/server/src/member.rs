@@ -23,7 +23,7 @@ use crate::{
     metrics::Metrics,
 };
 
-/// What of a configuration the services need.
+/// The part of a configuration that the services need.
 #[derive(Clone, Debug)]
 pub(crate) struct ServiceLimits {
     pub request_time_max: Duration,
@@ -120,8 +120,8 @@ impl Member {
         *header = Some(self.header(revision));
     }
 
-    /// What this member last knew of its cluster. A leader that has lost its quorum does not count as a leader: Raft
-    /// keeps it in office until it hears of another, but its clients must not wait for that.
+    /// The cluster's status as this member last knew it. A leader that has lost its quorum does not count as a leader:
+    /// Raft keeps it in office until it hears of another, but its clients must not wait for that.
     pub fn status(&self) -> RaftStatus {
         let mut status = self.status.borrow().clone();
         status.leader = status.leader.filter(|_| *self.quorum.borrow());
@@ -199,7 +199,7 @@ impl Member {
         self.auth.caller(&self.env, &self.mvcc.auth(), credentials).map(Some)
     }
 
-    /// Refuses who may not call a method at all, whatever it asks for.
+    /// Refuses a caller that may not call a method at all, whatever it asks for.
     pub fn allow(&self, method: Method, credentials: &Credentials) -> Result<(), ApiError> {
         let need = method.need();
         if need == Need::Nothing || !self.mvcc.auth_enabled() {

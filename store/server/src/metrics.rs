@@ -53,7 +53,7 @@ impl Durations {
     }
 }
 
-/// What this member counts itself; gauges of Raft and of the state machine are read when asked for.
+/// The metrics that this member counts itself; gauges of Raft and of the state machine are read when asked for.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     methods: Vec<MethodMetrics>,

@@ -207,7 +207,7 @@ fn record(payload_bytes: usize, rest: &mut Bytes) -> Result<Record, String> {
     })
 }
 
-/// One that another can follow.
+/// Reads an index that another index can follow.
 fn get_index(rest: &mut Bytes) -> Result<u64, String> {
     match rest.get_u64_le() {
         u64::MAX => Err("an index is too large".into()),

@@ -1,5 +1,5 @@
-//! Segments whose checksums hold, but that no log has written: a checksum says nothing about who made it. They are
-//! read or refused, and what is made of them is not larger than they are.
+//! Segments whose checksums hold, but that no log has written: a checksum says nothing about their origin. They are
+//! read or refused, and the data decoded from them is not larger than they are.
 
 use keelstone_env::Env;
 use proptest::{collection::vec, prelude::*};

@@ -112,7 +112,7 @@ impl Memory {
     pub(crate) fn first_within(&self, bytes: u64, segment_bytes: u64) -> u64 {
         let newest = self.slots.iter().rev().find_map(|slot| slot.location).map_or(0, |location| location.sequence);
         let oldest = newest.saturating_sub(bytes / segment_bytes);
-        // What has no location yet is the newest.
+        // The entries that have no location yet are the newest.
         let before =
             self.slots.partition_point(|slot| slot.location.is_some_and(|location| location.sequence < oldest));
         self.first + before as u64

@@ -13,7 +13,7 @@ use crate::{
     WalError,
 };
 
-/// What was found.
+/// The state that recovery found.
 pub(crate) struct Recovered {
     pub memory: Memory,
     pub current: OpenSegment,
@@ -228,8 +228,8 @@ fn open_for_append(env: &Env, dir: &Path, sequence: u64, scan: Scan) -> Result<O
     if scan.length < scan.file_bytes {
         file.set_len(scan.length)?;
     }
-    // What was written but not synced before the crash counts from now on. After a sync that failed the kernel may
-    // show bytes that the disk does not have, and call them clean: only bytes that are written again are synced.
+    // Bytes that were written but not synced before the crash count from now on. After a sync that failed the kernel
+    // may show bytes that the disk does not have, and call them clean: only bytes that are written again are synced.
     let (synced, end) = (scan.synced.min(scan.length), scan.length);
     file.write_all_at(&scan.content[synced as usize..end as usize], synced)?;
     file.sync()?;

@@ -4,7 +4,7 @@ use keelstone_env::Env;
 
 use crate::{recovery, WalError};
 
-/// What a log holds.
+/// A summary of a log's content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WalSummary {
     pub segments: usize,

@@ -56,7 +56,7 @@ pub(crate) struct Queued {
     pub operation: Operation,
 }
 
-/// What the writer is asked to do, in this order.
+/// An operation for the writer; they are carried out in the order of their arrival.
 pub(crate) enum Operation {
     Append { entries: Vec<(u64, LogEntry)>, flushed: Flushed, _place: OwnedSemaphorePermit },
     Vote { vote: Bytes, done: Done },
@@ -71,7 +71,7 @@ fn queued(memory: &Memory, operation: Operation) -> Queued {
 
 pub(crate) type Done = oneshot::Sender<Result<(), WalError>>;
 
-/// What the handle and the writer share.
+/// The state that the handle and the writer share.
 pub(crate) struct Shared {
     pub env: Env,
     pub options: WalOptions,

@@ -170,7 +170,7 @@ impl Writer {
                     false => tracing::info!("the disk of the log has space again"),
                 }
             }
-            // What was written of a batch that failed is not counted: it is written again, to the same location.
+            // The written part of a batch that failed is not counted: it is written again, to the same location.
             if !full || queue.is_closed() {
                 break result;
             }

@@ -347,7 +347,7 @@ async fn writes_wait_out_a_full_disk() {
         tokio::task::yield_now().await;
     }
     assert!(wal.health().busy_since.is_some());
-    // What is there can be read.
+    // The entries that are in the log can be read.
     assert_eq!(wal.read(0, 5, None).await.unwrap(), entries(0..=4, 1));
     full.store(false, std::sync::atomic::Ordering::SeqCst);
     flushed.await.unwrap().unwrap();

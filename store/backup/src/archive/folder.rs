@@ -126,7 +126,7 @@ impl Folder {
         self.dir.join("owner")
     }
 
-    /// Makes `owner` the one who writes here.
+    /// Makes `owner` the writer of this folder.
     pub fn take_over(&self, owner: &str) -> Result<(), BackupError> {
         self.disk.write_atomically(&self.owner(), owner.as_bytes()).map_err(BackupError::at(self.owner()))
     }

@@ -3,7 +3,7 @@ use keelstone_etcd_api::mvccpb;
 use keelstone_mvcc::{AuthContent, Row};
 use prost::Message;
 
-/// What was known at one moment. Fields keep their numbers for ever.
+/// The backup's knowledge of the store at one moment. Fields keep their numbers for ever.
 #[derive(Clone, PartialEq, Message)]
 pub struct Frame {
     /// Every revision up to here is in this frame or an earlier one.

@@ -220,7 +220,7 @@ impl Source for GrpcSource {
     }
 }
 
-/// What an answer of a watch means; `None` for one that only confirms.
+/// The meaning of a watch response; `None` for a response that only confirms.
 fn part(answer: pb::WatchResponse) -> Result<Option<WatchPart>, SourceError> {
     if answer.compact_revision > 0 {
         return Ok(Some(WatchPart::Compacted));

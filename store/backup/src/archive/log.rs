@@ -34,7 +34,7 @@ impl From<BackupError> for Broken {
     }
 }
 
-/// What is being written.
+/// The log of changes that is being written.
 pub(super) struct Log {
     pub segment: Option<SegmentWriter>,
     pub through: i64,
@@ -45,7 +45,7 @@ pub(super) struct Log {
     pub leases: BTreeMap<i64, i64>,
     pub new_leases: Vec<LeaseMark>,
     pub gone_leases: Vec<i64>,
-    /// Which users and roles the log has.
+    /// The auth status of the users and roles that the log has.
     pub auth: Option<AuthStatus>,
     pub new_auth: Option<AuthContent>,
 }

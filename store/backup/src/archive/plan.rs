@@ -10,7 +10,7 @@ pub enum Target {
     /// As far as the backup goes.
     Latest,
     Revision(i64),
-    /// What the backup had seen by then, in milliseconds since 1970.
+    /// The state that the backup had seen by this time, in milliseconds since 1970.
     Time(u64),
 }
 
@@ -23,7 +23,7 @@ pub struct Plan {
     pub revision: i64,
 }
 
-/// What one segment covers, by its frames.
+/// The revisions that one segment covers, by its frames.
 struct Covered {
     name: SegmentName,
     first: i64,

@@ -37,7 +37,7 @@ pub(super) fn write_progress(folder: &Folder, progress: &Progress) -> Result<(),
     folder.disk().write_atomically(&path, &text).map_err(BackupError::at(path))
 }
 
-/// What the folder says of itself, if it does.
+/// The progress that is recorded in the folder, if any.
 pub fn read_progress(folder: &Folder) -> Result<Option<Progress>, BackupError> {
     let path = progress_path(folder);
     if !folder.disk().exists(&path) {

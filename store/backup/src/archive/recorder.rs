@@ -27,7 +27,7 @@ use crate::{
     BackupError,
 };
 
-/// What of a backup may be chosen.
+/// The settings of a backup.
 #[derive(Clone, Debug)]
 pub struct RecorderOptions {
     pub dir: PathBuf,
@@ -285,7 +285,7 @@ impl Recorder {
         let ids: Vec<i64> = log.pending.iter().filter_map(|change| change.kv.as_ref()).map(|kv| kv.lease).collect();
         for id in ids {
             if id != 0 && !log.leases.contains_key(&id) {
-                // One that is gone already is restored, if it must be, with a time of its own.
+                // A lease that is gone already is restored, if it must be, with a time to live of its own.
                 if let Some(ttl_s) = self.source.lease_ttl_s(id).await? {
                     log.learn(id, ttl_s);
                 }
@@ -413,7 +413,7 @@ fn finish_full(
 ) -> Result<i64, Broken> {
     file.sync().map_err(BackupError::at(incoming))?;
     let head = EtcdFile::open(folder.disk(), incoming, false).and_then(|file| file.head());
-    // What does not arrive whole is asked for again.
+    // A snapshot that does not arrive whole is asked for again.
     let head = head.map_err(|error| SourceError(format!("the store's snapshot: {error}")))?;
     folder.rename(incoming, &folder.full(head.revision, unix_ms))?;
     let gone = folder.prune(keep)?;

@@ -39,7 +39,7 @@ pub const HEADER_BYTES: usize = 40;
 const FRAME_MAGIC: &[u8; 4] = b"KSBF";
 const FRAME_HEADER_BYTES: usize = 16;
 
-/// What a segment begins with.
+/// The header that a segment begins with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     pub cluster_id: u64,

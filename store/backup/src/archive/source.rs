@@ -22,12 +22,12 @@ pub trait Source: Send + Sync + 'static {
     async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError>;
 }
 
-/// What a watch says.
+/// One message of a watch.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WatchPart {
     /// Changes, whole revisions in order.
     Events(Vec<mvccpb::Event>),
-    /// Everything up to this revision was said.
+    /// All changes up to this revision were delivered.
     Progress(i64),
     /// The wanted revisions are gone.
     Compacted,

@@ -7,7 +7,7 @@ use crate::{
     BackupError,
 };
 
-/// What a backup's folder holds, and what is wrong with it.
+/// The contents of a backup's folder, and the faults found in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verified {
     pub fulls: usize,

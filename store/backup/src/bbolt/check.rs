@@ -8,7 +8,7 @@ use crate::{
     BackupError,
 };
 
-/// What [`check`] counted.
+/// The totals that [`check`] counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
     pub buckets: u64,

@@ -64,7 +64,7 @@ impl<S: PageSink> Pages<S> {
     }
 }
 
-/// What the beginning of a file says about the rest.
+/// The fields at the beginning of a file that describe the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     page_bytes: usize,
@@ -116,7 +116,7 @@ impl<S: PageSink> BoltWriter<S> {
         Self { pages, open: vec![(Bytes::new(), Tree::new())] }
     }
 
-    /// What was written so far and not taken.
+    /// The sink, with the bytes that were written so far and not taken.
     pub fn sink(&mut self) -> &mut S {
         &mut self.pages.sink
     }

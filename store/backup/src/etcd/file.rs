@@ -25,7 +25,7 @@ pub struct EtcdFile {
     pub file_bytes: u64,
 }
 
-/// What a snapshot file holds beside the rows.
+/// The data that a snapshot file holds beside the rows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EtcdHead {
     pub revision: i64,
@@ -119,7 +119,7 @@ impl EtcdFile {
             } else if key == schema::TERM {
                 head.term = number("the term", &value)?;
             } else if key == schema::SCHEDULED_COMPACT || key == schema::FINISHED_COMPACT {
-                // One that was scheduled and not finished counts: nobody could read before it any more.
+                // A compaction that was scheduled and not finished counts: older revisions were unreadable already.
                 head.compacted = head.compacted.max(schema::parse_revision(&value)?.0);
             }
             Ok(())

@@ -10,10 +10,10 @@ use crate::{
     BackupError,
 };
 
-/// What a snapshot says beside the pinned view.
+/// The metadata that a snapshot holds beside the pinned view.
 #[derive(Clone, Debug, Default)]
 pub struct About {
-    /// As etcd's own, `3.5.0`: what may read it.
+    /// In etcd's form, `3.5.0`: the oldest release that may read the snapshot.
     pub cluster_version: String,
     pub applied_index: u64,
     pub term: u64,

@@ -8,7 +8,7 @@ use crate::{
     BackupError,
 };
 
-/// What `snapshot status` says of a file; the same numbers as etcd's own tool.
+/// The figures that `snapshot status` prints for a file; the same numbers as etcd's own tool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotStatus {

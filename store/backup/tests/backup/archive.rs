@@ -53,7 +53,7 @@ fn restored(dir: &Path, target: Target) -> Result<Content, BackupError> {
     Ok(content(&mvcc))
 }
 
-/// What the store was at `revision`, with all leases that it has now.
+/// The store's content at `revision`, with all leases that it has now.
 fn until(content: &Content, revision: i64) -> Content {
     let mut content = content.clone();
     content.revision = revision;

@@ -9,7 +9,7 @@ use keelstone_backup::{
 use proptest::{collection::btree_map, prelude::*};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// What a bucket holds.
+/// An entry of a bucket.
 #[derive(Clone, Debug, PartialEq)]
 enum Node {
     Value(Vec<u8>),

@@ -121,7 +121,7 @@ fn an_epoch_never_goes_back() {
     let at = |revision| mvcc.range(&pb::RangeRequest { key: "a".into(), revision, ..Default::default() });
     assert_eq!(at(0).unwrap().kvs[0].value, "2");
     assert!(at(3).is_err());
-    // What was raised survives a round trip, with and without the mark.
+    // A raised revision survives a round trip, with and without the mark.
     assert_eq!(restored(file(&mvcc), Epoch::default()).revision(), 1_004);
     let raised = restored(bytes.clone(), Epoch { bump_revisions: 1_000, mark_compacted: false });
     assert_eq!((raised.revision(), raised.compacted_revision()), (1_004, -1));

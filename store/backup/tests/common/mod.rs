@@ -83,7 +83,7 @@ pub fn place(epoch: Epoch) -> ImportPlace {
     ImportPlace { applied: Applied { index: 1, log_id: Bytes::from_static(b"y"), membership: Bytes::new() }, epoch }
 }
 
-/// All that a store holds.
+/// The whole content of a store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Content {
     pub revision: i64,

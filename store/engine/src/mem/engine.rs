@@ -135,7 +135,7 @@ impl Engine for MemEngine {
         lock(&self.durable).columns.get(Column::Meta, key)
     }
 
-    /// What is removed is gone at once.
+    /// Removed rows are gone at once.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }

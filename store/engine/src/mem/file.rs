@@ -72,7 +72,7 @@ impl EngineFile {
         }
         let result = self.try_append(payload);
         if result.is_err() {
-            // What is behind `length` is unknown now: the next flush replaces the file.
+            // The bytes after `length` are unknown now: the next flush replaces the file.
             self.file = None;
         }
         result.map_err(EngineError::Io)

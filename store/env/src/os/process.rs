@@ -1,6 +1,6 @@
 use std::fs;
 
-/// What the kernel says about this process.
+/// The kernel's statistics of this process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ProcessStats {
     pub cpu_s: f64,

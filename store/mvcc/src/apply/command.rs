@@ -53,7 +53,7 @@ fn check_alarms(working: &Working, op: &Op) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// What could make a put fail, checked before anything is changed; the lease first, as in etcd.
+/// Checks the conditions that could make a put fail, before anything is changed; the lease first, as in etcd.
 pub fn check_put(working: &Working, request: &pb::PutRequest) -> Result<(), ApplyError> {
     if request.lease != 0 && working.view.lease(request.lease).is_none() {
         return Err(ApiError::LeaseNotFound.into());

@@ -18,7 +18,7 @@ pub fn apply(working: &mut Working, request: pb::TxnRequest) -> Result<pb::TxnRe
     Ok(response)
 }
 
-/// What could make an operation fail, in their order.
+/// Checks the conditions that could make an operation fail, in the order of the operations.
 fn check(working: &Working, branch: &Branch) -> Result<(), ApplyError> {
     let view = &working.view;
     branch.steps.iter().try_for_each(|step| match step {

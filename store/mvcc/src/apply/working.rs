@@ -62,7 +62,7 @@ impl Working {
     }
 
     pub fn range(&self, request: &pb::RangeRequest) -> Result<pb::RangeResponse, ApplyError> {
-        // What a txn reads is bounded where it is proposed: an entry must do the same on every member.
+        // A txn's reads are bounded where it is proposed: an entry must do the same on every member.
         Ok(read::range(self.index(), self.view.compacted, request, &mut |_| Ok(()))?)
     }
 

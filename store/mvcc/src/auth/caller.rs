@@ -1,7 +1,7 @@
 /// On whose behalf a command is carried out. No caller at all is the store itself, which may do everything.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Caller {
-    /// The user; empty if the client did not say who it is.
+    /// The user; empty if the client did not identify itself.
     #[prost(string, tag = "1")]
     pub user: String,
     /// The revision of users and roles under which the caller was authenticated; 0 if it was not. A command

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use keelstone_etcd_api::authpb::{permission::Type, Permission};
 
-/// What is done with keys.
+/// The kind of access to keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     Read,

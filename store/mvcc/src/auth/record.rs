@@ -5,7 +5,7 @@ use keelstone_etcd_api::authpb;
 
 use crate::MvccError;
 
-/// What a key of the column is about, after its generation.
+/// The meaning of a key of the column, after its generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthKey {
     /// `a`, member (8 bytes), alarm (4 bytes).
@@ -86,7 +86,7 @@ pub struct UserRecord {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RoleRecord {
-    /// By key; those of one key in the order in which they were granted.
+    /// Sorted by key; the permissions of one key are in the order in which they were granted.
     #[prost(message, repeated, tag = "1")]
     pub permissions: Vec<authpb::Permission>,
 }

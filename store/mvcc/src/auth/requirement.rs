@@ -1,4 +1,4 @@
-//! What a command asks of its caller, checked against the state that it is applied to.
+//! The permissions that a command requires of its caller, checked against the state that it is applied to.
 
 use bytes::Bytes;
 use keelstone_etcd_api::{
@@ -79,7 +79,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// All branches, taken or not, and those of nested txns: which one is taken would tell what a key holds.
+    /// Checks all branches, taken or not, in nested txns too: the choice of a branch would reveal a key's content.
     fn txn(&self, request: &pb::TxnRequest) -> Result<(), ReadError> {
         for compare in &request.compare {
             self.may(Access::Read, &compare.key, &compare.range_end)?;

@@ -39,12 +39,12 @@ pub struct AuthStatus {
     pub revision: u64,
 }
 
-/// How a user proves who it is.
+/// The data by which a user is authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserPassword {
     /// bcrypt's text form; empty if the user has no password.
     pub hash: Bytes,
-    /// True for a user that can only be one by its certificate or a signed token.
+    /// True for a user that can only authenticate by its certificate or a signed token.
     pub no_password: bool,
     /// Changes with the password.
     pub revision: u64,
@@ -149,7 +149,7 @@ impl AuthState {
         self.roles.keys()
     }
 
-    /// What `RoleGet` answers.
+    /// The permissions that `RoleGet` returns.
     pub fn role_permissions(&self, name: &str) -> Result<Vec<Permission>, ApiError> {
         let role = self.role(name).ok_or(ApiError::RoleNotFound)?;
         if name == ROOT {

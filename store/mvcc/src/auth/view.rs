@@ -31,7 +31,7 @@ impl AuthView {
         &self.view.auth.token_secret
     }
 
-    /// How a user proves who it is; `None` if there is no such user.
+    /// The data by which a user is authenticated; `None` if there is no such user.
     pub fn password(&self, user: &str) -> Option<UserPassword> {
         self.view.auth.user(user).map(|user| UserPassword {
             hash: user.record.password_hash.clone(),
@@ -90,12 +90,13 @@ impl AuthView {
         self.view.auth.check(caller, Access::Read, key, range_end)
     }
 
-    /// Whether a lease may be kept alive: any user may if no key is attached, who may write all keys, and root.
+    /// Whether a lease may be kept alive: by any user if no key is attached, else by a user who may write all its keys,
+    /// and by root.
     pub fn check_lease_renew(&self, caller: Option<&Caller>, lease: i64) -> Result<(), ApiError> {
         self.check_lease(caller, Access::Write, lease)
     }
 
-    /// Whether the keys of a lease may be listed: by who may read them all.
+    /// Whether the keys of a lease may be listed: by a user who may read them all.
     pub fn check_lease_read(&self, caller: Option<&Caller>, lease: i64) -> Result<(), ApiError> {
         self.check_lease(caller, Access::Read, lease)
     }
@@ -105,7 +106,7 @@ impl AuthView {
         self.view.index().attached(lease).map_err(|error| self.view.refuse(error))
     }
 
-    /// Whether all leases may be listed: by who may read the keys of each. Blocks.
+    /// Whether all leases may be listed: by a user who may read the keys of each. Blocks.
     pub fn check_leases_read(&self, caller: Option<&Caller>) -> Result<(), ApiError> {
         self.check_known(caller)?;
         if self.view.auth.check_root(caller).is_ok() {

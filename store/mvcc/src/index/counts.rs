@@ -23,7 +23,7 @@ pub struct Bucket {
     pub keys: u32,
 }
 
-/// What a change did to the buckets; each is a row to write.
+/// The buckets that a change affected; each is a row to write.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changed {
     /// The bucket that was changed.

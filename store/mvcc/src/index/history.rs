@@ -64,7 +64,7 @@ impl Index<'_> {
         }
     }
 
-    /// What was replaced at `at`, if there is a link to it.
+    /// The version that was replaced at `at`, if there is a link to it.
     pub fn linked(&self, at: Revision) -> Result<Option<Version>, MvccError> {
         let row = self.rows.get(Column::Index, &rows::link(self.generation, at))?;
         row.map(|row| Version::decode(&row)).transpose()

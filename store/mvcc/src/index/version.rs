@@ -46,7 +46,7 @@ impl Version {
     }
 }
 
-/// What the index says about one version of a key.
+/// The index's record of one version of a key.
 #[derive(Clone, PartialEq, Message)]
 struct VersionRecord {
     #[prost(int64, tag = "1")]

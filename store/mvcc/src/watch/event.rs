@@ -44,7 +44,7 @@ fn kv_bytes(kv: &mvccpb::KeyValue) -> usize {
     kv.key.len() + kv.value.len()
 }
 
-/// What a watcher lets through.
+/// The filter that selects a watcher's events.
 pub struct Filter {
     bounds: RangeBounds,
     no_put: bool,

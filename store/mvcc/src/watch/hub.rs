@@ -26,7 +26,7 @@ pub struct Hub {
     prev_kv_watchers: AtomicUsize,
 }
 
-/// What has changed since the start, and who lags.
+/// Counts of the changes since the start, and of the watchers that lag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Activity {
     pub puts: u64,
@@ -59,7 +59,7 @@ struct Slot {
     notify: Arc<Notify>,
 }
 
-/// What a watcher has to do next.
+/// The next step of a watcher.
 pub enum Work {
     /// Nothing: it has everything up to `revision`.
     Idle { revision: i64 },

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use keelstone_etcd_api::mvccpb;
 
-/// What to watch.
+/// The keys and revisions to watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchSpec {
     pub key: Bytes,
@@ -17,7 +17,7 @@ pub struct WatchSpec {
     pub no_delete: bool,
 }
 
-/// What a watcher hands out, in order.
+/// An item that a watcher hands out; the items come in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WatchBatch {
     /// All events of interest of whole revisions, up to and including `revision`.

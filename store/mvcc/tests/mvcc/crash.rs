@@ -61,7 +61,7 @@ fn a_crash_after_any_flush_is_made_good_by_the_log() {
             mvcc.compact_step(2).unwrap();
         }
         assert_eq!(mvcc.flush().unwrap(), flushed as u64);
-        // What comes after the flush is lost.
+        // The entries after the flush are lost.
         mvcc.apply(log[flushed..].to_vec()).unwrap();
         while mvcc.compact_step(3).unwrap() {}
         assert_eq!(state(&mvcc), expected);

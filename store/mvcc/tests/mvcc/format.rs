@@ -1,5 +1,5 @@
-//! What older versions wrote is read: version 1 had no index in the engine, and rebuilt it in memory at each start;
-//! version 2 had no links from a version of a key to the one before.
+//! Data that older versions wrote can be read: version 1 had no index in the engine, and rebuilt it in memory at each
+//! start; version 2 had no links from a version of a key to the one before.
 
 use std::sync::Arc;
 

@@ -21,7 +21,7 @@ enum Step {
     Compact(i64),
     Sweep(usize),
     Flush,
-    /// What is written from here on has links, if it had none.
+    /// Versions written from here on have links, if the format had none.
     NewestFormat,
     /// Loses what was applied after the last flush, and applies it again.
     Crash,

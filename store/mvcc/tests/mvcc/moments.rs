@@ -1,4 +1,4 @@
-//! What the noted times say of revisions.
+//! The mapping from noted times to revisions.
 
 use keelstone_mvcc::{Moment, Op};
 

@@ -28,7 +28,7 @@ impl Store {
         store
     }
 
-    /// One that writes format 2, unless `engine` has a newer one, until it is told to use the newest.
+    /// A store that writes format 2, unless `engine` has a newer one, until it is told to use the newest.
     pub fn with_format_2(engine: MemEngine, options: MvccOptions) -> Self {
         let engine = Arc::new(engine);
         let mvcc = Mvcc::open(Arc::clone(&engine) as Arc<dyn Engine>, options.clone()).unwrap();
@@ -36,12 +36,12 @@ impl Store {
         Self { mvcc, engine, next_index: next_index.into(), options }
     }
 
-    /// What a crash now leaves.
+    /// The store as a crash would leave it now.
     pub fn crash(&self) -> Self {
         Self::with(self.engine.crash(), self.options.clone())
     }
 
-    /// What a clean restart finds.
+    /// The store after a clean restart.
     pub fn reopen(&self) -> Self {
         self.mvcc.flush().unwrap();
         self.crash()

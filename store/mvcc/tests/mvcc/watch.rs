@@ -119,7 +119,7 @@ fn a_slow_watcher_passed_by_compaction_is_told() {
     store.sweep(2);
     assert_eq!(poll(&mut slow), Some(WatchBatch::Compacted { compact_revision: 15 }));
     assert!(matches!(slow.next().now_or_never(), Some(Ok(None))), "it has ended");
-    // One that had nothing to read is not concerned, and may start where it is complete.
+    // A watcher that had nothing to read is not affected, and a watch may start where the history is complete.
     assert_eq!((poll(&mut idle), idle.progress()), (None, store.mvcc.revision()));
     store.put("other", "1");
     assert_eq!(drain(&mut idle).len(), 1);

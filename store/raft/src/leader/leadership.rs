@@ -57,7 +57,7 @@ impl Core {
         Some(convert::vote_out(&vote))
     }
 
-    /// What `witnesses` and this member itself say of its leadership.
+    /// Judges this member's leadership by the votes of `witnesses` and its own.
     pub(crate) async fn judge_leadership(&self, witnesses: Vec<Witness>) -> Result<Judgement, RaftError> {
         let own = self.config.id;
         let judgement = self.raft.with_raft_state(move |state: &RaftState| {

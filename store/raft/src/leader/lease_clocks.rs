@@ -50,8 +50,8 @@ impl Clocks {
 
 pub(crate) struct LeaseClocks {
     env: Env,
-    /// For so long a leader may go on to acknowledge renewals when another leads already: one who restarted, or was told of a
-    /// hand-over, votes at once for another than the leader that it has just confirmed.
+    /// For so long a leader may go on to acknowledge renewals when another leads already: a member that restarted, or
+    /// was told of a hand-over, votes at once for another than the leader that it has just confirmed.
     outlived_max: Duration,
     clocks: Mutex<Clocks>,
 }

@@ -24,7 +24,7 @@ use crate::{
     log::outcome::Outcome,
 };
 
-/// Commands that wait for their place in a batch, and who wants their outcomes.
+/// Commands that wait for their place in a batch, and the channel for their outcomes.
 struct Waiting {
     commands: Vec<Bytes>,
     reply: oneshot::Sender<Vec<Outcome>>,
@@ -98,7 +98,7 @@ fn stopped() -> Outcome {
 /// Passes batches on until none waits. One that is answered late, because its leader is gone, holds up no other.
 async fn pass(core: Arc<Core>) {
     loop {
-        // What is arriving already comes along.
+        // Yielding lets the commands that are already arriving join this batch.
         tokio::task::yield_now().await;
         let Some(batch) = core.gate.next() else { return };
         let moved = core.leader_moves();

@@ -1,4 +1,4 @@
-//! Whose data a folder holds: the file `member`, and the lock that one process at a time has.
+//! The owner of a data folder: the file `member`, and the lock that one process at a time has.
 
 use std::{collections::BTreeMap, io, path::Path, path::PathBuf, time::Duration};
 
@@ -13,7 +13,7 @@ const LOCK: &str = "lock";
 const VERSION: u32 = 1;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// What the file says: CRC-32C of the rest (4 bytes, little endian), then this message.
+/// The content of the file: CRC-32C of the rest (4 bytes, little endian), then this message.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DataOwner {
     #[prost(uint32, tag = "1")]
@@ -30,7 +30,7 @@ pub struct DataOwner {
     others: Option<Others>,
 }
 
-/// Whom a member can ask for the state if it has lost its own, which says who the members are.
+/// The members that a member can ask for the state if it has lost its own, and with it the list of members.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct Others {
     /// By id: `host:port`.
@@ -94,7 +94,7 @@ impl DataOwner {
         env.disk().write_atomically(&data_dir.join(FILE), &content)
     }
 
-    /// Notes who the other members are, durably. Blocks.
+    /// Records the other members, durably. Blocks.
     ///
     /// # Errors
     /// If the file cannot be read or written.

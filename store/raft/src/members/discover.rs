@@ -1,4 +1,4 @@
-//! How a member that joins a running cluster finds out who it is: the cluster knows it by its peer URLs.
+//! How a member that joins a running cluster finds out its identity: the cluster knows it by its peer URLs.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -63,7 +63,7 @@ pub async fn discover(
 
 async fn describe(peers: &Peers, at: u64, address: &str) -> Option<(u64, BTreeMap<u64, MemberInfo>)> {
     let mut client = peers.client(at, address).ok()?;
-    // One that lags might list a member as if it had never been there.
+    // A member that lags might list another as if that one had never been there.
     let call = client.describe(peer::DescribeRequest { confirmed: true });
     let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
     let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;

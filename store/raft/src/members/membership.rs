@@ -211,8 +211,8 @@ impl Seen {
         able.max_by_key(|id| self.matched.get(id))
     }
 
-    /// The last entry that the slowest of the others has that go on from the log, which begins with `first`. Who was
-    /// sent a snapshot will do so.
+    /// The last entry of the slowest other member that can go on from the log, which begins with `first`. A member that
+    /// was sent a snapshot will go on from there, so it counts.
     pub(crate) fn slowest(&self, core: &Core, first: u64) -> Option<u64> {
         let others = self.members.keys().filter(|id| **id != core.config.id);
         let reached = others.filter_map(|id| core.transfers.index(*id).max(self.matched.get(id).copied()));

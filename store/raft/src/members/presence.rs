@@ -104,7 +104,7 @@ fn answer(core: &Core, found: &Description) -> Answer {
         cluster_id: found.cluster_id,
         young: found.young,
         lists_us: applied.is_some(),
-        // Whose log has it may not have heard yet that it is committed.
+        // A member whose log has the entry may not have heard yet that it is committed.
         knows_us: applied.max(level(&found.logged)) > Some(0),
     }
 }

@@ -93,7 +93,7 @@ impl View<'_> {
     fn check_joins(&self, but: Option<u64>) -> Result<(), ApiError> {
         let others = || self.voting().filter(|(id, _)| Some(*id) != but);
         let (members, started) = (others().count() + 1, others().filter(|(_, info)| info.has_started()).count());
-        // One that becomes two: how a single member gets its first copy.
+        // A cluster of one may grow to two: that is how a single member gets its first copy.
         if (members, started) == (2, 1) || started > members / 2 {
             return Ok(());
         }
@@ -122,7 +122,7 @@ impl View<'_> {
 /// # Errors
 /// etcd's, if it is not allowed; nothing is to be changed then.
 pub(crate) fn step(change: &MemberChange, view: &View<'_>) -> Result<Step, ApiError> {
-    // One that has never started must not keep others from being changed.
+    // A member that has never started must not keep others from being changed.
     let needed = features::of_change(change);
     if view.members.values().any(|info| info.level > 0 && info.level < needed) {
         return Err(ApiError::NotCapable);
@@ -191,8 +191,8 @@ fn set_info(id: u64, old: &MemberInfo, new: MemberInfo) -> Step {
     }
 }
 
-/// What all members can do: the lowest level among voters (1 for one that has not said) and learners that have
-/// said.
+/// The feature level that all members support: the lowest among the voters (1 for a voter that has reported none) and
+/// the learners that have reported one.
 pub(crate) fn feature_level(members: &BTreeMap<u64, MemberInfo>, voters: &[u64]) -> u32 {
     let counted = members.iter().filter(|(id, info)| voters.contains(id) || info.level > 0);
     counted.map(|(_, info)| info.level.max(1)).min().unwrap_or(1)
@@ -235,7 +235,7 @@ mod tests {
         let Ok(Step::AddLearner(added)) = step(&add("http://h4:1", false), &three) else { panic!() };
         assert!(added.wants_vote && !added.has_started());
 
-        // One that waits for its start does not keep others out, two would.
+        // One member that waits for its start does not keep others out; two would.
         let mut waiting = all.clone();
         waiting.insert(4, added.clone());
         assert!(step(&add("http://h5:1", false), &view(&waiting, &[1, 2, 3], &[1, 2, 3])).is_ok());

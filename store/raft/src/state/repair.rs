@@ -38,7 +38,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if !std::mem::replace(&mut said, true) {
             tracing::error!(is_alone, "this member's state is damaged: it is replaced with another member's");
         }
-        // What can still be read is then better than nothing.
+        // A lone member keeps its state: the data that can still be read is better than nothing.
         if is_alone {
             continue;
         }

@@ -149,7 +149,7 @@ fn invalid(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-/// What [`Applied`] says, in openraft's types.
+/// The log id and the membership of [`Applied`], in openraft's types.
 pub(crate) fn applied_in(applied: Applied) -> io::Result<(Option<LogId>, StoredMembership)> {
     let log_id = if applied.log_id.is_empty() { None } else { Some(decode_log_id(applied.log_id)?) };
     Ok((log_id, membership_in(applied.membership)?))

@@ -62,7 +62,7 @@ proptest! {
         let mut bytes = request.encode_to_vec();
         let read = convert::append_in(request);
         if let Ok(read) = &read {
-            // What was taken follows on each other, so that the next number exists.
+            // The accepted entries are consecutive, and the index after the last one exists.
             let last = read.entries.last().map(|entry| entry.log_id.index());
             prop_assert!(last.is_none_or(|last| last < u64::MAX));
         }

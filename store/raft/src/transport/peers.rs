@@ -20,7 +20,7 @@ use crate::{
     RaftConfig,
 };
 
-/// Whom a call is for: cluster id and member id. A call that reached the wrong one is refused.
+/// The addressee of a call: cluster id and member id. A call that reached the wrong member is refused.
 pub(crate) const CLUSTER_HEADER: &str = "keelstone-cluster";
 pub(crate) const MEMBER_HEADER: &str = "keelstone-member";
 

@@ -1,4 +1,4 @@
-//! Whether the other members answer: for who watches the network between them.
+//! Whether the other members answer: for callers that monitor the network between them.
 
 use crate::{constants::DESCRIBE_TIME_MAX, peer, RaftError, RaftNode};
 

@@ -1,4 +1,4 @@
-//! What the other members call.
+//! The service that the other members call.
 
 use std::{path::PathBuf, sync::atomic::Ordering, time::Duration};
 
@@ -129,7 +129,7 @@ impl PeerHandler {
     }
 
     async fn write(&self, request: peer::ForwardRequest) -> Result<peer::ForwardResponse, Status> {
-        // What is in the log must be readable on every member, or none of them could go on.
+        // A command in the log must be readable on every member, or none of them could go on.
         if request.commands.iter().any(|command| Command::decode(command.clone()).is_err()) {
             return Err(Status::invalid_argument("a command cannot be read"));
         }
@@ -142,8 +142,8 @@ impl PeerHandler {
     async fn confirm(&self, request: peer::ReadIndexRequest) -> Result<peer::ReadIndexResponse, Status> {
         let peer::ReadIndexRequest { member, vote } = request;
         let core = self.node.core();
-        // Of three members the one that asks is the one that is needed. Of more, or if it follows another, all who
-        // wait share a round.
+        // With three members, the asking member's vote completes the quorum. With more, or if it follows another
+        // leader, all waiting readers share a round.
         if let Ok(vote) = convert::vote_in(vote) {
             match core.judge_leadership(vec![Witness { member, vote }]).await.map_err(refuse)? {
                 Judgement::LedUpTo(index) => return Ok(peer::ReadIndexResponse { index }),

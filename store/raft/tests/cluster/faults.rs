@@ -1,4 +1,4 @@
-//! What may go wrong in and under one member: pauses at fault points, a slow or full disk, rows that cannot be read, members that
+//! Faults in and under one member: pauses at fault points, a slow or full disk, rows that cannot be read, members that
 //! cannot be reached.
 
 use std::{

@@ -245,7 +245,7 @@ impl Cluster {
         recovered.0
     }
 
-    /// All that a member had is gone.
+    /// Removes all data of a member.
     pub fn wipe(&mut self, id: u64) {
         let dir = self.member(id).config.data_dir.clone();
         Env::os().disk().remove_dir_all(&dir).unwrap();

@@ -48,7 +48,7 @@ fn the_cluster_survives_its_leader_and_takes_it_back() {
     let began = tokio::time::Instant::now();
     cluster.member(first).crash();
     let survivor = cluster.up().next().unwrap().id();
-    // What is on its way to the dead leader has an unknown fate.
+    // A write that is on its way to the dead leader has an unknown fate.
     cluster.put_surely(survivor, "after", "y");
     println!("first write after the crash: {} ms", began.elapsed().as_millis());
     let second = cluster.leader();
@@ -111,7 +111,7 @@ fn a_member_that_lags_behind_the_log_gets_a_snapshot() {
     assert_eq!(cluster.get(lagging, "key 99").unwrap().as_deref(), Some("299"));
     assert_eq!(cluster.get(lagging, "early").unwrap().as_deref(), Some("x"));
     cluster.converge();
-    // What was installed is durable, and the log goes on from there.
+    // The installed snapshot is durable, and the log goes on from there.
     cluster.put_surely(lagging, "late", "y");
     cluster.member(lagging).crash();
     cluster.put_surely(cluster.leader(), "later", "z");

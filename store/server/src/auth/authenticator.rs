@@ -5,7 +5,7 @@ use keelstone_mvcc::{AuthView, Caller};
 use super::{passwords::Passwords, tokens::Tokens, Credentials};
 use crate::{StoreConfig, StoreError};
 
-/// How this member finds out who calls.
+/// The means by which this member identifies a caller.
 pub(crate) struct Authenticator {
     pub tokens: Tokens,
     pub passwords: Passwords,

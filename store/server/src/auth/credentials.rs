@@ -4,7 +4,7 @@ use tonic::{metadata::MetadataMap, Extensions, Request};
 /// Metadata that the JSON gateway adds to its calls.
 const GATEWAY_HEADER: &str = "grpcgateway-accept";
 
-/// By what a client says who it is, not yet looked at; nothing for the store's own calls, which may do all.
+/// A client's proof of identity, not yet checked; empty for the store's own calls, which may do everything.
 pub(crate) struct Credentials(Option<Client>);
 
 struct Client {

@@ -31,7 +31,7 @@ enum Kind {
 }
 
 impl JwtKey {
-    /// Keys are PEM texts; those of HS methods are taken as they are, from the private one.
+    /// Keys are PEM texts; the secret of an HS method is the private key's bytes, taken as they are.
     ///
     /// # Errors
     /// If the method is not known, a key is missing or cannot be read, or the two do not belong together.

@@ -33,7 +33,7 @@ impl SimpleTokens {
         Self { ttl, used: Mutex::default() }
     }
 
-    /// A token for a user who has proved who it is; `None` if there is no such user or auth is off.
+    /// A token for an authenticated user; `None` if there is no such user or auth is off.
     pub fn issue(&self, env: &Env, users: &AuthView, user: &str) -> Option<String> {
         let password = users.password(user)?;
         let mut token = vec![VERSION];

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use crate::StoreError;
 
-/// What etcd's `--auth-token` says: a kind, then `name=value` pairs.
+/// The value of etcd's `--auth-token`: a kind, then `name=value` pairs.
 pub(crate) struct TokenOptions {
     pub kind: String,
     values: BTreeMap<String, String>,

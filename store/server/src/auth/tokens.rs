@@ -29,7 +29,7 @@ impl Tokens {
         }
     }
 
-    /// A token for a user who has proved who it is.
+    /// A token for an authenticated user.
     pub fn issue(&self, env: &Env, users: &AuthView, user: &str) -> Result<String, ApiError> {
         match self {
             Self::Simple(tokens) => tokens.issue(env, users, user).ok_or(ApiError::AuthFailed),

@@ -88,7 +88,7 @@ impl Member {
         Ok(LeaderResponse { header: response.header, kv: Some(kv) })
     }
 
-    /// What each leader says of itself, from the present one on; the last word of each is never left out.
+    /// The values that each leader proclaims, from the present leader on; the last value of each is never left out.
     pub fn observe_election(
         self: Arc<Self>,
         request: v3electionpb::LeaderRequest,
@@ -137,7 +137,7 @@ impl Member {
     }
 }
 
-/// A watch for who may read it.
+/// A watch that lasts while its caller may read the keys.
 struct Following {
     member: Arc<Member>,
     watcher: Watcher,

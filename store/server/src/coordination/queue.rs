@@ -183,7 +183,7 @@ impl Member {
                     }
                 }
                 Ok(Some(WatchBatch::Progress { .. })) => {}
-                // What is there now says it then.
+                // The history is gone: the caller then decides by the current keys.
                 Ok(Some(WatchBatch::Compacted { .. }) | None) => return Ok(()),
                 Err(error) => return Err(RaftError::Fatal(error.to_string())),
             }

@@ -4,7 +4,7 @@ pub enum FlagsError {
     /// The command line itself: told as text, with the usage; exit code 2.
     #[error("{0}")]
     Usage(String),
-    /// What the flags say together: told in the log; exit code 1.
+    /// The flags are refused as a whole: told in the log; exit code 1.
     #[error("{0}")]
     Refused(String),
 }

@@ -18,7 +18,7 @@ pub use error::FlagsError;
 pub use settings::{LogSettings, Settings, TlsFiles};
 pub use text::{help, version};
 
-/// What a command line, with its environment, asks for.
+/// The action that a command line, with its environment, asks for.
 #[derive(Clone, Debug)]
 pub enum Command {
     Help,

@@ -6,7 +6,7 @@ use super::{
     table::{self, Flag, Kind},
 };
 
-/// What a command line asked for.
+/// The action that a command line asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Asked {
     Help,

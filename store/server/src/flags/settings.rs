@@ -17,7 +17,7 @@ use crate::{
     InitialMember, StoreConfig, Timing,
 };
 
-/// What flags say, put together.
+/// The settings that the flags give together.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Without TLS, whose files are for the caller to read.
@@ -30,7 +30,7 @@ pub struct Settings {
     pub client_tls: TlsFiles,
     pub peer_tls: TlsFiles,
     pub log: LogSettings,
-    /// What was given and does nothing, or may surprise: one line each.
+    /// Notes on flags that were given and do nothing, or may surprise: one line each.
     pub notes: Vec<String>,
 }
 
@@ -70,7 +70,7 @@ impl Values<'_> {
     }
 
     fn number(&self, name: &str) -> u64 {
-        // What was given was read once already.
+        // A given value was parsed once already, when the flags were read.
         self.text(name).parse().unwrap_or_default()
     }
 

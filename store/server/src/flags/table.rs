@@ -15,7 +15,7 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
 }
 
-/// What a flag does here.
+/// The effect of a flag in this store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Used,
@@ -176,7 +176,7 @@ const LOGGING: &[Flag] = &[
     ignored("disable-log-sampling", Bool, "false", "every line is logged"),
 ];
 
-/// What etcd does not have.
+/// The flags that etcd does not have.
 const OWN: &[Flag] = &[
     used(
         "history-retention",

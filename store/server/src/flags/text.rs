@@ -1,4 +1,4 @@
-//! What `--help` and `--version` print.
+//! The texts that `--help` and `--version` print.
 
 use std::fmt::Write;
 

@@ -39,12 +39,12 @@ pub(super) fn shape(pool: &DescriptorPool, method: &str) -> Option<Shape> {
 /// numbers or strings, unknown fields ignored.
 ///
 /// # Errors
-/// `InvalidArgument` with what is wrong and where. The texts are not those of Go's decoder.
+/// `InvalidArgument` with the mistake and its position. The texts differ from those of Go's decoder.
 pub(super) fn decode(shape: &MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Status> {
     let refused = |error: serde_json::Error| Status::invalid_argument(error.to_string());
     let mut value: Value = serde_json::from_slice(text).map_err(refused)?;
     prune(&mut value, shape);
-    // What is unknown now is the name of an enumeration's value: an error, as with Go's decoder.
+    // After pruning, only the name of an enumeration's value can be unknown: an error, as with Go's decoder.
     let options = DeserializeOptions::new().deny_unknown_fields(true);
     let message = DynamicMessage::deserialize_with_options(shape.clone(), value, &options).map_err(refused)?;
     Ok(message.encode_to_vec())

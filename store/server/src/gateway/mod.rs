@@ -28,7 +28,7 @@ use self::{
     values::Values,
 };
 
-/// What comes from HTTP headers into a call's metadata: these by their own names, and all that begin with
+/// The HTTP headers that pass into a call's metadata: these by their own names, and all that begin with
 /// [`METADATA_PREFIX`] without it.
 const PASSED_HEADERS: [HeaderName; 2] = [header::AUTHORIZATION, HeaderName::from_static("grpc-timeout")];
 const METADATA_PREFIX: &str = "grpc-metadata-";
@@ -77,8 +77,8 @@ impl Gateway {
         }
     }
 
-    /// Makes one call. It carries nothing of the connection: who holds a certificate is not its user here, as with
-    /// etcd's gateway, only a token says who calls.
+    /// Makes one call. It carries nothing of the connection: as with etcd's gateway, a client certificate names no user
+    /// here, and only a token identifies the caller.
     async fn call(&mut self, name: &str, shape: &Shape, request: Request<Incoming>) -> Result<Response<Body>, Status> {
         let metadata = metadata(request.headers());
         let mut values = Values::new(request.into_body(), self.request_bytes_max);

@@ -55,7 +55,7 @@ pub(super) const ROUTES: &[(&str, &str)] = &[
     ("election/resign", "v3electionpb.Election/Resign"),
 ];
 
-/// What the paths begin with; the second is that of etcd 3.3, still served by 3.4 and 3.5.
+/// The prefixes of the paths; the second is that of etcd 3.3, still served by 3.4 and 3.5.
 const PREFIXES: [&str; 2] = ["/v3/", "/v3beta/"];
 
 /// The part of a path below `/v3`; `None` if the path is not the gateway's.

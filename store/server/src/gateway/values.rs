@@ -7,7 +7,7 @@ use tonic::Status;
 /// The JSON values of a request's body, one after the other as they arrive.
 pub(super) struct Values<B> {
     body: B,
-    /// What has arrived and was not taken yet.
+    /// The bytes that have arrived and were not taken yet.
     buffer: BytesMut,
     ended: bool,
     value_bytes_max: usize,

@@ -74,7 +74,7 @@ fn respond(frame: Bytes, rest: Option<Pieces>, place: Option<Admitted>) -> Respo
 struct Pieces {
     header: Option<pb::ResponseHeader>,
     kvs: vec::IntoIter<KeyValue>,
-    /// What comes last; `None` once it was said.
+    /// The last message; `None` once it was sent.
     last: Option<pb::RangeResponse>,
 }
 

@@ -15,7 +15,7 @@ use crate::{
     ops::StreamRefused,
 };
 
-/// The unary calls, for who sends their answers itself.
+/// The unary calls, for a caller that sends their answers itself.
 impl Services {
     pub(super) async fn held_range(
         &self,
@@ -49,7 +49,7 @@ impl Services {
     }
 }
 
-/// For who does not: the place is an extension of the response.
+/// For a caller that does not send the answer itself: the place is an extension of the response.
 fn with_place<T>(answer: Held<T>) -> Response<T> {
     let mut response = Response::new(answer.message);
     response.extensions_mut().insert(Arc::new(answer.place));

@@ -59,8 +59,8 @@ impl Services {
         Routes::from(routes.into_axum_router().fallback_service(tower::service_fn(not_served))).prepare()
     }
 
-    /// Runs one unary call: `hasleader` is honoured, who may not call the method at all is refused, the call is
-    /// counted, its error becomes a gRPC status.
+    /// Runs one unary call: `hasleader` is honoured, a caller that may not call the method at all is refused, the call
+    /// is counted, its error becomes a gRPC status.
     async fn unary<T>(
         &self,
         method: Method,

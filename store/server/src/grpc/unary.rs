@@ -52,7 +52,7 @@ impl Services {
     }
 }
 
-/// The request as the services take it, with its metadata and who sent it.
+/// The request as the services take it, with its metadata and its sender.
 fn typed<M: Message + Default>(head: Parts, message: Bytes) -> Result<Request<M>, Status> {
     let message = M::decode(message).map_err(|error| Status::internal(error.to_string()))?;
     Ok(Request::from_parts(MetadataMap::from_headers(head.headers), head.extensions, message))

@@ -45,7 +45,8 @@ impl ClientListener {
     /// Accepts connections until the member stops; ends when they have been drained or
     /// [`DRAIN_TIME_MAX`] is over.
     pub async fn run(self, listener: Box<dyn Listener>, tls: Option<Arc<dyn TlsAcceptor>>) {
-        // Boxed, to be dropped at the end: who connects while calls are drained must be refused, and not wait.
+        // Boxed, to be dropped at the end: a client that connects while calls are drained must be refused, and not
+        // wait.
         let mut accepted = Box::pin(incoming(listener, tls));
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let stopping = self.member.stopping.clone();
@@ -90,7 +91,7 @@ const GRPC_STATUS: &str = "grpc-status";
 /// How tonic begins to refuse a message for its size.
 const TOO_LARGE: &str = "Error, decoded message length too large";
 
-/// What the requests of a connection share.
+/// The state that the requests of a connection share.
 struct Connection {
     listener: ClientListener,
     peer: GrpcPeer,

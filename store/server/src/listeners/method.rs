@@ -52,7 +52,7 @@ pub(crate) enum Method {
     Downgrade,
 }
 
-/// What a method asks of its caller while auth is on, beside what is checked for the keys.
+/// The requirement that a method puts on its caller while auth is on, beside the checks for the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     Nothing,
@@ -120,8 +120,9 @@ impl Method {
         !matches!(self, Self::Watch | Self::LeaseKeepAlive | Self::Observe | Self::Snapshot | Self::RangeStream)
     }
 
-    /// Cluster and maintenance are root's, and so is history. The list of members, the status and the alarms are for every
-    /// user (who changes an alarm is checked when that is applied); keys, leases, users and roles are checked one by one.
+    /// Cluster and maintenance are root's, and so is history. The list of members, the status and the alarms are for
+    /// every user (the caller that changes an alarm is checked when that is applied); keys, leases, users and roles are
+    /// checked one by one.
     pub fn need(self) -> Need {
         match (self, self.names().0) {
             (Self::MemberList | Self::Status | Self::Alarm, _) => Need::Known,

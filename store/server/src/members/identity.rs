@@ -48,8 +48,8 @@ pub(crate) fn derive(config: &StoreConfig) -> Result<Identity, StoreError> {
     Ok(Identity { cluster_id: first_u64(&parts), member_id, members, forms: true })
 }
 
-/// Who the member is: what its data folder says; else, in a new cluster, what its configuration says, or, in a
-/// running one, what the others say.
+/// The member's identity: from its data folder; else, in a new cluster, from its configuration, or, in a running one,
+/// from the other members.
 pub(crate) async fn resolve(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
     let (disk, dir) = (env.clone(), config.data_dir.clone());
     match env.offload(move || DataOwner::read(&disk, &dir)).await? {
@@ -82,7 +82,7 @@ fn of_data(config: &StoreConfig, owner: &DataOwner) -> Result<Identity, StoreErr
     }
 }
 
-/// Asks a running cluster who the member is.
+/// Asks a running cluster for the member's identity.
 async fn join(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
     let (own, others): (Vec<_>, Vec<_>) = config.initial_cluster.iter().partition(|member| member.name == config.name);
     let own_urls: Vec<String> = own.iter().map(|member| member.peer_url.clone()).collect();
@@ -158,7 +158,8 @@ mod tests {
             let found = resolve(&env, &changed).await.unwrap();
             assert_eq!((found.cluster_id, found.member_id, found.forms), (cluster_id, member_id, false));
         }
-        // It was added later: with the flags of the first start as with those of one that joins.
+        // The member was added later: it resolves alike with the flags of the first start and with the flags for
+        // joining.
         DataOwner::new(cluster_id, 5).write(&env, dir.path()).unwrap();
         for bootstrap in [true, false] {
             config.bootstrap = bootstrap;

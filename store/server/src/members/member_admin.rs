@@ -24,7 +24,7 @@ impl Interceptor for WithToken {
     }
 }
 
-/// What an operator does with a cluster's membership, from outside: through any member that answers.
+/// An operator's client for a cluster's membership: it works from outside, through any member that answers.
 pub struct MemberAdmin {
     clients: Vec<Client>,
 }
@@ -38,7 +38,7 @@ pub struct AddedMember {
 }
 
 impl MemberAdmin {
-    /// `endpoints` are client addresses, `host:port`; `token` is a user's, who needs the role `root`.
+    /// `endpoints` are client addresses, `host:port`; `token` belongs to a user, who needs the role `root`.
     ///
     /// # Errors
     /// If one of the endpoints is invalid, or the TLS material or the token cannot be used.
@@ -101,7 +101,7 @@ impl MemberAdmin {
         let id = added.member.map_or(0, |member| member.id);
         let entry = |member: &pb::Member| {
             let name = if member.id == id { name } else { &member.name };
-            // One that has not started yet is of no use to a member that looks for the cluster.
+            // A member that has not started yet is of no use to a member that looks for the cluster.
             (!name.is_empty()).then(|| format!("{name}={}", member.peer_ur_ls.first().map_or("", String::as_str)))
         };
         let initial_cluster = added.members.iter().filter_map(entry).collect::<Vec<_>>().join(",");
@@ -159,7 +159,7 @@ impl MemberAdmin {
         let old = self.find(id_or_name).await?;
         let old_url = old.peer_ur_ls.first().cloned().unwrap_or_default();
         let (name, url) = (&old.name, peer_url.unwrap_or(&old_url));
-        // What is sure to fail must do so before the old one is gone.
+        // A replacement that is sure to fail must do so before the old member is gone.
         let others = self.list().await?.into_iter().filter(|member| member.id != old.id);
         if host_port(url).is_none() || others.flat_map(|member| member.peer_ur_ls).any(|known| known == url) {
             return Err(StoreError::Config(format!("{url:?} is another member's peer URL, or none")));

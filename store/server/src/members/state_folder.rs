@@ -33,7 +33,7 @@ impl StateFolder {
     /// Opens the database by `open`; a new one if it is damaged and there are other members.
     ///
     /// # Errors
-    /// What `open` says; `Raft` if the folder is in use or the disk fails.
+    /// The error of `open`; `Raft` if the folder is in use or the disk fails.
     pub async fn open<E>(&self, open: impl Fn(&Path) -> Result<E, EngineError>) -> Result<E, StoreError> {
         let note = DamageNote::new(&self.env, &self.data_dir);
         let damage = match note.read().map_err(RaftError::from)? {

@@ -1,5 +1,5 @@
-//! What disk, engine and network do, measured at the doors through which a member reaches them: nothing of it is
-//! known to the parts that are measured.
+//! Metrics of disk, engine and network, measured at the interfaces through which a member reaches them: the parts that
+//! are measured know nothing of it.
 
 mod disk;
 mod engine;
@@ -22,7 +22,7 @@ pub(crate) struct Traffic {
     pub sent_bytes: AtomicU64,
 }
 
-/// What is measured.
+/// The measurements.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
     /// Syncs of the log's files, and of snapshots that are being received.

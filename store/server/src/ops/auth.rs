@@ -44,7 +44,7 @@ impl Member {
         self.read_index().await.map(drop)
     }
 
-    /// For everybody: who has no password yet asks whether one is needed.
+    /// Open to everybody: a client that has no password yet asks whether one is needed.
     pub async fn auth_status(&self, credentials: &Credentials) -> Result<pb::AuthStatusResponse, RaftError> {
         self.reader(credentials).await?;
         let (header, status) = (Some(self.header(self.mvcc.revision())), self.mvcc.auth().status());
@@ -143,7 +143,7 @@ impl Member {
         Ok(pb::AuthRoleListResponse { header: Some(self.header(self.mvcc.revision())), roles })
     }
 
-    /// Waits until users and roles are as new as any member's, and says who wants to read them.
+    /// Waits until users and roles are as new as any member's, and returns the caller that wants to read them.
     async fn reader(&self, credentials: &Credentials) -> Result<Option<Caller>, RaftError> {
         let _place = self.admit(0)?;
         self.read_index().await?;

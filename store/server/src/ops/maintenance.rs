@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Member {
-    /// What this member knows by itself; never waits for the others.
+    /// The status as this member knows it by itself; never waits for the others.
     pub fn status_response(&self) -> pb::StatusResponse {
         let status = self.status();
         let (total, in_use) = self.mvcc.size_bytes();

@@ -1,4 +1,4 @@
-//! What the services do. gRPC and the in-process client share these operations.
+//! The operations of the services. gRPC and the in-process client share them.
 
 mod auth;
 mod cluster;

@@ -81,7 +81,7 @@ impl Reading {
         if chunk.header.is_some() {
             self.member.fill_header(&mut chunk.header);
         }
-        // A single key may be larger than was asked for. It is there now: who comes next waits for it.
+        // A single key may be larger than was asked for. It is in memory now: the next reader waits for its room.
         let _ = self.place.hold(chunk.encoded_len());
         self.chunk_bytes = (2 * bytes_max).min(self.member.limits.request_bytes_max);
         Ok(Some((chunk, self)))
@@ -91,7 +91,7 @@ impl Reading {
     async fn take_room(&mut self) -> Result<(), ApiError> {
         let began = self.member.env.now();
         while let Err(error) = self.place.hold(self.chunk_bytes) {
-            // Who waits has nothing; that cannot be refused in earnest.
+            // A waiting stream holds no room; a hold of zero bytes cannot really be refused.
             let _ = self.place.hold(0);
             if began.elapsed() > self.member.limits.request_time_max {
                 return Err(error);

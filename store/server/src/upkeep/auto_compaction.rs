@@ -12,10 +12,10 @@ use crate::{
     member::Member,
 };
 
-/// What of the history is kept.
+/// The part of the history that is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// What is younger than this, and up to a tenth of it more.
+    /// The revisions that are younger than this, and up to a tenth of it more.
     Periodic(Duration),
     /// This number of revisions before the current one.
     Revision(i64),
@@ -32,7 +32,7 @@ impl AutoCompaction {
     }
 }
 
-/// Which revision was the current one when.
+/// Samples of the current revision, each with its time.
 #[derive(Debug, Default)]
 struct Samples(VecDeque<(Instant, i64)>);
 

@@ -1,4 +1,4 @@
-//! What a member does by itself beside requests: compaction, retention, backup and the quota's alarm.
+//! The work that a member does by itself beside requests: compaction, retention, backup and the quota's alarm.
 
 pub(crate) mod auto_compaction;
 pub(crate) mod backup;

@@ -42,7 +42,7 @@ fn unix_ms(member: &Member) -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// What of a compaction may be done now; `None` if all that it would take has to be kept.
+/// The part of a compaction that may be done now; `None` if all revisions that it would remove have to be kept.
 pub(crate) async fn allowed(
     member: &Member,
     request: pb::CompactionRequest,

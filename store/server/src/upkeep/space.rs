@@ -48,9 +48,10 @@ fn is_nospace(alarm: &&pb::AlarmMember) -> bool {
     alarm.alarm == AlarmType::Nospace as i32
 }
 
-/// Which members' alarms have to change, where those of `on` are raised. A member looks after its own. The leader ends
-/// the alarms of the members that it `misses`, once it has space itself: they cannot, and no write of the cluster would
-/// be accepted before they are back. An alarm ends a little below the quota, so that it does not flap.
+/// The changes that members' alarms need, where the members in `on` have theirs raised. A member looks after its own.
+/// The leader ends the alarms of the members that it `misses`, once it has space itself: they cannot, and no write of
+/// the cluster would be accepted before they are back. An alarm ends a little below the quota, so that it does not
+/// flap.
 fn changes(in_use: u64, quota: u64, on: &[u64], own: u64, misses: impl Fn(u64) -> bool) -> Vec<(u64, AlarmAction)> {
     if quota > 0 && in_use >= quota {
         return if on.contains(&own) { Vec::new() } else { vec![(own, AlarmAction::Activate)] };

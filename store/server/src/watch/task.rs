@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{constants::WATCH_FRAGMENT_BYTES, member::Member};
 
-/// What a watch tells its session.
+/// A message from a watch to its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Report {
     /// Everything up to `revision` is in the stream's queue.

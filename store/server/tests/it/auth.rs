@@ -1,4 +1,4 @@
-//! Auth over gRPC: who calls, what it may do, and how that changes under running streams and clusters.
+//! Auth over gRPC: the caller's identity, its permissions, and how they change under running streams and clusters.
 
 use std::time::Duration;
 
@@ -122,7 +122,7 @@ impl Watching {
     }
 }
 
-/// What went wrong.
+/// The error of a refused call.
 #[track_caller]
 pub fn refused<T>(answer: Result<T, Status>) -> ApiError {
     match answer {

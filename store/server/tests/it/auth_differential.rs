@@ -69,7 +69,7 @@ enum Act {
     HashKv,
 }
 
-/// Who acts: a user that was authenticated before, or nobody.
+/// An act and its actor: a user that was authenticated before, or nobody.
 type Step = (Option<&'static str>, Act);
 
 struct Target {
@@ -245,7 +245,7 @@ async fn compare(theirs: &mut Target, own: &mut Target, step: Step, differences:
 const ROOT: Option<&str> = Some("root");
 const ALICE: Option<&str> = Some("alice");
 
-/// What everybody starts with: root, alice and bob with a role each, and auth enabled.
+/// The steps that every run starts with: root, alice and bob with a role each, and auth enabled.
 fn prelude() -> Vec<Step> {
     let acts = vec![
         Act::Enable,

@@ -1,4 +1,4 @@
-//! What large answers, slow readers and many leases cost.
+//! The cost of large answers, slow readers and many leases.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn what_a_write_reads_is_bounded_before_it_enters_the_log() {
     let write = txn(vec![Request::RequestPut(put("a", "1")), Request::RequestRange(all())]);
     assert!(too_large(kv.txn(write).await.unwrap_err()));
     assert!(too_large(kv.delete_range(delete("k", "l")).await.unwrap_err()));
-    // What only reads has no such bound, and needs no entry.
+    // A txn that only reads has no such bound, and needs no entry.
     let answer = kv.txn(txn(vec![Request::RequestRange(all())])).await.unwrap();
     assert!(answer.succeeded && answer.header.is_some_and(|header| header.raft_term > 0));
     assert_eq!(member.mvcc().applied(), applied);

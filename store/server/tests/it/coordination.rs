@@ -88,7 +88,7 @@ async fn in_time<T>(task: tokio::task::JoinHandle<T>) -> T {
     tokio::time::timeout(Duration::from_millis(TURN_MS_MAX), task).await.expect("its turn").unwrap()
 }
 
-/// Who owns, in which order, under which revisions.
+/// The owners of a lock, in their order, with their revisions.
 async fn locks(endpoint: &str) -> Vec<String> {
     let mut said = Vec::new();
     let mut client = Client::new(endpoint);

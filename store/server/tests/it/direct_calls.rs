@@ -12,7 +12,7 @@ use tonic::Code;
 
 use crate::common::{get, put, Cluster};
 
-/// What came back: the code, and the message without its prefix.
+/// The answer to a call: the code, and the message without its prefix.
 #[derive(Debug)]
 struct Answer {
     code: Code,

@@ -22,7 +22,7 @@ use crate::common::{
 
 /// How long a command may take to say what it must.
 const SAID_S_MAX: u64 = 20;
-/// What ends a watch's output here.
+/// The mark that ends a watch's output here.
 const MARK: &str = "the-end";
 
 /// Numbers that say how a member is built: only their places are compared.
@@ -272,7 +272,7 @@ impl Side {
         self.plain(&format!("{} {said}{errors}", output.status.code().unwrap_or(-1)))
     }
 
-    /// What a command that goes on prints until it prints the mark.
+    /// The output of a command that keeps running, until it prints the mark.
     async fn until_mark(&self, binary: &PathBuf, line: &str) -> String {
         let mut child = Ended(self.command(binary, line).spawn().unwrap());
         let output = BufReader::new(child.0.stdout.take().unwrap());

@@ -85,7 +85,7 @@ const UNREADABLE: &[(&str, &str)] = &[
     ("/v3/kv/range", r#"{"key":"YQ=="#),
 ];
 
-/// What differs between any two clusters.
+/// Removes the fields that differ between any two clusters.
 fn comparable(mut answer: Value) -> Value {
     if let Some(inner) = answer.get_mut("result").map(Value::take) {
         return comparable(inner);

@@ -28,7 +28,7 @@ fn api<T: std::fmt::Debug>(answer: Result<T, KvError>) -> ApiError {
     }
 }
 
-/// What holds on an etcd and here alike.
+/// The checks that hold on an etcd and here alike.
 async fn a_user_calls(endpoints: &[String]) {
     let nobody = secure(&endpoints[0]).await;
     let alice = kv(endpoints, "alice", "alice");
@@ -42,7 +42,7 @@ async fn a_user_calls(endpoints: &[String]) {
     alice.put(put("a", "2")).await.unwrap();
     assert_eq!(watch.next().await.unwrap().unwrap().events.len(), 1);
 
-    // Without auth there are no tokens; those of before are no good afterwards.
+    // Without auth there are no tokens; earlier tokens are no good afterwards.
     let root = nobody.log_in("root", "root").await;
     root.auth().auth_disable(root.request(pb::AuthDisableRequest {})).await.unwrap();
     alice.put(put("a", "3")).await.unwrap();
@@ -63,7 +63,7 @@ async fn a_user_calls_three_members_and_an_etcd() {
     }
 }
 
-/// Who is there says so to users alone: without one it looked silent, and watches were given up.
+/// A member gives its status to users alone: probed without a user it looked silent, and watches were given up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_of_a_user_stays_open() {
     let cluster = Cluster::start_with(1, quick).await;

@@ -68,7 +68,7 @@ async fn a_member_joins_is_promoted_by_itself_and_is_removed() {
     assert_eq!(error(client.member_add(add(&free_url(), false)).await), ApiError::NotEnoughStarted);
     assert_eq!(error(client.member_promote(pb::MemberPromoteRequest { id: 77 }).await), ApiError::MemberNotFound);
 
-    // One that was not added finds no place.
+    // A member that was not added cannot join.
     let stranger = joining("stranger", &free_url(), &added.members, dir.path());
     let refused = tokio::time::timeout(Duration::from_millis(500), start(stranger)).await;
     assert!(refused.is_err(), "it goes on looking for a while");

@@ -40,7 +40,7 @@ impl Tools {
         }
     }
 
-    /// What it prints; an error with all of it if it fails.
+    /// The tool's output; an error with all of it if the tool fails.
     async fn output(&self, tool: &str, arguments: &[&str]) -> Result<String, String> {
         let mut command = Command::new(self.0.join(tool));
         command.env("ETCDCTL_API", "3").args(arguments).stdin(Stdio::null());
@@ -69,7 +69,7 @@ impl Tools {
     }
 }
 
-/// What clients see of a store: for each revision that can be read, the key-values.
+/// A store as clients see it: for each revision that can be read, the key-values.
 #[derive(Debug, PartialEq)]
 struct Seen {
     revision: i64,
@@ -289,7 +289,7 @@ async fn snapshots_of_etcd_are_imported_by_three_members() {
     }
 }
 
-/// What users may do who were made by the test below, and what `etcdctl` shows of them.
+/// Checks the permissions of the users that the test below made, and returns `etcdctl`'s output about them.
 async fn check_users(tools: &Tools, endpoint: &str) -> String {
     let refused = |result: Result<String, String>, why: &str| {
         let said = result.unwrap_err();

@@ -34,7 +34,7 @@ pub(crate) struct Destination {
     pub member: u64,
 }
 
-/// The line to one member, shared by all who call it. It connects when it is first used, and again when it must.
+/// The line to one member, shared by all its callers. It connects when it is first used, and again when it must.
 #[derive(Clone)]
 pub(crate) struct Line {
     to: Arc<Destination>,
@@ -111,7 +111,7 @@ impl Line {
         }
     }
 
-    /// All who need the line while it is being connected wait for the same attempt.
+    /// All callers that need the line while it is being connected wait for the same attempt.
     fn state(&self) -> Shared<BoxFuture<'static, State>> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match &*state {

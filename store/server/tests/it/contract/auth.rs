@@ -35,7 +35,7 @@ async fn permit(client: &Client, role: &str, key: &str, range_end: &str) -> Chec
 }
 
 async fn forget(client: &Client, users: &[&str], roles: &[&str]) {
-    // What is not there is not to be forgotten.
+    // Errors are ignored: a user or role that does not exist needs no deletion.
     for name in users {
         let _ = client.auth().user_delete(pb::AuthUserDeleteRequest { name: text(name) }).await;
     }
@@ -55,7 +55,7 @@ fn with<T>(request: T, token: &str) -> Request<T> {
     request
 }
 
-/// What holds while authentication is on. `root` may all, `walker` only what is below `a/`.
+/// The checks that hold while authentication is on. `root` may do everything, `walker` may only use keys below `a/`.
 async fn enabled(client: &Client, root: &str) -> Checked {
     let kv = || KvClient::new(client.channel.clone());
     fails(kv().range(get("x")).await, ApiError::UserEmpty)?;

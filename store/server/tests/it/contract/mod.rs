@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use self::client::Client;
 use crate::common::Cluster;
 
-/// What a row says: nothing if it holds, else what was found.
+/// The result of a row: nothing if it holds, else a description of the finding.
 type Checked = Result<(), String>;
 
 /// One row: what must hold, and how that is seen.

@@ -80,7 +80,8 @@ impl Pair {
         };
         for step in program {
             match step.at(self.own.revision) {
-                // What a watch that lags has not said yet may be compacted away: who is faster is not compared.
+                // Events that a lagging watch has not sent yet may be compacted away: the stores' speed is not
+                // compared.
                 Step::Call(call @ Call::Compact(_)) => {
                     self.settle(&mut watches).await?;
                     if let Call::Compact(request) = &call {
@@ -125,7 +126,7 @@ impl Pair {
         self.compare(&Call::DeleteRange(delete(&key, ""))).await?;
         let last = if request.filters.contains(&1) { written } else { self.own.revision };
         watches.settled.insert(id, last);
-        // One that waits for the future has nothing to say yet.
+        // A watch that waits for a future revision has no events yet.
         match last >= request.start_revision {
             true => watches.reach(id, last).await,
             false => Ok(()),
@@ -136,7 +137,7 @@ impl Pair {
     async fn cancel(&mut self, watches: &mut Watches, index: usize) -> Result<(), String> {
         let live: Vec<i64> = watches.requests.keys().copied().filter(|id| watches.are_live(*id)).collect();
         let Some(id) = live.get(index % live.len().max(1)).copied() else { return Ok(()) };
-        // What it has not said yet would be lost on one of them or on both.
+        // Events that the watch has not sent yet would be lost on one of the stores or on both.
         self.settle_one(watches, id).await?;
         match watches.are_live(id) {
             true => tokio::try_join!(watches.theirs.cancel(id), watches.own.cancel(id)).map(drop),

@@ -24,7 +24,7 @@ impl Target {
         Self { channel: channel(&Env::os(), endpoint, options).unwrap(), revision: 0 }
     }
 
-    /// What is comparable of a header: the revision alone.
+    /// Keeps the comparable part of a header: the revision alone.
     fn header(&mut self, header: &mut Option<pb::ResponseHeader>) {
         if let Some(header) = header {
             self.revision = header.revision;

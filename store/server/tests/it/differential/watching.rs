@@ -13,11 +13,11 @@ use tonic::{transport::Channel, Status};
 /// How long an answer may take that must come.
 const ANSWER_S_MAX: u64 = 20;
 
-/// What one watch has said.
+/// The responses of one watch so far.
 #[derive(Clone, Debug, Default)]
 pub struct Said {
     pub events: Vec<mvccpb::Event>,
-    /// Its last word, if it was cancelled: compact revision and reason.
+    /// Its last response, if it was cancelled: compact revision and reason.
     pub ended: Option<(i64, String)>,
     /// A revision whose events came in more than one response without being a fragment.
     pub torn: Option<i64>,
