@@ -309,8 +309,8 @@ impl<T: Object> Api<T> {
         self.call_for_object(Method::PUT, &path, Some((JSON, body))).await
     }
 
-    /// What is to be written of an object (`whole`), or merged into it. If the object was mended when it was read,
-    /// what the writer has not changed is written as it is stored.
+    /// The value to write as an object (`whole`), or to merge into it. If the object was mended when it was read, the
+    /// fields that the writer has not changed are written as they are stored.
     async fn as_stored(&self, name: &str, mut new: Value, whole: bool) -> ClientResult<Value> {
         if T::kind().is_none() || !self.client.decoder().was_mended(meta::uid(&new)) {
             return Ok(new);

@@ -18,7 +18,7 @@ use crate::{
     watch::WatchEvent,
 };
 
-/// What an informer selects, and how it starts.
+/// The selectors of an informer, and how it starts.
 #[derive(Clone, Debug, Default)]
 pub struct InformerOptions {
     pub label_selector: Option<String>,

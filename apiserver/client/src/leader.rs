@@ -129,7 +129,7 @@ impl WriteGuard for Leadership {
     }
 }
 
-/// What was last seen of the lease, and when.
+/// The last state of the lease that was seen, and when.
 #[derive(Default)]
 struct Observed {
     lease: Option<Lease>,

@@ -3,7 +3,7 @@ use keelstone_machinery::gvk::GroupVersionKind;
 use serde::{de::DeserializeOwned, Deserialize, Serialize};
 use serde_json::Value;
 
-/// What clients, stores and controllers need of an object's metadata. Every type of k8s-openapi that has
+/// The parts of an object's metadata that clients, stores and controllers need. Every type of k8s-openapi that has
 /// metadata implements it, and so does [`DynamicObject`].
 pub trait Object: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     fn name(&self) -> &str;
@@ -28,8 +28,8 @@ pub trait Object: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Notes what the object is, where its list said so once for all. Typed objects know it anyway.
     fn set_type(&mut self, _api_version: &str, _kind: &str) {}
 
-    /// Drops what no reader of a [`Store`](crate::Store) looks at: who wrote which field, and of objects of any kind the
-    /// data of ConfigMaps and Secrets. An update without the first leaves it as it is.
+    /// Drops the fields that no reader of a [`Store`](crate::Store) looks at: `managedFields`, and in dynamic objects
+    /// also the data of ConfigMaps and Secrets. An update without `managedFields` leaves the stored ones as they are.
     fn slim(&mut self) {}
 
     /// `namespace/name`, or `name` for cluster-scoped objects.

@@ -30,7 +30,7 @@ pub struct ListOptions {
 }
 
 impl ListOptions {
-    /// All that the server has in memory, possibly stale.
+    /// Asks for all objects that the server has in memory, possibly stale.
     pub fn cached() -> Self {
         Self { resource_version: Some("0".into()), ..Self::default() }
     }
@@ -96,7 +96,7 @@ pub struct PatchOptions {
     pub force: bool,
 }
 
-/// What happens to the dependents of a deleted object.
+/// The policy for the dependents of a deleted object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Propagation {
     Background,

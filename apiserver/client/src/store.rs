@@ -96,7 +96,7 @@ struct EventQueue<T> {
     events_max: usize,
 }
 
-/// What the store has seen of the API server.
+/// The store's progress in following the API server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Seen {
     /// The version of the last event, bookmark or list; 0 before the first.

@@ -17,7 +17,7 @@ impl AltNames {
         *self == Self::default()
     }
 
-    /// `None` if there is a name of a kind that this has no place for: who reads the rest would miss it.
+    /// `None` if there is a name of a kind that this type has no place for: a caller that read the rest would miss it.
     pub(crate) fn parse(names: &SubjectAlternativeName<'_>) -> Option<Self> {
         let mut all = Self::default();
         for name in &names.general_names {

@@ -44,14 +44,14 @@ pub enum AuthorityError {
     Time,
 }
 
-/// What signs certificates: a certificate and its key.
+/// A certificate authority: a certificate and its key, which signs other certificates.
 #[derive(Clone)]
 pub struct Authority {
     certificate: Certificate,
     key: Arc<dyn SigningKey>,
 }
 
-/// What is granted to a request beside what it asks for.
+/// The terms that are granted to a request, beside the contents that it asks for.
 #[derive(Clone, Debug)]
 pub struct Terms<'a> {
     /// As the API writes them: `client auth`.
@@ -101,7 +101,7 @@ impl Authority {
         Ok(to_pem(&der))
     }
 
-    /// What is signed (`TBSCertificate`).
+    /// Writes the part of a certificate that is signed (`TBSCertificate`).
     fn write_text(
         &self,
         writer: DERWriter<'_>,

@@ -16,11 +16,11 @@ pub enum CertificateError {
     Form,
 }
 
-/// What a certificate says.
+/// The contents of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
     pub der: Vec<u8>,
-    /// May sign others.
+    /// True if it may sign other certificates.
     pub is_authority: bool,
     pub key: PublicKey,
     pub alt_names: AltNames,

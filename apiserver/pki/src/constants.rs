@@ -1,4 +1,4 @@
-//! What the usages of the Kubernetes API mean in a certificate (RFC 5280, 4.2.1.3 and 4.2.1.12).
+//! The meaning of the Kubernetes API's usages in a certificate (RFC 5280, 4.2.1.3 and 4.2.1.12).
 
 /// How a usage is written in a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

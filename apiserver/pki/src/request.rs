@@ -31,7 +31,7 @@ impl Request {
     /// The first block of a PEM text must be the request.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why the request is invalid.
     pub fn from_pem(text: &[u8]) -> Result<Self, RequestError> {
         let blocks = pem::parse_many(text).unwrap_or_default();
         let block = blocks.first().filter(|block| block.tag() == LABEL).ok_or(RequestError::NoRequest)?;
@@ -39,7 +39,7 @@ impl Request {
     }
 
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why the request is invalid.
     pub fn from_der(der: &[u8]) -> Result<Self, RequestError> {
         let (rest, request) = X509CertificationRequest::from_der(der).map_err(|_| RequestError::Form)?;
         if !rest.is_empty() {

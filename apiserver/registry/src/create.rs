@@ -88,7 +88,8 @@ impl ResourceStore {
         Ok(object)
     }
 
-    /// Whoever creates an object owns what they have sent and its defaults, and nothing that admission or the strategy add.
+    /// The manager that creates an object owns the fields that it sent and their defaults, but no field that admission
+    /// or the strategy adds.
     /// The status is the server's, so it belongs to no manager yet.
     pub(crate) fn track_new(&self, request: &WriteRequest, object: &mut Value) {
         let has_status = self.info().subresource("status").is_some();

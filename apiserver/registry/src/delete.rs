@@ -18,7 +18,7 @@ use crate::{
 const ORPHAN: &str = "orphan";
 const FOREGROUND: &str = "foregroundDeletion";
 
-/// What a deletion left behind.
+/// The result of a deletion.
 #[derive(Clone, Debug)]
 pub struct Deleted {
     /// The object as it was last, or as it is now if its deletion has only begun.

@@ -22,10 +22,10 @@ pub struct ListParams {
     pub timeout: Option<Duration>,
 }
 
-/// What a write request carries beside the object.
+/// The parameters that a write request carries beside the object.
 #[derive(Clone, Debug, Default)]
 pub struct WriteRequest {
-    /// Who asks, as `authentication.k8s.io/v1` UserInfo; null for the server itself.
+    /// The requesting user, as `authentication.k8s.io/v1` UserInfo; null for the server itself.
     pub user: Value,
     /// The field manager: `fieldManager`, else made from the User-Agent (at most 128 characters).
     pub manager: String,

@@ -10,7 +10,7 @@ use keelstone_storage::{Freshness, ListOptions, Predicate, WatchOptions, WatchSt
 
 use crate::{ListParams, Resource};
 
-/// What a list asks the storage for.
+/// The options that a list passes to the storage.
 pub fn list_options(resource: &dyn Resource, namespace: &str, params: &ListParams) -> ApiResult<ListOptions> {
     check_match(params, false)?;
     if !params.continue_token.is_empty() && !matches!(params.resource_version.as_str(), "" | "0") {
@@ -20,7 +20,7 @@ pub fn list_options(resource: &dyn Resource, namespace: &str, params: &ListParam
         error.message = format!("invalid resource version: {}", error.message);
         error
     })?;
-    // Who takes whatever is at hand gets all of it: older informers take the first page for the whole.
+    // A client that accepts any revision gets all objects: older informers take the first page for the whole list.
     let limit = if freshness == Freshness::Any { 0 } else { params.limit };
     Ok(ListOptions {
         freshness,
@@ -30,7 +30,7 @@ pub fn list_options(resource: &dyn Resource, namespace: &str, params: &ListParam
     })
 }
 
-/// What a watch asks the storage for.
+/// The options that a watch passes to the storage.
 pub fn watch_options(resource: &dyn Resource, namespace: &str, params: &ListParams) -> ApiResult<WatchOptions> {
     check_match(params, true)?;
     let revision = revision(&params.resource_version)?;
@@ -50,7 +50,7 @@ pub fn watch_options(resource: &dyn Resource, namespace: &str, params: &ListPara
     })
 }
 
-/// What the resourceVersion of a get means.
+/// The freshness that the resourceVersion of a get asks for.
 pub fn get_freshness(resource_version: &str) -> ApiResult<Freshness> {
     Ok(match revision(resource_version)? {
         None => Freshness::Latest,

@@ -17,23 +17,23 @@ pub struct Column {
     pub priority: i32,
 }
 
-/// What a strategy may know of the request.
+/// The facts about a request that a strategy may know.
 #[derive(Clone, Debug, Default)]
 pub struct WriteContext {
     /// The wall clock at the request, seconds since 1970.
     pub now_unix_s: i64,
-    /// Who asks, as `authentication.k8s.io/v1` UserInfo; null for the server itself.
+    /// The requesting user, as `authentication.k8s.io/v1` UserInfo; null for the server itself.
     pub user: Value,
     /// `status`, `scale` ... or empty for the main resource.
     pub subresource: String,
 }
 
-/// What makes a kind different from the generic create, read, update and delete. One implementation a kind,
-/// in `apiserver/resources`. All functions are pure.
+/// The rules in which a kind differs from the generic create, read, update and delete. Each kind has one
+/// implementation, in `apiserver/resources`. All functions are pure.
 pub trait Resource: Send + Sync + 'static {
     fn info(&self) -> &'static ResourceInfo;
 
-    /// The kind with what is known of its fields.
+    /// The kind, with the known facts about its fields.
     fn schema(&self) -> Schema {
         self.info().gvk().into()
     }
@@ -46,7 +46,7 @@ pub trait Resource: Send + Sync + 'static {
         self.default(object);
     }
 
-    /// Set if the objects are those of another resource, seen in another version.
+    /// Set if the objects belong to another resource and are seen here in another version.
     fn conversion(&self) -> Option<Conversion> {
         None
     }
@@ -56,7 +56,7 @@ pub trait Resource: Send + Sync + 'static {
         None
     }
 
-    /// What clients are told who still use this version.
+    /// The warning for clients that still use this version.
     fn deprecation(&self) -> Option<&str> {
         None
     }
@@ -91,8 +91,8 @@ pub trait Resource: Send + Sync + 'static {
         self.validate_update(new, old, causes);
     }
 
-    /// What is accepted and surely not meant, or will not work for much longer: clients show it to people. `old` is `None` on
-    /// creation.
+    /// Warnings about values that are accepted but surely not meant, or that will not work for much longer. Clients
+    /// show them to people. `old` is `None` on creation.
     fn warnings(&self, _new: &Value, _old: Option<&Value>) -> Vec<String> {
         Vec::new()
     }
@@ -167,7 +167,7 @@ pub trait Resource: Send + Sync + 'static {
         true
     }
 
-    /// What the subresource `scale` shows of an object.
+    /// The view of an object that the subresource `scale` shows.
     fn scale(&self, object: &Value) -> Scale {
         Scale::of_workload(object)
     }
@@ -205,7 +205,7 @@ pub trait Resource: Send + Sync + 'static {
     fn row(&self, object: &Value, now_unix_s: i64) -> Vec<Value>;
 }
 
-/// What the rules of new objects find wrong in `new`, and not in `old`.
+/// Adds the errors that the rules for new objects find in `new` but not in `old`.
 pub fn newly_wrong(resource: &(impl Resource + ?Sized), new: &Value, old: &Value, causes: &mut Causes) {
     let (mut found, mut known) = (Causes::new(), Causes::new());
     resource.validate(new, &mut found);

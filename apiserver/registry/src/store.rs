@@ -23,7 +23,7 @@ pub struct ResourceStore {
     convert: Option<Arc<dyn Convert>>,
 }
 
-/// What a create, update or patch left behind.
+/// The result of a create, update or patch.
 #[derive(Clone, Debug)]
 pub struct Written {
     pub object: StoredObject,
@@ -46,7 +46,7 @@ impl ResourceStore {
     /// Brings objects of this resource to another version.
     ///
     /// # Errors
-    /// What the conversion says.
+    /// The error of the conversion.
     pub async fn convert(&self, objects: Vec<Value>, api_version: &str) -> ApiResult<Vec<Value>> {
         match &self.convert {
             Some(convert) => convert.convert(objects, api_version).await,

@@ -1,4 +1,4 @@
-//! What a kind makes of a new or changed object, and what it finds wrong with it. Pure: no store, no clock.
+//! How a kind prepares and validates a new or changed object. Pure: no store, no clock.
 
 use keelstone_machinery::{
     field::{Causes, Path},
@@ -22,7 +22,7 @@ pub fn prepare_new(resource: &dyn Resource, context: &WriteContext, object: &mut
     }
 }
 
-/// What is wrong with a new object.
+/// The validation errors of a new object.
 pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
     let mut causes = Causes::new();
     let rule = |name: &str| resource.validate_name(name);
@@ -50,7 +50,7 @@ pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut
     }
 }
 
-/// What is wrong with a changed object.
+/// The validation errors of a changed object.
 pub fn check_change(resource: &dyn Resource, context: &WriteContext, new: &Value, old: &Value) -> Causes {
     let mut causes = Causes::new();
     validation::object_meta_update(new, old, &mut causes);
@@ -67,8 +67,8 @@ pub fn check_change(resource: &dyn Resource, context: &WriteContext, new: &Value
     causes
 }
 
-/// What no client may change, and what it may leave out. Another time than the stored one is passed over: it comes
-/// from a copy of the object that was deleted since.
+/// Keeps the fields that no client may change, and that a client may leave out. A timestamp other than the stored one
+/// is ignored: it comes from a copy of the object that was deleted since.
 fn keep_system_fields(new: &mut Value, old: &Value) {
     let of = |key: &str| old["metadata"].get(key).cloned().unwrap_or(Value::Null);
     for key in ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"] {

@@ -1,4 +1,4 @@
-//! Users whom others know: issuers of tokens, whose file is read again when it changes, and a webhook.
+//! Authentication by other services: issuers of tokens, whose file is read again when it changes, and a webhook.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -44,7 +44,7 @@ impl Publisher for Fetcher {
 /// The issuers that the configuration names; `None` if there is no file.
 ///
 /// # Errors
-/// What is wrong with the file.
+/// The reason why the file cannot be used.
 pub fn issuers(env: &Env, config: &ApiServerConfig, client: &Arc<Client>) -> Result<Option<Arc<Issuers>>, StartError> {
     let Some(file) = &config.authentication_file else { return Ok(None) };
     let named = files::text(env, file).and_then(|text| {
@@ -58,7 +58,7 @@ pub fn issuers(env: &Env, config: &ApiServerConfig, client: &Arc<Client>) -> Res
 /// The webhook that the configuration names.
 ///
 /// # Errors
-/// What is wrong with its file.
+/// The reason why the webhook's file cannot be used.
 pub fn webhook(env: &Env, config: &ApiServerConfig, client: &Arc<Client>) -> Result<Option<TokenWebhook>, StartError> {
     let Some(webhook) = &config.token_webhook else { return Ok(None) };
     let target = kubeconfig::read(env, &webhook.connection).map_err(StartError::Config)?;

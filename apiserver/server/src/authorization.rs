@@ -14,12 +14,12 @@ use crate::{
     webhook::{kubeconfig, Asker, Client, Target},
 };
 
-/// What was read.
+/// The contents of the files that configure authorization.
 #[derive(Clone, PartialEq)]
 struct Found {
-    /// That of the configuration's own file; `None`: flags say who decides.
+    /// The text of the configuration's own file; `None`: flags name the authorizers.
     text: Option<String>,
-    /// Where its webhooks are, by the files that say so.
+    /// The targets of its webhooks, by the files that name them.
     targets: BTreeMap<PathBuf, Target>,
 }
 
@@ -64,7 +64,7 @@ impl Found {
 /// Has the configured authorizers decide.
 ///
 /// # Errors
-/// What is wrong with the configuration.
+/// The reason why the configuration cannot be used.
 pub fn begin(
     env: &Env,
     config: &ApiServerConfig,

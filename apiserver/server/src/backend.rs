@@ -33,7 +33,7 @@ const OF_CONNECTION: [HeaderName; 7] = [
     header::UPGRADE,
 ];
 
-/// Headers by which a client says who it is, to this server alone.
+/// The headers by which a client identifies itself, to this server alone.
 const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "impersonate-"];
 
 /// Where requests are passed on to.
@@ -154,7 +154,7 @@ fn passed_back(answer: Response<Incoming>) -> Response<Body> {
     answer
 }
 
-/// What a client shows this server must not reach others.
+/// The credentials that a client shows this server must not reach other servers.
 pub fn remove_credentials(headers: &mut http::HeaderMap) {
     let is_credential = |name: &&HeaderName| CREDENTIALS.iter().any(|begin| name.as_str().starts_with(begin));
     let found: Vec<HeaderName> = headers.keys().filter(is_credential).cloned().collect();

@@ -84,7 +84,7 @@ pub async fn receive(mut body: Body, room: &mut Room, env: &Env) -> ApiResult<By
     }
 }
 
-/// What has come of a body. Most come in one piece, which is not copied.
+/// The bytes of a body that have arrived. Most bodies come in one piece, which is not copied.
 #[derive(Default)]
 struct Gathered {
     first: Bytes,

@@ -1,6 +1,6 @@
-/// What else runs in the API server's process, for as much as `/healthz` and `/metrics` tell of it.
+/// The other components in the API server's process, as far as `/healthz` and `/metrics` report on them.
 pub trait Companions: Send + Sync + 'static {
-    /// The name of each, and what is wrong if something is.
+    /// The name of each component, and its error if it has one.
     fn checks(&self) -> Vec<(&'static str, Result<(), String>)>;
 
     /// In the Prometheus text form.

@@ -12,7 +12,7 @@ use crate::{
     perturb::Plan,
 };
 
-/// What an API server is started with. Texts of keys and certificates are PEM.
+/// The settings that an API server is started with. Texts of keys and certificates are PEM.
 #[derive(Clone, Debug)]
 pub struct ApiServerConfig {
     /// This master's name; unique among the masters.
@@ -31,11 +31,11 @@ pub struct ApiServerConfig {
     pub anonymous: bool,
     /// A file in kube-apiserver's format (`AuthenticationConfiguration`) that names issuers whose tokens are accepted.
     pub authentication_file: Option<PathBuf>,
-    /// Who knows tokens that nobody else accepts.
+    /// The webhook that is asked about tokens that no other authenticator accepts.
     pub token_webhook: Option<TokenWebhookConfig>,
-    /// Who decides on requests, unless a file says it.
+    /// The authorizers that decide on requests, unless a file names them.
     pub authorization: AuthorizationConfig,
-    /// A file in kube-apiserver's format (`AuthorizationConfiguration`) that says who decides on requests.
+    /// A file in kube-apiserver's format (`AuthorizationConfiguration`) that names the authorizers.
     pub authorization_file: Option<PathBuf>,
     /// The `iss` of service account tokens.
     pub service_account_issuer: String,
@@ -57,15 +57,15 @@ pub struct ApiServerConfig {
     pub reads_in_flight_max: usize,
     pub writes_in_flight_max: usize,
     pub admission: AdmissionConfig,
-    /// Which resources are encrypted in the store; the same on all masters.
+    /// The resources that are encrypted in the store; the same on all masters.
     pub encryption: Encryption,
     /// How this server shows itself to node agents when it fetches logs; `None`: logs cannot be fetched.
     pub node_client: Option<ClientTls>,
     /// The plan of the requests that are disturbed on purpose; `None`: none are.
     pub perturbation: Option<Plan>,
-    /// What is written down of requests; `None`: nothing.
+    /// The audit log of requests; `None`: no log is written.
     pub audit: Option<AuditConfig>,
-    /// What a webhook is told of requests.
+    /// The webhook that is sent audit events of requests.
     pub audit_webhook: Option<AuditWebhookConfig>,
 }
 

@@ -28,10 +28,10 @@ use crate::constants::{
     NEWCOMER_TIME_MIN, OTHERS_CONNECTIONS_MAX,
 };
 
-/// What the cluster needs beside nodes and administrators.
+/// The users that the cluster needs beside nodes and administrators.
 const CONTROL_PLANE: [&str; 2] = ["system:kube-controller-manager", "system:kube-scheduler"];
 
-/// Whom a connection counts for.
+/// The client that a connection counts for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Holder {
     /// A part of the cluster, by its name.

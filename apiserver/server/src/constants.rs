@@ -33,8 +33,8 @@ pub const LEVEL_ANSWER_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// Requests in flight that only read, and that may write. Their sum is the number of seats that priority levels share.
 pub const READS_IN_FLIGHT_MAX: usize = 400;
 pub const WRITES_IN_FLIGHT_MAX: usize = 200;
-/// How long changes of flow schemas and priority levels are gathered before they count, and how often those that every
-/// cluster has are looked after.
+/// How long changes of flow schemas and priority levels are gathered before they count, and how often the schemas and
+/// levels that every cluster has are looked after.
 pub const FLOW_CHANGES_PAUSE: Duration = Duration::from_millis(100);
 pub const FLOW_UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a request waits for its seats; then it is a 429.
@@ -49,7 +49,7 @@ pub const LIST_SEATS_MAX: usize = 100;
 pub const WATCHES_PER_SEAT: usize = 10;
 pub const WRITE_SEATS_MAX: usize = 10;
 pub const EVENT_TIME: Duration = Duration::from_millis(5);
-/// What a 429 answer tells clients to wait.
+/// The time that a 429 answer tells clients to wait.
 pub const RETRY_AFTER_S: u32 = 1;
 /// Connections whose first request has not come; more wait to be accepted. They are closed after this time, and when there
 /// are too many, after the shorter one.
@@ -60,9 +60,9 @@ pub const NEWCOMER_TIME_MIN: Duration = Duration::from_secs(2);
 /// requests on more are a 429. When the other masters are away, one master has the connections of all nodes.
 pub const CONNECTIONS_MAX: usize = 32_768;
 pub const OTHERS_CONNECTIONS_MAX: usize = 3072;
-/// Connections of one node, master or other part of the cluster; more count as those of others.
+/// Connections of one node, master or other part of the cluster; further ones count as connections of other clients.
 pub const MEMBER_CONNECTIONS_MAX: usize = 256;
-/// Connections of others that come from one address, which may be a balancer's.
+/// Connections of other clients that come from one address, which may be a balancer's.
 pub const ADDRESS_CONNECTIONS_MAX: usize = 2048;
 /// A client that has begun a request sends its head within this time.
 pub const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -102,9 +102,9 @@ pub const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(10);
 pub const SOCKET_MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// Pages that are passed on and whose links lead through this server; larger ones stay as they are.
 pub const HTML_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What an agent has said of its node's usage is good for this long; it measures every 10 seconds.
+/// The usage that an agent has reported for its node is good for this long; the agent measures every 10 seconds.
 pub const USAGE_KEPT: Duration = Duration::from_secs(8);
-/// Agents that are asked for it at one time for one request, and how long one may take.
+/// Agents that are asked for their usage at one time for one request, and how long one may take.
 pub const USAGE_ASKED_AT_ONCE_MAX: usize = 32;
 pub const USAGE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The port of a node's agent when its status names none.

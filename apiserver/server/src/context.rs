@@ -84,10 +84,10 @@ impl Context {
         Style { encoding, pretty: self.pretty() }
     }
 
-    /// What the registry needs to know of a write.
+    /// The parameters of a write that the registry needs.
     ///
     /// # Errors
-    /// 422 for options that cannot be.
+    /// 422 for invalid options.
     pub fn write_request(&self) -> ApiResult<WriteRequest> {
         options::check(self)?;
         let manager = match self.query.get("fieldManager") {

@@ -27,9 +27,9 @@ pub struct Other {
     pub version: String,
     /// As its APIResourceList has them.
     pub resources: Vec<Value>,
-    /// False if it does not answer: what it served last may not be there.
+    /// False if the server does not answer: the resources that it served last may not be there.
     pub is_fresh: bool,
-    /// What its OpenAPI document, version 2, says of it, if it has any.
+    /// The part of the server's OpenAPI document, version 2, about this group version, if it has a document.
     pub openapi: Option<Arc<V2Part>>,
 }
 

@@ -28,7 +28,7 @@ use crate::{
     unread,
 };
 
-/// What says whether the server lives and is ready.
+/// The paths that say whether the server lives and is ready.
 const PROBES: [&str; 3] = ["/healthz", "/livez", "/readyz"];
 
 /// Accepts connections until `stop` says true, then gives open requests a moment to end.

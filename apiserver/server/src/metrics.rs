@@ -27,11 +27,11 @@ const VERBS: [&str; 12] = [
     "POST",
     "PUT",
 ];
-/// What stands for every verb and subresource that is not served.
+/// The label value that stands for every verb and subresource that is not served.
 const OTHER: &str = "other";
 
-/// What a request is counted under. No text of a client is in it, or clients could make rows without end: each
-/// makes one that stays.
+/// The labels that a request is counted under. They hold no text of a client, or clients could make rows without end:
+/// each new text makes a row that stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Labels {
     verb: &'static str,

@@ -8,7 +8,7 @@ pub enum Encoding {
     Protobuf,
 }
 
-/// Which view of the objects is sent.
+/// The view of the objects that is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Object,

@@ -10,8 +10,8 @@ use sha2::{Digest, Sha512};
 
 use crate::{body::Body, discovery::Other, negotiate, query::Query, respond, served::Shown};
 
-/// What clients ask for: the older name holds an `@`, which content types must not, so the answer bears the
-/// newer name to both.
+/// The media types that clients ask for. The older name holds an `@`, which content types must not, so the answer to
+/// both bears the newer name.
 const V2_PROTOBUF_OLD: &str = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 const V2_PROTOBUF: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");

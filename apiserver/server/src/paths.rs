@@ -73,7 +73,7 @@ pub fn nowhere() -> Response<Body> {
     respond::text(StatusCode::NOT_FOUND, "404 page not found\n".into())
 }
 
-/// What `/version` says.
+/// The answer of `/version`.
 pub fn version() -> Value {
     json!({
         "major": VERSION_MAJOR, "minor": VERSION_MINOR,

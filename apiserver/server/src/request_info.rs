@@ -4,7 +4,7 @@ use keelstone_machinery::selector::{FieldSelector, LabelSelector};
 
 use crate::query::{decode, Query};
 
-/// What a request is about, read from its method and path alone.
+/// The verb and target of a request, read from its method and path alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestInfo {
     /// False for paths such as `/healthz` and `/apis`.
@@ -22,7 +22,7 @@ pub struct RequestInfo {
     /// Of a list, watch or deletion of many.
     pub field_selector: FieldSelector,
     pub label_selector: LabelSelector,
-    /// What follows the subresource (paths of proxies).
+    /// The parts of the path that follow the subresource (paths of proxies).
     pub rest: Vec<String>,
 }
 
@@ -30,7 +30,7 @@ pub struct RequestInfo {
 const NAMESPACE_SUBRESOURCES: [&str; 2] = ["status", "finalize"];
 
 impl RequestInfo {
-    /// Never fails: what is not a resource's path is a plain path.
+    /// Never fails: a path that is not a resource's is a plain path.
     pub fn parse(method: &Method, path: &str, query: &Query) -> Self {
         let plain = Self { verb: method.as_str().to_lowercase(), path: path.to_owned(), ..Self::default() };
         let parts: Vec<String> = path.split('/').filter(|p| !p.is_empty()).map(|p| decode(p, false)).collect();

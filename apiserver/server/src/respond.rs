@@ -114,7 +114,7 @@ fn answer(code: StatusCode, content_type: HeaderValue, body: Body) -> Response<B
 /// The answer to a HEAD request: only its length is told. HTTP/2 would send the body, and clients cut such a stream.
 pub fn without_body(response: Response<Body>) -> Response<Body> {
     let (mut head, body) = response.into_parts();
-    // What is passed on from elsewhere has no body here either.
+    // An answer that is passed on from another server has no body here either.
     if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {
         head.headers.entry(header::CONTENT_LENGTH).or_insert(HeaderValue::from(length));
     }

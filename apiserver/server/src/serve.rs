@@ -114,7 +114,7 @@ async fn filtered(
     }
     let attributes = context.info.attributes(&context.user);
     let class = state.flow.classify(&attributes, context.info.is_read());
-    // What lasts for as long as its client wants takes no seat; a watch does until it is open.
+    // A request that lasts for as long as its client wants takes no seat; a watch takes one until it is open.
     let takes_seat = !long_running || context.info.verb == "watch";
     let work = answer(state, context, &attributes, &class, body, takes_seat);
     let result = if long_running {
@@ -204,7 +204,7 @@ async fn answer(
         return Ok(answer);
     }
     if context.info.is_proxy() {
-        // What is passed on is never here as a whole, however large it is.
+        // A body that is passed on is never in memory as a whole, however large it is.
         return handle(state, context, body).await;
     }
     // The body's memory counts until the request has ended.
@@ -230,7 +230,7 @@ async fn answer(
     if let Some(watching) = watching {
         return Ok(unread::holding(answer, watching));
     }
-    // What a write did is said in any case.
+    // The answer to a write is sent in any case.
     let Some(bytes) = unread::large(&answer).filter(|_| class.reads()) else { return Ok(answer) };
     let mut room = state.answers.room(class.level(), &attributes.user.name);
     room.grow(bytes)?;

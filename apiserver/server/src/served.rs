@@ -1,5 +1,5 @@
-//! What is served, as one snapshot: discovery and the OpenAPI documents. It is made anew when kinds come or go, and taken over
-//! where nothing has changed.
+//! The served API, as one snapshot: discovery and the OpenAPI documents. It is made anew when kinds come or go, and
+//! taken over where nothing has changed.
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
@@ -40,7 +40,8 @@ pub struct Documents {
 /// The newest documents.
 pub struct Served {
     newest: RwLock<Arc<Documents>>,
-    /// What other API servers serve. Held while the documents are made anew, so that the last ones are the newest.
+    /// The group versions that other API servers serve. Held while the documents are made anew, so that the last ones
+    /// are the newest.
     others: Mutex<Vec<Other>>,
 }
 

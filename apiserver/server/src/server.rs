@@ -223,7 +223,7 @@ impl RunningApiServer {
         let _ = self.state.companions.set(companions);
     }
 
-    /// What `/readyz` would say.
+    /// True if `/readyz` would say that the server is ready.
     pub async fn is_ready(&self) -> bool {
         health::is_ready(&self.state).await
     }
@@ -241,7 +241,7 @@ impl RunningApiServer {
             let _ = task.await;
         }
         if let Some(audit) = &self.state.audit {
-            // What cannot be written in this time is lost.
+            // Audit lines that cannot be written in this time are lost.
             let _ = timeout(SHUTDOWN_TIMEOUT, audit.finish()).await;
         }
         self.state.cacher.shutdown();

@@ -8,16 +8,16 @@ use serde_json::Value;
 
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
-/// Which endpoints count.
+/// The endpoints that count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whose {
-    /// Those that are pods of the Service's namespace. Any other may lead anywhere.
+    /// The endpoints that are pods of the Service's namespace. Any other endpoint may lead anywhere.
     Pods,
-    /// All.
+    /// All endpoints.
     Anybody,
 }
 
-/// Whoever may use a pod must not reach what listens on this machine alone.
+/// A client that may use a pod must not reach servers that listen on this machine alone.
 pub fn is_proxyable(address: &str) -> bool {
     match address.parse::<IpAddr>().map(|address| address.to_canonical()) {
         Ok(IpAddr::V4(v4)) => {

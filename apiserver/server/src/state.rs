@@ -32,7 +32,7 @@ use crate::{
     webhook::{Client, Webhooks},
 };
 
-/// What all requests and loops of one API server share.
+/// The state that all requests and loops of one API server share.
 pub struct State {
     pub env: Env,
     pub config: ApiServerConfig,
@@ -53,7 +53,7 @@ pub struct State {
     pub pools: Pools,
     /// The kinds that clients define.
     pub definitions: Definitions,
-    /// What clients are told of all kinds.
+    /// The discovery and OpenAPI documents of all kinds.
     pub served: Served,
     pub metrics: Metrics,
     pub last_failures: LastFailures,
@@ -66,11 +66,11 @@ pub struct State {
     pub audit: Option<Arc<Audit>>,
     /// How node agents are reached; `None` without a client certificate for them.
     pub node_tls: Option<Arc<dyn TlsConnector>>,
-    /// What nodes and pods use.
+    /// The resource usage of nodes and pods.
     pub usage: usage::Figures,
-    /// What else runs in this process.
+    /// The other components that run in this process.
     pub companions: OnceLock<Arc<dyn Companions>>,
-    /// What must exist at the start has been seen to exist.
+    /// True once the objects that must exist at the start have been seen to exist.
     pub bootstrapped: AtomicBool,
     /// True once the server is to stop.
     pub stop: watch::Sender<bool>,

@@ -12,7 +12,7 @@ use serde_json::{json, Map, Value};
 
 const META_V1: &str = "meta.k8s.io/v1";
 
-/// What a row of a Table carries beside its cells.
+/// The part of its object that a row of a Table carries beside its cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IncludeObject {
     None,

@@ -32,7 +32,7 @@ const fn review(
 const AUTHENTICATION: &str = "authentication.k8s.io";
 const AUTHORIZATION: &str = "authorization.k8s.io";
 
-/// What discovery and OpenAPI show of them.
+/// The virtual resources as discovery and OpenAPI show them.
 pub static VIRTUAL: [ResourceInfo; 10] = [
     review("", "Binding", "bindings", "binding", true),
     COMPONENT_STATUS,

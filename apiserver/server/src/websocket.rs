@@ -28,7 +28,7 @@ use crate::{
     state::State,
 };
 
-/// What a message to the client is.
+/// The form of a message to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     /// An event of a watch.

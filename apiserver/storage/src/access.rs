@@ -37,7 +37,7 @@ impl Deadline {
     }
 }
 
-/// What a compare-and-set writes.
+/// The change that a compare-and-set writes.
 #[derive(Clone, Debug)]
 pub enum Change {
     Put { value: Bytes, ttl_s: Option<i64> },
@@ -174,8 +174,8 @@ impl StoreAccess {
         }
     }
 
-    /// What became of a write of which one try had an unknown outcome, and which is certainly over: goes back through
-    /// the key's history to `expected`. It ends unknown where that history has a hole.
+    /// Finds the outcome of a write of which one try had an unknown outcome, and which is certainly over: goes back
+    /// through the key's history to `expected`. The outcome stays unknown where that history has a hole.
     async fn settle(
         &self,
         deadline: Deadline,

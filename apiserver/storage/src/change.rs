@@ -41,8 +41,8 @@ impl Change {
         size_of::<Self>() + self.old.as_ref().map_or(0, |old| copies * old.bytes())
     }
 
-    /// What a watcher of `prefix` with `predicate` sees: an object that enters its selector is ADDED, one that
-    /// leaves it is DELETED.
+    /// The event that a watcher of `prefix` with `predicate` sees: an object that enters its selector is ADDED, one
+    /// that leaves it is DELETED.
     pub fn seen_by(&self, prefix: &str, predicate: &Predicate) -> Option<WatchEvent> {
         let key = self.key();
         if !key.starts_with(prefix) || predicate.key().is_some_and(|only| only != key) {

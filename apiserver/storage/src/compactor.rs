@@ -7,7 +7,7 @@ use keelstone_store_client::{EtcdKv, KvError};
 
 use crate::{access::revision_of, constants::COMPACTION_INTERVAL};
 
-/// The key by which API servers agree who compacts, the same as kube-apiserver's: its version counts the
+/// The key by which API servers agree which of them compacts, the same as kube-apiserver's: its version counts the
 /// compactions, its value is the revision at the last one.
 const ELECTION_KEY: &[u8] = b"compact_rev_key";
 

@@ -22,7 +22,7 @@ pub struct StorageConfig {
     field: Option<Field>,
     /// The API server is ready before the cache of this resource is filled.
     pub is_optional: bool,
-    /// Those with which its objects are encrypted in the store.
+    /// The keys with which its objects are encrypted in the store.
     pub(crate) keys: Option<Arc<Keys>>,
 }
 

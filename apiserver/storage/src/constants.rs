@@ -35,7 +35,7 @@ pub const UPDATE_TRIES_MAX: usize = 64;
 
 /// The memory of the changes that the caches of all resources keep for watchers and for lists in pages, in bytes. When it
 /// is spent, the resource with most of it gives up its oldest change. So each keeps at least an equal share, and a busy one
-/// pushes out its own changes only. Who needs what is gone is served by the store, or lists again (410).
+/// pushes out its own changes only. A client that needs a dropped change is served by the store, or lists again (410).
 pub const CHANGES_BYTES_MAX: usize = 64 << 20;
 
 /// How many objects are brought to another version in one call.

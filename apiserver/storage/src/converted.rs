@@ -44,7 +44,7 @@ impl ConvertedStorage {
         Self { stored, stored_version: stored_version.to_owned(), version: version.to_owned(), config, convert }
     }
 
-    /// The objects as they are seen here. Those that are stored so already keep their encoded forms.
+    /// The objects in this version. Objects that are stored in it already keep their encoded forms.
     async fn shown(&self, mut objects: Vec<StoredObject>) -> ApiResult<Vec<StoredObject>> {
         let others: Vec<usize> =
             (0..objects.len()).filter(|at| meta::api_version(&objects[*at].tree()) != self.version).collect();
@@ -90,7 +90,7 @@ impl Storage for ConvertedStorage {
     }
 
     async fn list(&self, prefix: &str, mut options: ListOptions) -> ApiResult<ListPage> {
-        // What a field is called there may be something else here.
+        // A field's name in the stored version may mean another field in this version.
         let selected = options.predicate.selects_fields().then(|| options.predicate.clone());
         if selected.is_some() {
             options.predicate = options.predicate.without_fields();

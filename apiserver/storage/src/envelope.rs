@@ -40,8 +40,9 @@ pub fn seal(keys: Option<&Keys>, random: &dyn Random, place: &str, object: &Valu
     }
 }
 
-/// Ends the JSON with random blanks and tabs, which readers pass over. A writer whose answer got lost looks for its bytes in the
-/// store, and must not take those of another writer who made the same change. Sealed bytes are unique by their nonce.
+/// Ends the JSON with random blanks and tabs, which readers pass over. A writer whose answer got lost looks for its
+/// bytes in the store, and must not take the bytes of another writer that made the same change. Sealed bytes are unique
+/// by their nonce.
 pub fn mark(stored: Bytes, random: &dyn Random) -> Bytes {
     if stored.get(MAGIC.len()) != Some(&VERSION_JSON) {
         return stored;

@@ -119,7 +119,7 @@ impl EtcdStorage {
                 Ok(Verdict::Keep) | Err(_) => true,
             };
             if stale && (keeps || dry_run) {
-                // What was decided on an old state must be decided again on the newest, if that is another one.
+                // A decision that was made on an old state must be made again on the newest, if that is another one.
                 let newest = self.newest(key, current.as_ref()).await?;
                 let revision = |object: &Option<StoredObject>| object.as_ref().map(StoredObject::revision);
                 let was_old = revision(&newest) != revision(&current);

@@ -75,7 +75,8 @@ struct Source {
     prefix: String,
     predicate: Predicate,
     stream: WatchStream,
-    /// What the store sent and the client has not taken. It is decoded one by one, as it would need more room then.
+    /// The events that the store sent and the client has not taken. They are decoded one by one, as decoded events need
+    /// more room.
     unread: std::vec::IntoIter<mvccpb::Event>,
     /// Everything up to this revision was passed on.
     delivered: i64,

@@ -78,7 +78,7 @@ impl StoredObject {
         self.shared.is_stale
     }
 
-    /// What selectors ask of it.
+    /// The fields and labels that selectors ask of the object.
     pub fn selectable(&self) -> &Selectable {
         &self.shared.selectable
     }
@@ -103,7 +103,7 @@ impl StoredObject {
         known.cloned().unwrap_or_else(|| Arc::new(decode(self.json())))
     }
 
-    /// The value, which stays with this object for all who read it: for what every request looks at.
+    /// The value, which stays with this object for all readers. It is meant for objects that every request looks at.
     pub fn kept_value(&self) -> &Value {
         self.shared.kept_value.get_or_init(|| self.tree())
     }

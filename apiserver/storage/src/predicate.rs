@@ -7,7 +7,7 @@ use crate::StoredObject;
 
 type Matches = Arc<dyn Fn(&Value) -> bool + Send + Sync>;
 
-/// Which objects a list or a watch shows.
+/// The filter for the objects that a list or a watch shows.
 #[derive(Clone, Default)]
 pub struct Predicate {
     labels: LabelSelector,

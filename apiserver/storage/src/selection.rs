@@ -1,7 +1,8 @@
 use keelstone_machinery::meta;
 use serde_json::Value;
 
-/// What selectors ask of an object, taken out of it once: the fields that its resource offers, and its labels.
+/// The values that selectors ask of an object, taken out of it once: the fields that its resource offers, and its
+/// labels.
 #[derive(Clone, Default)]
 pub struct Selectable {
     fields: &'static [&'static str],

@@ -119,14 +119,14 @@ impl ListPage {
     }
 }
 
-/// What must hold of the stored object for a write to be made.
+/// The conditions that the stored object must meet for a write to be made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preconditions {
     pub uid: Option<String>,
     pub resource_version: Option<String>,
 }
 
-/// What an [`Update`] decided.
+/// The decision of an [`Update`].
 #[derive(Clone, Debug)]
 pub enum Verdict {
     /// Store this. `ttl_s` in seconds; `None`: for ever.
@@ -145,7 +145,7 @@ pub trait Update: Send {
     async fn update(&mut self, current: Option<&StoredObject>) -> ApiResult<Verdict>;
 }
 
-/// What a write left behind.
+/// The result of a write.
 #[derive(Clone, Debug)]
 pub enum Outcome {
     Created(StoredObject),
@@ -171,7 +171,7 @@ impl Outcome {
 /// Every call ends within [`crate::constants::OPERATION_TIMEOUT`]: without a quorum in a 503 or 504 that says so.
 #[async_trait]
 pub trait Storage: Send + Sync + 'static {
-    /// What error messages call the objects.
+    /// The name that error messages give the objects.
     fn group_resource(&self) -> &GroupResource;
 
     /// # Errors

@@ -22,7 +22,7 @@ pub struct MemoryKv {
 
 const FROZEN_POLL: Duration = Duration::from_millis(10);
 
-/// What happens to the next transaction.
+/// A fault that strikes the next transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnFault {
     /// It is carried out, but the answer gets lost.

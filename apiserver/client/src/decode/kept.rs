@@ -20,7 +20,7 @@ pub struct SharedObjects(Arc<Mutex<Newest>>);
 #[derive(Default)]
 struct Newest {
     by_uid: BTreeMap<Box<str>, (u64, Weak<dyn Any + Send + Sync>)>,
-    /// At this number of entries, those of objects that no informer holds any more are removed.
+    /// At this number of entries, the entries of objects that no informer holds any more are removed.
     sweep_at: usize,
 }
 

@@ -22,7 +22,7 @@ pub(super) fn drop_unreadable(kind: &GroupVersionKind, object: &mut Value) {
     });
 }
 
-/// What is to stand in place of a time, which may be absent; and whether it is required.
+/// Gives the replacement for a time, from the time (which may be absent) and whether it is required.
 type Change = dyn Fn(Option<&Value>, bool) -> Option<Value>;
 
 fn change_times(kind: &GroupVersionKind, object: &mut Value, change: &Change) {

@@ -133,12 +133,12 @@ pub(crate) fn encode<T: Serialize>(object: &T) -> ClientResult<Vec<u8>> {
     serde_json::to_vec(object).map_err(|e| ClientError::Transport(format!("cannot be encoded: {e}")))
 }
 
-/// What a type makes of a stored object once that is mended; `None` for types that take any JSON.
+/// The stored object, mended and then decoded as `T`; `None` for types that take any JSON.
 #[inline(never)]
 fn typed<T: Object>(stored: &Value) -> Option<Result<T, Error>> {
     let mut object = stored.clone();
     mend::mend(&T::kind()?, &mut object);
-    // Through text: a second way to read each type would double what the compiler has to make of them.
+    // The object goes through text: a second way to read each type would double the code that the compiler generates.
     Some(serde_json::from_slice(object.to_string().as_bytes()))
 }
 

@@ -85,7 +85,7 @@ impl ObjectRef {
     }
 }
 
-/// What makes two events the same, so that the second only raises the count of the first.
+/// The fields that make two events the same, so that the second only raises the count of the first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SeriesKey {
     kind: String,

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::constants::{EVENT_BURST_MAX, EVENT_MESSAGES_MAX, EVENT_REFILL_S, EVENT_SERIES_MAX, EVENT_SERIES_S_MAX};
 
-/// What becomes of an event.
+/// The way in which an event is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// It is written with its own message.

@@ -51,7 +51,7 @@ pub(super) struct Master {
     streams: Mutex<Streams>,
     /// The tasks of all open connections.
     connections: Mutex<Vec<AbortHandle>>,
-    /// Held while dialling, so that one failure answers all who wait; inside: when it last failed.
+    /// Held while dialling, so that one failure answers all waiting requests. It holds the time of the last failure.
     dialling: tokio::sync::Mutex<Option<Instant>>,
 }
 

@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-/// What a request shows beside the client certificate (which is part of [`ClientTls`]).
+/// The credentials that a request shows beside the client certificate (which is part of [`ClientTls`]).
 #[derive(Clone, Debug, Default)]
 pub enum Credentials {
     #[default]

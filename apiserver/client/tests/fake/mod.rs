@@ -18,7 +18,7 @@ use keelstone_machinery::{gvk::GroupResource, meta, selector::LabelSelector, Api
 use serde_json::{json, Value};
 use tokio::sync::watch;
 
-/// What happens to requests.
+/// A fault that strikes requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Refused before it is sent.

@@ -1,4 +1,4 @@
-//! The ConfigMap by which others' API servers know whom to believe.
+//! The ConfigMap that tells aggregated API servers which authorities and names to trust.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +64,7 @@ fn own(config: &ApiServerConfig) -> Map<String, Value> {
     data
 }
 
-/// What another master has written stays: its authorities and names count as well.
+/// The entries that another master has written stay: its authorities and names count as well.
 fn merge(before: &Map<String, Value>, own: &Map<String, Value>) -> Map<String, Value> {
     let mut merged = before.clone();
     for (key, value) in own {

@@ -24,7 +24,7 @@ use crate::{
 /// The name under which this server asks.
 const ASKING: &str = "system:kube-aggregator";
 
-/// What each has said last, by the name of its APIService.
+/// The last answers of each aggregated API server, by the name of its APIService.
 pub type Lists = BTreeMap<String, Said>;
 
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub struct Said {
     asked: Option<Instant>,
 }
 
-/// Looks at all of them, writes what has changed, and shows what they serve.
+/// Checks all aggregated API servers, writes the conditions that changed, and shows the resources that they serve.
 pub async fn check(state: &State, caller: &ApiCaller, lists: &mut Lists) {
     let services = state.lister.list(GROUP, "apiservices", None);
     let found = services.iter().filter_map(|service| Some((service, Remote::read(service)?)));
@@ -59,7 +59,7 @@ pub async fn check(state: &State, caller: &ApiCaller, lists: &mut Lists) {
     state.served.join(&state.registry, others);
 }
 
-/// The resources that it lists; `None` if it is not well.
+/// The resources that the remote server lists; `None` if the server is not well.
 async fn check_one(state: &State, caller: &ApiCaller, service: &Value, remote: &Remote) -> Option<Vec<Value>> {
     let asked = match missing(state, service) {
         Some(missing) => Err(missing),
@@ -98,7 +98,7 @@ async fn write(state: &State, caller: &ApiCaller, service: &Value, (status, reas
     }
 }
 
-/// What the Service lacks.
+/// The reason and message of a fault in the APIService's Service, if it has one.
 fn missing(state: &State, api_service: &Value) -> Option<(&'static str, String)> {
     let reference = &api_service["spec"]["service"];
     let text = |field: &str| reference[field].as_str().unwrap_or_default();
@@ -140,7 +140,7 @@ async fn ask_at(state: &State, remote: &Remote, backend: &Backend) -> Result<Vec
     Ok(list["resources"].as_array().cloned().unwrap_or_default())
 }
 
-/// What its OpenAPI document says of it; `None` without one.
+/// The part of the remote server's OpenAPI document about its group version; `None` without a document.
 async fn openapi(state: &State, remote: &Remote) -> Option<Arc<V2Part>> {
     let backend = remote.backends(state).await.ok()?.into_iter().next()?;
     let document = fetch(state, &backend, "/openapi/v2").await;

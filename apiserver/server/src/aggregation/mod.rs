@@ -50,7 +50,7 @@ impl Aggregation {
         }
     }
 
-    /// Who serves this path, or has the OpenAPI document for it, instead of this server.
+    /// The remote server that serves this path, or has the OpenAPI document for it, instead of this server.
     pub fn find(&self, path: &str) -> Option<Arc<Remote>> {
         let by_name = self.by_name.read().unwrap_or_else(PoisonError::into_inner);
         if by_name.is_empty() {

@@ -36,7 +36,7 @@ const PRIORITIES: [(&str, i64, i64); 22] = [
     ("flowcontrol.apiserver.k8s.io", 16_100, 21),
     ("storagemigration.k8s.io", 15_800, 15),
 ];
-/// Those of custom resources.
+/// The group and version priorities of custom resources.
 const CUSTOM: (i64, i64) = (1_000, 100);
 
 /// The priority of a group among all groups.
@@ -44,10 +44,10 @@ pub fn group_priority(group: &str) -> i64 {
     PRIORITIES.iter().find(|(known, ..)| *known == group).map_or(CUSTOM.0, |(_, of_group, _)| *of_group)
 }
 
-/// Writes those that are missing, and takes back those whose group version is gone.
+/// Creates the missing APIServices, and deletes the managed ones whose group version is gone.
 ///
 /// # Errors
-/// The API's.
+/// The API's error.
 pub async fn register(state: &State, caller: &ApiCaller) -> ApiResult<()> {
     let stores = state.registry.iter();
     let infos = stores.iter().map(|store| store.info()).chain(VIRTUAL.iter());

@@ -1,7 +1,7 @@
 use keelstone_machinery::meta;
 use serde_json::{json, Value};
 
-/// Which service holds an allocation, and since when.
+/// The Service that holds an allocation, and since when.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     pub namespace: String,

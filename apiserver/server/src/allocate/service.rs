@@ -21,7 +21,7 @@ use super::{
 const HEADLESS: &str = "None";
 const HEALTH_PORT: &str = "healthCheckNodePort";
 
-/// What one write of a Service has taken, so that it can be given back if the write fails.
+/// The addresses and ports that one write of a Service has taken, so that they can be given back if the write fails.
 pub struct ServiceAllocation {
     pools: Pools,
     /// Where the Services themselves are stored.

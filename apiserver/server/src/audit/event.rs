@@ -1,4 +1,4 @@
-//! What is written down of one request at one moment: upstream's `audit.k8s.io/v1 Event`. Pure.
+//! The record of one request at one moment: upstream's `audit.k8s.io/v1 Event`. Pure.
 
 use std::collections::BTreeMap;
 
@@ -158,7 +158,7 @@ impl Event {
     }
 }
 
-/// What a Status says, without its kind; for any other answer its code alone.
+/// The fields of a Status, without its kind; for any other answer its code alone.
 pub fn response_status(code: u16, answer: Option<&RawValue>) -> Value {
     let answer: Option<Value> = answer.and_then(|answer| serde_json::from_str(answer.get()).ok());
     let mut status = json!({"metadata": {}});

@@ -1,8 +1,8 @@
-//! The audit log: who has asked for what, and what was answered, as kube-apiserver writes it to a file and sends it to a
+//! The audit log: each request with its user and its answer, as kube-apiserver writes it to a file and sends it to a
 //! webhook.
 //!
 //! A request's trail begins with its arrival. Once its user is known, the policy says how much of it is written down.
-//! What is learned on the way is added to the trail, and each stage writes a line.
+//! Facts that are learned on the way are added to the trail, and each stage writes a line.
 
 mod event;
 mod log;
@@ -50,18 +50,18 @@ use crate::{
 /// By this header clients and servers name a request.
 pub const AUDIT_ID: &str = "audit-id";
 
-/// What a request waits for.
+/// The way in which a request waits for its audit lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// For nothing. Lines are lost if too many wait.
+    /// The request does not wait. Lines are lost if too many wait.
     Batch,
-    /// For its lines. It is answered also if they cannot be written.
+    /// The request waits for its lines. It is answered also if they cannot be written.
     Blocking,
     /// As `Blocking`, but refused if its first line cannot be written.
     BlockingStrict,
 }
 
-/// What is written down, and where.
+/// The settings of the audit log: which requests are written down, and where.
 #[derive(Clone, Debug)]
 pub struct AuditConfig {
     pub policy: Policy,
@@ -93,7 +93,7 @@ pub struct Audit {
     rejected: AtomicU64,
 }
 
-/// What is known of one request, until its last line is written.
+/// The known facts about one request, kept until its last line is written.
 pub struct Trail {
     audit: Arc<Audit>,
     inner: Mutex<Inner>,
@@ -104,7 +104,7 @@ struct Inner {
     event: Event,
     /// `None` until the user is known, and if nothing is to be written.
     ruling: Option<Ruling>,
-    /// Nobody knows who the client is.
+    /// The client could not be authenticated.
     is_refused: bool,
     /// The answer has begun, and ends when its client wants.
     lasts: bool,
@@ -362,7 +362,7 @@ impl Drop for Trail {
     }
 }
 
-/// The client's address behind those that proxies tell of.
+/// The addresses that proxies report, followed by the address of the connection.
 fn source_ips(headers: &HeaderMap, connection: Option<&str>) -> Vec<String> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let told = text("x-forwarded-for").split(',').chain([text("x-real-ip")]);

@@ -1,4 +1,4 @@
-//! Which requests are written down, and how much of them: upstream's `audit.k8s.io/v1 Policy`. Pure.
+//! The rules for which requests are written down, and how much of them: upstream's `audit.k8s.io/v1 Policy`. Pure.
 
 use keelstone_access::Attributes;
 use keelstone_machinery::{
@@ -53,7 +53,7 @@ impl Stage {
     }
 }
 
-/// What is done with one request.
+/// The policy's decision on one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ruling {
     pub level: Level,
@@ -137,7 +137,7 @@ impl Policy {
         }
     }
 
-    /// What is done with this request; `None` if nothing of it is written down.
+    /// The policy's decision on this request; `None` if nothing of it is written down.
     pub fn ruling(&self, request: &Attributes) -> Option<&Ruling> {
         let (_, ruling) = self.rules.iter().find(|(rule, _)| rule.matches(request))?;
         (ruling.level != Level::None).then_some(ruling)

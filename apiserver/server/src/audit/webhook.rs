@@ -25,7 +25,7 @@ use crate::{
     webhook::{Client, Target},
 };
 
-/// What is sent, where to, and how.
+/// The settings of the audit webhook: which events are sent, where to, and how.
 #[derive(Clone, Debug)]
 pub struct AuditWebhookConfig {
     pub policy: Policy,

@@ -1,5 +1,5 @@
-//! What a cluster has from its first start beside roles: the priorities of the system's own pods, the priority levels of
-//! requests, and the range of Service addresses.
+//! The objects that a cluster has from its first start, beside roles: the priorities of the system's own pods, the
+//! priority levels of requests, and the range of Service addresses.
 
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_resources::SYSTEM_PRIORITY_CLASSES;

@@ -1,5 +1,5 @@
-//! What every cluster has from its first start on. Every master looks after it, so all steps may be repeated
-//! and may meet another master doing the same.
+//! The objects that every cluster has from its first start on. Every master looks after them, so all steps may be
+//! repeated and may meet another master doing the same.
 
 mod caller;
 mod defaults;

@@ -1,5 +1,5 @@
-//! What the service proxy and the DNS on each node need: the Service by which DNS is found, and the right to read what they
-//! serve.
+//! The objects that the service proxy and the DNS on each node need: the Service by which DNS is found, and the right
+//! to read the objects that they serve.
 
 use keelstone_access::{authz::BootstrapObject, user::NODES_GROUP};
 use keelstone_machinery::status::ApiResult;
@@ -9,14 +9,14 @@ use super::ApiCaller;
 use crate::config::ServiceCidr;
 
 const RBAC: &str = "rbac.authorization.k8s.io";
-/// Whom the service proxy is, if it does not use the node's own certificate.
+/// The user name of the service proxy, if it does not use the node's own certificate.
 const PROXY: &str = "system:kube-proxy";
 const SERVICES: &str = "/api/v1/namespaces/kube-system/services";
 /// The DNS Service has the tenth address of the range, as everywhere.
 const DNS_INDEX: u32 = 9;
 
-/// What nodes may read beside what the Node authorizer allows them. Network policies select among the pods of all nodes,
-/// which is more than a node itself may see.
+/// The roles and bindings that let nodes read more than the Node authorizer allows them. Network policies select among
+/// the pods of all nodes, which is more than a node itself may see.
 pub fn roles() -> Vec<BootstrapObject> {
     let rule = |group: &str, resources: &[&str]| json!({"verbs": ["list", "watch"], "apiGroups": [group], "resources": resources});
     let nodes = json!({"apiGroup": RBAC, "kind": "Group", "name": NODES_GROUP});

@@ -77,7 +77,7 @@ fn request() -> WriteRequest {
 /// False if a deletion has to be looked at again soon.
 async fn look(state: &Arc<State>, settled: &mut BTreeMap<String, Settled>) -> ApiResult<bool> {
     let Some(store) = state.registry.get(GROUP, "v1", PLURAL) else { return Ok(true) };
-    // The newest ones: of two that want a name the older gets it, so it must be seen.
+    // The list is the newest one: of two definitions that want a name the older gets it, so it must be seen.
     let mut all = store.list("", &ListParams::default()).await?.objects;
     settled.retain(|name, _| all.iter().any(|object| object.key() == name));
     all.retain(|object| {
@@ -85,7 +85,7 @@ async fn look(state: &Arc<State>, settled: &mut BTreeMap<String, Settled>) -> Ap
         !known.is_some_and(|known| known.revision == object.revision() && !known.is_waiting)
     });
     for object in &all {
-        // What a definition was given once it keeps, whoever came first.
+        // A definition keeps the names that it was once given, even if another definition is older.
         let (group, names) = (group_of(object.value()), definition::names_in_use(object.value()));
         settled.insert(object.key().to_owned(), Settled { revision: 0, group, names, is_waiting: true });
     }

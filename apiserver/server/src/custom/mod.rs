@@ -1,8 +1,8 @@
 //! Kinds that clients define. Each API server serves what the CustomResourceDefinitions in its cache say, and looks after their
 //! names and their end.
 //!
-//! Who sees on one master that a kind is established finds it on all: an unknown resource is looked for once more when this
-//! master knows all definitions that there were when the request came.
+//! A client that sees on one master that a kind is established finds it on all: an unknown resource is looked for once
+//! more when this master knows all definitions that there were when the request came.
 
 mod controller;
 mod convert;
@@ -41,7 +41,7 @@ use crate::{
 const GROUP: &str = "apiextensions.k8s.io";
 const PLURAL: &str = "customresourcedefinitions";
 
-/// What this API server knows of the definitions.
+/// The definitions as this API server knows them.
 pub struct Definitions {
     changes: Arc<Changes>,
     served: tokio::sync::Mutex<BTreeMap<String, Served>>,
@@ -51,9 +51,10 @@ pub struct Definitions {
 
 #[derive(Default)]
 struct Changes {
-    /// How many there were, counted before anybody who watches a definition hears of its change.
+    /// The number of changes, counted before any watcher of a definition hears of its change.
     seen: AtomicU64,
-    /// How many of them are served. It follows when all is done, so that nobody goes on while another is at it.
+    /// The number of changes that are served. It follows when all is done, so that no task goes on while another is at
+    /// work.
     settled: AtomicU64,
     wake: Notify,
 }
@@ -139,7 +140,7 @@ impl Definitions {
         *until() = (!is_fresh).then(|| state.env.now() + DEFINITIONS_PAUSE);
     }
 
-    /// What a request changed in a definition holds here before the client has its answer.
+    /// A request's change to a definition takes effect on this server before the client has its answer.
     pub async fn answered(&self, state: &Arc<State>, context: &Context) {
         let info = &context.info;
         let is_write = !["get", "list", "watch"].contains(&info.verb.as_str());

@@ -73,7 +73,7 @@ fn seats_max(own: usize) -> usize {
 
 type Counts = BTreeMap<(&'static str, &'static str), usize>;
 
-/// How many watches follow each resource. Those of one object or one node are not counted: few changes concern them.
+/// The number of watches on each resource. Watches of one object or one node are not counted: few changes concern them.
 #[derive(Clone, Default)]
 pub struct Watches(Arc<Mutex<Counts>>);
 

@@ -1,4 +1,4 @@
-//! What became of the requests of each schema, under the names of Kubernetes' metrics.
+//! The outcomes of the requests of each schema, under the names of Kubernetes' metrics.
 
 use std::{
     fmt::Write,

@@ -95,7 +95,7 @@ mod tests {
         default_flow_objects().into_iter().find(|object| meta::name(&object.object) == name).unwrap()
     }
 
-    /// What becomes of an object that somebody has changed, with this annotation.
+    /// The result of revising an object that a user has changed, with this annotation.
     fn after(name: &str, annotation: Option<&str>, generation: i64) -> Option<(bool, String)> {
         let mut stored = find(name).object;
         meta::set_annotation(&mut stored, AUTOUPDATE, annotation);

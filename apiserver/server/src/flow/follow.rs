@@ -52,7 +52,8 @@ impl Known {
     }
 }
 
-/// Has this server go by the objects, and looks after those that every cluster has, until `stop` says true.
+/// Has this server go by the flow schemas and priority levels, and looks after the ones that every cluster has, until
+/// `stop` says true.
 pub async fn follow(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     tokio::select! {
         biased;

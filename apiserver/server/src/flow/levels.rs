@@ -15,13 +15,13 @@ const SHARES_DEFAULT: usize = 30;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LevelId(pub u64);
 
-/// What an object says of its level.
+/// The settings that an object gives its priority level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
     is_exempt: bool,
     pub shares: usize,
     lends_percent: usize,
-    /// `None`: whatever others lend.
+    /// `None`: the level borrows as many seats as other levels lend.
     borrows_percent: Option<usize>,
     queuing: Queuing,
 }
@@ -37,9 +37,9 @@ pub struct Level {
     pub is_exempt: bool,
     /// Its part of the server's seats.
     pub own: usize,
-    /// Those of them that it never lends.
+    /// The part of its own seats that it never lends.
     pub kept: usize,
-    /// The most that it may have, with borrowed ones.
+    /// The most seats that it may have, with borrowed ones.
     pub most: usize,
     pub queuing: Queuing,
 }
@@ -83,7 +83,7 @@ impl Terms {
 }
 
 impl Level {
-    /// What is left of a level that is configured no more: enough for its last requests to end.
+    /// The remains of a level that is configured no more: enough seats for its last requests to end.
     pub fn retired(&self) -> Self {
         Self { own: 1, kept: 1, most: usize::MAX, ..self.clone() }
     }

@@ -81,7 +81,7 @@ pub struct Class {
     reads: bool,
 }
 
-/// What one request holds: seats, or its place in a queue. They are free again when this is dropped.
+/// The seats that one request holds, or its place in a queue. They are free again when this is dropped.
 pub struct Seat {
     flow: Arc<Flow>,
     class: Class,

@@ -47,9 +47,9 @@ impl Queue {
 
 pub struct Queues {
     queuing: Queuing,
-    /// Those in which requests wait, or whose requests have seats. So a level may have millions of queues.
+    /// Only the queues in which requests wait, or whose requests have seats. So a level may have millions of queues.
     busy: BTreeMap<usize, Queue>,
-    /// Those in which requests wait.
+    /// The queues in which requests wait.
     order: BTreeSet<Order>,
     turns: u64,
 }
@@ -59,7 +59,7 @@ impl Queues {
         Self { queuing, busy: BTreeMap::new(), order: BTreeSet::new(), turns: 0 }
     }
 
-    /// From now on there are other queues. Who waits stays in its own.
+    /// From now on there are other queues. A waiting request stays in its queue.
     pub fn configure(&mut self, queuing: Queuing) {
         self.queuing = queuing;
     }
@@ -147,7 +147,7 @@ pub(super) fn deal(flow: u64, queues: usize, hand: &mut [usize]) {
         let left = (queues - dealt) as u64;
         let mut card = usize::try_from(rest % left).unwrap_or(0);
         rest /= left;
-        // What is dealt already is not counted: the card is that many places further on.
+        // Cards that are dealt already are not counted: the card is that many places further on.
         let mut at = 0;
         while at < dealt && hand[at] <= card {
             card += 1;

@@ -1,10 +1,10 @@
-//! The seats of a server: who has them, who waits for them, who is next. Pure: requests arrive and leave, levels change,
-//! and what comes out is who got seats.
+//! The seats of a server: which requests have them, which wait for them, and which is next. Pure: requests arrive and
+//! leave, levels change, and the output is the requests that got seats.
 //!
-//! A level lends what it does not need, moment by moment, but never the part that it keeps; a lent seat goes back
-//! when the request on it ends. (Kubernetes' API server sets the borders between the levels anew every 10 seconds.)
-//! Waiting levels are served in the order of the share of their own seats that they would have: so levels that want
-//! their own seats back come before all levels that borrow.
+//! A level lends the seats that it does not need, moment by moment, but never the part that it keeps; a lent seat goes
+//! back when the request on it ends. (Kubernetes' API server sets the borders between the levels anew every 10
+//! seconds.) Waiting levels are served in the order of the share of their own seats that they would have: so levels
+//! that want their own seats back come before all levels that borrow.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,7 +43,7 @@ impl Share {
     /// The seats that are not there for others.
     fn held(&self) -> usize {
         if self.level.is_exempt {
-            // What it takes beyond its own seats is nobody's.
+            // The seats that an exempt level takes beyond its own are taken from no other level.
             self.taken.clamp(self.level.kept, self.level.own)
         } else {
             self.taken.max(self.level.kept)
@@ -200,7 +200,7 @@ impl Seats {
         });
         let mut somebody_waits = false;
         for (share, queue, width) in hungry {
-            // What becomes free is kept together for those before.
+            // Seats that become free are saved up for the levels that wait ahead of this one.
             if somebody_waits && share.taken + width > share.level.own && !share.is_alone(width) {
                 return None;
             }
@@ -236,7 +236,7 @@ mod tests {
         hasher.finish()
     }
 
-    /// A server with a record of who is where, to be held against what it says.
+    /// A server with a record of which requests wait and which have seats, to be compared with its own counts.
     struct Model {
         levels: Vec<Arc<Level>>,
         seats: Seats,

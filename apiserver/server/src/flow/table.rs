@@ -61,7 +61,7 @@ impl Table {
     }
 }
 
-/// The objects that every cluster has, then those of the API, which may have the same names.
+/// The objects that every cluster has, then the objects stored in the API, which may have the same names.
 fn all<'o>(
     resource: &'o str,
     defaults: &'o [FlowObject],

@@ -67,7 +67,7 @@ impl Call<'_> {
         Hook::new(self, false).connect(options).await
     }
 
-    /// Whoever may only read must not run commands, although browsers can ask for these by GET alone.
+    /// A user who may only read must not run commands, although browsers can ask for these by GET alone.
     async fn authorize_create(&self) -> ApiResult<()> {
         let mut attributes = self.context.info.attributes(&self.context.user);
         if attributes.verb == "create" {

@@ -1,4 +1,4 @@
-//! Which container of a pod is meant, and where it is.
+//! The container of a pod that a request means, and where it is.
 
 use keelstone_machinery::{
     meta,

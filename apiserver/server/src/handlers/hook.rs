@@ -263,7 +263,7 @@ impl WriteHook for Hook<'_> {
         let request = self.request(operation, Some(object), old);
         let (state, mut notes) = (self.call.state, Notes::default());
         let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
-        // What was changed may need what others add.
+        // A changed object may need the additions of other mutators, so there can be a second round.
         for _ in 0..2 {
             state.admission.mutate(&request, object, old).await?;
             let by_policies = self.apply_policies(&request, object, old, &mut of_policies).await?;

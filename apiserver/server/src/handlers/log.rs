@@ -44,7 +44,7 @@ impl Call<'_> {
     }
 }
 
-/// What Kubernetes finds wrong with the options of a log.
+/// The errors that Kubernetes finds in the options of a log.
 fn wrong_options(query: &Query) -> ApiResult<Causes> {
     let mut causes = Causes::new();
     let [tail, limit, seconds] = ["tailLines", "limitBytes", "sinceSeconds"].map(|name| query.number(name));

@@ -1,5 +1,5 @@
-//! What is done for each verb on a resource. Each handler has its future on the heap, so that a request does not carry the
-//! memory of the largest one through all filters.
+//! The handler of each verb on a resource. Each handler has its future on the heap, so that a request does not carry
+//! the memory of the largest one through all filters.
 
 mod components;
 mod connect;
@@ -46,7 +46,7 @@ pub struct Call<'a> {
     pub state: &'a Arc<State>,
     pub context: &'a Context,
     pub store: Arc<ResourceStore>,
-    /// What admission had to say beside yes and no.
+    /// The notes that admission made beside its yes or no.
     pub notes: Mutex<Notes>,
 }
 

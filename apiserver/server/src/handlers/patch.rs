@@ -98,7 +98,7 @@ impl Patch {
     /// The object after the patch.
     ///
     /// # Errors
-    /// What the patch and the schema say; 404 without an object, unless it is an apply.
+    /// The errors of the patch and the schema; 404 without an object, unless it is an apply.
     pub(super) fn put_on(&self, current: Option<&Value>) -> ApiResult<Value> {
         let patched = self.try_on(current);
         if let (Err(_), Some(current)) = (&patched, current) {
@@ -161,11 +161,11 @@ impl Patch {
         Ok(())
     }
 
-    /// What a patch makes of an object is as invalid as what an update says.
+    /// The object that a patch produces is invalid by the same rules as the object that an update sends.
     fn invalid(&self, error: &ApiStatus) -> ApiStatus {
         let shown: String = self.body.to_string().chars().take(PATCH_SHOWN_CHARS_MAX).collect();
         let mut causes = Causes::new();
-        // Said of a body, but this one was made here.
+        // The message speaks of a request's body, but this object was made here.
         let why = error.message.split_once(&format!(" cannot be handled as a {}: ", self.schema.gvk().kind));
         causes.invalid(&Path::from("patch"), shown, why.map_or(error.message.as_str(), |(_, why)| why));
         ApiStatus::invalid(&GroupKind::default(), "", causes)
@@ -180,7 +180,7 @@ impl Patch {
     }
 }
 
-/// What an apply says of fields that are `unknown field "spec.foo"` elsewhere.
+/// The message of an apply for fields that other verbs report as `unknown field "spec.foo"`.
 fn undeclared(unknown: &[String]) -> String {
     let path = |text: &String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
     let errors: Vec<String> =

@@ -1,4 +1,4 @@
-//! What a plan of perturbation changes in the answers of reads, and what it notes of what clients were sent.
+//! The changes that a plan of perturbation makes to the answers of reads, and its notes on the data sent to clients.
 
 use futures::{stream, StreamExt};
 use keelstone_machinery::status::{ApiResult, ApiStatus};

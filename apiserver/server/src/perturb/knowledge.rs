@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::constants::{KNOWN_OBJECTS_MAX, VIEWS_PER_ACTOR_MAX};
 
-/// What a client keeps up to date by list and watch: some of the objects of one resource.
+/// The objects of one resource that a client keeps up to date by list and watch; they may be only some of them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct View {
     /// `pods`, `deployments.apps`.
@@ -29,7 +29,7 @@ impl View {
     }
 }
 
-/// What one client was sent.
+/// The views and objects that one client was sent.
 ///
 /// Worked example: a list of pods at revision 10, a watch from there with events of 12 and 15, then a get of a
 /// pod last written at 18. The view of pods is complete up to 15; of what came later only that pod is known.

@@ -66,7 +66,7 @@ impl Perturber {
         self.plan.observes(user)
     }
 
-    /// What becomes of a request; rolls the user's dice.
+    /// The trouble that a request meets; rolls the user's dice.
     pub fn begin(&self, user: &str, resource: &str, verb: &str) -> Trouble {
         let mut inner = self.lock();
         let Some(actor) = inner.actor(self.plan.seed, user) else { return Trouble::default() };
@@ -77,12 +77,12 @@ impl Perturber {
         trouble
     }
 
-    /// What the user was sent so far.
+    /// The views and objects that the user was sent so far.
     pub fn knowledge(&self, user: &str) -> Knowledge {
         self.lock().actors.get(user).map(|actor| actor.knowledge.clone()).unwrap_or_default()
     }
 
-    /// Notes what is sent to the user.
+    /// Notes the data that is sent to the user.
     pub fn learn(&self, user: &str, learned: impl FnOnce(&mut Knowledge)) {
         if let Some(actor) = self.lock().actor(self.plan.seed, user) {
             learned(&mut actor.knowledge);
@@ -120,7 +120,7 @@ impl Perturber {
         old.map(|(_, revision)| *revision)
     }
 
-    /// What was recorded.
+    /// The report of the recorded writes.
     pub fn report(&self) -> Report {
         self.lock().report.clone()
     }
@@ -155,7 +155,7 @@ impl Inner {
 const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
-/// What the plan does to a request before it is worked on.
+/// Applies the plan to a request before it is worked on.
 ///
 /// # Errors
 /// The answer of a request that is not done.
@@ -163,7 +163,8 @@ pub async fn begin(perturber: &Arc<Perturber>, context: &Context) -> ApiResult<P
     let (user, info) = (&context.user.name, &context.info);
     let resource = (GroupResource { group: info.group.clone(), resource: info.resource.clone() }).to_string();
     let trouble = perturber.begin(user, &resource, &info.verb);
-    // As of now: what is sent during a delay came too late for the client's decision. Reads are not judged.
+    // The knowledge is taken now: data sent during a delay came too late for the client's decision. Reads are not
+    // judged.
     let knowledge = if info.is_read() { Knowledge::default() } else { perturber.knowledge(user) };
     if !trouble.delay.is_zero() {
         sleep(trouble.delay).await;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::trouble::Trouble;
 use crate::constants::{PERTURBATION_MS_MAX, PERTURBATION_RULES_MAX};
 
-/// Whose requests are disturbed, and how: the file of `--perturbation`.
+/// The users whose requests are disturbed, and how: the file of `--perturbation`.
 ///
 /// Worked example: an operator's view of pods lags by up to two seconds while its view of nodes does not, so
 /// that it sees changes of the two kinds in another order than they were made; one write in ten is done and
@@ -59,7 +59,7 @@ fn always() -> u8 {
     100
 }
 
-/// What an API server may legally do to its clients, and rarely does.
+/// A disturbance that an API server may legally cause its clients, and rarely does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
@@ -121,7 +121,7 @@ impl Plan {
         named.into_iter().any(|pattern| fits(pattern, user))
     }
 
-    /// What becomes of one request. `dice` gives a number below its argument, drawn twice for each rule that
+    /// The trouble that one request meets. `dice` gives a number below its argument, drawn twice for each rule that
     /// fits, whether it strikes or not.
     pub fn trouble(&self, user: &str, resource: &str, verb: &str, mut dice: impl FnMut(u64) -> u64) -> Trouble {
         let mut trouble = Trouble::default();

@@ -52,7 +52,7 @@ impl WriteRecord {
 /// The newest writes of the observed users.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
-    /// Writes since the start, and those of them on stale knowledge.
+    /// The writes since the start, and the writes among them that were made on stale knowledge.
     pub writes: u64,
     pub stale_writes: u64,
     pub records: VecDeque<WriteRecord>,

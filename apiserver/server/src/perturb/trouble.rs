@@ -5,7 +5,7 @@ use keelstone_machinery::status::ApiStatus;
 use super::plan::Effect;
 use crate::constants::RETRY_AFTER_S;
 
-/// What becomes of one request.
+/// The disturbances that one request meets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trouble {
     pub delay: Duration,
@@ -54,7 +54,7 @@ impl Trouble {
     }
 }
 
-/// What a client is told whose place in history is gone.
+/// The error for a client whose place in history is gone.
 fn expired() -> ApiStatus {
     ApiStatus::expired("perturbed: the requested history has been compacted")
 }

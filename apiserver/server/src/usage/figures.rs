@@ -28,7 +28,7 @@ pub const POD_METRICS: ResourceInfo = metrics("PodMetrics", "pods", true);
 /// Over how long agents take the mean of processor time.
 const WINDOW: &str = "10s";
 
-/// What is kept of an agent's answer.
+/// The figures that are kept of an agent's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFigures {
     own: Option<Usage>,
@@ -141,7 +141,7 @@ pub fn of_pod(pod: &Value, figures: &NodeFigures) -> Option<Value> {
     Some(metrics)
 }
 
-/// What the metrics of a node and of a pod have alike.
+/// The fields that the metrics of a node and of a pod have in common.
 fn of(info: &ResourceInfo, object: &Value, time: &str) -> Value {
     let mut metadata = json!({"name": meta::name(object), "creationTimestamp": time});
     if let Some(labels) = object["metadata"].get("labels") {

@@ -1,5 +1,5 @@
-//! `metrics.k8s.io`: what nodes and pods use, for `kubectl top` and autoscalers. Nothing is collected in advance: who asks
-//! has the nodes asked that it is about, whose agents measure all the time.
+//! `metrics.k8s.io`: the resource usage of nodes and pods, for `kubectl top` and autoscalers. Nothing is collected in
+//! advance: for each request the server asks the nodes that it is about, whose agents measure all the time.
 
 mod figures;
 mod nodes;

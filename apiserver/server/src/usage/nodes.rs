@@ -17,10 +17,10 @@ use crate::{
     state::State,
 };
 
-/// By node; `None` of those that did not answer.
+/// The answers by node; `None` for nodes that did not answer.
 type Answers = BTreeMap<String, (Instant, Option<Arc<NodeFigures>>)>;
 
-/// What agents have said lately.
+/// The recent answers of agents.
 #[derive(Default)]
 pub struct Figures(Mutex<Answers>);
 

@@ -34,7 +34,7 @@ pub struct Asked<'a> {
     pub authorizer: &'a Authorizer,
 }
 
-/// What one webhook sees of a request.
+/// The version and objects of a request as one webhook sees them.
 struct Seen<'v, 'o> {
     version: &'v Version,
     object: Option<Cow<'o, Value>>,
@@ -49,7 +49,7 @@ enum Trouble {
     Refused(ApiStatus),
 }
 
-/// What came of asking a webhook, and how long it took.
+/// The outcome of asking a webhook, and how long it took.
 struct Asking {
     outcome: Result<Answer, Trouble>,
     took: Duration,
@@ -59,7 +59,7 @@ impl Webhooks {
     /// Lets the mutating webhooks change the object, one after the other. True if one did. A deletion has no object.
     ///
     /// # Errors
-    /// What a webhook refuses; 500 if one cannot be asked.
+    /// A webhook's refusal; 500 if one cannot be asked.
     pub async fn mutate(
         &self,
         rounds: &mut Rounds,
@@ -147,7 +147,7 @@ impl Webhooks {
         outcome
     }
 
-    /// What the webhook sees of the request; `None` if it does not want to.
+    /// The webhook's view of the request; `None` if it does not want to see the request.
     async fn show<'v, 'o>(
         &self,
         hook: &Hook,

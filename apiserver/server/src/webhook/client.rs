@@ -31,7 +31,7 @@ type Link = http1::SendRequest<Full<Bytes>>;
 /// The authorities that are trusted, and the certificate and key that are shown.
 type Trust = (String, Option<(String, String)>);
 
-/// What a connection may be used for again: the same host, port and name, and the same trust; `None`: it has no TLS.
+/// The key for reusing a connection: the same host, port and name, and the same trust, which is `None` without TLS.
 #[derive(Clone, PartialEq, Eq)]
 struct Key {
     host: String,
@@ -240,7 +240,7 @@ async fn read(mut body: Incoming) -> Result<Bytes, String> {
     Ok(read.freeze())
 }
 
-/// What an answer other than 2xx says: its Status, or what Kubernetes' client makes of its code.
+/// The message of an answer other than 2xx: its Status's, or the text that Kubernetes' client makes of its code.
 fn refusal(code: StatusCode, body: &[u8]) -> String {
     let status = serde_json::from_slice(body).ok().and_then(|answer| ApiStatus::from_value(&answer));
     if let Some(status) = status.filter(|status| !status.message.is_empty()) {

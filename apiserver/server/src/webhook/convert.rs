@@ -15,8 +15,8 @@ const GROUP: &str = "apiextensions.k8s.io";
 const KIND: &str = "ConversionReview";
 
 impl Webhooks {
-    /// Converts objects of one kind with the webhook of its CustomResourceDefinition. Those that have this apiVersion already
-    /// are not sent. The order stays.
+    /// Converts objects of one kind with the webhook of its CustomResourceDefinition. Objects that have this apiVersion
+    /// already are not sent. The order stays.
     ///
     /// # Errors
     /// 500 with the reason.

@@ -1,4 +1,4 @@
-//! What is counted of calls of admission webhooks, under upstream's names.
+//! The metrics of calls of admission webhooks, under upstream's names.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ pub struct Call<'a> {
     pub outcome: Outcome,
 }
 
-/// What became of the request.
+/// The outcome of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Allowed,
@@ -45,7 +45,7 @@ struct Inner {
 pub struct Figures(Mutex<Inner>);
 
 impl Figures {
-    /// Counts a call. Webhooks that come after too many others are not counted, or rows of those that are gone would
+    /// Counts a call. Webhooks that come after too many others are not counted, or the rows of removed webhooks would
     /// fill the memory.
     pub fn record(&self, call: &Call<'_>) {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Target;
 use crate::files;
 
-/// What cannot be done here, rather than left out in silence.
+/// The settings that are not supported here. They are refused rather than left out in silence.
 const REFUSED: [(&str, &[&str]); 2] = [
     ("cluster", &["insecure-skip-tls-verify", "proxy-url"]),
     ("user", &["exec", "auth-provider", "as", "as-uid", "as-groups", "as-user-extra"]),
@@ -20,7 +20,7 @@ const REFUSED: [(&str, &[&str]); 2] = [
 /// ones are beside it.
 ///
 /// # Errors
-/// What is wrong with it, with its name.
+/// The reason why the file cannot be used, with its name.
 pub fn read(env: &Env, file: &Path) -> Result<Target, String> {
     let text = files::text(env, file)?;
     target(env, file, &text).map_err(|why| format!("{}: {why}", file.display()))
@@ -79,7 +79,7 @@ impl Place<'_> {
         files::text(self.env, &self.file.with_file_name(named))
     }
 
-    /// What a field has in itself or in a file; empty if there is neither.
+    /// The text of a field, given inline or in a file; empty if there is neither.
     fn text(&self, of: &Value, field: &str) -> Result<String, String> {
         if let Some(data) = of[format!("{field}-data")].as_str().filter(|data| !data.is_empty()) {
             let bytes = STANDARD.decode(data).map_err(|error| format!("{field}-data: {error}"))?;

@@ -1,5 +1,5 @@
-//! Webhooks: what others have configured to be asked before a write, and to convert objects. Those of operators, which say
-//! who somebody is and what he may do, are called in the same way.
+//! Webhooks: servers that users have configured to be asked before a write, and to convert objects. The webhooks of
+//! operators, which authenticate and authorize users, are called in the same way.
 
 mod admission;
 mod asker;
@@ -65,12 +65,12 @@ impl Webhooks {
         }
     }
 
-    /// What is counted of their calls, for `/metrics`.
+    /// Writes the metrics of the webhooks' calls, for `/metrics`.
     pub fn render(&self, out: &mut String) {
         self.figures.render(out);
     }
 
-    /// A server that has just started waits until it knows whom to ask.
+    /// A server that has just started waits until it knows which webhooks to ask.
     ///
     /// # Errors
     /// 403 if that takes too long.

@@ -10,7 +10,7 @@ use super::Version;
 const GROUP: &str = "admission.k8s.io";
 const KIND: &str = "AdmissionReview";
 
-/// What a webhook says of a request.
+/// A webhook's answer about a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answer {
     pub allowed: bool,
@@ -40,7 +40,7 @@ pub fn ask(
 /// Reads the answer to a question of this version and uid.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The reason why the answer is invalid.
 pub fn read(version: &str, uid: &str, mutates: bool, review: &Value) -> Result<Answer, String> {
     let invalid = |what: String| Err(format!("received invalid webhook response: {what}"));
     let response = &review["response"];
@@ -97,7 +97,7 @@ fn read_patch(patch: &str, patch_type: &str) -> Result<Value, String> {
     Ok(patch)
 }
 
-/// What the client is told of a refusal.
+/// The error that the client gets for a refusal.
 pub fn refusal(hook: &str, status: &Value) -> ApiStatus {
     let mut given = if status.is_object() { status.clone() } else { json!({}) };
     let code = given["code"].as_u64().filter(|code| (400..600).contains(code)).unwrap_or(400);

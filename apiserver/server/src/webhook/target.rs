@@ -47,7 +47,7 @@ enum Place {
 
 impl Target {
     /// # Errors
-    /// What is wrong with the configuration.
+    /// The reason why the configuration is invalid.
     pub fn read(config: &Value) -> Result<Self, String> {
         let ca = config["caBundle"].as_str().unwrap_or_default();
         let ca = base64::engine::general_purpose::STANDARD.decode(ca).map_err(|error| format!("caBundle: {error}"))?;
@@ -73,10 +73,10 @@ impl Target {
         Ok(Self { authority, server_name, path, ca, place, ..Self::default() })
     }
 
-    /// What a URL leads to.
+    /// The target that a URL leads to.
     ///
     /// # Errors
-    /// It is none.
+    /// The text is not a URL.
     pub fn at(url: &str) -> Result<Self, String> {
         let url: Uri = url.parse().map_err(|error| format!("Unparsable URL: {error}"))?;
         let is_plain = url.scheme_str() == Some("http");

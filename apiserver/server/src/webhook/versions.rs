@@ -44,7 +44,7 @@ impl Versions {
     /// An object in another of the versions; `None` if it is the same there.
     ///
     /// # Errors
-    /// What the conversion says.
+    /// The error of the conversion.
     pub async fn convert(&self, object: Option<&Value>, from: &Version, to: &Version) -> ApiResult<Option<Value>> {
         let Some(object) = object.filter(|_| from.kind != to.kind) else { return Ok(None) };
         let converted = self.store.convert(vec![object.clone()], &to.kind.api_version()).await?;

@@ -1,4 +1,4 @@
-//! The webhooks by which operators say whose a token is, who may do what, and who is told of requests.
+//! The webhooks that operators configure to authenticate tokens, to authorize requests, and to receive audit events.
 
 use std::{path::Path, time::Duration};
 
@@ -94,7 +94,7 @@ async fn a_webhook_decides_before_roles_do() {
                         "spec": spec, "status": {"allowed": false}});
     assert_eq!(asked[0].1, wanted);
 
-    // Who asks what others may do hears of the webhook, too.
+    // A client that asks about the rights of other users gets the webhook's answer, too.
     let reviews = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
     let review =
         |user: &str| json!({"spec": {"user": user, "resourceAttributes": {"verb": "get", "resource": "nodes"}}});

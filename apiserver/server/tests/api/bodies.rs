@@ -21,7 +21,7 @@ async fn a_kind_that_cannot_be_checked_is_refused_everywhere() {
         if info.verbs.contains(&"update") {
             writes.push(("PUT", format!("{base}/a")));
         }
-        // What is passed on to a node, and the options of streams, have no such bodies.
+        // Requests that are passed on to a node, and the options of streams, have no such bodies.
         for subresource in info.subresources.iter().filter(|subresource| !subresource.kind.ends_with("Options")) {
             let path = format!("{base}/a/{}", subresource.name);
             let of = |verb: &&str| match *verb {

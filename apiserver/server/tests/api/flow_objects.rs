@@ -1,4 +1,4 @@
-//! FlowSchemas and PriorityLevelConfigurations decide who gets which seats.
+//! FlowSchemas and PriorityLevelConfigurations decide which requests get which seats.
 
 use std::time::Duration;
 

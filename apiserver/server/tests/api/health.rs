@@ -1,4 +1,4 @@
-//! Who learns why a server is not ready.
+//! The users who may learn why a server is not ready.
 
 use crate::support::{admin, TestServer};
 use bytes::Bytes;

@@ -115,7 +115,7 @@ async fn a_watch_streams_and_ends_with_the_server() {
     let first = watch.frame().await.unwrap().unwrap().into_data().unwrap();
     assert!(first.starts_with(b"{\"type\":\"ADDED\""));
     running.shutdown().await;
-    // What is left of the stream ends.
+    // The rest of the stream ends.
     while let Some(Ok(_)) = watch.frame().await {}
 }
 

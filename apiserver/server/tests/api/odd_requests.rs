@@ -1,4 +1,4 @@
-//! What requests that no client should send leave behind.
+//! The traces left behind by requests that no client should send.
 
 use crate::support::{admin, user, TestServer};
 use bytes::Bytes;

@@ -188,7 +188,7 @@ async fn an_answer_that_is_not_read_ends_its_connection() {
     let mut unread = server.dial();
     unread.write_all(get.as_bytes()).await.unwrap();
     sleep(REQUEST_TIMEOUT + Duration::from_secs(1)).await;
-    // What is left is what was on its way.
+    // Only the bytes that were on their way are left to read.
     let (_, part) = answer(&mut unread).await;
     assert!(part.len() < whole.len(), "{} bytes came", part.len());
     server.running.shutdown().await;

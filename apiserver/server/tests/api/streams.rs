@@ -240,7 +240,7 @@ async fn refusals_are_answers() {
     }
     let (code, said) = world.ask("GET", &format!("{PODS}/p/exec?command=id&stdout=1"), "").await;
     assert!(code == 400 && said.contains("Upgrade request required"), "{said}");
-    // Whoever may only read runs no commands.
+    // A user who may only read runs no commands.
     let (mut io, answered) = world.upgrade("GET", &format!("{PODS}/p/exec?command=id&stdout=1"), "reader").await;
     assert!(answered.starts_with("HTTP/1.1 403 "), "{answered}");
     let mut body = vec![0; 1000];

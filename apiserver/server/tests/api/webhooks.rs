@@ -22,13 +22,13 @@ const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 struct World {
     running: RunningApiServer,
-    /// What the webhook was asked: the path and the review's request.
+    /// The calls that the webhook got: the path and the review's request.
     asked: Arc<Mutex<Vec<(String, Value)>>>,
     port: u16,
     ca: String,
 }
 
-/// What the webhook answers to a request on this path; `None`: nothing at all.
+/// The webhook's answer to a request on this path; `None`: no answer at all.
 async fn answer(path: &str, request: &Value) -> Option<Value> {
     let patch = |operations: Value| {
         if request["object"].is_null() {
@@ -225,7 +225,7 @@ async fn patches_are_applied_in_order_and_made_whole() {
     let added = &pod["spec"]["initContainers"][0];
     assert_eq!((&added["name"], &added["terminationMessagePolicy"]), (&json!("added"), &json!("File")));
     assert_eq!(added.get("unknown"), None);
-    // What the plug-ins of the server add, they add to it as well.
+    // The plug-ins of the server make their additions to the added container as well.
     assert_eq!(added["volumeMounts"][0]["mountPath"], "/var/run/secrets/kubernetes.io/serviceaccount");
     assert_eq!(world.paths_asked(), ["/label", "/container", "/label", "/warn"]);
     assert_eq!(world.send("DELETE", "/api/v1/namespaces/default/pods/p", &Value::Null).await.0, 200);

@@ -11,10 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::net::read_head;
 
-/// What the webhook answers to a body on a path; `None`: a 500.
+/// The webhook's answer to a body on a path; `None`: a 500.
 pub type Answer = fn(&str, &Value) -> Option<Value>;
 
-/// What it was asked: the head of the request, and its body.
+/// The requests that the webhook got: the head of each, and its body.
 pub type Asked = Arc<Mutex<Vec<(String, Value)>>>;
 
 pub struct Hook {
@@ -48,7 +48,7 @@ impl Hook {
         file
     }
 
-    /// What was asked since the last call.
+    /// The requests that came since the last call.
     pub fn take(&self) -> Vec<(String, Value)> {
         std::mem::take(&mut self.asked.lock().unwrap())
     }

@@ -30,7 +30,7 @@ pub fn admin() -> User {
     user("kubernetes-admin", "system:masters")
 }
 
-/// A user with groups given as `a,b`, beside that of everybody who authenticated.
+/// A user with groups given as `a,b`, beside the group of all authenticated users.
 pub fn user(name: &str, groups: &str) -> User {
     let groups: Vec<&str> = groups.split(',').filter(|g| !g.is_empty()).chain(["system:authenticated"]).collect();
     User::new(name, &groups)

@@ -17,7 +17,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 
 type Arriving = (BoxedIo, String);
 
-/// Ports and who listens there.
+/// The ports and their listeners.
 #[derive(Default)]
 pub struct MemoryNet(Mutex<BTreeMap<u16, mpsc::UnboundedSender<Arriving>>>);
 

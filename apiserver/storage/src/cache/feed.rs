@@ -39,7 +39,7 @@ pub struct Cacher {
     feed: JoinHandle<()>,
 }
 
-/// What the feeding task and the storages share.
+/// The state that the feeding task and the storages share.
 pub(crate) struct Shared {
     pub access: Arc<StoreAccess>,
     /// By root: `/registry/core/pods/`.
@@ -56,8 +56,8 @@ pub(crate) struct Shared {
 enum FeedEnd {
     /// Go on after the last revision.
     Broken,
-    /// What the caches have cannot be gone on from: revisions that the feed still needed were compacted, or what it
-    /// told came from a damaged state.
+    /// The caches cannot go on from their state: revisions that the feed still needed were compacted, or its events
+    /// came from a damaged state.
     Lost,
 }
 
@@ -106,8 +106,8 @@ impl Cacher {
         Arc::new(CachedStorage::new(self.shared.clone(), cache, direct))
     }
 
-    /// As [`Cacher::storage`], with a new cache in place of the one that there may be: its objects were read as their kind
-    /// was then. Who watches them begins again.
+    /// As [`Cacher::storage`], with a new cache in place of the one that there may be: its objects were read as their
+    /// kind was then. Their watchers begin again.
     pub fn replace(&self, config: StorageConfig) -> Arc<CachedStorage> {
         self.remove(&config.resource);
         self.storage(config)

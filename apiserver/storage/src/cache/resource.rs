@@ -25,15 +25,15 @@ pub struct ResourceCache {
     state: RwLock<State>,
 }
 
-/// What became of a key: its newest object, or none.
+/// The state of a key after a write: its newest object, or none.
 pub struct Written {
     pub key: Box<str>,
     pub revision: i64,
     pub object: Option<StoredObject>,
 }
 
-/// Told of every change of a cached object, by its key and its new state (`None`: it is gone), before anybody who watches it
-/// is. It is called while the cache is locked, so it must be quick and must not read the cache.
+/// A callback that is told of every change of a cached object, by its key and its new state (`None`: it is gone),
+/// before any watcher is. It is called while the cache is locked, so it must be quick and must not read the cache.
 pub type Observe = Arc<dyn Fn(&str, Option<&Value>) + Send + Sync>;
 
 #[derive(Default)]
@@ -46,7 +46,7 @@ pub struct State {
     revision: i64,
     /// Objects were loaded at least once.
     filled: bool,
-    /// What was written while a fill is under way; `None`: the objects follow the feed.
+    /// The writes that came while a fill is under way; `None`: the objects follow the feed.
     pending: Option<Vec<Written>>,
     pending_bytes: usize,
     /// `pending` became too long: the fill must begin again.
@@ -253,8 +253,8 @@ impl ResourceCache {
         state.objects.values().for_each(|object| state.tell(object.key(), Some(object)));
     }
 
-    /// Ends all watchers. Who still has this cache asks the store from now on; who reads it at this moment finds the state at
-    /// `feed`, up to which all changes were passed on.
+    /// Ends all watchers. A storage that still has this cache asks the store from now on; a read that is under way
+    /// finds the state at `feed`, up to which all changes were passed on.
     pub fn close(&self, feed: i64) {
         let mut state = self.write();
         state.revision = state.revision(feed);
@@ -310,15 +310,16 @@ impl ResourceCache {
         !std::mem::replace(&mut state.filling, true)
     }
 
-    /// Which fill a list that is read from now on is for.
+    /// The generation of the fill that a list is for, if the list is read from now on.
     pub fn fill_generation(&self) -> u64 {
         self.read().fill_generation
     }
 
     /// Ends a fill with all objects at `revision`. False if it must be done again.
     ///
-    /// What happened between the old state and the new one is not known here, so all watchers end. They go on after the
-    /// last event that they saw: the store serves what it still has, or says that it is gone, and then clients list.
+    /// The changes between the old state and the new one are not known here, so all watchers end. They go on after the
+    /// last event that they saw: the store serves the changes that it still has, or says that they are gone, and then
+    /// clients list.
     pub fn end_fill(&self, generation: u64, objects: Vec<StoredObject>, revision: i64) -> bool {
         let mut state = self.write();
         if state.fill_generation != generation || std::mem::take(&mut state.overflowed) {

@@ -33,7 +33,7 @@ impl Drop for Cursor {
     }
 }
 
-/// What a cursor found among the changes.
+/// The result of a cursor's step through the changes.
 enum Step {
     Event(WatchEvent),
     /// Nothing yet, but there is more to look at.

@@ -1,5 +1,5 @@
-//! Which watchers a change wakes. Each node watches its own pods: without this index, every change of a pod would cost
-//! work for every node.
+//! An index of the watchers that a change wakes. Each node watches its own pods: without this index, every change of a
+//! pod would cost work for every node.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Which resources are kept encrypted in the store, and with which keys.
+//! The resources that are kept encrypted in the store, and their keys.
 
 mod keys;
 
@@ -11,7 +11,7 @@ pub(crate) use keys::key_name;
 pub use keys::Keys;
 use keys::{Key, Provider};
 
-/// What an `EncryptionConfiguration` of Kubernetes says.
+/// The rules of an `EncryptionConfiguration` of Kubernetes.
 #[derive(Clone, Debug, Default)]
 pub struct Encryption(Vec<Rule>);
 
@@ -65,7 +65,7 @@ impl Encryption {
     /// one way.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why the configuration is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let decoded = codec::decode_yaml(text.as_bytes()).map_err(|error| error.message)?;
         let document = Document::deserialize(decoded.object).map_err(|error| error.to_string())?;

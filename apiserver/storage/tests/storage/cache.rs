@@ -1,4 +1,4 @@
-//! What only the cached storage does: reads without the store, and a feed that survives faults.
+//! The behaviour that only the cached storage has: reads without the store, and a feed that survives faults.
 
 use std::{sync::Arc, time::Duration};
 
@@ -347,7 +347,8 @@ async fn what_is_kept_for_readers_is_bounded_in_bytes() {
     assert_eq!(next(&mut events).await.unwrap(), ("ADDED", "n".into(), quiet));
 }
 
-/// What a watch begins with is read as its client reads it, and is the state of the moment at which it was opened.
+/// The first objects of a watch are read as its client reads them, and are the state of the moment at which it was
+/// opened.
 #[tokio::test(start_paused = true)]
 async fn slow_watchers_hold_no_state_of_their_own() {
     let w = world().await;

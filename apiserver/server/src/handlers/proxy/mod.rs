@@ -18,7 +18,7 @@ use crate::{
     constants::HTML_BYTES_MAX,
 };
 
-/// What this server says of itself to browsers holds, not what a backend says.
+/// The CORS headers: browsers get this server's values for them, not a backend's.
 const OF_THIS_SERVER: [HeaderName; 4] = [
     header::ACCESS_CONTROL_ALLOW_CREDENTIALS,
     header::ACCESS_CONTROL_ALLOW_HEADERS,
@@ -84,7 +84,7 @@ fn moved(place: &str) -> ApiResult<Response<Body>> {
     Ok(response)
 }
 
-/// Leads what the backend names of its own through this server: where it sends the client, and links in its pages.
+/// Leads the backend's own URLs through this server: the location that it sends the client to, and links in its pages.
 async fn rewritten(mut answer: Response<Body>, prefix: &Prefix<'_>) -> ApiResult<Response<Body>> {
     let headers = answer.headers_mut();
     OF_THIS_SERVER.iter().for_each(|name| drop(headers.remove(name)));

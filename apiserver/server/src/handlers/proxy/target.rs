@@ -20,7 +20,7 @@ pub struct Target {
     pub backend: Backend,
 }
 
-/// What the last part of the path names.
+/// The scheme, name and port in the last part of the path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Named<'a> {
     is_https: bool,

@@ -1,6 +1,6 @@
 //! URLs on their way through this server; pure.
 
-/// What follows `.../proxy` in a path, as the client has written it. `rest` is how many parts that are.
+/// The text that follows `.../proxy` in a path, as the client has written it. `rest` is the number of its parts.
 pub fn after(path: &str, rest: usize) -> &str {
     let parts = path.split('/').filter(|part| !part.is_empty()).count();
     let mut at = 0;

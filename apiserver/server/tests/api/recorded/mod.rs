@@ -67,7 +67,7 @@ async fn ask(server: &Server, case: &Case, saved: &mut BTreeMap<String, String>,
     panic!("{}: never answered with {:?}", case.title, asked.until);
 }
 
-/// What is wrong with our answer to a case: places, and how they differ.
+/// The faults in our answer to a case: places, and how they differ.
 fn compare(case: &Case, ours: &Answer, theirs: &Answer) -> Vec<(String, String)> {
     let (found, named) = (alike::differences(ours, theirs), case.differs());
     let is_in = |at: &str, name: &str| at.starts_with(name);

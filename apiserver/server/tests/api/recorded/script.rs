@@ -9,12 +9,12 @@ use serde_json::{json, Value};
 
 /// Headers of answers that clients go by.
 const TOLD: [&str; 5] = ["content-type", "warning", "retry-after", "location", "allow"];
-/// What stays in one line.
+/// The longest JSON, with its indentation, that stays in one line.
 const LINE_CHARS_MAX: usize = 140;
 
 #[derive(Default)]
 pub struct Script {
-    /// What stands before the first case.
+    /// The text before the first case.
     about: String,
     pub cases: Vec<Case>,
 }
@@ -54,7 +54,7 @@ impl Script {
         Self { about: about.to_owned(), cases: cases.map(Case::parse).collect() }
     }
 
-    /// All that is sent, as text.
+    /// All requests that are sent, as text.
     pub fn requests(&self) -> String {
         self.cases.iter().flat_map(|case| &case.request).map(String::as_str).collect::<Vec<_>>().join("\n")
     }

@@ -1,4 +1,4 @@
-//! Who is asked: our server in this process, or a kube-apiserver.
+//! The server that is asked: ours in this process, or a kube-apiserver.
 
 use bytes::Bytes;
 use http::{header, HeaderMap, HeaderValue, Request};

@@ -18,7 +18,7 @@ pub async fn pages_are_one_snapshot(s: &dyn Storage) {
     let first = s.list("l1/", limited(2, "")).await.unwrap();
     assert_eq!(names(&first.objects), ["a", "a-b"]);
     assert_eq!(first.remaining, Some(3));
-    // What happens meanwhile is not seen.
+    // Changes that are made meanwhile are not seen.
     delete(s, "l1/c").await;
     create(s, "l1/bb").await;
     set_label(s, "l1/d", "1").await;

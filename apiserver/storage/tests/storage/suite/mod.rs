@@ -1,4 +1,4 @@
-//! What every storage has to do. Each case works in its own namespace, so that all share one store.
+//! The cases that every storage has to pass. Each case works in its own namespace, so that all share one store.
 
 mod help;
 mod lists;
