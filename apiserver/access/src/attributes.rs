@@ -6,7 +6,7 @@ use keelstone_machinery::{
 
 use crate::User;
 
-/// What a request wants to do, as authorization sees it.
+/// The attributes of a request, as authorization sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub user: User,
@@ -23,7 +23,7 @@ pub struct Attributes {
     pub namespace: String,
     pub name: String,
     pub path: String,
-    /// Which objects a list, watch or deletion of many is about.
+    /// The selectors of a list, a watch or the deletion of a collection.
     pub field_selector: FieldSelector,
     pub label_selector: LabelSelector,
 }
@@ -53,7 +53,7 @@ impl Attributes {
         }
     }
 
-    /// What the user cannot do, in the words of Kubernetes' API server.
+    /// The message that names the action that the user may not take, in the words of Kubernetes' API server.
     pub fn forbidden_message(&self) -> String {
         let (user, verb) = (&self.user.name, &self.verb);
         if !self.is_resource {

@@ -1,4 +1,4 @@
-//! What the files by which kube-apiserver is configured have in common.
+//! The code that the readers of kube-apiserver's configuration files share.
 
 use keelstone_machinery::{codec, field::Causes};
 use serde_json::Value;
@@ -24,7 +24,7 @@ pub fn check_kind(api_version: &str, kind: &str, group: &str, versions: &[&str],
 }
 
 /// # Errors
-/// All that is wrong with a document, in one text.
+/// All faults of a document, in one message.
 pub fn sound(causes: &Causes) -> Result<(), String> {
     let wrong: Vec<String> = causes.list().iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
     if wrong.is_empty() {

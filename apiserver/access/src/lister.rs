@@ -7,7 +7,7 @@ use serde_json::Value;
 /// An object in memory, shared with the cache that holds it.
 pub type Listed = Arc<dyn Deref<Target = Value> + Send + Sync>;
 
-/// What access decisions read of the cluster. [`Lister::get`] and [`Lister::list`] answer from memory, so
+/// The cluster's objects, as access decisions read them. [`Lister::get`] and [`Lister::list`] answer from memory, so
 /// that authentication and authorization go on while the store has no quorum.
 #[async_trait]
 pub trait Lister: Send + Sync + 'static {

@@ -114,7 +114,7 @@ pub async fn token(authenticator: &Authenticator, mut review: Value, now_s: i64)
     Ok(review)
 }
 
-/// What is told of a token that is refused: why, if it is one of this cluster.
+/// The message for a refused token. It gives the reason only if this cluster recognizes the token.
 fn refusal(error: &TokenError) -> String {
     match error {
         TokenError::Foreign => "invalid bearer token".to_owned(),

@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use keelstone_env::Identity;
 use serde_json::{json, Value};
 
-/// The group of everybody who authenticated.
+/// The group of all authenticated users.
 pub const ALL_AUTHENTICATED: &str = "system:authenticated";
-/// The group of everybody who did not.
+/// The group of all unauthenticated users.
 pub const ALL_UNAUTHENTICATED: &str = "system:unauthenticated";
 /// The name of a request without credentials.
 pub const ANONYMOUS: &str = "system:anonymous";
@@ -20,7 +20,7 @@ pub const SERVICE_ACCOUNT_USER_PREFIX: &str = "system:serviceaccount:";
 /// The identity that the API server's own loops use.
 pub const API_SERVER_USER: &str = "system:apiserver";
 
-/// Who sends a request.
+/// The user who sends a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
     pub name: String,

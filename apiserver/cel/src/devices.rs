@@ -32,7 +32,7 @@ pub struct DeviceSelector {
 
 impl DeviceSelector {
     /// # Errors
-    /// What is wrong with the expression.
+    /// The fault of the expression.
     pub fn compile(expression: &str) -> Result<Self, String> {
         static ENV: LazyLock<(Env, Schema)> =
             LazyLock::new(|| (Env::default().with("device", ty()).with_bindings(), schema()));
@@ -67,12 +67,12 @@ impl DeviceSelector {
     }
 }
 
-/// What expressions know of a device.
+/// A device as expressions see it.
 #[derive(Clone, Debug)]
 pub struct Device<'a>(Value<'a>);
 
 impl<'a> Device<'a> {
-    /// Names without a domain are of the driver's.
+    /// Names without a domain belong to the driver's domain.
     pub fn new(
         driver: &'a str,
         is_shared: bool,
@@ -141,7 +141,7 @@ fn schema() -> Schema {
 mod tests {
     use super::*;
 
-    /// What an expression says of a device, or why nothing.
+    /// The result of an expression for a device, or the error that prevents one.
     fn said(expression: &str) -> String {
         let selector = match DeviceSelector::compile(expression) {
             Ok(selector) => selector,

@@ -2,7 +2,7 @@ use std::fmt;
 
 use crate::constants::{ISSUES_MAX, SNIPPET_BYTES_MAX};
 
-/// What is wrong with an expression, in the words and the form of the reference implementation.
+/// The faults of an expression, in the words and the form of the reference implementation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Issues {
     source: String,

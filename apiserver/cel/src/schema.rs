@@ -1,4 +1,4 @@
-//! What expressions may know of an object, from an OpenAPI schema.
+//! The structure of an object as expressions know it, from an OpenAPI schema.
 
 use std::{borrow::Cow, collections::BTreeMap};
 

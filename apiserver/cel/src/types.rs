@@ -1,11 +1,11 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-/// What is known of a value before it is there.
+/// The static type of a value, known before evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Type {
     /// Known when the expression is evaluated.
     Dyn,
-    /// Of an expression that has an error already.
+    /// The type of an expression that has an error already.
     Error,
     Null,
     Bool,

@@ -66,7 +66,7 @@ impl Times {
 
 impl Schedule {
     /// # Errors
-    /// What is wrong with the text, in the words of Kubernetes' parser.
+    /// The fault in the text, in the words of Kubernetes' parser.
     pub fn parse(text: &str) -> Result<Self, String> {
         parse::schedule(text)
     }

@@ -1,4 +1,4 @@
-//! Objects of the API within objects: their apiVersion, kind and metadata are those of any object.
+//! Objects of the API within objects: their apiVersion, kind and metadata follow the rules of any object.
 
 use keelstone_machinery::{
     field::{Causes, Path, Step},

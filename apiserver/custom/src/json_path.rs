@@ -14,11 +14,11 @@ enum Step {
     /// From, to (not included).
     Slice(Option<i64>, Option<i64>),
     All,
-    /// Of the items those whose value at the path compares so with another.
+    /// The items whose value at the path passes the comparison with the given value.
     Where(JsonPath, &'static str, Value),
-    /// Of the items those that have the path.
+    /// The items that have the path.
     Having(JsonPath),
-    /// This and all that is in it.
+    /// This value and all values within it.
     Deep,
 }
 

@@ -42,7 +42,7 @@ pub fn check(schema: &Schema, value: &Value, at: &Path, causes: &mut Causes) {
     }
 }
 
-/// What tells an item of a list from others.
+/// The key fields that tell an item of a list from the others.
 pub fn keys(schema: &Schema, item: &Value) -> Value {
     let key = |name: &String| Some((name.clone(), item.get(name)?.clone()));
     Value::Object(schema.keys.iter().filter_map(key).collect::<Map<_, _>>())

@@ -1,4 +1,4 @@
-//! Which parts of an object are owned alone in server-side apply, as the table of facts says it.
+//! The parts of an object that are owned separately in server-side apply, as a table of facts.
 
 use std::collections::BTreeMap;
 

@@ -38,7 +38,7 @@ fn walk(schema: Option<&Schema>, value: &mut Value, at: &Step, unknown: &mut Vec
         Value::Array(list) => {
             let items = schema.and_then(|schema| schema.items.as_deref());
             for (index, item) in list.iter_mut().enumerate() {
-                // What a list of anything has stays as it is.
+                // A list that preserves unknown fields and has no schema for its items keeps the items as they are.
                 if items.is_some() || !schema.is_some_and(|schema| schema.preserve) {
                     walk(items, item, &Step::Index(at, index), unknown);
                 }

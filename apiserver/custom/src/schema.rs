@@ -28,7 +28,7 @@ pub struct Schema {
     pub checks: Checks,
 }
 
-/// What fields beside the declared ones there may be.
+/// The fields that an object may have beside the declared ones.
 #[derive(Debug, Default)]
 pub enum Additional {
     #[default]
@@ -38,7 +38,7 @@ pub enum Additional {
     Of(Box<Schema>),
 }
 
-/// What is asked of a value beside its type.
+/// The constraints on a value beside its type.
 #[derive(Debug, Default)]
 pub struct Checks {
     pub format: String,

@@ -27,7 +27,7 @@ pub struct Version {
     pub scale: Option<Scale>,
     /// The fields that selectors may ask for beside name and namespace.
     pub fields: &'static [&'static str],
-    /// What clients of a deprecated version are told.
+    /// The warning for clients of a deprecated version.
     pub deprecation: Option<String>,
     paths: Vec<Option<JsonPath>>,
     schema: Schema,
@@ -68,7 +68,7 @@ impl Version {
         defaults::fill(&self.schema, object);
     }
 
-    /// Errors of a new object, beside those of its metadata.
+    /// Errors of a new object, beside the errors of its metadata.
     pub fn check_new(&self, object: &Value, causes: &mut Causes) {
         let mut found = Causes::new();
         values::check(&self.schema, object, None, &Step::Root, &mut found);

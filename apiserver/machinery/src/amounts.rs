@@ -14,15 +14,16 @@ pub fn read(map: &Value) -> Amounts {
     map.as_object().into_iter().flatten().filter_map(amount).collect()
 }
 
-/// What a pod needs of `requests` or `limits`: what it names itself, and for all else what its containers need.
+/// A pod's `requests` or `limits`: the amounts that the pod names itself, and for all other resources the amounts that
+/// its containers need.
 pub fn of_pod(pod: &Value, list: &str) -> Amounts {
     let mut all = of_containers(&pod["spec"], list);
     all.extend(read(&pod["spec"]["resources"][list]));
     all
 }
 
-/// What the containers of a pod's `spec` need at most at one time. An init container runs beside the sidecars before it,
-/// and before all others.
+/// The highest amounts that the containers of a pod's `spec` need at one time. An init container runs beside the
+/// sidecars before it, and before all other containers.
 pub fn of_containers(spec: &Value, list: &str) -> Amounts {
     let of = |container: &Value| read(&container["resources"][list]);
     let (mut all, mut sidecars, mut starting) = (Amounts::new(), Amounts::new(), Amounts::new());

@@ -123,7 +123,7 @@ pub fn track_update(
     let is_changed = subresource.is_empty() && !given.is_empty() && given != stored;
     let given = is_changed.then(|| managed::read(new)).flatten();
     let copy = take_managed_fields(new);
-    // What the write does not reach is put back, so it changes no owner.
+    // Fields that the write does not reach are put back, so they change no owner.
     let reached = |mut set: FieldSet| {
         managed::strip(&mut set);
         owned_by_writes(schema, subresource, set)

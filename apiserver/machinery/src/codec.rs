@@ -29,7 +29,7 @@ pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decoded {
     pub object: Value,
-    /// What a strict reader says of each field that the body gave more than once; the last one won.
+    /// A strict reader's message for each field that the body gave more than once; the last value won.
     pub duplicates: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ fn too_many_values() -> String {
     format!("the body has more than {BODY_VALUES_MAX} values")
 }
 
-/// What is said of fields given twice, of as many as are told.
+/// The messages for fields given twice, up to `STRICT_ERRORS_MAX` of them.
 #[derive(Default)]
 struct Duplicates(Vec<String>);
 
@@ -70,7 +70,7 @@ pub fn decode(content_type: &str, body: &[u8], default: Option<&GroupVersionKind
         _ => return Err(ApiStatus::unsupported_media_type(&[JSON, YAML, PROTOBUF])),
     };
     if decoded.object.is_null() {
-        // What an empty YAML document is, too: an object that says nothing.
+        // Null, which is also the value of an empty YAML document, counts as an empty object.
         decoded.object = Value::Object(Map::new());
     }
     match default {

@@ -90,7 +90,7 @@ pub enum ListType {
     Map,
 }
 
-/// What values a field takes.
+/// The type of the values that a field takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
     String,
@@ -135,7 +135,7 @@ impl Facts {
         GLOBAL.get_or_init(|| table::read(TABLE).unwrap_or_default())
     }
 
-    /// An empty table whose types may refer to those of the global one.
+    /// An empty table whose types may refer to the types of the global table.
     pub fn extending_global() -> Self {
         Self { base: Self::global().types.len(), ..Self::default() }
     }

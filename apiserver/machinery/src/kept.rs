@@ -1,8 +1,8 @@
 //! Names that live as long as the process.
 //!
-//! What describes a resource is `&'static`, so that metrics, watches and routes hold it without counting. Built-in kinds have
-//! it in the program. Kinds that clients define are few, and come back under the same names: of each distinct value one
-//! copy is made, and never given back.
+//! The description of a resource is `&'static`, so that metrics, watches and routes hold it without reference counting.
+//! The descriptions of built-in kinds are in the program. Kinds that clients define are few, and come back under the
+//! same names: of each distinct value one copy is made, and never freed.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};

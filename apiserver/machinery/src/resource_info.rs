@@ -1,6 +1,6 @@
 use crate::gvk::{GroupResource, GroupVersionKind, GroupVersionResource};
 
-/// What discovery, OpenAPI and the routes need to know of a served resource.
+/// The facts about a served resource that discovery, OpenAPI and the routes need.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ResourceInfo {
     pub group: &'static str,

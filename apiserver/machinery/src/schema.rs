@@ -1,4 +1,4 @@
-//! What a kind's schema says of an object: unknown fields, types, canonical values.
+//! An object checked against its kind's schema: unknown fields, types, canonical values.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ impl FieldValidation {
     }
 }
 
-/// What is known of the fields of a kind that is not in the global table of facts.
+/// The facts about the fields of a kind that is not in the global table of facts.
 pub trait CustomFields: Send + Sync {
     /// A table that has the kind: it says which fields are owned alone.
     fn facts(&self) -> &Facts;
@@ -175,7 +175,7 @@ pub fn report(
 
 /// The text of a strict error: `strict decoding error: unknown field "spec.foo"`.
 pub fn strict_error(problems: &[String]) -> String {
-    // What is wrong with YAML itself is named by its line, and in lines.
+    // Faults of the YAML itself name their line, and the message lists them one per line.
     let (of_yaml, mut others): (Vec<&str>, Vec<&str>) =
         problems.iter().map(String::as_str).partition(|problem| problem.starts_with("line "));
     let of_yaml = format!("yaml: unmarshal errors:\n  {}", of_yaml.join("\n  "));
@@ -201,7 +201,7 @@ pub fn mend(gvk: &GroupVersionKind, object: &mut Value) -> bool {
     walk(gvk, object, Mode::Mend).is_ok() && *object != before
 }
 
-/// What a walk over an object is for.
+/// The purpose of a walk over an object.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     /// A whole object, in which times that are not set are shown as null where the reference shows them so.
@@ -234,7 +234,7 @@ impl Pruner {
     fn fields(&mut self, id: TypeId, map: &mut Map<String, Value>, at: &Step, root: bool) {
         let ty = self.facts.get(id);
         let mut drop: Vec<String> = Vec::new();
-        // What an older version stored stays as it is.
+        // Disabled fields that an older version stored stay as they are.
         let disabled = if self.mode == Mode::Mend { &[] } else { disabled_fields(&ty.name) };
         for (name, value) in map.iter_mut() {
             if root && (name == "apiVersion" || name == "kind") {

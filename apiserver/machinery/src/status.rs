@@ -19,7 +19,7 @@ pub struct Cause {
     pub field: String,
 }
 
-/// What a Status says beside code, reason and message.
+/// The details of a Status, beside code, reason and message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     pub name: String,

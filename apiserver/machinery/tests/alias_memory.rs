@@ -1,4 +1,4 @@
-//! What a body with aliases costs. One test, so that nothing else uses memory meanwhile.
+//! The memory that a body with aliases costs. One test, so that nothing else uses memory meanwhile.
 
 use keelstone_machinery::codec;
 

@@ -1,4 +1,4 @@
-//! What bodies are read as. The right answers are those of the libraries that Kubernetes uses.
+//! The objects that bodies are read as. The expected answers come from the libraries that Kubernetes uses.
 
 use keelstone_machinery::codec::{self, Decoded, JSON, PROTOBUF, YAML};
 use keelstone_machinery::constants::{BODY_BYTES_MAX, BODY_VALUES_MAX, YAML_VALUES_FREE};

@@ -1,4 +1,4 @@
-//! What an eviction takes from a disruption budget. Pure; the caller writes.
+//! The charge that an eviction makes against a disruption budget. Pure; the caller writes.
 
 use keelstone_machinery::{
     meta,

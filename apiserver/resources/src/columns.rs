@@ -19,9 +19,9 @@ pub const CREATED_AT: Column = column("Created At", "date", "The time at which t
 pub const CONTAINERS: Column = wide("Containers", "string", "Names of each container in the template.");
 pub const IMAGES: Column = wide("Images", "string", "Images referenced by each container in the template.");
 
-/// What is shown for a time or a value that is not known.
+/// The text that is shown for a time or a value that is not known.
 pub const UNKNOWN: &str = "<unknown>";
-/// What is shown for an empty list or a value that is not set.
+/// The text that is shown for an empty list or a value that is not set.
 pub const NONE: &str = "<none>";
 
 /// A column that is always shown.

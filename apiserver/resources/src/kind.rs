@@ -19,7 +19,7 @@ pub struct Kind {
     pub revised: Option<&'static str>,
     /// Fields that an update may not change.
     pub fixed: &'static [&'static str],
-    /// All that `check` looks at is fixed, so an update is refused for the change alone.
+    /// All fields that `check` looks at are fixed, so an update is refused for the change alone.
     pub checked_once: bool,
     /// An update without a resourceVersion replaces whatever is there.
     pub unconditional_update: bool,
@@ -44,7 +44,7 @@ pub struct Kind {
     pub field: fn(&Value, &str) -> String,
     /// True if the object asks to be the default one of its kind.
     pub is_default: fn(&Value) -> bool,
-    /// What clients are warned of, in the first object; the second one is what was there before.
+    /// The warnings for clients about the first object; the second object is the old state.
     pub warn: fn(&Value, Option<&Value>) -> Vec<String>,
 }
 

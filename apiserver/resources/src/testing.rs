@@ -23,7 +23,7 @@ pub fn update_errors(resource: &dyn Resource, new: Value, old: Value) -> Vec<Str
     lines(&causes)
 }
 
-/// What an update through a subresource, or through the main resource if empty, makes of `new`.
+/// The object that an update through a subresource, or through the main resource if empty, makes of `new`.
 pub fn updated(resource: &dyn Resource, subresource: &str, mut new: Value, old: &Value) -> Value {
     resource.prepare_for_update(&context(subresource), &mut new, old);
     new

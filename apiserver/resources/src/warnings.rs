@@ -1,5 +1,5 @@
-//! What clients are warned of, for several kinds: addresses that are written oddly, labels of nodes that have new names,
-//! fractions of bytes.
+//! Warnings that several kinds share: addresses that are written oddly, labels of nodes that have new names, fractions
+//! of bytes.
 
 use std::net::IpAddr;
 
@@ -22,7 +22,7 @@ const OLD_NODE_LABELS: [(&str, &str); 8] = [
     ("node-role.kubernetes.io/master", "use \"node-role.kubernetes.io/control-plane\" instead"),
 ];
 
-/// What is to be said of a node's label that nobody should select by any more.
+/// The warning for a node's label that nobody should select by any more.
 pub fn node_label(label: &str) -> Option<&'static str> {
     OLD_NODE_LABELS.iter().find(|(old, _)| *old == label).map(|(_, why)| *why)
 }

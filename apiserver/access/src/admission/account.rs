@@ -55,8 +55,8 @@ pub(super) async fn add_service_account(
     Ok(())
 }
 
-/// A mirror pod only shows what its node runs anyway: nothing is added to it, and it gets no credentials, whoever
-/// creates it.
+/// A mirror pod only shows a pod that its node runs anyway: admission adds nothing to it, and it gets no credentials,
+/// no matter which user creates it.
 fn check_mirror(request: &Request, pod: &Value) -> ApiResult<()> {
     let token = |source: &Value| source.get("serviceAccountToken").is_some_and(|token| !token.is_null());
     if references::service_account(pod).is_some() {

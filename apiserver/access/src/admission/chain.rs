@@ -52,7 +52,7 @@ pub struct Request {
     pub namespace: String,
     /// Empty on creation with generateName.
     pub name: String,
-    /// What the request's object is: for a subresource often another kind than the resource's own.
+    /// The kind of the request's object: for a subresource often another kind than the resource's own.
     pub kind: GroupVersionKind,
     pub dry_run: bool,
     /// CreateOptions, UpdateOptions or DeleteOptions; null where the operation has none.
@@ -81,7 +81,7 @@ impl Request {
 
 /// The plugins that are on: NamespaceLifecycle, LimitRanger, ServiceAccount, DefaultTolerationSeconds, Priority,
 /// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection, PodSecurity, NodeRestriction (writes),
-/// those of signers and of claims for devices, and the escalation checks of RBAC.
+/// the plugins for signers and for device claims, and the escalation checks of RBAC.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,

@@ -1,4 +1,4 @@
-//! What admission is told to do, and the file that says it: upstream's `AdmissionConfiguration`.
+//! The settings of admission, and the file that holds them: upstream's `AdmissionConfiguration`.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::{
     document::{check_kind, parse},
 };
 
-/// What admission is told to do.
+/// The settings of admission.
 #[derive(Clone, Debug)]
 pub struct AdmissionConfig {
     /// tolerationSeconds that pods get for `not-ready` and `unreachable` nodes.

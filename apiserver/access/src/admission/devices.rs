@@ -1,4 +1,5 @@
-//! Claims of devices: who may use what others have, and who writes which part of a claim's status.
+//! Device claims: which claims may have admin access to devices that others use, and which user may write which part of
+//! a claim's status.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,7 +15,7 @@ use super::{Operation, Request};
 use crate::{authz::Authorize, Attributes, Lister};
 
 const GROUP: &str = "resource.k8s.io";
-/// Namespaces with this label may have devices beside their users.
+/// Claims in namespaces with this label may have admin access to devices, beside the devices' users.
 const ADMIN_LABEL: &str = "resource.kubernetes.io/admin-access";
 const NODE_OF_ACCOUNT: &str = "authentication.kubernetes.io/node-name";
 
@@ -72,7 +73,8 @@ fn check_admin(request: &Request, lister: &Arc<dyn Lister>, path: Option<String>
     }
 }
 
-/// Devices are given by who may bind claims. What is said of a device is its driver's.
+/// Only a user who may bind claims allocates or reserves devices. Writing a device's status needs the permission for
+/// its driver.
 fn check_writer(request: &Request, rights: &dyn Authorize, new: &Value, old: &Value, causes: &mut Causes) {
     let may = |verb: &str, subresource: &str, namespace: &str, name: &str| {
         let asked = Attributes::resource(&request.user, verb, GROUP, "resourceclaims", namespace, name);

@@ -12,7 +12,7 @@ use crate::{
     Lister,
 };
 
-/// What was given by default is said here.
+/// The annotation that records which requests and limits were set by default.
 const ANNOTATION: &str = "kubernetes.io/limit-ranger";
 
 fn limits(request: &Request, lister: &Arc<dyn Lister>) -> Vec<Value> {

@@ -1,4 +1,4 @@
-//! Which requests a webhook or a policy is about: rules and selectors.
+//! The rules and selectors that match requests to a webhook or a policy.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use crate::constants::WARNINGS_PER_REQUEST_MAX;
 
-/// What plug-ins have to say beside yes and no. They are made anew for each attempt at a write.
+/// The warnings and annotations that plug-ins add to their verdict. They are made anew for each attempt at a write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     warnings: Vec<String>,

@@ -2,16 +2,17 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// What the mutating webhooks, or the mutating policies, of one request have done. When one changes the object, everything that
-/// adds to objects runs a second time, and with it those that were called before the change and want to know.
+/// The calls to the mutating webhooks, or the mutating policies, of one request. When one changes the object, all
+/// mutating admission runs a second time, including the webhooks or policies that were called before the change and ask
+/// to be called again.
 #[derive(Default)]
 pub struct Rounds {
     is_second: bool,
     /// The object as the first round left it.
     left: Option<Value>,
-    /// Called since the last change, and willing to be called again.
+    /// The webhooks or policies that were called since the last change and ask to be called again.
     called: BTreeSet<String>,
-    /// To be called again.
+    /// The webhooks or policies that must be called again.
     due: BTreeSet<String>,
 }
 
@@ -38,12 +39,12 @@ impl Rounds {
         !self.is_second || self.due.contains(id)
     }
 
-    /// The object changed: whoever was called before is due again.
+    /// Notes that the object changed: the webhooks or policies that were called before are due again.
     pub fn changed(&mut self) {
         self.due.append(&mut self.called);
     }
 
-    /// One that wants to hear of later changes was called.
+    /// Notes the call of a webhook or policy that asks to be called again after later changes.
     pub fn called(&mut self, id: &str) {
         self.called.insert(id.to_owned());
     }

@@ -1,5 +1,5 @@
-//! CertificateApproval, CertificateSigning, CertificateSubjectRestriction and ClusterTrustBundleAttest: who may decide for a
-//! signer.
+//! CertificateApproval, CertificateSigning, CertificateSubjectRestriction and ClusterTrustBundleAttest: the checks of
+//! which users may decide for a signer.
 
 use base64::{prelude::BASE64_STANDARD, Engine};
 use keelstone_machinery::{

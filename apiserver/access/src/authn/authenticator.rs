@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{user::ANONYMOUS, Lister, User};
 
-/// What an [`Authenticator`] accepts.
+/// The credentials that an [`Authenticator`] accepts.
 pub struct AuthnConfig {
     pub tokens: StaticTokens,
     pub issuer: Arc<TokenIssuer>,
@@ -18,7 +18,7 @@ pub struct AuthnConfig {
     pub anonymous: bool,
 }
 
-/// Says who sends a request.
+/// Identifies the user who sends a request.
 pub struct Authenticator {
     config: AuthnConfig,
     lister: Arc<dyn Lister>,

@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// What a service account token says (RFC 7519, and the private claim `kubernetes.io`).
+/// The claims of a service account token (RFC 7519, and the private claim `kubernetes.io`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     pub aud: Audience,

@@ -44,7 +44,7 @@ pub fn impersonated_user<'a, V: AsRef<[u8]>>(headers: impl Iterator<Item = (&'a 
     Ok(any.then_some(user))
 }
 
-/// What the real user must be allowed before acting as `wanted`.
+/// The permissions that the real user needs before acting as `wanted`.
 pub fn impersonation_checks(real: &User, wanted: &User) -> Vec<Attributes> {
     let mut checks = Vec::new();
     let check = |group: &str, resource: &str, namespace: &str, name: &str| {

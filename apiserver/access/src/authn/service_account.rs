@@ -21,7 +21,7 @@ pub struct TokenIssuer {
     pub(super) keys: TokenKeys,
 }
 
-/// What a token request needs beside its body.
+/// The inputs that a token request needs beside its body.
 pub struct TokenRequestInput<'a> {
     pub service_account: &'a Value,
     /// The object that the token is to be bound to, as it is stored; `None` if the request names none.
@@ -159,8 +159,8 @@ impl TokenIssuer {
         Ok(claims)
     }
 
-    /// Who the token stands for, and for which of `audiences`. The account and the bound objects must still be
-    /// there with the uid that the token names.
+    /// The user that the token stands for, and which of `audiences` it is valid for. The account and the bound objects
+    /// must still be there with the uid that the token names.
     ///
     /// # Errors
     /// [`TokenError::Foreign`] if it is not a token of this issuer, else why it is refused.

@@ -30,13 +30,13 @@ pub enum TokenError {
     Audience { found: Vec<String>, wanted: Vec<String> },
     #[error("service account token has been invalidated: {0}")]
     Invalidated(String),
-    /// It is a token of another issuer whom the configuration names.
+    /// The error for a token of another issuer that the configuration names.
     #[error("oidc: {0}")]
     Issuer(String),
-    /// What the webhook says against it.
+    /// The webhook's reason for refusing the token.
     #[error("webhook: {0}")]
     Webhook(String),
-    /// Whether it is still good could not be found out.
+    /// The server could not find out whether the token is still valid.
     #[error("{0}")]
     Unchecked(ApiStatus),
 }

@@ -36,10 +36,10 @@ impl TokenWebhook {
     }
 
     /// The user of a token that has to be good for one of `wanted`; `None` if the webhook does not know it. An answer
-    /// without audiences is one for `own`, those of this API server.
+    /// without audiences counts for `own`, the audiences of this API server.
     ///
     /// # Errors
-    /// What the webhook says against it, or why it could not be asked.
+    /// The webhook's reason for refusing the token, or the reason why the webhook could not be asked.
     pub async fn authenticate(&self, token: &str, wanted: &[String], own: &[String]) -> Result<Option<Known>, String> {
         if token.len() > TOKEN_BYTES_MAX {
             return Ok(None);

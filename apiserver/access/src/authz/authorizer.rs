@@ -128,7 +128,7 @@ impl Authorizer {
         Some(all)
     }
 
-    /// What one authorizer says; `None`: it is a webhook that has to be asked.
+    /// The decision of one authorizer; `None`: it is a webhook that has to be asked.
     fn ask(&self, step: &Step, asked: &Attributes) -> Option<Decision> {
         Some(match step {
             Step::Rbac => self.rbac.authorize(asked),
@@ -167,7 +167,7 @@ impl Authorizer {
 pub struct Rights<'a> {
     authorizer: &'a Authorizer,
     answers: Vec<(Attributes, Decision)>,
-    /// What was asked and has no answer yet.
+    /// The questions that have no answer yet.
     open: Mutex<Vec<Attributes>>,
 }
 

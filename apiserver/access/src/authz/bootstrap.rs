@@ -1,5 +1,5 @@
-//! Roles and bindings that every cluster starts with. `bootstrap.txt` has those of Kubernetes 1.37, rule by rule; what our
-//! own parts need beside them is in roles of their own.
+//! Roles and bindings that every cluster starts with. `bootstrap.txt` has the roles and bindings of Kubernetes 1.37,
+//! rule by rule; the further permissions that our own components need are in separate roles.
 
 use serde_json::{json, Map, Value};
 
@@ -17,15 +17,15 @@ pub struct BootstrapObject {
 }
 
 /// A line without indentation begins an object: its kind, its name (after its namespace and a slash), and marks:
-/// `into=edit`: its rules are also those of the role that gathers for `edit`; `gathers=edit`: it is that role; `of=x`: the
-/// binding is one of the role `x`, not of the one with its own name.
+/// `into=edit`: its rules also go into the role that gathers for `edit`; `gathers=edit`: it is that role; `of=x`: the
+/// binding refers to the role `x`, not to the role with its own name.
 ///
 /// The lines below are the rules of a role (verbs, groups, resources, names of objects; or verbs and paths), or the subjects
 /// of a binding. The group `core` has no name in the API.
 const KUBERNETES: &str = include_str!("bootstrap.txt");
 
-/// All controllers share one identity here. They patch where those of Kubernetes update, and read what these have in
-/// caches of their own.
+/// All controllers share one identity here. They patch where Kubernetes' controllers update, and they read objects that
+/// Kubernetes' controllers keep in caches of their own.
 const OWN: &str = "\
 ClusterRole keelstone:controllers
   get list patch update watch | coordination.k8s.io | leases
@@ -134,7 +134,7 @@ impl Entry {
         BootstrapObject { resource, namespace: self.namespace, object }
     }
 
-    /// The role's own rules and those that it gathers, which the controller for that may write anew.
+    /// The role's own rules and the rules that it gathers, which the aggregation controller may write anew.
     fn rules(&self, all: &[Self]) -> Vec<Value> {
         if self.name == "system:node" {
             // No binding grants this role: the Node authorizer allows the same, object by object.

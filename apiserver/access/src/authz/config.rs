@@ -1,4 +1,5 @@
-//! Who decides on requests, and in which order: kube-apiserver's `AuthorizationConfiguration`, or its flags.
+//! The authorizers that decide on requests, in their order: kube-apiserver's `AuthorizationConfiguration`, or its
+//! flags.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -56,7 +57,7 @@ impl Default for AuthorizationConfig {
     }
 }
 
-/// What kube-apiserver has as flags for its one webhook.
+/// The flags that kube-apiserver has for its one webhook.
 #[derive(Clone, Debug)]
 pub struct WebhookFlags {
     pub connection: Option<PathBuf>,
@@ -70,7 +71,7 @@ impl AuthorizationConfig {
     /// The order that `--authorization-mode` names.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The fault in the modes or in the webhook's flags.
     pub fn of_modes(modes: &[String], webhook: &WebhookFlags) -> Result<Self, String> {
         let mut authorizers = Vec::new();
         for (index, mode) in modes.iter().enumerate() {
@@ -102,7 +103,7 @@ impl AuthorizationConfig {
     /// Reads the file, YAML or JSON.
     ///
     /// # Errors
-    /// All that is wrong with it, in one text.
+    /// All faults of the file, in one message.
     pub fn parse(text: &str) -> Result<Self, String> {
         let document = Document::deserialize(document::parse(text)?).map_err(|error| error.to_string())?;
         let (group, versions) = ("apiserver.config.k8s.io", ["v1", "v1beta1", "v1alpha1"]);

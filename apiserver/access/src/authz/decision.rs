@@ -2,16 +2,16 @@ use keelstone_machinery::status::{ApiResult, ApiStatus};
 
 use crate::Attributes;
 
-/// What an authorizer says of a request, or what several say together. Who neither allows nor denies leaves it to the
-/// next.
+/// The decision of one authorizer on a request, or of several together. An authorizer that neither allows nor denies
+/// leaves the request to the next one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
     pub allowed: bool,
-    /// The request is forbidden, whoever else would allow it.
+    /// The request is forbidden, even if another authorizer would allow it.
     pub denied: bool,
     /// Why, in Kubernetes' words; empty if there is nothing to say.
     pub reason: String,
-    /// Why somebody could not decide; empty if everybody could.
+    /// The reason why an authorizer could not decide; empty if all could.
     pub error: String,
 }
 
@@ -45,7 +45,7 @@ impl Decision {
     }
 
     /// # Errors
-    /// 403 for a request that is not allowed; 500 if somebody who might have allowed it could not decide.
+    /// 403 for a request that is not allowed; 500 if an authorizer that might have allowed it could not decide.
     pub fn check(&self, asked: &Attributes) -> ApiResult<()> {
         match (self.allowed, self.error.is_empty()) {
             (true, _) => Ok(()),

@@ -102,8 +102,8 @@ impl Rbac {
         }
     }
 
-    /// A role's rules; those of an aggregated role are gathered from the roles that its selectors match, so
-    /// that they hold whether or not a controller has written them into the role.
+    /// A role's rules. The rules of an aggregated role are gathered from the roles that its selectors match, so that
+    /// they hold whether or not a controller has written them into the role.
     fn rules_of<'a>(&self, role: &'a Value) -> Cow<'a, [Value]> {
         let own = || role.get("rules").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         let Some(selectors) = role.pointer("/aggregationRule/clusterRoleSelectors").and_then(Value::as_array) else {

@@ -45,7 +45,7 @@ impl PolicyRule {
         }
     }
 
-    /// What a cluster's administrator holds.
+    /// The rules that a cluster's administrator holds.
     pub fn everything() -> Vec<Self> {
         let all = || vec![ALL.to_owned()];
         vec![

@@ -14,7 +14,7 @@ use crate::{Listed, Lister};
 /// Containers must ask for these where a quota limits them.
 const REQUIRED: [&str; 6] = ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"];
 
-/// What a write adds to that which a quota counts.
+/// The amounts that a write adds to the usage that a quota counts.
 pub fn growth(quota: &Value, group: &str, resource: &str, new: &Value, old: Option<&Value>) -> Amounts {
     let of = |object: &Value| {
         let counted = counts(quota, group, resource, object);
@@ -51,7 +51,7 @@ pub fn growth_in(
     more
 }
 
-/// What there is more of in `amounts` than there was `before`.
+/// The positive differences between `amounts` and `before`.
 pub(super) fn beyond(amounts: Amounts, before: &Amounts) -> Amounts {
     let more = |(name, amount): (String, Quantity)| {
         let more = before.get(&name).map_or(amount, |before| amount.sub(*before));

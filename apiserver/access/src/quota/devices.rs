@@ -1,4 +1,4 @@
-//! What claims of devices use: of their classes, and of the extended resources that these classes stand for.
+//! The quota usage of device claims: of their classes, and of the extended resources that these classes stand for.
 
 use keelstone_machinery::{meta, quantity::Quantity};
 use serde_json::Value;
@@ -65,8 +65,8 @@ fn pays_for(pod: &Value, claim: &Value, claims: &[&Value]) -> bool {
         }
 }
 
-/// What a claim uses of extended resources, beyond what its pod has paid for. `classes` are all DeviceClasses, `pod` is that
-/// of [`pod_of_claim`], and `claims` include all of that pod's.
+/// A claim's usage of extended resources, beyond the amounts that its pod has paid for. `classes` are all
+/// DeviceClasses, `pod` is the pod that [`pod_of_claim`] names, and `claims` include all claims of that pod.
 pub fn extended_usage(claim: &Value, classes: &[&Value], pod: Option<&Value>, claims: &[&Value]) -> Amounts {
     let (devices, mut used) = (of_classes(claim), Amounts::new());
     for class in classes {

@@ -1,5 +1,5 @@
-//! What objects use of the ResourceQuotas of their namespace. Pure: admission counts what a write adds, and a controller
-//! counts again what there is.
+//! The usage that objects count against the ResourceQuotas of their namespace. Pure: admission counts the usage that a
+//! write adds, and a controller recounts the existing objects.
 
 mod charge;
 mod devices;

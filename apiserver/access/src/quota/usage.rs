@@ -29,7 +29,7 @@ pub const COUNTED: [(&str, &str, &str); 18] = [
 ];
 const COMPUTE: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
-/// What an object uses, by the names that quotas have for it.
+/// The amounts that an object uses, by the names that quotas have for them.
 pub fn usage(group: &str, resource: &str, object: &Value) -> Amounts {
     let mut used = Amounts::new();
     let one = Quantity::from_units(1);

@@ -1,4 +1,4 @@
-//! Users of other issuers: which tokens are accepted, and whom they make.
+//! Users of other issuers: the tokens that are accepted, and the users that they map to.
 
 use std::sync::{
     atomic::{AtomicBool, AtomicUsize, Ordering},

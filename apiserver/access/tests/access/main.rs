@@ -1,4 +1,4 @@
-//! Who may do what: each file has the cases of one part.
+//! Tests of access control: each file has the cases of one part.
 
 mod issuers;
 mod pod_security;

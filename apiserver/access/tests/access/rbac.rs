@@ -271,7 +271,7 @@ fn rules() -> impl Strategy<Value = PolicyRule> {
 }
 
 proptest! {
-    /// What a rule that covers another's parts allows is at least what the other allows.
+    /// A rule that covers all parts of another rule allows every request that the other rule allows.
     #[test]
     fn covering_rules_allow_what_covered_rules_allow(held in rules(), wanted in rules()) {
         let covered = wanted.break_down().iter().all(|part| held.covers(part));

@@ -15,11 +15,11 @@ use crate::{
 pub(crate) use functions::{functions, Overload};
 use unify::{is_general, Unifier};
 
-/// What expressions may name.
+/// The variables and functions that expressions may name.
 #[derive(Clone, Debug, Default)]
 pub struct Env {
     variables: BTreeMap<String, Type>,
-    /// It makes a patch, and may make objects for that.
+    /// The expression makes a patch, and may construct objects for it.
     is_patch: bool,
     has_bindings: bool,
 }
@@ -172,7 +172,7 @@ impl Checker<'_> {
         }
     }
 
-    /// What a name without a local meaning stands for: a variable, or a type.
+    /// The variable or type that a name stands for. With `global`, local variables are skipped.
     fn resolve(&self, name: &str, global: bool) -> Option<(Kind, Type)> {
         let local = self.locals.iter().rev().find(|(local, _)| **local == *name).filter(|_| !global);
         let variable = local.map(|(_, ty)| ty).or_else(|| self.env.variables.get(name));

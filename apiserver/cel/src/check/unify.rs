@@ -1,14 +1,14 @@
-//! Which types fit which, and what that says of types that are to be found out.
+//! Unification: checks whether types fit each other, and infers type parameters from that.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::types::Type;
 
-/// What is known of type parameters by now.
+/// The types that are inferred for type parameters so far.
 #[derive(Default)]
 pub(super) struct Unifier {
     known: BTreeMap<u32, Type>,
-    /// What `known` had before each change.
+    /// The entry that `known` had before each change.
     log: Vec<(u32, Option<Type>)>,
     fresh: u32,
 }

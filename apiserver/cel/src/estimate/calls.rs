@@ -1,5 +1,5 @@
-//! What calls may cost, from the sizes of their arguments. Clusters have to agree on it: an expression that one takes, the
-//! others take as well.
+//! The estimated costs of calls, from the sizes of their arguments. Clusters have to agree on the estimates: an
+//! expression that one cluster accepts, the others accept as well.
 
 use super::{Found, Range};
 use crate::{

@@ -1,4 +1,4 @@
-//! What an expression may cost at most, from the bounds that the schema sets on lists, maps and strings.
+//! The highest possible cost of an expression, from the bounds that the schema sets on lists, maps and strings.
 
 mod calls;
 mod range;
@@ -22,7 +22,7 @@ pub(crate) fn cost_max(checked: &Checked, schema: &Schema) -> u64 {
     estimate.of(&checked.tree.root).cost.max
 }
 
-/// What is known of a part of the expression.
+/// The estimate for a part of the expression.
 #[derive(Clone)]
 struct Found<'s> {
     cost: Range,
@@ -65,7 +65,7 @@ impl<'s> Place<'s> {
         }
     }
 
-    /// What a list or a map of this place has in it.
+    /// The place of the items of a list, or of the values of a map, at this place.
     fn inner(self) -> Self {
         match self {
             Self::At(Schema { shape: Shape::List { items, .. }, .. }) => Self::At(items),
@@ -173,7 +173,7 @@ impl<'s> Estimate<'s> {
             }
             Kind::Fold(fold) => self.fold(fold, &mut found),
         }
-        // What the schema says of a place is better than what follows from a loop over it.
+        // The size that the schema gives for a place is better than the size that follows from a loop over it.
         let from_loop = if matches!(expr.kind, Kind::Ident(_)) { found.size.take() } else { None };
         let scalar = is_scalar(&found.ty).then(|| Range::fixed(1));
         found.size = found.size.or(known).or(found.place.and_then(Place::size)).or(scalar).or(from_loop);

@@ -6,7 +6,7 @@ use super::{text, texts, Function};
 use crate::value::{Error, Outcome, Value};
 use keelstone_machinery::validation::{dns1123_label, dns1123_subdomain};
 
-/// What may be asked of the server's authorization.
+/// The server's authorization, as expressions may ask it.
 pub trait Authorizer: Send + Sync {
     fn check(&self, question: &Question) -> Decision;
 }

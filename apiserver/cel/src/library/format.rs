@@ -12,7 +12,7 @@ pub struct Format {
     pub(crate) name: &'static str,
     /// How long a regular expression for it would be; costs are counted so.
     pub(crate) regex_chars: u64,
-    /// What is wrong with a text.
+    /// Lists the faults of a text.
     check: fn(&str) -> Vec<String>,
 }
 

@@ -12,7 +12,7 @@ pub(super) fn find(name: &str) -> Option<Function> {
     (name == "format").then_some(format)
 }
 
-/// What follows a `%`: its letter, and the digits after the point.
+/// The clause that follows a `%`: its letter, and the digits after the point.
 #[derive(Clone, Copy)]
 struct Clause {
     letter: char,
@@ -30,10 +30,10 @@ fn format<'a>(args: &[Value<'a>]) -> Outcome<'a> {
     written.map(|(text, _)| Value::from(text)).map_err(Error::new)
 }
 
-/// Checks a format with the types of what goes into it.
+/// Checks a format against the types of its arguments.
 ///
 /// # Errors
-/// What is wrong, and with which of the arguments.
+/// The index of the argument at fault, if there is one, and the message.
 pub(crate) fn check(format: &str, types: &[&Type]) -> Result<(), (Option<usize>, String)> {
     let mut wrong = None;
     let checked = expand(format, types.len(), |index, clause| {

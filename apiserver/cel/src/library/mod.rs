@@ -1,4 +1,5 @@
-//! What functions do, one file for each of Kubernetes' libraries. Which arguments they take is in `check/functions.txt`.
+//! The implementations of functions, one file for each of Kubernetes' libraries. Their signatures are in
+//! `check/functions.txt`.
 
 pub(crate) mod authorizer;
 pub(crate) mod format;

@@ -16,7 +16,7 @@ pub fn validate(spec: &Json, causes: &mut Causes) {
     each(&Scope::of(spec), spec, &mut |at, source, error| causes.invalid(&at, source, &error));
 }
 
-/// What is wrong with a policy's expressions if its objects and parameters are of these types: the places and the faults.
+/// The faults of a policy's expressions, each with its path, if its objects and parameters are of these types.
 pub fn type_faults(spec: &Json, object: Type, params: Option<Type>) -> Vec<(String, String)> {
     let mut out = Vec::new();
     let scope = Scope { object, params };

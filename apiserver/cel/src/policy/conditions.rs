@@ -35,11 +35,11 @@ impl Conditions {
         Self(conditions.iter().map(condition).collect())
     }
 
-    /// True if all conditions hold for a request. `request` is an AdmissionRequest without objects; objects that there are not
-    /// are null.
+    /// True if all conditions hold for a request. `request` is an AdmissionRequest without objects; absent objects are
+    /// null.
     ///
     /// # Errors
-    /// Those of the evaluation, unless another condition does not hold.
+    /// The errors of the evaluation, unless another condition does not hold.
     pub fn matches(
         &self,
         object: &Json,

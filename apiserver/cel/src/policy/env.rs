@@ -10,11 +10,11 @@ use crate::{
     types::{Struct, Type},
 };
 
-/// What differs between expressions.
+/// The types that differ between expressions.
 #[derive(Clone)]
 pub(super) struct Scope {
     pub object: Type,
-    /// Of a policy with a `paramKind`.
+    /// The type of the parameters, for a policy with a `paramKind`.
     pub params: Option<Type>,
 }
 
@@ -23,7 +23,7 @@ impl Scope {
         Self { object: Type::Dyn, params: spec["paramKind"].is_object().then_some(Type::Dyn) }
     }
 
-    /// `variables`: the types of those that are declared by now.
+    /// `variables`: the types of the variables that are declared so far.
     pub fn env(&self, variables: &BTreeMap<String, Type>) -> Env {
         let check = |name: &str| Type::Struct(Struct::new(format!("kubernetes.authorization.{name}"), BTreeMap::new()));
         let env = Env::default()
@@ -95,12 +95,12 @@ fn namespace() -> Type {
     )
 }
 
-/// What an expression of a JSON patch evaluates to.
+/// The type that an expression of a JSON patch evaluates to.
 pub(super) fn json_patch() -> Type {
     Type::list(Type::Struct(Struct::open("JSONPatch")))
 }
 
-/// What an applied configuration evaluates to.
+/// The type that an applied configuration evaluates to.
 pub(super) fn configuration() -> Type {
     Type::Struct(Struct::open("Object"))
 }

@@ -7,7 +7,7 @@ use crate::{
     value::Value,
 };
 
-/// What one validation says.
+/// The result of one validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Judgement {
     Fine,
@@ -57,12 +57,12 @@ impl Policy {
     /// True if the policy's conditions hold.
     ///
     /// # Errors
-    /// Those of the evaluation.
+    /// The errors of the evaluation.
     pub fn applies(&self, subject: &Subject) -> Result<bool, String> {
         self.conditions.hold(subject)
     }
 
-    /// What each validation says of the request.
+    /// The result of each validation for the request.
     ///
     /// # Errors
     /// If all of them cost too much.
@@ -71,10 +71,10 @@ impl Policy {
         self.validations.iter().map(|validation| validation.judge(&inputs)).collect()
     }
 
-    /// What the policy notes about the request.
+    /// The audit annotations that the policy makes for the request.
     ///
     /// # Errors
-    /// If all of it costs too much.
+    /// If the annotations together cost too much.
     pub fn annotate(&self, subject: &Subject) -> Result<Vec<Annotation>, String> {
         let inputs = self.inputs(subject);
         let value = |(key, expression): &(String, Expression)| {

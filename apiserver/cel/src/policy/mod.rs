@@ -1,4 +1,5 @@
-//! What admission policies and webhooks say in expressions about a request: conditions, validations, annotations, mutations.
+//! The expressions that admission policies and webhooks evaluate for a request: conditions, validations, annotations,
+//! mutations.
 
 mod check;
 mod conditions;
@@ -22,7 +23,7 @@ use env::{compile, variable_type, Scope};
 pub use evaluate::{Annotation, Judgement};
 pub use patch::Patch;
 
-/// What expressions look at. What there is not is null.
+/// The values that expressions look at. An absent value is null.
 #[derive(Clone, Copy)]
 pub struct Subject<'a> {
     pub object: &'a Json,

@@ -1,4 +1,4 @@
-//! What a policy changes about an object.
+//! The changes that a policy makes to an object.
 
 use serde_json::{json, Value as Json};
 
@@ -18,10 +18,10 @@ pub enum Patch {
 }
 
 impl Policy {
-    /// What one of the policy's mutations changes. Each sees the object as those before have left it.
+    /// The patch that one of the policy's mutations makes. Each mutation sees the object as the earlier ones left it.
     ///
     /// # Errors
-    /// Those of the evaluation, and what its result is not.
+    /// The errors of the evaluation, or a result of the wrong type.
     pub fn patch(&self, mutation: usize, subject: &Subject) -> Result<Patch, String> {
         let (is_operations, expression) = &self.mutations[mutation];
         if let Err(error) = &expression.program {

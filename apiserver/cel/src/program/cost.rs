@@ -1,4 +1,4 @@
-//! What calls cost, from their arguments: it is known before the work is done.
+//! The costs of calls, from their arguments: a cost is known before the work is done.
 
 use crate::{
     constants::RANGE_ITEMS_MAX,
@@ -12,7 +12,7 @@ pub(crate) const TEXT: f64 = 0.1;
 pub(crate) const REGEX: f64 = 0.25;
 /// Asking the authorizer: an expression may do it twice.
 pub(crate) const AUTHORIZATION: u64 = 350_000;
-/// What an allocating call on a list costs beside its items.
+/// The cost of an allocating call on a list, beside the cost of its items.
 const LIST: u64 = 11;
 
 /// The rule for a function's costs. Some depend on its form, which is known only if the types of the arguments are.

@@ -28,14 +28,14 @@ impl<'a> Inputs<'a> {
         self
     }
 
-    /// Adds `variables.name`. Its expression may use those that were added before.
+    /// Adds `variables.name`. Its expression may use the variables that were added before.
     #[must_use]
     pub fn with_variable(mut self, name: &'a str, program: &'a Result<Program, String>) -> Self {
         self.lazy.push(Lazy { name, program, value: OnceCell::new() });
         self
     }
 
-    /// The cost of all that was evaluated with these values.
+    /// The cost of all evaluations with these values.
     pub fn spent(&self) -> u64 {
         self.spent.get()
     }

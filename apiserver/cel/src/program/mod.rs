@@ -28,7 +28,7 @@ impl Program {
     /// Reads an expression and checks its types.
     ///
     /// # Errors
-    /// All that is wrong with it.
+    /// All faults of the expression.
     pub fn compile(env: &Env, source: &str) -> Result<Self, Issues> {
         check(env, source).map(|checked| Self::of(&checked))
     }

@@ -53,7 +53,7 @@ pub(super) enum Node {
     Fold(Box<Fold>),
 }
 
-/// What is asked of a field or an item.
+/// The kind of access to a field or an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Value,

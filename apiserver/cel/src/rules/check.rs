@@ -24,7 +24,8 @@ struct Pair<'a> {
     schema: Option<&'a Schema>,
 }
 
-/// What an update may have left as it was: the value itself, or if that has no counterpart, what it is part of.
+/// The value that an update may have left unchanged: the value itself or, if that has no old counterpart, the value
+/// that contains it.
 #[derive(Clone, Copy, Default)]
 struct Origin<'a> {
     own: Option<Pair<'a>>,
@@ -99,7 +100,8 @@ impl State {
             let schema = schema.and_then(|schema| schema.field(name));
             let old = old.and_then(|old| old.get(name));
             let pair = old.map(|old| Pair { new: value, old, schema });
-            // What is not the user's own is no reason to be lenient.
+            // The root's `apiVersion` and `kind` are not the user's own data, so leaving them unchanged excuses no
+            // failed rule.
             let is_type = origin.parent.is_none() && (name == "apiVersion" || name == "kind");
             let origin = if is_type { Origin::default() } else { origin.part(pair) };
             if let Some(place) = &place.values {

@@ -21,11 +21,11 @@ pub struct Rules {
     root: Option<Place>,
 }
 
-/// What the rules say of an object.
+/// The errors and warnings that the rules find in an object.
 #[derive(Debug, Default)]
 pub struct Found {
     pub causes: Causes,
-    /// Of rules that fail for what an update leaves as it was: the update goes through.
+    /// The warnings of rules that fail for values that an update leaves unchanged: the update goes through.
     pub warnings: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ struct Rule {
     /// The old value may be missing.
     is_old_optional: bool,
     message_program: Option<Program>,
-    /// What errors call the rule: its message or its text.
+    /// The name of the rule in errors: its message or its text.
     name: String,
     has_message: bool,
     reason: Option<String>,
@@ -78,8 +78,8 @@ impl Rules {
         }
     }
 
-    /// What is wrong with the rules of a schema that is being written. `at` is the path of the schema, which is valid but for
-    /// them.
+    /// Adds the faults of the rules of a schema that is being written. `at` is the path of the schema, which is valid
+    /// but for its rules.
     pub fn validate(schema: &Json, at: &Path, causes: &mut Causes) {
         validate::validate(schema, at, causes);
     }

@@ -17,7 +17,7 @@ const BLAMED_MAX: usize = 4;
 pub(super) fn validate(schema: &Json, at: &Path, causes: &mut Causes) {
     let faults = causes.len();
     each(schema, at, &mut |schema, at| texts(schema, at, causes));
-    // What types say of rules with such faults would not help anybody.
+    // Type errors of rules that have such faults would not help anybody.
     if causes.len() > faults {
         return;
     }

@@ -69,7 +69,7 @@ pub(crate) struct Field {
     pub optional: bool,
 }
 
-/// What macros such as `all` and `map` become.
+/// The loop that macros such as `all` and `map` expand to.
 #[derive(Clone, Debug)]
 pub(crate) struct Fold {
     pub range: Expr,

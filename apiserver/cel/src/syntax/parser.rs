@@ -38,7 +38,7 @@ const EXPECTED: &str = "{'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', 
 /// From the loosest to the tightest; `&&` and `||` are looser than all.
 const BINARY: [&[&str]; 3] = [&["<", "<=", ">=", ">", "==", "!=", "in"], &["+", "-"], &["*", "/", "%"]];
 
-/// What stands in brackets takes more of the stack than another link of a chain.
+/// An expression in brackets takes more of the stack than another link of a chain.
 const BRACKET_LEVELS: u32 = 2;
 
 type Parsed<T> = Result<T, Fault>;

@@ -50,7 +50,7 @@ impl<'a> List<'a> {
         }
     }
 
-    /// What tells an item from others in a list of this style.
+    /// The key that tells an item from the others in a list of this style.
     fn identity(style: &ListStyle, item: &Value) -> String {
         match style {
             ListStyle::Map(keys) => {

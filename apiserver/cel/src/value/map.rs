@@ -131,7 +131,7 @@ impl<'a> Map<'a> {
         }
     }
 
-    /// True if the key is one of those that [`Map::keys`] gives.
+    /// True if the key is among the keys that [`Map::keys`] gives.
     pub(crate) fn has(&self, key: &Value) -> bool {
         match self {
             Self::Domains(map) => Key::of(key).is_some_and(|key| map.contains_key(&key)),

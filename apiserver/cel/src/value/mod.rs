@@ -1,4 +1,4 @@
-//! What expressions work on. Parts of objects are looked at where they are and never copied.
+//! The values that expressions work on. Parts of objects are looked at where they are and never copied.
 
 mod compare;
 mod json;
@@ -164,7 +164,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// What costs depend on: characters, bytes, items; 1 for all else.
+    /// The size that costs depend on: characters, bytes, items; 1 for all other values.
     pub(crate) fn size(&self) -> u64 {
         let size = match self {
             Self::Text(text) => text.chars().count(),

@@ -7,7 +7,7 @@ use crate::library::{numbers::shown_double, time};
 use keelstone_machinery::field::quoted;
 
 impl Value<'_> {
-    /// What `string(x)` gives; `None` for types without such a form.
+    /// The text that `string(x)` gives; `None` for types without such a form.
     pub(crate) fn to_text(&self) -> Option<String> {
         Some(match self {
             Self::Bool(value) => value.to_string(),

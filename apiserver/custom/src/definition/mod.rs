@@ -54,7 +54,7 @@ pub fn default(definition: &mut Value) {
     }
 }
 
-/// Adds the version in which objects are stored from now on to those that were.
+/// Adds the current storage version to the versions in which objects have been stored.
 pub fn note_stored_version(definition: &mut Value) {
     let storage = items(&definition["spec"], "versions").find(|version| version["storage"] == true);
     let Some(name) = storage.map(|version| version["name"].clone()) else { return };
@@ -68,7 +68,7 @@ pub fn note_stored_version(definition: &mut Value) {
     definition["status"]["storedVersions"] = stored.into();
 }
 
-/// Errors of a definition, beside those of its metadata.
+/// Errors of a definition, beside the errors of its metadata.
 pub fn check(definition: &Value, causes: &mut Causes) {
     let spec = &definition["spec"];
     let wanted = format!("{}.{}", text(&spec["names"], "plural"), text(spec, "group"));
@@ -99,7 +99,7 @@ pub fn check_status(definition: &Value, causes: &mut Causes) {
     check_names(&definition["status"]["acceptedNames"], &Path::from("status.acceptedNames"), causes);
 }
 
-/// Errors of a change from `old` to `new`, beside those of `new` itself.
+/// Errors of a change from `old` to `new`, beside the errors of `new` itself.
 pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     let mut fixed = vec!["/spec/group", "/spec/names/plural"];
     if condition(old, "Established").is_some_and(|established| established["status"] == "True") {

@@ -1,4 +1,4 @@
-//! What a schema may say, beyond being structural.
+//! The rules that a schema must follow, beyond being structural.
 
 use keelstone_cel::Rules;
 use keelstone_machinery::field::{Causes, Path};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{default_values, items, structure, text};
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
-/// What else than fields the root may have beside the subresource `status`.
+/// The keywords that the root of a schema may have if the subresource `status` is on.
 const AT_ROOT: [&str; 22] = [
     "description",
     "type",
@@ -87,7 +87,7 @@ fn check_part(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
     check_below(schema, place, at, causes);
 }
 
-/// What is not supported, or not here.
+/// Refuses keywords that are not supported, or not allowed at this place.
 fn check_words(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
     let kind = text(schema, "type");
     if kind == "null" {

@@ -87,7 +87,7 @@ fn invariants(schema: &Value, level: Level, at: &Path, causes: &mut Causes) {
     }
 }
 
-/// What may be said of apiVersion, kind and metadata.
+/// Checks the schemas that are given for apiVersion, kind and metadata.
 fn meta_fields(schema: &Value, level: Level, embedded: bool, at: &Path, causes: &mut Causes) {
     let is_object = level == Level::Root || embedded;
     for (name, kind) in [("kind", "string"), ("apiVersion", "string"), ("metadata", "object")] {
@@ -170,8 +170,8 @@ fn nested(schema: &Value, skip_any: bool, at: &Path, causes: &mut Causes) {
     }
 }
 
-/// What is named within `allOf` and its like at the root must be declared outside of them. `schema` is what stands at `at`, `checks` what
-/// is asked of it at `from`.
+/// A field that is named within `allOf` and its like at the root must be declared outside of them. `schema` is the
+/// schema at `at`, and `checks` are the checks that `from` sets for it.
 fn complete(checks: &Value, schema: &Value, at: &Path, from: &Path, causes: &mut Causes) {
     let mut below = |part: &Value, from: Path| complete_nested(part, schema, at, &from, causes);
     if checks["not"].is_object() {

@@ -1,4 +1,4 @@
-//! What is said of a definition that is accepted: parts of its schemas that have no effect.
+//! The warnings for a definition that is accepted: parts of its schemas that have no effect.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ const ONE: [&str; 4] = ["additionalItems", "additionalProperties", "items", "not
 const SEVERAL: [&str; 4] = ["allOf", "anyOf", "items", "oneOf"];
 const NAMED: [&str; 4] = ["definitions", "dependencies", "patternProperties", "properties"];
 
-/// The warnings of a definition, without those of what was there before.
+/// The warnings of a definition, without the warnings that the old definition had already.
 pub fn warnings(new: &Value, old: Option<&Value>) -> Vec<String> {
     let known = old.map(all).unwrap_or_default();
     all(new).into_iter().filter(|text| !known.contains(text)).collect()

@@ -1,4 +1,4 @@
-//! `metadata.managedFields`: who owns which fields.
+//! `metadata.managedFields`: the managers and the fields that each owns.
 
 use std::sync::LazyLock;
 
@@ -88,8 +88,8 @@ pub fn read(object: &Value) -> Option<Vec<Entry>> {
     meta::managed_fields(object).iter().map(Entry::from_value).collect()
 }
 
-/// Reads the stored entries that a write changes: the writer's own, and those that own one of the `changed` paths. The others
-/// are returned unread, as they are about half of an object.
+/// Reads the stored entries that a write changes: the writer's own, and the entries that own one of the `changed`
+/// paths. The others are returned unread, as they are about half of an object.
 pub fn read_concerned(stored: Vec<Value>, writer: &Entry, changed: [&FieldSet; 2]) -> (Vec<Entry>, Vec<Value>) {
     let may_be_merged = stored.len() >= UPDATE_MANAGERS_MAX;
     let (concerned, others): (Vec<Value>, Vec<Value>) = stored.into_iter().partition(|entry| {
@@ -121,7 +121,7 @@ pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, mut list: Vec<V
     meta::set(object, "managedFields", if list.is_empty() { Value::Null } else { Value::Array(list) });
 }
 
-/// What no manager can own.
+/// The fields that no manager can own.
 static FIXED: LazyLock<FieldSet> = LazyLock::new(|| {
     let mut fixed = FieldSet::default();
     for name in ["apiVersion", "kind", "metadata"] {

@@ -1,4 +1,4 @@
-//! Who owns a number of replicas. It is one field of two objects, the workload and its Scale, and has its owners in the
+//! The owners of a replica count. It is one field of two objects, the workload and its Scale, and has its owners in the
 //! workload's managedFields.
 
 use serde_json::{json, Value};

@@ -109,7 +109,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// What tells an item of this list from others.
+    /// The element that tells an item of this list from the others.
     ///
     /// # Errors
     /// The text for a missing key.
@@ -134,7 +134,7 @@ impl<'a> Node<'a> {
         Ok(Element::Key(canonical(&Value::Object(keys))))
     }
 
-    /// What more than one item of a list is told apart by: such items are owned as one.
+    /// The elements that identify more than one item of a list: such items are owned as one.
     fn repeated(self, list: &[Value]) -> BTreeSet<Element> {
         if list.len() < 2 {
             return BTreeSet::new();
@@ -144,7 +144,7 @@ impl<'a> Node<'a> {
         elements.filter(|element| !seen.insert(element.clone())).collect()
     }
 
-    /// The items of a list by what tells them apart; of equal ones the first.
+    /// The items of a list by the element that identifies them; of equal ones the first.
     fn items(self, list: &[Value]) -> Vec<(Element, &Value)> {
         let element = |(index, item)| (self.element(index, item).unwrap_or(Element::Index(index)), item);
         let mut out: Vec<(Element, &Value)> = list.iter().enumerate().map(element).collect();
@@ -252,7 +252,7 @@ fn merge_lists(node: Node, live: &[Value], config: &[Value]) -> Vec<Value> {
     }
 }
 
-/// What differs between two states of an object.
+/// The fields that differ between two states of an object.
 #[derive(Debug, Default, PartialEq)]
 pub struct Comparison {
     pub added: FieldSet,

@@ -12,7 +12,7 @@ use crate::{meta, status::ApiResult};
 /// The number of a list's last field, `items`.
 const ITEMS: u32 = 2;
 
-/// What the tags and lengths around an object take at most, in bytes.
+/// The most bytes that the tags and lengths around an object take.
 const FRAME_BYTES: usize = 32;
 
 /// A list in its envelope. `list` is the list without its items, which are in envelopes of their own.

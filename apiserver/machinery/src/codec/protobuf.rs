@@ -322,10 +322,10 @@ fn envelope(gvk: &GroupVersionKind, raw: &[u8]) -> Vec<u8> {
     [&envelope_begin(gvk, raw.len()), raw, ENVELOPE_END].concat()
 }
 
-/// What follows the message: the fields 3 and 4, both empty.
+/// The bytes that follow the message: the fields 3 and 4, both empty.
 pub(super) const ENVELOPE_END: &[u8] = b"\x1a\x00\x22\x00";
 
-/// What stands before a message of this length.
+/// The bytes that precede a message of this length.
 pub(super) fn envelope_begin(gvk: &GroupVersionKind, length: usize) -> Vec<u8> {
     let mut type_meta = Vec::new();
     put_bytes(&mut type_meta, 1, gvk.api_version().as_bytes());
@@ -418,7 +418,7 @@ impl Encoder {
     fn submessage(&self, shape: &Shape, value: &Value, out: &mut Vec<u8>) -> Option<ApiResult<()>> {
         match shape {
             Shape::Time | Shape::MicroTime => {
-                // One that cannot be read is as good as not set: older versions let such in.
+                // A time that cannot be read counts as not set: older versions accepted such times.
                 if let Some((seconds, nanoseconds)) = meta::parse_rfc3339(value.as_str()?) {
                     put_int(out, 1, seconds);
                     put_int(out, 2, if *shape == Shape::MicroTime { i64::from(nanoseconds) } else { 0 });

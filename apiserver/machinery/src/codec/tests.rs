@@ -79,7 +79,7 @@ fn kinds_must_match() {
 
 #[test]
 fn a_known_message() {
-    // What a Go client sends for a Namespace: every string that is no pointer, also the empty ones.
+    // The bytes that a Go client sends for a Namespace: every string that is no pointer, also the empty ones.
     let mut message = b"k8s\0\x0a\x0f\x0a\x02v1\x12\x09Namespace\x12".to_vec();
     let raw = b"\x0a\x14\x0a\x04demo\x12\x00\x1a\x00\"\x00*\x002\x008\x00B\x00\x12\x00\x1a\x02\x0a\x00";
     message.push(raw.len() as u8);

@@ -11,8 +11,8 @@ const UNSET_UNIX_S: i64 = -62_135_596_800;
 /// The text in which a `Time` or `MicroTime` is kept; empty for one that is not set.
 ///
 /// # Errors
-/// What is wrong with the text. A time that its zone moves out of the years that RFC 3339 can write is refused, too:
-/// no client could read it back.
+/// The fault in the text. A time that its zone moves out of the years that RFC 3339 can write is refused, too: no
+/// client could read it back.
 pub fn canonical(text: &str, micro: bool) -> Result<String, String> {
     let Some((unix_s, micros)) = read(text, micro).filter(|(unix_s, _)| is_writable(*unix_s)) else {
         let layout = if micro { "2006-01-02T15:04:05.000000Z07:00" } else { "2006-01-02T15:04:05Z07:00" };

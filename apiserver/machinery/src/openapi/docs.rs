@@ -1,4 +1,4 @@
-//! What types and fields mean, from the schemas that the API's Rust types carry.
+//! The descriptions of types and fields, from the schemas that the API's Rust types carry.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::schemas::Version;
 use super::{gnostic, info, parts, v3_path, Described};
 
-/// What a group version brings into the document.
+/// The paths and definitions that a group version brings into the document.
 #[derive(Debug, PartialEq, Eq)]
 pub struct V2Part {
     paths: String,
@@ -28,7 +28,7 @@ impl V2Part {
         Self { paths: entries(&paths).join(","), definitions: names.zip(entries(&definitions)).collect() }
     }
 
-    /// What the document of another API server says of a group version: its paths, and the definitions that they need.
+    /// A group version's part of another API server's document: its paths, and the definitions that they need.
     pub fn of_other(document: &Value, group: &str, version: &str) -> Self {
         let root = format!("/{}", v3_path(group, version));
         let is_meant =

@@ -11,7 +11,7 @@ use crate::resource_info::ResourceInfo;
 use super::docs::{self, TypeDocs};
 use super::SELECTABLE_FIELDS;
 
-/// Which of the two documents a definition is for; they refer to types and describe references differently.
+/// The version of the document that a definition is for; the two refer to types and describe references differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
     V2,
@@ -27,7 +27,7 @@ const QUANTITY: &str = "io.k8s.apimachinery.pkg.api.resource.Quantity";
 const INT_OR_STRING: &str = "io.k8s.apimachinery.pkg.util.intstr.IntOrString";
 const RAW: &str = "io.k8s.apimachinery.pkg.runtime.RawExtension";
 
-/// What each kind has, and the words for it where nothing else describes it.
+/// The fields that each kind has, and their descriptions for the case that nothing else describes them.
 const TYPE_META: [(&str, &str); 2] = [
     ("apiVersion", "Group and version of the schema that this object follows, as group/version."),
     ("kind", "The kind of this object, in CamelCase. It cannot be changed."),

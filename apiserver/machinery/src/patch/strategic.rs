@@ -32,7 +32,7 @@ pub fn strategic_merge_patch(gvk: &GroupVersionKind, document: &Value, patch: &V
     Ok(Value::Object(out))
 }
 
-/// What is known of a map's entries.
+/// The schema of a map's entries, as far as it is known.
 #[derive(Clone, Copy)]
 enum Schema<'a> {
     Struct(&'a TypeFacts),
@@ -154,8 +154,8 @@ impl Merger {
         Ok(())
     }
 
-    /// Items that are to go go first; of the others, those that are there already are changed, and new ones come
-    /// last until the list is ordered. Gives where those stood that were there and stay.
+    /// Deletes items first. Then the patch's other items change the items that exist already, and new items come last
+    /// until the list is ordered. Returns the positions of the items that were there and stay.
     fn list(
         &self,
         list: &mut Vec<Value>,
@@ -221,8 +221,7 @@ fn retain_keys(original: &mut Map<String, Value>, patch: &Map<String, Value>, ke
     Ok(())
 }
 
-/// What of a patch's value becomes content where nothing was before: no directives, no nulls. `None` for a
-/// deletion.
+/// The content that a patch's value makes where no value was before: no directives, no nulls. `None` for a deletion.
 fn clean(value: &Value) -> Option<Value> {
     match value {
         Value::Object(map) if map.get(DIRECTIVE).is_some_and(|d| d == "delete") => None,
@@ -245,7 +244,7 @@ fn clean_list(items: &[Value]) -> Vec<Value> {
     items.iter().filter(|item| !only_directive(item)).filter_map(clean).collect()
 }
 
-/// What tells an item from others: its merge key's value, or itself.
+/// The key that tells an item from the others: its merge key's value, or the item itself.
 fn identity(item: &Value, field: &FieldFacts) -> String {
     match &field.merge_key {
         Some(key) if item.is_object() => item.get(key).unwrap_or(&Value::Null).to_string(),
@@ -365,7 +364,7 @@ mod tests {
         .is_err());
     }
 
-    /// The right answers are those of the reference's own library.
+    /// The expected answers come from the reference's own library.
     #[test]
     fn items_come_in_the_order_of_the_patch() {
         let names = |patch: Value| -> String {

@@ -1,4 +1,4 @@
-//! What policies of both kinds have in common, and their bindings.
+//! The rules that policies of both kinds share, and their bindings.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What webhooks of both kinds have in common.
+//! The rules that webhooks of both kinds share.
 
 use std::collections::BTreeSet;
 

@@ -40,7 +40,7 @@ pub static API_SERVICES: Kind = Kind {
             default_if_absent(service, "port", WEBHOOK_PORT_DEFAULT);
         }
     },
-    // What this server serves itself is there at once.
+    // An API that this server serves itself is available at once.
     prepare: |context, object| {
         if !has(object, "spec.service") {
             let available = json!({

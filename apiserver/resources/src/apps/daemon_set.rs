@@ -91,7 +91,7 @@ fn set_template_generation(object: &mut Value, generation: i64) {
 }
 
 fn default(object: &mut Value) {
-    // It belongs to who creates the set, as if they had sent it.
+    // The annotation belongs to the client that creates the set, as if the client had sent it.
     if at(object, "metadata.annotations").get(TEMPLATE_GENERATION).is_none() {
         set_template_generation(object, 0);
     }

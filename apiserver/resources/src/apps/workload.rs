@@ -1,4 +1,4 @@
-//! What workloads share: a selector, a pod template, and their rows' cells.
+//! The parts that workloads share: a selector, a pod template, and their rows' cells.
 
 use keelstone_machinery::field::Causes;
 use keelstone_machinery::selector::LabelSelector;

@@ -1,4 +1,4 @@
-//! What an autoscaler measures: its rules, and how `kubectl get` shows it.
+//! The metrics of an autoscaler: their rules, and how `kubectl get` shows them.
 
 use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;

@@ -263,7 +263,7 @@ fn put(object: &mut Value, part: &str, field: &str, value: Value) {
     }
 }
 
-/// What an annotation holds, in the form of v2; `None` if it is not what it should be.
+/// The value that an annotation holds, in the form of v2; `None` if it is absent or malformed.
 fn kept(object: &Value, name: &str, part: &str, field: &str) -> Option<Value> {
     let annotation = at(object, "metadata.annotations").get(format!("{ANNOTATIONS}{name}"))?.as_str()?;
     let value: Value = serde_json::from_str(annotation).ok()?;

@@ -102,7 +102,7 @@ fn check(object: &Value, causes: &mut Causes) {
     check::one_of(causes, "spec.concurrencyPolicy", policy, &["Allow", "Forbid", "Replace"]);
     let path = "spec.jobTemplate.spec";
     let mut spec = at(object, path).clone();
-    // What is not given gets its default when a job is made.
+    // A field that is not given gets its default when a job is made.
     job_spec::default(&mut spec);
     job_spec::check(&spec, path, causes);
     if has(&spec, "selector") {

@@ -1,4 +1,4 @@
-//! What a job makes of pods that failed, by exit code or condition.
+//! A job's policy for pods that failed, by exit code or condition.
 
 use std::collections::BTreeSet;
 

@@ -131,7 +131,7 @@ fn check(object: &Value, causes: &mut Causes) {
     }
 }
 
-/// Labels and a selector that a client gave beforehand must be those that the job needs.
+/// Labels and a selector that a client gave beforehand must match the labels and selector that the job needs.
 fn check_labels(object: &Value, causes: &mut Causes) {
     let labels = at(object, "spec.template.metadata.labels");
     let mut needed = json!({"metadata": {"labels": {}}});

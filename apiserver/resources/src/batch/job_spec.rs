@@ -126,7 +126,7 @@ fn check_indexed(spec: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// What an update may change: all but what the job's pods were made from.
+/// Checks an update: it may change all fields except the fields that the job's pods were made from.
 pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     for field in FIXED {
         equal::immutable(causes, &job::INFO, &format!("spec.{field}"), new, old);

@@ -1,4 +1,4 @@
-//! What the controller of a job may write: counters that only grow, and an end that is told once.
+//! The status that the controller of a job may write: counters that only grow, and an end that is reported once.
 
 use std::collections::BTreeSet;
 

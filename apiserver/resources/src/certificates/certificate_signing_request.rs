@@ -40,7 +40,7 @@ static COLUMNS: &[Column] = &[
 
 const LEGACY_SIGNER: &str = "kubernetes.io/legacy-unknown";
 const EXPIRATION_S_MIN: i64 = 600;
-/// Who asks, as the server knows it.
+/// The fields that identify the requesting user, as the server knows that user.
 const USER_FIELDS: [&str; 4] = ["extra", "groups", "uid", "username"];
 const APPROVAL: [&str; 2] = ["Approved", "Denied"];
 /// Conditions that are true for ever once they are there.
@@ -115,7 +115,7 @@ fn prepare_update(context: &WriteContext, new: &mut Value, old: &Value) {
     }
 }
 
-/// Who writes the certificate may leave out details of the decision.
+/// Keeps the old approval conditions: the client that writes the certificate may leave out details of the decision.
 fn keep_approval(new: &mut Value, old: &Value) {
     for kind in APPROVAL {
         let before = conditions(old, kind);

@@ -39,7 +39,7 @@ const UID_BYTES_MAX: usize = 128;
 const REQUEST_BYTES_MAX: usize = 10 * 1024;
 const EXPIRATION_S_MIN: i64 = 3600;
 const EXPIRATION_S_DEFAULT: i64 = 24 * 3600;
-/// What can become of a request, once.
+/// The possible outcomes of a request; it gets only one, once.
 const OUTCOMES: [&str; 3] = ["Denied", "Failed", "Issued"];
 const RSA_BITS: [usize; 2] = [3072, 4096];
 

@@ -43,7 +43,8 @@ pub fn check_name(causes: &mut Causes, path: &str, name: &str) {
     }
 }
 
-/// The longest life of a pod's certificate from this signer, in seconds: those of Kubernetes itself are short.
+/// The longest life of a pod's certificate from this signer, in seconds: the certificates of Kubernetes' own signers
+/// are short-lived.
 pub fn pod_certificate_s_max(name: &str) -> i64 {
     let domain = name.split('/').next().unwrap_or_default();
     let is_kubernetes = domain == "kubernetes.io" || domain.ends_with(".kubernetes.io");
@@ -54,7 +55,7 @@ pub fn pod_certificate_s_max(name: &str) -> i64 {
     }
 }
 
-/// What is wrong with the name of a ClusterTrustBundle of this signer, or of none if it is empty.
+/// The faults in the name of a ClusterTrustBundle of this signer, or of a bundle without signer if `signer` is empty.
 pub fn bundle_name(name: &str, signer: &str) -> Vec<String> {
     if signer.is_empty() {
         if name.contains(':') {
@@ -71,7 +72,7 @@ pub fn bundle_name(name: &str, signer: &str) -> Vec<String> {
     }
 }
 
-/// What a pod tells the signer of its certificate.
+/// Checks the annotations that a pod passes to the signer of its certificate.
 pub fn check_annotations(causes: &mut Causes, path: &str, object: &Value, field: &str) {
     let mut bytes = 0;
     for (key, value) in entries(object, field) {

@@ -66,7 +66,7 @@ impl Resource for ConfigMaps {
     }
 }
 
-/// What `immutable: true` on a ConfigMap or Secret forbids.
+/// Refuses the changes that `immutable: true` on a ConfigMap or Secret forbids.
 pub(super) fn immutable_data(info: &ResourceInfo, new: &Value, old: &Value, fields: &[&str], causes: &mut Causes) {
     if !flag(old, "immutable") {
         return;

@@ -121,7 +121,7 @@ fn drop_data_sources(spec: &mut Value) {
     }
 }
 
-/// `dataSource` is the older form of `dataSourceRef`: who sets one gets both.
+/// `dataSource` is the older form of `dataSourceRef`: a claim that sets one gets both.
 fn join_data_sources(spec: &mut Value) {
     let (source, reference) = (at(spec, "dataSource").clone(), at(spec, "dataSourceRef").clone());
     if !source.is_null() && reference.is_null() {

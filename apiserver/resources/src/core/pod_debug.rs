@@ -17,7 +17,7 @@ pub fn spec(new: &Value, old: &Value) -> Value {
     spec
 }
 
-/// What was added once stays as it is: the node has started it.
+/// An ephemeral container that was added stays as it is: the node has started it.
 pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     if is_static(old) {
         check::forbidden(causes, FIELD, "static pods do not support ephemeral containers");

@@ -46,7 +46,7 @@ impl Restarts {
     }
 }
 
-/// What is gathered from the statuses of all containers.
+/// The summary of the statuses of all containers.
 struct Summary {
     ready: i64,
     reason: String,

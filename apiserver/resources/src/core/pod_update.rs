@@ -1,4 +1,4 @@
-//! What an update may change in a pod's specification.
+//! The changes that an update may make to a pod's specification.
 
 use keelstone_machinery::field::Causes;
 use serde_json::Value;

@@ -43,7 +43,7 @@ const OTHERS: [&str; 10] = [
     "services.nodeports",
     "services.loadbalancers",
 ];
-/// What is counted, and so a whole number.
+/// The resources that are counted, so that their amounts are whole numbers.
 pub const COUNTED: [&str; 9] = [
     PODS,
     "resourcequotas",

@@ -1,5 +1,5 @@
-//! Which address families a Service gets: `ipFamilyPolicy`, `ipFamilies` and `clusterIPs` constrain each other, and the cluster
-//! constrains all three. A cluster's first family is IPv4.
+//! The address families that a Service gets: `ipFamilyPolicy`, `ipFamilies` and `clusterIPs` constrain each other, and
+//! the cluster constrains all three. A cluster's first family is IPv4.
 
 use std::net::IpAddr;
 
@@ -96,7 +96,7 @@ fn refuse_policy(spec: &Value, why: &str, causes: &mut Causes) {
     check::invalid(causes, "spec.ipFamilyPolicy", at(spec, POLICY), why);
 }
 
-/// The families that the Service names, followed by those of its further addresses.
+/// The families that the Service names, followed by the families of its further addresses.
 fn named_families(spec: &Value, served: &[&str], causes: &mut Causes) -> Vec<Value> {
     let mut families = items(spec, FAMILIES).to_vec();
     if let Some(index) = families.iter().position(|family| family == "IPv6").filter(|_| !served.contains(&"IPv6")) {

@@ -18,7 +18,7 @@ static INFO: ResourceInfo = ResourceInfo {
     ..strategy::NAMESPACED
 };
 
-/// What the fields are called in v1, and here.
+/// The names of the fields in v1, and here.
 const NAMES: &[(&str, &str)] = &[
     ("involvedObject", "regarding"),
     ("message", "note"),
@@ -28,7 +28,7 @@ const NAMES: &[(&str, &str)] = &[
     ("lastTimestamp", "deprecatedLastTimestamp"),
     ("count", "deprecatedCount"),
 ];
-/// What an update may not change, by the names in v1.
+/// The fields that an update may not change, by their names in v1.
 const FIXED: &[&str] = &[
     "involvedObject",
     "reason",

@@ -1,4 +1,4 @@
-//! Which requests a flow schema is about.
+//! The rules by which a flow schema matches requests.
 
 use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;

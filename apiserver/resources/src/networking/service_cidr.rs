@@ -62,7 +62,7 @@ fn check(object: &Value, causes: &mut Causes) {
     }
 }
 
-/// What keeps a text from being a range in its canonical form.
+/// The fault that keeps a text from being a range in its canonical form.
 fn wrong(range: &str) -> Option<String> {
     let form = || Some("must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)".to_owned());
     let Some((address, bits)) = range.split_once('/') else { return form() };

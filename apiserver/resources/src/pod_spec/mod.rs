@@ -1,4 +1,4 @@
-//! What pods and pod templates share: defaults, validation, images, quality of service.
+//! The code that pods and pod templates share: defaults, validation, images, quality of service.
 
 pub mod app_armor;
 pub mod defaults;

@@ -8,7 +8,7 @@ use crate::json::{at, is_empty, items, text};
 /// `Guaranteed`, `Burstable` or `BestEffort`, from the cpu and memory of all containers.
 pub fn class(spec: &Value) -> &'static str {
     let (mut any, mut all_guaranteed) = (false, true);
-    // What the pod has as a whole counts alone.
+    // If the pod has requests or limits as a whole, only these count.
     let is_whole = !is_empty(spec, "resources.requests") || !is_empty(spec, "resources.limits");
     let (whole, containers) = if is_whole { (Some(spec), &[][..]) } else { (None, items(spec, "containers")) };
     let starting = if is_whole { &[][..] } else { items(spec, "initContainers") };

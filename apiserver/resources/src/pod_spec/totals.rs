@@ -1,4 +1,4 @@
-//! Amounts that a pod has for all its containers together (`spec.resources`), beside those of the containers.
+//! Amounts that a pod has for all its containers together (`spec.resources`), beside the containers' own amounts.
 
 use keelstone_machinery::amounts::{of_containers, read, Amounts};
 use keelstone_machinery::field::Causes;

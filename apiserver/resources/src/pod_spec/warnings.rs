@@ -1,4 +1,4 @@
-//! What clients are warned of in pods and pod templates: it is accepted, and surely not meant.
+//! Warnings for pods and pod templates: settings that are accepted, but surely not meant.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What RoleBindings and ClusterRoleBindings share.
+//! The rules that RoleBindings and ClusterRoleBindings share.
 
 use keelstone_machinery::field::Causes;
 use keelstone_registry::Column;
@@ -67,7 +67,7 @@ fn check_subject(subject: &Value, path: &str, namespaced: bool, causes: &mut Cau
     }
 }
 
-/// What is granted cannot change: that would change the grant for all subjects.
+/// The granted role cannot change: that would change the grant for all subjects.
 pub fn validate_update(new: &Value, old: &Value, causes: &mut Causes) {
     if !check::same(at(new, "roleRef"), at(old, "roleRef")) {
         check::invalid(causes, "roleRef", at(new, "roleRef"), "field is immutable");

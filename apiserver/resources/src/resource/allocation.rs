@@ -1,4 +1,4 @@
-//! The status of a claim: the devices that it has, who uses them, and what their drivers say of them.
+//! The status of a claim: the devices that it has, their consumers, and the status that their drivers report.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ fn allocated(object: &Value) -> BTreeSet<Id<'_>> {
     items(object, "status.allocation.devices.results").iter().map(id).collect()
 }
 
-/// What drivers said of devices goes with the devices.
+/// Drops the status that drivers reported for devices that are no longer allocated.
 pub fn forget_returned_devices(new: &mut Value, old: &Value) {
     let (before, now) = (allocated(old), allocated(new));
     let listed = items(new, "status.devices");
@@ -113,7 +113,7 @@ fn check_allocation(allocation: &Value, requests: &RequestNames<'_>, causes: &mu
         }
     }
     let (path, configs) = ("status.allocation.devices.config", items(allocation, "devices.config"));
-    // Those of the claim and of its class.
+    // The configurations of the claim and of its class.
     if claim_spec::fits(configs, 2 * claim_spec::CONFIGS_MAX, path, causes) {
         for (index, config) in configs.iter().enumerate() {
             let path = format!("{path}[{index}]");

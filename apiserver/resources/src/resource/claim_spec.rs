@@ -1,4 +1,4 @@
-//! What a claim asks for.
+//! The specification of a claim: the devices that it asks for.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ const TOLERATIONS_MAX: usize = 16;
 /// Selectors of one request or class.
 const SELECTORS_MAX: usize = 32;
 const EXPRESSION_BYTES_MAX: usize = 10 * 1024;
-/// What an expression may cost for one device, in CEL's units.
+/// The highest cost that an expression may have for one device, in CEL's units.
 const EXPRESSION_COST_MAX: u64 = 1_000_000;
 const PARAMETERS_BYTES_MAX: usize = 10 * 1024;
 /// Configurations of a claim or class.

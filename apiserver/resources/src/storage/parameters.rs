@@ -1,4 +1,4 @@
-//! What classes of storage hand to their driver.
+//! The parameters that classes of storage hand to their driver.
 
 use keelstone_machinery::field::Causes;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! What must hold for every kind in the list.
+//! The properties that must hold for every kind in the list.
 
 use std::collections::BTreeSet;
 
@@ -104,7 +104,7 @@ fn defaulting_twice_is_defaulting_once() {
     }
 }
 
-/// What defaults and strategies write is known to the schema, of the right type, and in canonical form.
+/// The fields that defaults and strategies write are known to the schema, of the right type, and in canonical form.
 #[test]
 fn the_schema_agrees_with_what_is_stored() {
     for resource in all() {

@@ -13,10 +13,10 @@ use keelstone_resources::all;
 use serde_json::{json, Map, Value};
 
 const UPSTREAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upstream");
-/// What the server gives every object; the program beside the answers has the same.
+/// The uid and creation time that the server gives every object; the Go program that wrote the answers uses the same.
 const UID: &str = "11111111-2222-3333-4444-555555555555";
 const CREATED: &str = "2010-01-01T00:00:00Z";
-/// What the answers have for the time of a request.
+/// The time of a request in the answers.
 const NOW_UNIX_S: i64 = 1_797_724_800;
 
 /// An object as it was sent and is stored, to which the next lines of the file make changes.
@@ -26,7 +26,7 @@ struct Base {
     row: Vec<Value>,
 }
 
-/// What came of a request: the object, or reason and field of each cause.
+/// The outcome of a request: the object, or reason and field of each cause.
 type Outcome = Result<Value, Vec<String>>;
 
 fn context(way: &str) -> WriteContext {
@@ -185,7 +185,7 @@ fn compare_rows(resource: &dyn Resource, object: &Value, theirs: &[Value]) -> Ve
     wrong.map(|(c, (a, b))| (format!("column {}", c.name), format!("{a}, upstream {b}"))).collect()
 }
 
-/// What a line of the file says of an object that is changed, beside what we answer.
+/// Compares the answer that a line of the file gives for a changed object with our answer.
 fn compare_change(resource: &dyn Resource, base: &Base, line: &Value) -> Vec<Difference> {
     let way = line["by"].as_str().unwrap_or("");
     let old = if way.is_empty() { &base.created } else { &base.stored };
@@ -208,7 +208,7 @@ fn compare_change(resource: &dyn Resource, base: &Base, line: &Value) -> Vec<Dif
     out
 }
 
-/// What the first line of an object says: what is stored of it, and how it is shown.
+/// Compares the first line of an object with our answers: the stored object, and how it is shown.
 fn compare_base(resource: &dyn Resource, line: &Value) -> (Base, Vec<Difference>) {
     let row = line["row"].as_array().cloned().unwrap_or_default();
     let base = Base { created: line["created"].clone(), stored: line["stored"].clone(), row };

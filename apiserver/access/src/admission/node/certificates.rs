@@ -1,4 +1,4 @@
-//! Certificates: a node asks for its own, and for those of its pods.
+//! Certificates: a node asks for its own certificates and for the certificates of its pods.
 
 use base64::{prelude::BASE64_STANDARD, Engine};
 use keelstone_machinery::{meta, status::ApiResult};

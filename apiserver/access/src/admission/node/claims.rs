@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Operation, Write};
 
-/// What a node reports in the status of a claim.
+/// The fields that a node reports in the status of a claim.
 const REPORTED: [&str; 4] = ["capacity", "conditions", "allocatedResources", "allocatedResourceStatuses"];
 
 impl Write<'_> {

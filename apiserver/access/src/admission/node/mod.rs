@@ -22,7 +22,7 @@ use crate::{authz::Authorizer, Attributes, Listed, Lister};
 
 pub(super) use taint::add_not_ready_taint;
 
-/// What a node writes.
+/// A write that a node requests.
 struct Write<'a> {
     request: &'a Request,
     /// The node that asks.

@@ -1,4 +1,4 @@
-//! What a stricter policy would say of the pods that are there already.
+//! The violations that a stricter policy would find in the pods that exist already.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! PodSecurity: what the labels `pod-security.kubernetes.io/*` of a namespace allow to its pods.
+//! PodSecurity: the limits that the labels `pod-security.kubernetes.io/*` of a namespace set for its pods.
 //!
 //! `enforce` refuses pods, `warn` tells the client and `audit` the operator; these two look at the templates of
 //! workloads, too, which are never refused. The levels are those of the Pod Security Standards.
@@ -51,7 +51,7 @@ pub const AUDIT_VIOLATIONS: &str = "pod-security.kubernetes.io/audit-violations"
 const EXEMPT: &str = "pod-security.kubernetes.io/exempt";
 const ERROR: &str = "pod-security.kubernetes.io/error";
 
-/// What the plug-in decides with.
+/// The inputs of the plug-in's decisions.
 pub(super) struct PodSecurity<'a> {
     pub config: &'a PodSecurityConfig,
     pub lister: &'a Arc<dyn Lister>,

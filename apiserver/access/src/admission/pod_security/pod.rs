@@ -1,4 +1,4 @@
-//! A pod as the checks look at it, and the words in which they say who breaks a rule.
+//! A pod as the checks look at it, and the phrases with which they name the parts of it that break a rule.
 
 use std::{collections::BTreeSet, fmt};
 

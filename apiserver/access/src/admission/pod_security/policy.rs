@@ -10,7 +10,7 @@ use super::level::{Level, Standard, Version};
 
 pub(super) const PREFIX: &str = "pod-security.kubernetes.io/";
 
-/// What is refused, what is noted in the audit log, and what is warned of.
+/// The standards by which pods are refused, noted in the audit log, and warned of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
     pub enforce: Standard,
@@ -35,7 +35,8 @@ impl Policy {
         let enforced = labels.read("enforce", &mut policy.enforce, Level::Restricted);
         labels.read("audit", &mut policy.audit, Level::Privileged);
         labels.read("warn", &mut policy.warn, Level::Privileged);
-        // Who enforces a level and says nothing of warnings is warned of templates whose pods will be refused.
+        // A namespace that enforces a level and has no `warn` label gets warnings for templates whose pods will be
+        // refused.
         if enforced && label(namespace, "warn").is_none() && policy.enforce.level > policy.warn.level {
             policy.warn.level = policy.enforce.level;
             if label(namespace, "warn-version").is_none() {

@@ -1,4 +1,4 @@
-//! Which policies are about a request, by which bindings and with which parameters.
+//! The policies that match a request, with their bindings and parameters.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(super) fn fails(policy: &Value) -> bool {
 }
 
 impl Invocation {
-    /// What tells an invocation from the others of its request.
+    /// The id that tells an invocation from the other invocations of its request.
     pub fn id(&self) -> String {
         let params = self.params.as_deref().map(|params| (meta::namespace(params), meta::name(params)));
         let (namespace, name) = params.unwrap_or_default();
@@ -56,7 +56,8 @@ fn broken(policy: &Value, binding: Option<&Value>, error: &str) -> Option<Fault>
 }
 
 impl Policies {
-    /// The policies of a kind (`validating` or `mutating`) that are about a request, and the faults of those that may be.
+    /// The policies of a kind (`validating` or `mutating`) that match a request, and the faults of the policies that
+    /// may match it.
     pub(super) async fn invocations(
         &self,
         kind: &str,

@@ -55,7 +55,7 @@ impl Policies {
     }
 }
 
-/// What all policies see of one request.
+/// The view of one request that all policies share.
 struct View<'a> {
     request: &'a Request,
     review: Value,

@@ -18,7 +18,7 @@ use crate::{
     authz::Rights,
 };
 
-/// What an object is, for those who change it.
+/// The form of an object's kind, as the policies that change the object need it.
 pub struct Form<'a> {
     pub schema: &'a Schema,
     /// Puts a changed object into the form of its kind, as if a client had sent it.

@@ -20,7 +20,7 @@ use crate::{
 /// The annotation of an audit event with the validations that failed.
 const AUDIT_FAILURES: &str = "validation.policy.admission.k8s.io/validation_failure";
 
-/// What all policies say of one request.
+/// The combined verdict of all policies on one request.
 #[derive(Default)]
 struct Verdict {
     denied: Vec<Fault>,

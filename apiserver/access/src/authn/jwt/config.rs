@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::mapping::Mapping;
 use crate::{constants::JWT_ISSUERS_MAX, document};
 
-/// Who may come in, beside those whom this cluster knows by itself.
+/// The users that are let in, beside the users that this cluster authenticates by itself.
 #[derive(Clone, Debug, Default)]
 pub struct AuthenticationConfig {
     pub anonymous: Anonymous,
@@ -137,7 +137,7 @@ impl AuthenticationConfig {
     /// Reads the file, YAML or JSON. `own_issuer` signs the tokens of service accounts; no other may have its name.
     ///
     /// # Errors
-    /// All that is wrong with it, in one text.
+    /// All faults of the file, in one message.
     pub fn parse(text: &str, own_issuer: &str) -> Result<Self, String> {
         let document = Document::deserialize(document::parse(text)?).map_err(|error| error.to_string())?;
         let (group, versions) = ("apiserver.config.k8s.io", ["v1", "v1beta1", "v1alpha1"]);

@@ -38,7 +38,7 @@ struct Trusted {
 struct Issuer {
     config: IssuerConfig,
     known: Mutex<Known>,
-    /// Held by whoever fetches the keys.
+    /// Held by the task that fetches the keys.
     fetching: tokio::sync::Mutex<()>,
 }
 
@@ -121,8 +121,8 @@ impl Issuer {
         self.known.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Fetches the keys, unless that was just tried: whoever sends a wrong token must not send the
-    /// server to the issuer each time. Keys that are known stay if the issuer does not answer.
+    /// Fetches the keys, unless that was just tried: a client that sends wrong tokens must not make the server call the
+    /// issuer each time. Keys that are known stay if the issuer does not answer.
     async fn fetched(&self, now_unix_s: i64, publisher: &dyn Publisher) -> Result<Known, String> {
         let fetching = match (self.fetching.try_lock(), self.known()) {
             (Ok(fetching), _) => fetching,

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::constants::TOKEN_BYTES_MAX;
 
-/// Those with a secret that both sides know are not among them.
+/// The accepted signature algorithms. Algorithms with a shared secret are not among them.
 const ALGORITHMS: [Algorithm; 8] = [
     Algorithm::RS256,
     Algorithm::RS384,
@@ -63,7 +63,7 @@ impl Keys {
     }
 }
 
-/// What a token says of its issuer, whoever wrote it.
+/// The issuer that a token names, unverified: anybody may have written the token.
 pub fn said_issuer(token: &str) -> Option<String> {
     if token.len() > TOKEN_BYTES_MAX {
         return None;

@@ -1,4 +1,4 @@
-//! What the claims of a token say of its user.
+//! The mapping from the claims of a token to its user.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -308,7 +308,7 @@ fn read_rule(
     Some(Rule { expression, message })
 }
 
-/// Whoever takes the mail address for a name has to say what becomes of addresses that nobody has verified.
+/// A configuration that takes the mail address as the user name must say how unverified addresses are treated.
 fn check_mail(mappings: &ClaimMappings, rules: &[ClaimRule], username: &Path, causes: &mut Causes) {
     let names = |text: &str, claim: &str| {
         text.match_indices(claim).any(|(begin, _)| {

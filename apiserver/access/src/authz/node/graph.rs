@@ -1,4 +1,4 @@
-//! Which API objects lead to which nodes: a Secret through a pod that uses it, a volume through its claim.
+//! The graph that leads from API objects to nodes: a Secret through a pod that uses it, a volume through its claim.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,8 +38,8 @@ const SECRETS_OF_VOLUMES: [(&str, &str); 11] = [
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Graph {
     edges: BTreeSet<Arc<Edge>>,
-    /// The edges that each object makes, if any, by resource and key: what goes with it. They are those of `edges`, which are
-    /// kept as long as somebody makes them.
+    /// The edges that each object makes, if any, by resource and key: they go when the object goes. They are shared
+    /// with `edges`, which keeps an edge as long as some object makes it.
     made: BTreeMap<Key, Box<[Arc<Edge>]>>,
 }
 
@@ -66,7 +66,7 @@ impl Graph {
         }
     }
 
-    /// The edge as all who make it have it.
+    /// The one copy of the edge that all objects that make it share.
     fn shared(&mut self, edge: Edge) -> Arc<Edge> {
         if let Some(known) = self.edges.get(&edge) {
             return known.clone();

@@ -57,7 +57,7 @@ pub(crate) fn config_maps(pod: &Value) -> impl Iterator<Item = &str> {
         .chain(projected(pod).filter_map(|source| text(source, "/configMap/name")))
 }
 
-/// What the variables of all containers refer to, in `envFrom` and in `env`.
+/// The names of the objects that the variables of all containers refer to, in `envFrom` and in `env`.
 fn of_containers<'a>(pod: &'a Value, whole: &'static str, key: &'static str) -> impl Iterator<Item = &'a str> {
     let lists = ["/spec/initContainers", "/spec/containers", "/spec/ephemeralContainers"];
     lists.into_iter().flat_map(move |list| items(pod, list)).flat_map(move |container| {

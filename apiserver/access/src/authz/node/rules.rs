@@ -1,10 +1,10 @@
-//! What a node may do, as one table. Admission (NodeRestriction) narrows what a node writes.
+//! The permissions of a node, as one table. Admission (NodeRestriction) narrows a node's writes.
 
 use serde_json::{json, Value};
 
 use crate::Attributes;
 
-/// What a row also asks for.
+/// The further condition that a row sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
     Always,
@@ -39,7 +39,7 @@ const LEASES: &str = "kube-node-lease";
 const OF_THE_CLUSTER: [&str; 3] = ["persistentvolumes", "resourceslices", "volumeattachments"];
 
 static TABLE: &[Row] = &[
-    // What its pods use.
+    // The objects that the node's pods use.
     row("", &["secrets", "configmaps"], READ, When::Related),
     row("", &["serviceaccounts", "persistentvolumeclaims", "persistentvolumes"], &["get"], When::Related),
     row("", &["serviceaccounts/token"], &["create"], When::Related),
@@ -64,7 +64,7 @@ static TABLE: &[Row] = &[
     row("certificates.k8s.io", &["podcertificaterequests"], &["create"], When::Always),
     row("certificates.k8s.io", &["podcertificaterequests"], &["get"], When::Related),
     row("certificates.k8s.io", &["podcertificaterequests"], &["list", "watch"], When::Selected),
-    // What every node needs.
+    // The permissions that every node needs.
     row("authentication.k8s.io", &["tokenreviews"], &["create"], When::Always),
     row("authorization.k8s.io", &["subjectaccessreviews", "localsubjectaccessreviews"], &["create"], When::Always),
     row("certificates.k8s.io", &["certificatesigningrequests"], &["create", "get", "list", "watch"], When::Always),

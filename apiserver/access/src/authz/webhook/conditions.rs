@@ -43,7 +43,7 @@ impl MatchConditions {
     }
 
     /// # Errors
-    /// Those of the expressions, unless another one does not hold.
+    /// The errors of the expressions that fail, unless another expression is false.
     pub(super) fn hold(&self, request: &Value) -> Result<bool, String> {
         let mut errors = Vec::new();
         for (text, program) in &self.0 {

@@ -30,7 +30,8 @@ impl Webhook {
         Self { env, config, reviewer, answers: Mutex::default() }
     }
 
-    /// What is known without asking: it has nothing to do with the request, or has just answered the same question.
+    /// The decision that is known without a call: the webhook's conditions do not match the request, or it has just
+    /// answered the same question.
     pub(super) fn known(&self, asked: &Attributes) -> Option<Decision> {
         if !self.config.conditions.is_empty() {
             match self.config.conditions.hold(&question::seen(asked)) {

@@ -44,7 +44,7 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
-/// What the request is about, and the name of the field that says so. A selector that there is not is null.
+/// The name of the field that holds the request's attributes, and the attributes. An absent selector is null.
 fn target(asked: &Attributes) -> (&'static str, Map<String, Value>) {
     let fields = if asked.is_resource {
         let (fields, labels) =

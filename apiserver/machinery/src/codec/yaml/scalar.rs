@@ -1,4 +1,4 @@
-//! What a scalar of YAML 1.1 means, less the numbers to the base 60.
+//! The values of YAML 1.1 scalars, except for numbers in base 60.
 
 use base64::engine::general_purpose::STANDARD;
 use base64::Engine;

@@ -1,4 +1,4 @@
-//! The rules of claims for devices: those of the pod, and which of them a container uses.
+//! The rules of claims for devices: the pod's claims, and which of them a container uses.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ fn check_claim<'a>(claim: &'a Value, path: &str, names: &mut BTreeSet<&'a str>, 
     }
 }
 
-/// Which claims are used, whole or one request of them; `owner` has the field `resources`.
+/// Checks the claims that are used, whole or one request of them; `owner` has the field `resources`.
 fn check_uses(owner: &Value, path: &str, names: &BTreeSet<&str>, causes: &mut Causes) {
     let mut used: BTreeSet<(&str, &str)> = BTreeSet::new();
     for (index, claim) in items(owner, "resources.claims").iter().enumerate() {

@@ -10,7 +10,7 @@ use crate::core::resource_quota::COUNTED;
 use crate::json::{at, entries, has, is_empty};
 use crate::pod_spec::totals::{self, HUGE_PAGES};
 
-/// What a container can ask for under a plain name, beside huge pages.
+/// The resources that a container can ask for under a plain name, beside huge pages.
 const OF_CONTAINERS: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 const OF_PODS: [&str; 2] = ["cpu", "memory"];
 const IN_QUOTAS: &str = "requests.";
@@ -20,7 +20,8 @@ pub fn check(resources: &Value, path: &str, causes: &mut Causes) {
     check_amounts(resources, path, check_name, causes);
 }
 
-/// What the pod has beside its containers: what its sandbox costs, and amounts for all of them together.
+/// Checks the resources that the pod has beside its containers: the overhead of its sandbox, and amounts for all
+/// containers together.
 pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     if has(spec, "overhead") {
         check(&json!({"limits": at(spec, "overhead")}), &format!("{path}.overhead"), causes);

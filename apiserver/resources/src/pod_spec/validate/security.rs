@@ -78,7 +78,7 @@ fn check_sysctls(spec: &Value, path: &str, causes: &mut Causes) {
         } else if !seen.insert(name) {
             check::duplicate(causes, &path, name);
         }
-        // What belongs to the host's namespaces is not a pod's to set.
+        // A pod may not set a sysctl of a namespace that it shares with the host.
         let (network, ipc) = sysctl_namespaces(&name.replace('/', "."));
         if network && flag(spec, "hostNetwork") {
             check::invalid(causes, &path, &name.into(), "may not be specified when 'hostNetwork' is true");
@@ -139,7 +139,7 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// `has_own_users`: the pod's users are not those of the host.
+/// `has_own_users`: the pod's users are not the host's users.
 pub fn container(container: &Value, path: &str, has_own_users: bool, causes: &mut Causes) {
     let context = at(container, "securityContext");
     let path = format!("{path}.securityContext");

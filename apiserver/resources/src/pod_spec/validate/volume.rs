@@ -9,7 +9,8 @@ use super::volume_source;
 use crate::check;
 use crate::json::{at, has, items, text};
 
-/// What a volume can be made from, in the order in which it is looked for: of two, the second is one too many.
+/// The sources that a volume can be made from, in the order in which they are looked for: of two sources, the second is
+/// reported as one too many.
 const KINDS: [&str; 30] = [
     "emptyDir",
     "hostPath",
@@ -43,7 +44,7 @@ const KINDS: [&str; 30] = [
     "image",
 ];
 
-/// Checks all volumes; the names that can be mounted, which are those without a fault.
+/// Checks all volumes. Returns the names that can be mounted: the names of the volumes without a fault.
 pub fn check_all<'a>(volumes: &'a [Value], path: &str, causes: &mut Causes) -> BTreeSet<&'a str> {
     let mut names = BTreeSet::new();
     for (index, volume) in volumes.iter().enumerate() {

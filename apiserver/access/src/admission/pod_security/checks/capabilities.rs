@@ -3,7 +3,7 @@ use super::{
     violation, Violation,
 };
 
-/// What runtimes give to containers that ask for nothing.
+/// The capabilities that runtimes give to a container that asks for none.
 const DEFAULTS: [&str; 13] = [
     "AUDIT_WRITE",
     "CHOWN",

@@ -20,7 +20,7 @@ use super::pod::Pod;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub reason: &'static str,
-    /// Who breaks it, and how.
+    /// The parts of the pod that break the rule, and how they break it.
     pub detail: String,
 }
 
