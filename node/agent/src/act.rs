@@ -1,4 +1,4 @@
-//! Carries out what is planned for a pod. What takes long and can be begun anew is left once the pod has to hurry.
+//! Carries out a pod's plan. An action that takes long and can be begun anew is cancelled once the pod has to hurry.
 
 use std::{future::Future, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     worker::{reference, Look, Worker},
 };
 
-/// Comes when the pod is to end, or to end sooner, than when its actions were planned.
+/// A signal that comes when the pod is to end, or to end sooner, than when its actions were planned.
 #[derive(Clone)]
 pub(crate) struct Hurry(pub watch::Receiver<bool>);
 
@@ -21,7 +21,7 @@ impl Hurry {
         *self.0.borrow()
     }
 
-    /// What became of `work`; `None` if hurry came first.
+    /// The output of `work`; `None` if the hurry signal came first.
     pub async fn unless<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;

@@ -32,7 +32,7 @@ const SAFE_SYSCTLS: [&str; 14] = [
     "net.ipv4.tcp_notsent_lowat",
 ];
 
-/// What a new pod is measured against.
+/// The pods and the node's state against which a new pod is checked for admission.
 pub struct AdmitContext {
     /// The other pods of this node that are not being deleted.
     pub others: Vec<Arc<Pod>>,
@@ -42,7 +42,7 @@ pub struct AdmitContext {
     pub allowed_sysctls: Vec<String>,
     /// The machine is about to end.
     pub goes_down: bool,
-    /// What the node runs short of.
+    /// The node's pressure conditions: the resources that it runs short of.
     pub pressure: Vec<Condition>,
 }
 

@@ -30,7 +30,7 @@ use crate::{
     worker::Worker,
 };
 
-/// What all parts of one agent share.
+/// The state that all parts of one agent share.
 pub struct Shared {
     pub env: Env,
     pub config: AgentConfig,
@@ -61,7 +61,7 @@ pub struct Shared {
 pub(crate) struct State {
     /// Pods of the API that are bound here, and static pods, by uid.
     pub(crate) pods: BTreeMap<String, Arc<Pod>>,
-    /// What the runtime showed last, by pod uid; `None` until it was seen once.
+    /// The sandboxes that the runtime showed last, by pod uid; `None` until it was seen once.
     sandboxes: Option<BTreeMap<String, Vec<SandboxState>>>,
     pub(crate) workers: BTreeMap<String, Arc<Worker>>,
     /// The mirror pods of this node's static pods, by `namespace/name`.
@@ -146,12 +146,12 @@ impl Shared {
         self.admitting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a new pod is measured against: the others that have been admitted, and the node.
+    /// The context for a new pod's admission: the other pods that have been admitted, and the node.
     pub fn admit_context(&self, uid: &str) -> AdmitContext {
         let (others, node) = {
             let state = self.state();
             let others = state.pods.iter().filter(|(other, pod)| *other != uid && !pod.is_terminating());
-            // An earlier agent has admitted what it has told of, or started.
+            // An earlier agent has admitted the pods that it has reported or started.
             let known = |uid: &str, pod: &Pod| {
                 let started = state.sandboxes.as_ref().is_some_and(|all| all.contains_key(uid));
                 started || pod.status.as_ref().is_some_and(|s| s.start_time.is_some())
@@ -164,7 +164,7 @@ impl Shared {
             if !known && !memory.as_ref().is_some_and(|memory| memory.admitted) {
                 return None;
             }
-            // What was given counts, not what is asked for.
+            // The allocated resources count, not the requested ones.
             match memory.as_ref().and_then(|memory| memory.allocation.as_ref()) {
                 Some(allocation) if allocation.given != asked(&pod) => {
                     Some(Arc::new(with_given(&pod, &allocation.given)))
@@ -197,7 +197,7 @@ impl Shared {
         }
     }
 
-    /// What a pod is shown as now.
+    /// The current status of a pod.
     pub fn status_of(&self, pod: &Pod) -> PodStatus {
         let worker = self.state().workers.get(pod.uid()).cloned();
         let memory = worker.map(|worker| lock(&worker.memory).clone()).unwrap_or_default();
@@ -255,7 +255,7 @@ impl Shared {
             }
         }
         if state.pods_known {
-            // What runs without a pod in the API is to be stopped: its worker does it.
+            // A sandbox that runs without a pod in the API is to be stopped: its worker does it.
             changed.extend(now.keys().filter(|uid| !state.pods.contains_key(*uid)).cloned());
         }
         state.sandboxes = Some(now);

@@ -5,7 +5,7 @@ use keelstone_env::ServerTls;
 
 use crate::{constants::IMAGE_PULLS_MAX, eviction::signals::Threshold, offer::Reserved, shutdown::ShutdownSettings};
 
-/// What an agent is told at its start.
+/// The configuration that an agent is started with.
 #[derive(Clone, Debug)]
 pub struct AgentConfig {
     pub node_name: String,
@@ -18,14 +18,14 @@ pub struct AgentConfig {
     pub pod_cidr: String,
     pub cluster_dns: Vec<String>,
     pub cluster_domain: String,
-    /// What the node has to give.
+    /// The resources that the node has to give.
     pub capacity: Capacity,
     /// The node's status is written at least so often, and at once when it changes.
     pub status_period: Duration,
     /// The node's lease is renewed so often.
     pub lease_renew_period: Duration,
     pub lease_duration_s: i32,
-    /// The server's side: certificate, key, and the authority of those who may ask.
+    /// The server's side: certificate, key, and the authority of the clients that may ask.
     pub server_tls: Option<ServerTls>,
     pub clock: AgentClock,
     pub settings: Settings,
@@ -38,7 +38,7 @@ impl AgentConfig {
     }
 }
 
-/// What an operator may set of the node's service to its pods. The defaults are the kubelet's.
+/// The operator's settings for the node's service to its pods. The defaults are the kubelet's.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The second address of a dual-stack node, and the second range of its pods.
@@ -49,14 +49,15 @@ pub struct Settings {
     pub resolv_conf: Option<PathBuf>,
     /// The folder whose files describe pods that this node runs by itself.
     pub static_pods: Option<PathBuf>,
-    /// What holds containers back until their pod's network is as it has to be.
+    /// The gate that holds containers back until their pod's network is as it has to be.
     pub network_gate: Option<Arc<dyn NetworkGate>>,
     /// Where operators and their tools put files for a node: credentials for registries (`config.json`) and seccomp
     /// profiles (`seccomp/`).
     pub kubelet_dir: PathBuf,
     /// The folder that plug-ins know as `/var/lib/kubelet`. Nodes that share a machine have one each.
     pub plugin_dir: PathBuf,
-    /// Kernel parameters that pods may set beside those that concern them alone: `net.core.somaxconn`, `kernel.msg*`.
+    /// Kernel parameters that pods may set beside the ones that concern them alone: `net.core.somaxconn`,
+    /// `kernel.msg*`.
     pub allowed_sysctls: Vec<String>,
     /// Pulls at one time.
     pub image_pulls: usize,
@@ -66,7 +67,7 @@ pub struct Settings {
     /// From when on the node is short of something, and pods are evicted. The kubelet's are [`crate::EVICTION_DEFAULT`];
     /// without any, nothing is ever short.
     pub eviction: Vec<Threshold>,
-    /// What pods are not given, because the machine's own programs need it.
+    /// The resources that pods are not given, because the machine's own programs need them.
     pub reserved: Vec<Reserved>,
     /// Pods are given time to end before the machine does.
     pub shutdown: Option<ShutdownSettings>,
@@ -93,7 +94,7 @@ impl Default for Settings {
     }
 }
 
-/// The rules that a pod's network needs before its first container starts: those of network policies.
+/// The rules of network policies, which a pod's network needs before its first container starts.
 #[async_trait]
 pub trait NetworkGate: fmt::Debug + Send + Sync + 'static {
     /// Returns once the rules for the pod at these addresses hold. It may be dropped at any moment.

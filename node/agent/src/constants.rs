@@ -10,7 +10,7 @@ pub const RESTART_BACKOFF_S_MAX: u64 = 300;
 pub const RESTART_BACKOFF_RESET_S: u64 = 600;
 /// The longest time that a container is given to end; a pod that asks for more gets this (100 years).
 pub const GRACE_S_MAX: u64 = 3_153_600_000;
-/// What a container is given to end in order, however little is left of its pod's time.
+/// The time that a container is given to end in order, however little is left of its pod's time.
 pub const STOP_S_MIN: u64 = 2;
 /// Pods on one node (the kubelet's default).
 pub const PODS_MAX: usize = 110;
@@ -85,11 +85,11 @@ pub const CERTIFICATE_LOOK_MS: u64 = 300;
 /// An object that the API forbids is asked for so often, with a pause that doubles, before that counts: 3 s in all.
 pub const FORBIDDEN_TRIES_MAX: u32 = 6;
 pub const FORBIDDEN_PAUSE_MS: u64 = 100;
-/// What a container may leave as its last words, and what is taken from its log in their place.
+/// The size of a container's termination message, and of the part of its log that is taken in its place.
 pub const LAST_WORDS_BYTES_MAX: usize = 4 << 10;
 pub const LAST_LOG_BYTES_MAX: usize = 2 << 10;
 pub const LAST_LOG_LINES_MAX: usize = 80;
-/// The last words of all containers of a pod together.
+/// The size of the termination messages of all containers of a pod together.
 pub const POD_LAST_WORDS_BYTES_MAX: usize = 12 << 10;
 /// Bytes of a stream that are read at once.
 pub const STREAM_PIECE_BYTES_MAX: usize = 32 << 10;
@@ -108,7 +108,7 @@ pub const PING_PERIOD: Duration = Duration::from_secs(5);
 pub const LAST_WORDS_WAIT: Duration = Duration::from_secs(10);
 /// A container that starts waits so long for the cluster's services, or trust bundles, to be known, then tries again later.
 pub const FOLLOWED_WAIT_S_MAX: u64 = 5;
-/// What resolvers of the C library take: more nameservers, search domains and letters are left out.
+/// The limits of the C library's resolvers: more nameservers, search domains and letters are left out.
 pub const DNS_SERVERS_MAX: usize = 3;
 pub const DNS_SEARCHES_MAX: usize = 32;
 pub const DNS_SEARCH_LETTERS_MAX: usize = 2048;
@@ -130,7 +130,7 @@ pub const CPU_PERIOD_US: i64 = 100_000;
 pub const CPU_QUOTA_US_MIN: i64 = 1_000;
 /// Pulls at one time, so that a slow registry does not hold up the others.
 pub const IMAGE_PULLS_MAX: usize = 4;
-/// Pull secrets that are noted for an image; who has another one asks the registry.
+/// Pull secrets that are noted for an image; a pod with another secret has to ask the registry.
 pub const IMAGE_SECRETS_MAX: usize = 100;
 /// Unused images are looked for so often; none that was pulled so lately is removed.
 pub const IMAGE_COLLECT_S: u64 = 300;
@@ -146,14 +146,14 @@ pub const ATTACH_WAIT_S_MAX: u64 = 60;
 /// The first pause between two looks at whether a volume is attached; doubles up to the second value.
 pub const ATTACH_LOOK_MS: u64 = 100;
 pub const ATTACH_LOOK_MS_MAX: u64 = 2_000;
-/// What ended pods had mounted is taken back within this time, and tried again so often if a driver fails.
+/// The volumes of ended pods are taken back within this time; if a driver fails, the retries have the second period.
 pub const CSI_LOOK_S: u64 = 1;
 pub const CSI_RETRY_S: u64 = 10;
 /// How full volumes are is asked so often.
 pub const VOLUME_USAGE_LOOK_S: u64 = 60;
 /// The folder of plug-ins' sockets is read so often.
 pub const PLUGINS_LOOK_S: u64 = 1;
-/// What a plug-in says of itself, or takes as an answer.
+/// The timeout of a call in which a plug-in describes itself, or takes the answer to its registration.
 pub const PLUGIN_CALL_S_MAX: u64 = 5;
 /// The first pause before a plug-in whose registration failed is asked again; doubles up to the second value.
 pub const PLUGIN_RETRY_S: u64 = 1;
@@ -162,16 +162,16 @@ pub const PLUGIN_RETRY_S_MAX: u64 = 120;
 pub const CLAIM_CALL_S_MAX: u64 = 45;
 /// A driver of devices that has left, or not come since the agent began, is given so long to return.
 pub const DRIVER_RETURN_S_MAX: u64 = 30;
-/// What a device plug-in is asked when a container starts.
+/// The timeout of a call to a device plug-in when a container starts.
 pub const DEVICE_CALL_S_MAX: u64 = 30;
 /// Sockets of plug-ins that count.
 pub const PLUGINS_MAX: usize = 256;
-/// What the node and its pods use is measured so often; rates are between two measurements.
+/// The usage of the node and its pods is measured so often; rates are between two measurements.
 pub const USAGE_LOOK_S: u64 = 10;
 /// Whether the node runs short is looked at so often, and whether pods have written more than they may.
 pub const PRESSURE_LOOK_S: u64 = 10;
 pub const STORAGE_LOOK_S: u64 = 60;
 /// A node that ran short counts as short for so long after the last sign, so that its condition does not come and go.
 pub const PRESSURE_S_MIN: u64 = 300;
-/// What a pod that is evicted has to end.
+/// The grace period of a pod that is evicted.
 pub const EVICTION_GRACE_S: u64 = 1;

@@ -10,7 +10,7 @@ use crate::constants::DISK_LOOK_S_MAX;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
     pub bytes: u64,
-    /// What programs without special rights can still write.
+    /// The bytes that programs without special rights can still write.
     pub bytes_free: u64,
     /// 0 where the file system does not count them.
     pub inodes: u64,

@@ -1,5 +1,6 @@
-//! Hooks: postStart after a container has started, preStop before it is asked to end. What a hook prints may be a
-//! secret, and whoever may read the pod's namespace reads its events: they only say that it failed, and its exit code.
+//! Hooks: postStart after a container has started, preStop before it is asked to end. A hook's output may be a secret,
+//! and any user who may read the pod's namespace reads its events: they only say that the hook failed, and its exit
+//! code.
 
 use std::{
     collections::BTreeMap,
@@ -87,7 +88,7 @@ fn tell(shared: &Shared, pod: &Pod, container: &Container, reason: &str, said: &
 }
 
 /// # Errors
-/// What everybody may know of the failure: `: exit code 3`, or nothing.
+/// The detail of the failure that everybody may know: `: exit code 3`, or nothing.
 async fn run(
     shared: &Shared,
     pod: &Pod,

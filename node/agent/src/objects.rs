@@ -1,5 +1,5 @@
-//! What the node's pods need of the API: the ConfigMaps and Secrets that they name, and the cluster's services. Pods that
-//! name the same object share an answer.
+//! The API objects that the node's pods need: the ConfigMaps and Secrets that they name, and the cluster's services.
+//! Pods that name the same object share an answer.
 
 use std::{
     collections::BTreeMap,
@@ -68,7 +68,7 @@ impl Objects {
         self.followed(&self.trust_bundles).await
     }
 
-    /// What storage drivers say of themselves; `None` as long as the API has never told it.
+    /// The `CSIDriver` objects of the storage drivers; `None` as long as the API has never listed them.
     pub async fn storage_drivers(&self) -> Option<Vec<Arc<CSIDriver>>> {
         self.followed(&self.storage_drivers).await
     }
@@ -103,7 +103,7 @@ impl Objects {
         let now = self.env.now();
         {
             let mut known = known.lock().expect("no panic under this lock");
-            // What no pod names any more is not asked for, and goes.
+            // An object that no pod names any more is not asked for, and leaves the cache.
             known.retain(|_, (at, _)| now.duration_since(*at) < Duration::from_secs(OBJECT_AGE_S_MAX));
             if let Some((_, object)) = known.get(&key).filter(|_| age == Age::Recent) {
                 return Ok(object.clone());

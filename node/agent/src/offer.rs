@@ -1,4 +1,4 @@
-//! What a node has, and what of it its pods may have. Pure.
+//! A node's capacity, and the part of it that its pods may have. Pure.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -9,7 +9,7 @@ use crate::{
     eviction::signals::Signal,
 };
 
-/// What the machine's own programs are given, beside pods.
+/// The resources that are reserved for the machine's own programs, beside pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reserved {
     pub cpu_millis: u64,
@@ -42,7 +42,8 @@ impl FromStr for Reserved {
 pub type HugePages = BTreeMap<u64, u64>;
 
 impl AgentConfig {
-    /// What pods may have: not what is reserved, nor what has to stay free so that none is evicted.
+    /// The capacity for pods: without the reserved resources, and without the amount that has to stay free so that no
+    /// pod is evicted.
     pub fn for_pods(&self) -> Capacity {
         let Capacity { cpu_millis, memory_bytes, ephemeral_storage_bytes, pods } = self.capacity;
         let kept = |signal: Signal, total: u64| {

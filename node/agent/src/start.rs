@@ -100,7 +100,7 @@ impl Worker {
         Ok(())
     }
 
-    /// All that a start needs, the image included. It may take long, and can be left at any moment.
+    /// Prepares the specs that a start needs, and the image. It may take long, and can be cancelled at any moment.
     async fn parts(
         &self,
         look: &Look,

@@ -1,4 +1,4 @@
-//! What the API is told of a pod: its status whenever it changes, and in the end that the object may go.
+//! The reports of a pod to the API: its status whenever it changes, and in the end that the object may go.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 

@@ -50,7 +50,7 @@ pub struct Worker {
     pub(crate) telling: tokio::sync::Mutex<()>,
     /// `memory` has begun with what the API was told before.
     remembers: AtomicBool,
-    /// What was given to the pod, as it is on disk.
+    /// The resources that were allocated to the pod, as they are recorded on disk.
     pub(crate) kept: Mutex<Option<Allocation>>,
     /// The pod as it was last seen in the API: what is left when it is gone from there.
     last: Mutex<Option<Arc<Pod>>>,
@@ -61,13 +61,13 @@ pub(crate) struct Look {
     pub pod: Arc<Pod>,
     pub sandboxes: Vec<SandboxState>,
     pub ending: Option<Ending>,
-    /// The API has it still.
+    /// The API still has the pod.
     in_api: bool,
-    /// What is left of the time that the pod may be active.
+    /// The remaining time that the pod may be active.
     active_for: Option<Duration>,
 }
 
-/// What one round came to.
+/// The outcome of one round.
 pub(crate) enum Round {
     /// Nothing of the pod is left here.
     Gone,
@@ -297,7 +297,7 @@ impl Worker {
     }
 }
 
-/// What is left of the time that a pod may be active (`activeDeadlineSeconds`), while it is.
+/// The remaining time that a pod may be active (`activeDeadlineSeconds`), while it is active.
 fn active_for(pod: &Pod, now_unix_s: i64) -> Option<Duration> {
     let status = pod.status.as_ref()?;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));

@@ -11,7 +11,7 @@ use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
 
 use crate::routes::named;
 
-/// Whom the certificate is of that clients see where no Ingress names one.
+/// The host name in the certificate that clients see where no Ingress names one.
 const NOBODY: &str = "ingress.invalid";
 
 pub struct Certificates {
@@ -22,14 +22,14 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// None but one that nobody has signed.
+    /// No certificates but a self-signed fallback.
     pub fn none() -> io::Result<Self> {
         let own = rcgen::generate_simple_self_signed(vec![NOBODY.to_owned()]).map_err(io::Error::other)?;
         let fallback = config(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
         Ok(Self { by_host: BTreeMap::new(), by_secret: BTreeMap::new(), fallback })
     }
 
-    /// Those of the `wanted` hosts, from Secrets (`namespace/name`).
+    /// The certificates of the `wanted` hosts, from Secrets (`namespace/name`).
     pub fn update(&self, wanted: &BTreeMap<String, String>, secrets: &Store<Secret>) -> Self {
         let mut new = Self { by_host: BTreeMap::new(), by_secret: BTreeMap::new(), fallback: self.fallback.clone() };
         for (host, key) in wanted {

@@ -58,7 +58,7 @@ impl Cluster {
         let (mut services, mut slices) = (self.services.store().subscribe(), self.slices.store().subscribe());
         let mut is_stale = true;
         loop {
-            // What has come already is taken first: a plan is for all of it.
+            // Events that have come already are taken first: one plan covers all of them.
             tokio::select! {
                 biased;
                 _ = ingresses.next() => is_stale = true,

@@ -1,4 +1,4 @@
-//! What changes in the headers of a request and its answer on their way; pure.
+//! The changes to the headers of a request and its answer on their way; pure.
 
 use http::{header, HeaderMap, HeaderName, HeaderValue};
 
@@ -20,14 +20,14 @@ const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 
-/// Who sends a request, and how.
+/// The client that sends a request: its address, and whether it uses TLS.
 #[derive(Clone, Debug)]
 pub struct Client {
     pub address: HeaderValue,
     pub is_tls: bool,
 }
 
-/// Takes away what is for one connection alone. Returns the protocol that the sender wants to change to.
+/// Removes the hop-by-hop headers. Returns the protocol that the sender wants to change to.
 fn end_connection(headers: &mut HeaderMap) -> Option<HeaderValue> {
     let listed = headers.get_all(header::CONNECTION).iter().filter_map(|value| value.to_str().ok());
     let listed: Vec<String> =
@@ -47,10 +47,10 @@ fn change_protocol(headers: &mut HeaderMap, protocol: HeaderValue) {
     headers.insert(header::UPGRADE, protocol);
 }
 
-/// What a pod is told. The client's own word on where the request comes from is not passed on.
+/// Rewrites a request's headers for the pod. The client's own word on where the request comes from is not passed on.
 pub fn to_pod(headers: &mut HeaderMap, host: &HeaderValue, client: &Client) {
     let upgrade = end_connection(headers);
-    // The answer to it is given by this server.
+    // This server answers `Expect` itself.
     headers.remove(header::EXPECT);
     headers.remove(header::FORWARDED);
     // HTTP/2 may bring cookies in pieces, HTTP/1.1 may not.
@@ -70,7 +70,7 @@ pub fn to_pod(headers: &mut HeaderMap, host: &HeaderValue, client: &Client) {
     upgrade.into_iter().for_each(|protocol| change_protocol(headers, protocol));
 }
 
-/// What the client is told.
+/// Rewrites an answer's headers for the client.
 pub fn to_client(headers: &mut HeaderMap, changes_protocol: bool) {
     let upgrade = end_connection(headers).filter(|_| changes_protocol);
     upgrade.into_iter().for_each(|protocol| change_protocol(headers, protocol));

@@ -2,7 +2,7 @@ use k8s_openapi::{api::core::v1 as core, NamespaceResourceScope};
 use keelstone_proxy::{objects::number, reduced, Meta};
 use serde::{Deserialize, Serialize};
 
-/// What is kept of a Service: its ports.
+/// The part of a Service that is kept: its ports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "core::Service")]
 pub struct Service {

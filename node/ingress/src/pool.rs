@@ -100,7 +100,7 @@ impl Pool {
         Err(UNREACHED)
     }
 
-    /// Pods in the order in which they are tried. Those that rest come last.
+    /// Pods in the order in which they are tried. Pods that rest come last.
     fn in_turn(&self, pods: &[SocketAddr]) -> Vec<SocketAddr> {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % pods.len().max(1);
         let mut order = [&pods[turn..], &pods[..turn]].concat();

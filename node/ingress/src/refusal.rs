@@ -6,7 +6,7 @@ use crate::body::{self, Body};
 #[derive(Debug)]
 pub struct Refusal {
     pub status: StatusCode,
-    /// For whoever reads the answer; says nothing of the cluster that the client did not ask for.
+    /// The text for the reader of the answer; it says nothing of the cluster that the client did not ask for.
     pub text: &'static str,
 }
 

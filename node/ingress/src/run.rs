@@ -18,7 +18,7 @@ use crate::{
     status,
 };
 
-/// What the proxy of one node is told.
+/// The configuration of one node's proxy.
 #[derive(Clone, Debug)]
 pub struct IngressConfig {
     pub node_name: String,

@@ -8,7 +8,7 @@ use keelstone_env::Env;
 
 use crate::{backends::Backends, certificates::Certificates, pool::Pool, routes::Routes};
 
-/// What all connections share. Each request takes the newest.
+/// The state that all connections share. Each request takes the newest.
 pub struct State {
     pub env: Env,
     pub backends: Backends,

@@ -4,14 +4,14 @@ use ipnet::IpNet;
 
 use crate::{family::Family, policy::Gate};
 
-/// What the proxy of one node is told.
+/// The configuration of one node's proxy.
 #[derive(Clone, Debug)]
 pub struct ProxyConfig {
     pub node_name: String,
     /// The node's addresses, until its object names some.
     pub node_addresses: Vec<IpAddr>,
     pub pods: PodTraffic,
-    /// The addresses that Services get. What goes to one that no Service has is dropped.
+    /// The addresses that Services get. Traffic to an address that no Service has is dropped.
     pub service_cidrs: Vec<IpNet>,
     pub node_ports: NodePorts,
     /// All traffic to Services gets the node's address, also that of pods.
@@ -25,7 +25,7 @@ pub struct ProxyConfig {
 }
 
 impl ProxyConfig {
-    /// What a node in a cluster with these addresses needs; all else is as kube-proxy has it.
+    /// The configuration for a node in a cluster with these addresses; all else is as kube-proxy has it.
     pub fn new(node_name: &str, cluster_cidrs: Vec<IpNet>, service_cidrs: Vec<IpNet>) -> Self {
         Self {
             node_name: node_name.to_owned(),
@@ -64,9 +64,9 @@ impl PodTraffic {
 /// The addresses of the node at which node ports are open. It is never a loopback address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodePorts {
-    /// Those that its object names.
+    /// The addresses that the Node object names.
     Primary,
-    /// Those within these ranges.
+    /// The addresses within these ranges.
     Within(Vec<IpNet>),
     All,
 }

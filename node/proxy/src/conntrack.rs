@@ -33,8 +33,8 @@ const REPLY: u16 = 2;
 const UDP: u8 = 17;
 const NOT_FOUND: i32 = 2;
 
-/// Makes the kernel forget UDP flows. `is_stale` is asked with where a client sends to, and who would answer. Returns
-/// how many there were.
+/// Makes the kernel forget UDP flows. `is_stale` is given the address that a client sends to, and the endpoint that
+/// would answer. Returns the number of stale flows.
 ///
 /// # Errors
 /// If the kernel cannot be asked.

@@ -18,7 +18,7 @@ pub const PARTS_AT_A_TIME: usize = 100;
 pub const CONNECTIONS_MAX: usize = 64;
 /// A port that another process has is tried again after this long.
 pub const LISTEN_RETRY_MS: u64 = 1_000;
-/// What is kept of an error of `nft`.
+/// The number of bytes that are kept of an error of `nft`.
 pub const ERROR_BYTES_MAX: usize = 2_000;
 /// So often an API server without NetworkPolicies is asked whether it has them by now.
 pub const UNSERVED_MS: u64 = 60_000;

@@ -1,4 +1,4 @@
-//! Which endpoints of a Service are used on this node.
+//! The endpoints of a Service that are used on this node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -63,7 +63,7 @@ fn candidates<'a>(port: &ServicePort, slices: &'a [Arc<Slice>], family: Family) 
     all
 }
 
-/// The ready endpoints of a scope (those that are `chosen`), or else those that still serve while they end.
+/// The ready endpoints of a scope that are `chosen`, or else the endpoints that still serve while they end.
 fn ready_or_ending(
     all: &BTreeMap<SocketAddr, &Endpoint>,
     in_scope: impl Fn(&Endpoint) -> bool,
@@ -113,7 +113,7 @@ fn nearest<'a>(ready: impl Iterator<Item = &'a Endpoint> + Clone, node: &str, zo
     }
 }
 
-/// Everybody who still serves a port, wherever and for whom it is.
+/// All endpoints that still serve a port, whatever their node and their hints.
 pub fn serving(port: &ServicePort, slices: &[Arc<Slice>], family: Family) -> BTreeSet<SocketAddr> {
     let all = candidates(port, slices, family);
     all.into_iter().filter(|(_, endpoint)| endpoint.is_serving).map(|(address, _)| address).collect()

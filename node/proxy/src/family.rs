@@ -48,7 +48,7 @@ impl Family {
         address.is_ipv4() == (self == Self::V4)
     }
 
-    /// These ranges as a set of `nft`, without those that lie within others; `None` if there are none of this family.
+    /// These ranges as a set of `nft`, without ranges that lie within others; `None` if there are none of this family.
     pub fn ranges<'a>(self, ranges: impl IntoIterator<Item = &'a IpNet>) -> Option<String> {
         let own: Vec<IpNet> = ranges.into_iter().filter(|range| self.has(&range.addr())).copied().collect();
         let texts: Vec<String> = IpNet::aggregate(&own).iter().map(ToString::to_string).collect();

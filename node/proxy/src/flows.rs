@@ -1,4 +1,4 @@
-//! Which UDP flows are to be forgotten after a change of endpoints.
+//! The UDP flows that are to be forgotten after a change of endpoints.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! What the table of a family has whatever Services there are.
+//! The fixed parts of a family's table, which do not depend on the Services.
 
 use crate::{
     config::{NodePorts, ProxyConfig},

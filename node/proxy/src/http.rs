@@ -88,7 +88,7 @@ pub fn answer(status: StatusCode, content_type: &'static str, body: String) -> A
     response
 }
 
-/// 200 if all is well, else 503: what those who probe look at.
+/// 200 if all is well, else 503: the status code that probes look at.
 pub fn verdict(is_well: bool) -> StatusCode {
     if is_well {
         StatusCode::OK

@@ -1,4 +1,4 @@
-//! What `/metrics` says, under the names that kube-proxy's dashboards ask for.
+//! The metrics of `/metrics`, under the names that kube-proxy's dashboards ask for.
 
 use std::{collections::BTreeMap, fmt::Write, time::Duration};
 
@@ -39,7 +39,7 @@ impl Histogram {
     }
 }
 
-/// What is measured of one family.
+/// The measurements of one family.
 pub struct Measured {
     pub writes: Histogram,
     pub whole_writes: Histogram,

@@ -14,7 +14,8 @@ pub trait PacketFilter: Send + Sync {
     /// Runs a transaction: all of it or nothing.
     async fn run(&self, transaction: String) -> io::Result<()>;
 
-    /// What is called so (`table ip keelstone`, `chain ip keelstone services`), as JSON; `None` if it is not there.
+    /// The object of this name (`table ip keelstone`, `chain ip keelstone services`), as JSON; `None` if it is not
+    /// there.
     async fn list(&self, what: &str) -> io::Result<Option<String>>;
 }
 

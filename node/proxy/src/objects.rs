@@ -1,4 +1,4 @@
-//! What the proxy keeps of the API's objects: hardly a tenth of them.
+//! The parts of the API's objects that the proxy keeps: hardly a tenth of each.
 
 use std::{
     fmt,
@@ -65,7 +65,7 @@ pub struct Service {
     pub balancer_ips: Vec<IpAddr>,
     /// The node to which neighbours send what is for these.
     pub announcer: Box<str>,
-    /// Who may use the addresses of the load balancer; empty: everybody.
+    /// The clients that may use the addresses of the load balancer; empty: all clients.
     #[serde(skip_serializing)]
     pub source_ranges: Vec<IpNet>,
     pub ports: Vec<ServicePort>,
@@ -161,7 +161,7 @@ pub struct Endpoint {
     pub hints: Option<Box<Hints>>,
 }
 
-/// For whom an endpoint is meant, if anybody is near enough.
+/// The zones and nodes for which an endpoint is meant, if any is near enough.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Hints {
     pub zones: Vec<Box<str>>,
@@ -228,7 +228,7 @@ pub struct Node {
 reduced!(Node, core::Node, k8s_openapi::ClusterResourceScope);
 
 impl Node {
-    /// What is known of a node without its object.
+    /// A node of which only the name and the addresses are known, without its object.
     pub fn named(name: &str, addresses: Vec<IpAddr>) -> Self {
         Self { meta: Meta { name: name.into(), ..Meta::default() }, addresses, ..Self::default() }
     }

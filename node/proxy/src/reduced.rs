@@ -3,7 +3,7 @@
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::ObjectMeta, Metadata};
 use serde::{Deserialize, Serialize};
 
-/// What an informer needs of an object's metadata.
+/// The part of an object's metadata that an informer needs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Meta {
     pub namespace: Box<str>,

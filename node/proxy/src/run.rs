@@ -24,7 +24,7 @@ use crate::{
     vitals::Vitals,
 };
 
-/// Who has this label is served by somebody else, and so is who has no address of its own.
+/// Leaves out objects that name another proxy, and headless ones, which have no address of their own.
 const SELECTOR: &str = "!service.kubernetes.io/service-proxy-name,!service.kubernetes.io/headless";
 const BY_SERVICE: &str = "service";
 /// Services by the node that announces their addresses.
@@ -69,7 +69,7 @@ pub async fn run(client: Client, config: ProxyConfig) -> Result<(), ProxyError> 
 /// # Errors
 /// If `nft` cannot do it.
 pub async fn clean_up() -> Result<(), ProxyError> {
-    // What is not there cannot be deleted, but what is there can be added.
+    // A missing table cannot be deleted, but an existing one can be added: so each table is added first.
     let tables =
         Family::ALL.into_iter().flat_map(|family| [frame::frame(family).table, policy::frame::frame(family).table]);
     let delete: String = tables.map(|table| format!("add table {table}\ndelete table {table}\n")).collect();
@@ -128,7 +128,7 @@ async fn rules_of_kube_proxy(filter: &dyn PacketFilter) -> io::Result<Option<Str
     Ok(None)
 }
 
-/// What is known of the cluster and of this node.
+/// The known state of the cluster and of this node.
 struct View {
     services: Store<Service>,
     slices: Store<Slice>,
@@ -178,7 +178,7 @@ impl Plan for View {
     }
 }
 
-/// What has changed since the tables were written.
+/// The changes since the tables were written.
 #[derive(Default)]
 struct Pending {
     /// By keys of Services.
@@ -235,7 +235,7 @@ impl Proxy {
             if has_changes || self.tables.is_behind() {
                 self.vitals.waiting(self.env.now());
             }
-            // What has come already is taken first, so that it goes out together.
+            // Events that have come already are taken first, so that their changes go out together.
             tokio::select! {
                 biased;
                 event = services.next() => {

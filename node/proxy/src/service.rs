@@ -1,4 +1,4 @@
-//! What a Service needs in the table of a family.
+//! The items that a Service needs in the table of a family.
 //!
 //! A packet for a Service costs two look-ups, however many there are. `service-ips` (`service-nodeports` for node ports)
 //! leads from where it goes to a chain for the number of endpoints; this chain draws one of so many numbers, and its map
@@ -69,7 +69,7 @@ struct Place {
     key: String,
 }
 
-/// Which endpoints traffic may go to.
+/// The endpoints that traffic may go to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reach {
     Cluster,

@@ -12,8 +12,8 @@ use crate::{
     table::{Frame, Keeper, Part},
 };
 
-/// Knows who wants something in the tables, and what. It has no state of its own: the same is answered until something
-/// has changed.
+/// Knows the owners and the items that each wants in the tables. It has no state of its own: it gives the same answers
+/// until something has changed.
 pub trait Plan: Sync {
     fn owners(&self) -> Vec<String>;
 
@@ -34,7 +34,7 @@ impl Changed {
     }
 }
 
-/// What is to be done next.
+/// The next task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
     /// Changes are to be written.

@@ -128,7 +128,7 @@ pub fn balance(class: &str) -> io::Result<()> {
     fs::write(dir.join(file), of_pods(&dir, file)?.clamp(least, most).to_string())
 }
 
-/// What the pods of a class have together, as shares.
+/// The sum of the CPU weights of a class's pods, as shares.
 ///
 /// # Errors
 /// If the kernel does not tell.

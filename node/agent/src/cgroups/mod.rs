@@ -1,4 +1,4 @@
-//! What pods get of the machine's processors and memory, and who is ended first when memory runs out.
+//! The pods' shares of the machine's processors and memory, and the order of kills when memory runs out.
 //!
 //! ```text
 //! cgroupfs:  PARENT/kubepods/pod<uid>                 Guaranteed
@@ -24,10 +24,10 @@ pub use qos::{is_critical, oom_score_adj, Qos};
 
 use crate::constants::{CPU_PERIOD_US, CPU_QUOTA_US_MIN};
 
-/// What a cgroup may use. 0: no limit.
+/// The resource limits of a cgroup. 0: no limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Against others, when processors are short: 1024 for a core.
+    /// The weight against other cgroups when processors are short: 1024 for a core.
     pub cpu_shares: i64,
     /// CPU time in each period of 100 ms.
     pub cpu_quota_us: i64,
@@ -117,7 +117,7 @@ pub fn huge_page_limits(spec: &PodSpec, container: &Container) -> BTreeMap<Strin
     of(spec.resources.as_ref()).into_iter().chain(of(container.resources.as_ref())).collect()
 }
 
-/// At least 2, which the kernel gives to those that ask for nothing.
+/// At least 2, which the kernel gives to cgroups that ask for nothing.
 fn cpu_shares(milli: i128) -> i64 {
     i64::try_from(milli * 1024 / 1000).unwrap_or(i64::MAX).clamp(2, 262_144)
 }

@@ -74,7 +74,7 @@ pub fn oom_score_adj(pod: &Pod, container: &Container, node_bytes: u64) -> i64 {
         Qos::Burstable => {}
     }
     let request = |c: &Container| amount(c.resources.as_ref(), Side::Requests, "memory").unwrap_or(0);
-    // What the pod has beyond its containers' requests is shared.
+    // The memory that the pod requests beyond its containers' requests is shared among them.
     let sidecars = spec.init_containers.iter().flatten().filter(|c| is_sidecar(c));
     let together: i128 = spec.containers.iter().chain(sidecars).map(request).sum();
     let whole = amount(spec.resources.as_ref(), Side::Requests, "memory").unwrap_or(together);

@@ -1,4 +1,4 @@
-//! What a cgroup has used of processors and memory, from the kernel's own counts.
+//! A cgroup's usage of processors and memory, from the kernel's own counts.
 #![allow(clippy::disallowed_methods)] // the kernel's interface
 
 use std::{
@@ -12,14 +12,14 @@ use super::files::{is_unified, ROOT};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     pub cpu_ns: u64,
-    /// What was used lately, in thousand-millionths of a core; `None` before the second measurement.
+    /// The recent CPU usage, in thousand-millionths of a core; `None` before the second measurement.
     pub cpu_nano_cores: Option<u64>,
-    /// Periods in which it was to run, and those in which its limit held it up.
+    /// The periods in which the cgroup was to run, and the periods in which its limit throttled it.
     pub cpu_periods: u64,
     pub cpu_throttled_periods: u64,
     pub cpu_throttled_ns: u64,
     pub memory_bytes: u64,
-    /// Without what the kernel can drop at once.
+    /// The memory in use, without the pages that the kernel can drop at once.
     pub working_set_bytes: u64,
     pub rss_bytes: u64,
     pub cache_bytes: u64,

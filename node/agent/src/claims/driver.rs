@@ -14,7 +14,7 @@ use tonic_prost::ProstCodec;
 use super::held::Device;
 use crate::{constants::CLAIM_CALL_S_MAX, socket};
 
-/// What drivers say that they serve, the newest first. Both have the same messages.
+/// The API versions that drivers say they serve, the newest first. Both have the same messages.
 const VERSIONS: [(&str, &str); 2] = [
     ("v1.DRAPlugin", "/k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin/"),
     ("v1beta1.DRAPlugin", "/k8s.io.kubelet.pkg.apis.dra.v1beta1.DRAPlugin/"),

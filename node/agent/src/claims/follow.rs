@@ -1,5 +1,5 @@
-//! What is done for claims beside the starts of containers: what ended pods had is taken back, and devices of drivers that do
-//! not return are no longer offered to the scheduler.
+//! Background work for claims, beside the starts of containers: the claims of ended pods are taken back, and devices of
+//! drivers that do not return are no longer offered to the scheduler.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

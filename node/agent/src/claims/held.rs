@@ -1,4 +1,4 @@
-//! What drivers have made ready on this node, and for whom. Pure.
+//! The claims that drivers have made ready on this node, and the pods that use them. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Device {
     /// The claim's requests that it is for; none: all of them.
     pub requests: Vec<String>,
-    /// What the runtime gives to containers.
+    /// The CDI ids of the devices that the runtime gives to containers.
     pub cdi_ids: Vec<String>,
 }
 

@@ -1,7 +1,8 @@
 //! Devices that pods have claimed (dynamic resource allocation): the scheduler has given them, and the node has their drivers
 //! make them ready before the pod's first container starts, and take them back after its last one.
 //!
-//! What drivers have been asked to make ready is noted on disk before (`held`), so that it is taken back whatever happens.
+//! A claim is noted on disk (`held`) before a driver is asked to make it ready, so that it is taken back whatever
+//! happens.
 
 mod driver;
 mod follow;
@@ -112,7 +113,7 @@ impl Claims {
     /// them. `live`: some container of the pod runs.
     ///
     /// # Errors
-    /// What is in the way: the next call goes on from there.
+    /// The obstacle that stopped this call: the next call goes on from there.
     pub async fn give(&self, pod: &Pod, container: &Container, live: bool) -> Result<Vec<String>, MaterialError> {
         if !self.has_files {
             return Ok(Vec::new());
@@ -183,10 +184,10 @@ impl Claims {
         self.state().held.values().flat_map(|held| held.pods.clone()).collect()
     }
 
-    /// Takes back what a pod had of which nothing runs any more, unless another pod uses it.
+    /// Takes back the claims of a pod of which nothing runs any more, unless another pod uses them.
     ///
     /// # Errors
-    /// What is in the way.
+    /// The reason why a claim cannot be taken back.
     pub async fn take_back(&self, pod: &str) -> Result<(), String> {
         let state = || self.state();
         let held =

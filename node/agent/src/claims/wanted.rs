@@ -1,4 +1,4 @@
-//! What a pod, and each of its containers, has claimed. Pure.
+//! The resource claims of a pod, and of each of its containers. Pure.
 
 use k8s_openapi::api::{
     core::v1::{Container, Pod},

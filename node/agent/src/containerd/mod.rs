@@ -1,5 +1,5 @@
 //! A containerd of a worker's own: its root, state, socket, CNI network and parent cgroup are apart from
-//! those of others, so that several workers fit on one machine and the loss of one is real.
+//! those of other workers, so that several workers fit on one machine and the loss of one is real.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it sets up and tears down a runtime
 
 mod image;

@@ -160,7 +160,7 @@ fn quiet(command: &mut Command) {
     let _ = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
 }
 
-/// Removes a cgroup after its children; those that still hold processes stay.
+/// Removes a cgroup after its children; cgroups that still hold processes stay.
 fn remove_cgroups(dir: &Path) {
     let children = fs::read_dir(dir).into_iter().flatten().flatten().map(|e| e.path());
     for child in children.filter(|p| p.is_dir()) {
@@ -174,7 +174,7 @@ fn filter_rules() -> String {
     output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default()
 }
 
-/// What `iptables-restore --noflush` takes to remove the rules and chains of a CNI network's pods; the
+/// The input for `iptables-restore --noflush` that removes the rules and chains of a CNI network's pods; the
 /// plugins name the network in each rule's comment. `None` if there is nothing to remove.
 fn filter_changes(rules: &str, network: &str) -> Option<String> {
     let mark = format!("name: \\\"{network}\\\" ");

@@ -11,7 +11,7 @@ use tonic::{transport::Channel, Code, Response, Status};
 
 use crate::{constants::CSI_CALL_S_MAX, socket};
 
-/// What a driver does of what it may leave out.
+/// The optional capabilities that a driver has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Abilities {
     pub stages: bool,

@@ -1,5 +1,5 @@
-//! What is done for volumes beside the starts of containers: what ended pods had is taken back, and running pods get new
-//! tokens and more room.
+//! Background work for volumes, beside the starts of containers: the volumes of ended pods are taken back, and running
+//! pods get new tokens and more room.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -17,7 +17,8 @@ fn is_infeasible(code: Code) -> bool {
     matches!(code, Code::InvalidArgument | Code::OutOfRange | Code::NotFound)
 }
 
-/// The claim's conditions without those of its growth, and with `fault` if there is one.
+/// The claim's new conditions. Without a `fault` the resize conditions go; with one, only
+/// `NodeResizeError` is set anew.
 fn conditions(claim: &PersistentVolumeClaim, fault: Option<(&str, String)>) -> Value {
     let old = claim.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let kept = old.filter(|condition| fault.is_some() || !CONDITIONS.contains(&condition.type_.as_str()));

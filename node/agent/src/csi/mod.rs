@@ -131,7 +131,7 @@ impl Csi {
         known.ok_or_else(|| format!("driver name {name} not found in the list of registered CSI drivers"))
     }
 
-    /// What the driver says of itself in the API, if it says anything.
+    /// The driver's `CSIDriver` object in the API, if it has one.
     async fn about(&self, driver: &str) -> Result<Option<Arc<CSIDriver>>, String> {
         let known = self.objects.storage_drivers().await.ok_or("the csidrivers are not known yet")?;
         Ok(known.into_iter().find(|about| about.name() == driver))
@@ -161,11 +161,11 @@ impl Csi {
         volumes.iter().filter(|(_, volume)| volume.attaches).map(|(id, _)| id.unique_name()).collect()
     }
 
-    /// Mounts a volume for a pod, unless it is. Returns where. `is_gone`: the pod's volumes have been taken back, and none
-    /// may come any more. It may be dropped at any moment.
+    /// Mounts a volume for a pod, unless it is mounted. Returns the path. `is_gone`: the pod's volumes have been taken
+    /// back, and none may come any more. It may be dropped at any moment.
     ///
     /// # Errors
-    /// What is in the way: the next call goes on from there.
+    /// The obstacle that stopped this call: the next call goes on from there.
     pub async fn mount(
         &self,
         pod: &Arc<Pod>,

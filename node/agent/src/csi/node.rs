@@ -55,7 +55,7 @@ impl Csi {
     /// A driver has come to this node. `socket` is its path as plug-ins know it.
     ///
     /// # Errors
-    /// What the driver is to be told.
+    /// The message that the driver is to be told.
     pub async fn install(&self, name: &str, socket: &Path) -> Result<(), String> {
         let driver = Driver::meet(&self.places.own(socket)).await.map_err(|error| error.to_string())?;
         let info = driver.info().await.map_err(|error| error.to_string())?;

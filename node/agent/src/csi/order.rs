@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What is known of one mount.
+/// The known state of one mount.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trace {
     /// Nothing is there.
@@ -17,11 +17,11 @@ pub enum Trace {
     Yes,
 }
 
-/// What a node has of a volume.
+/// The mounts of a volume on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
     pub staged: Trace,
-    /// By the uid of the pod. One that has `No` is about to mount the volume.
+    /// By the uid of the pod. A pod that has `No` is about to mount the volume.
     pub published: BTreeMap<String, Trace>,
 }
 
@@ -153,7 +153,8 @@ mod tests {
             End::Refused => found.refused(step, before),
             End::Lost(_) => {}
             End::Crash(_) => {
-                // What was sure is no longer, and who was about to mount it comes again or not at all.
+                // Sure mounts are no longer sure, and a pod that was about to mount the volume comes again or not at
+                // all.
                 let after = |trace: Trace| if trace == Trace::No { Trace::No } else { Trace::Perhaps };
                 found.staged = after(found.staged);
                 found.published.retain(|_, trace| *trace != Trace::No);
@@ -166,7 +167,7 @@ mod tests {
         #[test]
         fn calls_keep_their_order_through_failures_and_crashes(
             stages in any::<bool>(),
-            // Which pod comes (or goes, if it is there), and how the calls for that end.
+            // The pod that comes (or goes, if it is there), and how the calls for that end.
             turns in proptest::collection::vec((0..3_u8, proptest::collection::vec(ends(), 1..5)), 0..12),
         ) {
             let (mut found, mut driver) = (Found::default(), Driver { stages, ..Driver::default() });

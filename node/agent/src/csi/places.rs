@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 const KNOWN: &str = "/var/lib/kubelet";
 const OF_DRIVERS: &str = "plugins/kubernetes.io/csi";
 
-/// Paths given to plug-ins are those that all know; [`Places::own`] says where they are on this machine.
+/// Plug-ins are given the well-known paths; [`Places::own`] says where they are on this machine.
 #[derive(Clone, Debug)]
 pub struct Places {
     dir: PathBuf,

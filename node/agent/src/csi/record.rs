@@ -1,5 +1,5 @@
-//! What the node has of a volume, as it is on disk: written before each call to a driver, so that an agent that was killed
-//! knows what may be mounted, also when pod and volume are long gone from the API.
+//! The record on disk of a volume on this node: written before each call to a driver, so that an agent that was killed
+//! knows the mounts that may exist, also when pod and volume are long gone from the API.
 
 use std::{
     collections::BTreeMap,
@@ -65,7 +65,8 @@ impl Record {
         targets.retain(|pod, _| found.published.contains_key(pod));
     }
 
-    /// What was sure when it was written is not sure any more, and nobody is about to mount it.
+    /// Mounts that were sure when the record was written are not sure any more, and no pod is about to mount the
+    /// volume.
     fn reopened(mut self) -> Self {
         let after = |trace: Trace| if trace == Trace::No { Trace::No } else { Trace::Perhaps };
         self.found.staged = after(self.found.staged);

@@ -1,4 +1,4 @@
-//! What drivers are told, from what pods want. Pure.
+//! The requests to drivers, made from the wishes of pods. Pure.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -102,7 +102,7 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// What a driver is told of the pod, if it asks for that.
+/// The pod's details that a driver is told, if it asks for them.
 pub fn about_pod(driver: Option<&CSIDriverSpec>, pod: &Pod, is_inline: bool) -> Texts {
     if driver.and_then(|driver| driver.pod_info_on_mount) != Some(true) {
         return Texts::new();

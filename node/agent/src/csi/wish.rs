@@ -1,4 +1,4 @@
-//! What a pod wants of a storage driver: from a persistent volume, or from the pod's own spec.
+//! The volume that a pod wants of a storage driver: from a persistent volume, or from the pod's own spec.
 
 use std::{collections::BTreeMap, path::PathBuf};
 

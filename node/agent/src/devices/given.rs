@@ -1,10 +1,11 @@
-//! Which devices are whose. Pure.
+//! The assignment of devices to containers. Pure.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// What a container has of one resource, for as long as its pod is there: a container that starts again finds the same.
+/// A container's devices of one resource, for as long as its pod is there: a container that starts again finds the same
+/// ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// The pod's uid.
@@ -12,7 +13,7 @@ pub struct Grant {
     pub container: String,
     pub resource: String,
     pub devices: BTreeSet<String>,
-    /// The container ends before those of the pod's main containers that are started after it begin.
+    /// The container ends before the pod's main containers that are started after it begin.
     pub is_passing: bool,
 }
 
@@ -25,8 +26,8 @@ impl Given {
         self.0.iter().find(is_it).map(|grant| &grant.devices)
     }
 
-    /// The devices that a new container of the pod takes first, because the one that had them is over; and those that are
-    /// free, out of `healthy`.
+    /// The devices that a new container of the pod takes first, because the container that had them is over; and the
+    /// devices that are free, out of `healthy`.
     pub fn free(&self, pod: &str, resource: &str, healthy: &BTreeSet<String>) -> (BTreeSet<String>, BTreeSet<String>) {
         let grants = || self.0.iter().filter(|grant| grant.resource == resource);
         let held = |passing: bool| -> BTreeSet<&String> {
@@ -41,7 +42,7 @@ impl Given {
     }
 }
 
-/// `count` devices: those that were passed on, those that the plug-in prefers, and then any.
+/// `count` devices: first the ones that were passed on, then the ones that the plug-in prefers, and then any.
 pub fn choose(
     passed: &BTreeSet<String>,
     free: &BTreeSet<String>,

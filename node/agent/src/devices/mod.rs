@@ -26,7 +26,7 @@ use tonic::{transport::Channel, Response, Status};
 
 use crate::{claims::is_claimed, constants::DEVICE_CALL_S_MAX, materials::MaterialError};
 
-/// What a container gets with its devices.
+/// The plug-ins' additions to a container that gets their devices.
 pub type Extras = Vec<ContainerAllocateResponse>;
 
 pub struct Devices {
@@ -44,7 +44,7 @@ struct State {
     plugins: BTreeMap<String, Plugin>,
 }
 
-/// What outlives the agent.
+/// The state that outlives the agent.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Saved {
     given: Given,
@@ -96,7 +96,7 @@ impl Devices {
         state.saved.resources.iter().map(|resource| (resource.clone(), count(resource))).collect()
     }
 
-    /// What a container gets with the devices that it asks for. `is_here`: the pod still needs what it has.
+    /// The extras that a container gets with the devices that it asks for. `is_here`: the pod still needs its devices.
     ///
     /// # Errors
     /// If there are too few, or their plug-in fails.

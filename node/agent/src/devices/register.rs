@@ -40,7 +40,7 @@ impl Drop for Door {
     }
 }
 
-/// A name of its own: those of Kubernetes are no devices.
+/// Whether the resource has a domain of its own: the resources of Kubernetes are no devices.
 fn is_extended(resource: &str) -> bool {
     let parts = resource.split_once('/');
     parts.is_some_and(|(domain, name)| !domain.is_empty() && !name.is_empty() && !domain.ends_with("kubernetes.io"))

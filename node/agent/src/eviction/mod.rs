@@ -44,7 +44,7 @@ impl Eviction {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the node is short of, or was a moment ago.
+    /// The pressure conditions: the resources that the node is short of, or was a moment ago.
     pub fn conditions(&self, now: tokio::time::Instant) -> Vec<Condition> {
         self.state().pressure.conditions(now)
     }
@@ -184,7 +184,7 @@ async fn limit_storage(shared: &Arc<Shared>) {
     }
 }
 
-/// What the pod has on the node's disk: volumes, logs, and the containers' own layers.
+/// The pod's usage of the node's disk: volumes, logs, and the containers' own layers.
 async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
     let mut written = Written::default();
     for volume in storage::volumes_on_disk(pod) {

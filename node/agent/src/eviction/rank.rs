@@ -1,4 +1,4 @@
-//! Which pod has to go when something runs short. Pure.
+//! The choice of the pod to evict when a resource runs short. Pure.
 
 use std::cmp::Reverse;
 
@@ -11,7 +11,8 @@ pub struct Candidate {
     pub requested: u64,
 }
 
-/// Pods that use more than they asked for go first, then those of lower priority, then those that use most beyond it.
+/// Pods that use more than they asked for go first, then pods of lower priority, then pods that use most beyond their
+/// request.
 pub fn first(candidates: &[Candidate]) -> Option<&Candidate> {
     let order = |pod: &&Candidate| {
         let beyond = pod.used.saturating_sub(pod.requested);

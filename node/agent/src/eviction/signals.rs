@@ -1,4 +1,4 @@
-//! What can run short on a node, and from when on that counts. Pure.
+//! The resources that can run short on a node, and the thresholds at which they count as short. Pure.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::constants::PRESSURE_S_MIN;
 
-/// What an operator gets without saying anything: the kubelet's thresholds.
+/// The default thresholds, which are the kubelet's.
 pub const DEFAULT: &str =
     "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%";
 
@@ -35,7 +35,7 @@ impl Signal {
         NAMES.iter().find(|(_, signal)| *signal == self).map_or("", |(name, _)| name)
     }
 
-    /// What pods are measured by when this runs short.
+    /// The resource that pods are measured by when this signal shows a shortage.
     pub fn resource(self) -> &'static str {
         match self {
             Self::Memory => "memory",
@@ -94,7 +94,7 @@ pub struct Threshold {
     least: Least,
 }
 
-/// What there is of something, and what is free of it.
+/// The total amount of a resource, and the amount that is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stock {
     pub total: u64,
@@ -132,7 +132,7 @@ impl Threshold {
         Ok(Self { signal, least: least.ok_or_else(wrong)? })
     }
 
-    /// What has to be free of so much.
+    /// The amount that has to be free out of `total`.
     pub fn least(&self, total: u64) -> u64 {
         match self.least {
             Least::Amount(amount) => amount,
@@ -149,14 +149,14 @@ impl Threshold {
     }
 }
 
-/// Which conditions the node has. One stays for a while after its last sign, so that it does not come and go.
+/// The node's pressure conditions. A condition stays for a while after its last sign, so that it does not come and go.
 #[derive(Debug, Default)]
 pub struct Pressure {
     seen: BTreeMap<Condition, Instant>,
 }
 
 impl Pressure {
-    /// Notes what is short now, and returns it: memory first.
+    /// Notes the current shortages, and returns one of them: memory first.
     pub fn note(
         &mut self,
         thresholds: &[Threshold],

@@ -1,4 +1,4 @@
-//! What a pod has written on the node's disk, against its limits.
+//! A pod's usage of the node's disk, against its limits.
 
 use std::collections::BTreeMap;
 

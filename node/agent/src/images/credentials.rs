@@ -78,7 +78,7 @@ impl Credentials {
         self.add(entries.unwrap_or_else(|| Ok(BTreeMap::new()))?, Some(&source))
     }
 
-    /// Takes those of the node's own file (Docker's `config.json`).
+    /// Takes the credentials of the node's own file (Docker's `config.json`).
     ///
     /// # Errors
     /// If it cannot be read.
@@ -100,7 +100,8 @@ impl Credentials {
         Ok(())
     }
 
-    /// Those for a repository (`registry.example/team/app`), the most exact place first: any of them may be the right one.
+    /// The credentials for a repository (`registry.example/team/app`), the most exact place first: any of them may be
+    /// the right one.
     pub fn of(&self, repository: &str) -> Vec<Credential> {
         let fitting = self.0.iter().rev().filter(|(place, _)| fits(place, repository));
         let found: Vec<Credential> = fitting.flat_map(|(_, credentials)| credentials.clone()).collect();

@@ -43,7 +43,7 @@ pub trait ImageStore: Send + Sync {
 
     async fn images(&self) -> Result<Vec<Image>, RuntimeError>;
 
-    /// What containers are made of, by any name of the image or its id.
+    /// The images that containers are made of, each by any of its names or its id.
     async fn used(&self) -> Result<Vec<String>, RuntimeError>;
 
     async fn remove(&self, id: &str) -> Result<(), RuntimeError>;

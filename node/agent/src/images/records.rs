@@ -1,5 +1,5 @@
-//! Which pods may use the images that this agent has pulled. Who could not pull a private image himself is not given it
-//! because it lies on the node. Images that were there before the agent are for everybody.
+//! The pods' rights to the images that this agent has pulled. A pod that could not pull a private image itself is not
+//! given it just because it lies on the node. Images that were there before the agent are for all pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ struct Access {
 pub struct Records {
     /// By the image's id, then the repository that it came from: one image may be public here and private there.
     pulled: BTreeMap<String, BTreeMap<String, Access>>,
-    /// Names of images that are being pulled: after a crash it is not known who was given them.
+    /// Names of images that are being pulled: after a crash it is not known which pods were given them.
     pulling: BTreeSet<String>,
 }
 

@@ -20,7 +20,7 @@ pub(crate) use serve::container_logs;
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(250);
 
-/// Which part of a log is wanted (API: PodLogOptions).
+/// The part of a log that is wanted (API: PodLogOptions).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogWish {
     pub follow: bool,

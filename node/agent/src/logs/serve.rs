@@ -57,7 +57,7 @@ pub async fn container_logs(call: Call) -> Response<Body> {
     }
 }
 
-/// What a client asks for, as PodLogOptions names it.
+/// The part of the log that a client asks for, by the parameters of PodLogOptions.
 fn wish(query: &Query, now_unix_s: i64) -> Result<LogWish, String> {
     let since = match (query.find("sinceTime"), number::<i64>(query, "sinceSeconds")?) {
         (Some(time), _) => Some(time.to_owned()),

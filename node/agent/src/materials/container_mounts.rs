@@ -1,4 +1,4 @@
-//! What a container sees of the node: its volumes or parts of them, and the files that the agent adds.
+//! A container's mounts from the node: its volumes or parts of them, and the files that the agent adds.
 
 use std::{borrow::Cow, collections::BTreeMap, path::PathBuf, sync::Arc};
 
@@ -56,7 +56,7 @@ pub async fn mounts(
     }
     let own = shared.volumes.well_known(pod, pod_ips).await?.into_iter();
     let own = own.chain(last_words::mount(shared, pod, container, attempt).await?);
-    // What the container itself mounts there counts.
+    // The container's own mount at the same path takes precedence.
     let own: Vec<Mount> = own.filter(|o| !mounts.iter().any(|m| m.container_path == o.container_path)).collect();
     mounts.extend(own);
     Ok(mounts)

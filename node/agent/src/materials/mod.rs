@@ -1,4 +1,4 @@
-//! What a pod's sandbox and containers are made of: the runtime's specs from the pod's.
+//! The materials of a pod's sandbox and containers: the runtime's specs, made from the pod's spec.
 
 mod container_mounts;
 mod env_file;
@@ -75,7 +75,7 @@ pub async fn container_spec(
     let (mut cdi_devices, mut annotations) = (shared.claims.give(pod, container, live).await?, BTreeMap::new());
     let is_here = |uid: &str| shared.pod(uid).is_some() && !shared.has_ended(uid);
     for extra in shared.devices.give(pod, container, &is_here).await? {
-        // What the container itself says counts.
+        // The container's own variables take precedence.
         for (name, value) in extra.envs {
             env.entry(name).or_insert(value);
         }

@@ -33,7 +33,7 @@ impl PodNames {
         Some(format!("{}.{}", self.hostname, self.domain.as_ref()?))
     }
 
-    /// What programs of the pod see as the machine's name.
+    /// The host name that programs of the pod see.
     ///
     /// # Errors
     /// If it is to be the full name, and that is longer than the kernel takes.

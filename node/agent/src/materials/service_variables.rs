@@ -8,7 +8,7 @@ use keelstone_client::Object;
 /// The API server is known to every pod.
 const API: (&str, &str) = ("default", "kubernetes");
 
-/// The variables of a pod of this namespace: those of the API server, and with `links` those of the namespace's own
+/// The variables of a pod of this namespace: the API server's, and with `links` the variables of the namespace's own
 /// services.
 pub fn service_variables(services: &[Arc<Service>], namespace: &str, links: bool) -> BTreeMap<String, String> {
     let is_api = |s: &Service| (s.namespace(), s.name()) == API;

@@ -42,7 +42,7 @@ pub fn text(shared: &Shared) -> Text {
     text
 }
 
-/// Those that claims stand for.
+/// The metrics of the volumes that claims stand for.
 fn volumes(shared: &Shared, text: &mut Text) {
     for volume in shared.csi.usages() {
         let (Some(claim), Some(disk)) = (volume.claim, volume.usage) else { continue };

@@ -1,4 +1,4 @@
-//! What pods and the node use, under the names that collectors and dashboards know.
+//! The resource usage of pods and the node, under the names that collectors and dashboards know.
 //!
 //! ```text
 //! /metrics           the agent itself
@@ -7,7 +7,7 @@
 //! /stats/summary     the same for programs that read JSON: the API server answers `kubectl top` from it
 //! ```
 //!
-//! It is measured in a fixed rhythm, and everybody who asks gets the last measurement: many who ask cost no more than one.
+//! Usage is measured in a fixed rhythm, and every client gets the last measurement: many clients cost no more than one.
 
 mod agent;
 mod containers;

@@ -1,4 +1,4 @@
-//! What the node and its pods use at this moment.
+//! The resource usage of the node and its pods at this moment.
 #![allow(clippy::disallowed_methods)] // the kernel's interface
 
 use std::fs;
@@ -33,7 +33,7 @@ pub struct ContainerUsage {
     pub cgroup: String,
     pub started_unix_ns: i64,
     pub usage: Usage,
-    /// What it has written in its own layer.
+    /// The bytes that the container has written in its own layer.
     pub layer_bytes: u64,
     pub layer_files: u64,
 }
@@ -82,7 +82,7 @@ impl NodeUsage {
     }
 }
 
-/// What is known of a pod before the kernel is asked.
+/// The facts about a pod that are known before the kernel is asked.
 struct Wanted {
     usage: PodUsage,
     on_host: bool,

@@ -26,11 +26,11 @@ fn no(reason: &'static str, message: impl Into<String>) -> Verdict {
     Verdict { holds: false, reason, message: message.into() }
 }
 
-/// All conditions of the pod: those that others own are kept. `statuses` are those of all containers.
+/// All conditions of the pod: conditions that others own are kept. `statuses` covers all containers.
 pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[ContainerStatus]) -> Vec<PodCondition> {
     let sandbox = match (view.sandbox(), view.sandboxes.is_empty()) {
         (Some(_), _) => YES,
-        // None is missed.
+        // A pod that is over needs no sandbox.
         (None, _) if view.is_over() => no("PodSandboxNotReady", ""),
         (None, true) => no("PodSandboxNotReady", "no pod sandbox exists"),
         (None, false) => no("PodSandboxNotReady", "pod sandbox is not ready"),
@@ -110,7 +110,7 @@ fn condition(view: &View, old: Option<&PodCondition>, name: &str, verdict: Verdi
     }
 }
 
-/// The names of those of `containers` whose status is not as wished.
+/// The names of the `containers` whose status is not as wished.
 fn others<'c>(
     containers: impl Iterator<Item = &'c Container>,
     statuses: &[ContainerStatus],

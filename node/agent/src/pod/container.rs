@@ -1,4 +1,4 @@
-//! What one container is shown as, from its spec, what the runtime says of its runs, and the pause before its
+//! The status of one container, from its spec, the runtime's report of its runs, and the pause before its
 //! restart. Pure; `tests/pod/containers.txt` has a line for each case.
 
 use k8s_openapi::{

@@ -17,13 +17,13 @@ use crate::{
 
 const NS_PER_S: i64 = 1_000_000_000;
 
-/// What the agent remembers of a pod beside what the runtime shows. All of it may be lost with the agent:
+/// The agent's notes on a pod, beside the state that the runtime shows. All of them may be lost with the agent:
 /// a restarted agent begins with [`PodMemory::of_told`] and is right again after the next probes.
 #[derive(Clone, Debug, Default)]
 pub struct PodMemory {
     pub containers: BTreeMap<String, ContainerMemory>,
-    /// What the runtime showed when all this was noted last; `None` before the first time. What is told of the pod goes by
-    /// it: an end that has not been judged yet might look like the pod's.
+    /// The sandboxes that the runtime showed when all this was noted last; `None` before the first time. The pod's
+    /// status is made from them: a container's end that has not been judged yet might look like the pod's end.
     pub seen: Option<Vec<SandboxState>>,
     /// The termination messages of ended containers, by container id.
     pub last_words: BTreeMap<String, String>,
@@ -72,7 +72,7 @@ impl Failure {
     }
 }
 
-/// Also after a panic of one who held it: what is remembered is right again after the next probes.
+/// Locks the memory, also after a panic of a task that held it: its content is right again after the next probes.
 pub fn lock(memory: &Mutex<PodMemory>) -> MutexGuard<'_, PodMemory> {
     memory.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -28,7 +28,7 @@ fn stand(view: &View, container: &Container, statuses: &[ContainerStatus]) -> St
     }
 }
 
-/// `statuses` are those of all containers. An ended phase is told only once nothing runs any more.
+/// `statuses` covers all containers. An ended phase is told only once nothing runs any more.
 pub(super) fn phase(view: &View, statuses: &[ContainerStatus]) -> &'static str {
     if let Some(phase) = view.ended_phase() {
         return phase;

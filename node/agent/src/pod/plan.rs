@@ -58,7 +58,7 @@ pub enum Action {
     Finish,
 }
 
-/// What to do now, and when to look again without being woken.
+/// The actions to take now, and the time after which to look again without being woken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     pub actions: Vec<Action>,
@@ -106,7 +106,7 @@ impl Planner<'_> {
     /// preStop hooks do not wait.
     fn stop<'c>(&self, containers: impl Iterator<Item = &'c ContainerState>, actions: &mut Vec<Action>) {
         let running: Vec<&ContainerState> = containers.filter(|c| c.is_running()).collect();
-        // Those of the highest turn are next.
+        // The containers of the highest turn are stopped next.
         let turn = |c: &ContainerState| sidecar_place(self.view.inits(), &c.name).unwrap_or(usize::MAX);
         let Some(now) = running.iter().map(|c| turn(c)).max() else { return };
         let grace_s = self.view.grace_s().unwrap_or_else(|| own_grace_s(self.view.pod));
@@ -162,7 +162,7 @@ impl Planner<'_> {
         plan
     }
 
-    /// Ends sandboxes other than the current one, and forgets those that no longer count: while one has the
+    /// Ends sandboxes other than the current one, and forgets sandboxes that no longer count: while one has the
     /// newest run of a container, it knows the restart count and how that run ended.
     fn remove_sandboxes(&self, current: &SandboxState, plan: &mut Plan) {
         let counts = |sandbox: &SandboxState| {
@@ -295,7 +295,7 @@ impl Planner<'_> {
         plan.actions.push(Action::StopContainer { id: run.id.clone(), name: run.name.clone(), grace_s, why });
     }
 
-    /// Forgets ended containers beyond those that are kept.
+    /// Forgets ended containers beyond the number that is kept.
     fn remove_old(&self, sandbox: &SandboxState, plan: &mut Plan) {
         let newest = |c: &ContainerState| self.view.newest(&c.name).is_some_and(|n| n.id == c.id);
         let mut ended: Vec<&ContainerState> =

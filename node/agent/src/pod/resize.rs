@@ -51,7 +51,7 @@ pub fn with_given(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> 
     pod
 }
 
-/// The step for a running container whose resources differ from those that it should have.
+/// The step for a running container whose resources differ from the resources that it should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     None,

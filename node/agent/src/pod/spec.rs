@@ -9,7 +9,7 @@ use crate::constants::GRACE_S_MAX;
 pub fn ephemerals(pod: &Pod) -> Vec<Container> {
     let all = pod.spec.iter().flat_map(|s| s.ephemeral_containers.iter().flatten());
     let plain = |ephemeral: &EphemeralContainer| {
-        // Their fields are those of other containers, beside the target.
+        // An ephemeral container has the same fields as other containers, plus the target.
         let fields = serde_json::to_value(ephemeral).ok()?;
         let container = serde_json::from_value::<Container>(fields).ok()?;
         Some(Container { restart_policy: Some("Never".into()), ..container })

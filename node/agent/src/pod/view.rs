@@ -1,5 +1,5 @@
-//! What the plan and the status are both made from, so that they never disagree: what runs of a pod, and what
-//! comes next where nothing runs. Pure.
+//! The view from which both the plan and the status are made, so that they never disagree: the containers of a pod that
+//! run, and the next step for each container that does not. Pure.
 
 use k8s_openapi::api::core::v1::{Container, ContainerRestartRule, ContainerStatus, Pod};
 
@@ -15,7 +15,7 @@ use crate::{
 /// The exit code of a container that was lost, or killed, without telling one.
 pub(super) const LOST_CODE: i32 = 137;
 
-/// What comes next for one container.
+/// The next step for one container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// It runs.
@@ -75,7 +75,7 @@ impl<'a> View<'a> {
         self.memory.containers.get(name)
     }
 
-    /// What the API was told last of this container.
+    /// The status of this container that the API was told last.
     pub fn told(&self, name: &str) -> Option<&'a ContainerStatus> {
         let status = self.pod.status.as_ref()?;
         let all = status.container_statuses.iter().chain(&status.init_container_statuses);

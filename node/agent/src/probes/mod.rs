@@ -63,7 +63,7 @@ impl Probes {
         }
     }
 
-    /// Starts the probes of containers that run now and ends those of containers that do not. A pod that is being
+    /// Starts the probes of containers that run now and ends the probes of containers that do not. A pod that is being
     /// deleted is only asked whether it is still ready.
     pub fn follow(
         &self,

@@ -39,7 +39,8 @@ impl HollowMachine {
         self.state().sandboxes.clear();
     }
 
-    /// What runs now, without asking through an agent: the truth for checkers. `now` ends what is due.
+    /// The current sandboxes, without asking through an agent: the truth for checkers. Containers that are due to end
+    /// by `now_unix_ns` end first.
     pub fn sandboxes(&self, now_unix_ns: i64) -> Vec<SandboxState> {
         let mut state = self.state();
         state.settle(now_unix_ns);

@@ -1,5 +1,5 @@
-//! What a container runtime does for the agent. It keeps running what it runs while the agent is away, and
-//! shows it again afterwards: the agent itself remembers nothing that the runtime can tell.
+//! The agent's interface to a container runtime. The runtime keeps its containers running while the agent is away, and
+//! shows them again afterwards: the agent itself remembers nothing that the runtime can tell.
 
 pub mod cri;
 mod hollow;
@@ -24,7 +24,7 @@ pub enum RuntimeError {
     #[error("image {image}: {said}")]
     Image {
         image: String,
-        /// What the container waits for: `ErrImagePull`, `ErrImageNeverPull`, `InvalidImageName` ...
+        /// The reason why the container waits: `ErrImagePull`, `ErrImageNeverPull`, `InvalidImageName` ...
         reason: &'static str,
         said: String,
     },
@@ -51,7 +51,7 @@ impl RuntimeError {
     }
 }
 
-/// Which pod a sandbox belongs to; runtimes keep it with the sandbox.
+/// The pod that a sandbox belongs to; runtimes keep this identity with the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PodIdentity {
     pub uid: String,
@@ -59,7 +59,7 @@ pub struct PodIdentity {
     pub name: String,
 }
 
-/// What a pod's containers share.
+/// The settings that a pod's containers share.
 #[derive(Clone, Debug, Default)]
 pub struct SandboxSpec {
     pub pod: PodIdentity,
@@ -86,7 +86,8 @@ pub struct SandboxSpec {
     pub port_mappings: Vec<PortMapping>,
     pub cgroup: PodCgroup,
     pub se_linux: Option<SELinuxOptions>,
-    /// Which of its ways the runtime runs the pod in, by its own name (a virtual machine, for instance); empty: the usual one.
+    /// The runtime's name for the handler that runs the pod (in a virtual machine, for instance); empty: the default
+    /// handler.
     pub handler: String,
 }
 
@@ -104,7 +105,7 @@ pub struct Mount {
     pub host_path: PathBuf,
     pub container_path: String,
     pub read_only: bool,
-    /// What is mounted below it is read-only too.
+    /// Whether the mounts below this one are read-only too.
     pub recursive_read_only: Recursive,
     /// `None`, `HostToContainer`, `Bidirectional`; empty: `None`.
     pub propagation: String,
@@ -138,7 +139,7 @@ pub struct MountedImage {
     pub sub_path: String,
 }
 
-/// What confines a container's system calls, or what it may touch.
+/// The profile that confines a container's system calls, or the things that it may touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
     #[default]
@@ -184,7 +185,7 @@ pub struct ContainerSpec {
     /// `None`: as the runtime does by itself.
     pub app_armor: Option<Profile>,
     pub se_linux: Option<SELinuxOptions>,
-    /// Only the groups that the pod names, not those of the image.
+    /// Only the groups that the pod names, not the image's groups.
     pub strict_groups: bool,
     /// It sees all of `/proc` and `/sys`.
     pub unmasked: bool,
@@ -194,7 +195,7 @@ pub struct ContainerSpec {
     /// 0: no limit.
     pub memory_limit_bytes: i64,
     pub oom_score_adj: i64,
-    /// By their size (`2MB`); those that are not here it may not use.
+    /// By page size (`2MB`); the container may not use sizes that are not listed.
     pub huge_page_limits_bytes: BTreeMap<String, u64>,
     /// Relative to the sandbox's log folder: `<container>/<attempt>.log`, in CRI's log format.
     pub log_path: String,
@@ -282,7 +283,7 @@ pub trait Runtime: Send + Sync + 'static {
         self.name() != "hollow"
     }
 
-    /// What the pod asks for and this runtime cannot do: the pod is refused, never run without it.
+    /// A feature that the pod asks for and this runtime lacks: the pod is refused, never run without it.
     fn lacks(&self, _pod: &Pod) -> Option<String> {
         None
     }
@@ -302,7 +303,7 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// What containers have written in their own layers.
+    /// The disk usage of the containers' own layers.
     async fn layers(&self) -> Result<Layers, RuntimeError> {
         Ok(Layers::new())
     }

@@ -24,7 +24,7 @@ const AUTHENTICATED: &str = "system:authenticated";
 /// The client at the other end of a connection.
 #[derive(Clone, Debug)]
 pub enum Peer {
-    /// Nobody can show who he is without TLS: the simulation's plain worlds.
+    /// No client can prove its identity without TLS: the simulation's plain worlds.
     Trusted,
     Connected(Option<Identity>),
 }
@@ -72,7 +72,7 @@ impl Reviews {
     /// Decides whether a request may be answered that takes one of these rights.
     ///
     /// # Errors
-    /// The answer for those who may not.
+    /// The response for a client that is refused.
     pub async fn check(&self, peer: &Peer, call: &Call, rights: &[&str]) -> Result<(), Response<Body>> {
         let certificate = match peer {
             Peer::Trusted => return Ok(()),
@@ -112,7 +112,7 @@ impl Reviews {
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}});
         let path = "/apis/authentication.k8s.io/v1/tokenreviews";
         let answer = ask(&call.shared.client, path, &review).await;
-        // What could not be asked is not known, and is asked again next time.
+        // A review that failed is not cached: the API is asked again next time.
         let status = answer.inspect_err(|error| tracing::info!(%error, "a token could not be reviewed")).ok()?;
         let user = (status["authenticated"] == true).then(|| status["user"].clone());
         let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,5 +1,5 @@
-//! The agent's own server, on which API servers look into pods, and collectors and administrators at the node. What is
-//! served stands in [`routes`]; who may ask for it is decided in [`access`].
+//! The agent's own server, on which API servers look into pods, and collectors and administrators at the node. The
+//! paths that it serves are in [`routes`]; [`access`] decides which clients may ask for them.
 
 mod access;
 mod call;

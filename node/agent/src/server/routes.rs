@@ -1,4 +1,4 @@
-//! Every path that is served, the right that it takes, and who answers it.
+//! Every path that is served, the right that it takes, and its handler.
 
 use futures::{future::BoxFuture, FutureExt};
 use http::{header, HeaderValue, Method, Response, StatusCode};
@@ -13,7 +13,7 @@ struct Route {
     /// The beginning of the path.
     path: &'static [&'static str],
     methods: &'static [Method],
-    /// Subresources of this node. Whoever may use one of them is answered; none: everybody is.
+    /// Subresources of this node. A client that may use one of them is answered; if there are none, every client is.
     rights: &'static [&'static str],
     answer: fn(Call) -> BoxFuture<'static, Response<Body>>,
 }

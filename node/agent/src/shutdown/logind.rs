@@ -66,7 +66,7 @@ impl Power for Logind {
     }
 }
 
-/// What a line of `busctl monitor --json=short` says of a shutdown.
+/// The value of the shutdown signal, if a line of `busctl monitor --json=short` has one.
 fn signal(line: &str) -> Option<bool> {
     let message: serde_json::Value = serde_json::from_str(line).ok()?;
     (message["member"] == "PrepareForShutdown").then(|| message["payload"]["data"][0].as_bool())?

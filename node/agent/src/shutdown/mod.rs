@@ -26,7 +26,7 @@ use crate::{
     runtime::ContainerState,
 };
 
-/// What a machine says of its own end.
+/// A machine's notices of its own shutdown.
 #[async_trait]
 pub trait Power: fmt::Debug + Send + Sync + 'static {
     /// Holds a shutdown up until the answer is dropped, for as long as the machine allows it.
@@ -39,7 +39,7 @@ pub trait Power: fmt::Debug + Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct ShutdownSettings {
     pub power: Arc<dyn Power>,
-    /// What all pods together are given to end.
+    /// The time that all pods together are given to end.
     pub grace: Duration,
     /// The part of it, at the end, that critical pods are given.
     pub critical_grace: Duration,

@@ -1,5 +1,5 @@
-//! Static pods: those that the node runs because files of a folder say so, with or without masters. The API shows each as
-//! a mirror pod, which changes nothing when it is changed or deleted (document "Create static Pods").
+//! Static pods: the pods that the node runs because files of a folder say so, with or without masters. The API shows
+//! each as a mirror pod, which changes nothing when it is changed or deleted (document "Create static Pods").
 
 mod file;
 mod mirror;
@@ -18,7 +18,7 @@ use crate::{
 
 /// The pod comes from a file of the node: nothing of it may wait for the API.
 pub fn is_static(pod: &Pod) -> bool {
-    // What the API has stored has a version, whatever its annotations say.
+    // A pod that the API has stored has a version, whatever its annotations say.
     pod.annotation(file::SOURCE).is_some() && pod.resource_version().is_empty()
 }
 
@@ -47,7 +47,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
                 complained = wrong;
                 shared.set_static_pods(pods);
             }
-            // What runs goes on: a folder that cannot be read says nothing of its files.
+            // The running pods go on: a folder that cannot be read says nothing of its files.
             Err(error) => tracing::warn!(folder = %folder.display(), %error, "static pods cannot be read"),
         }
         shared.remove_left_mirrors().await;

@@ -49,7 +49,7 @@ impl Shared {
         state.mirrors.iter().filter(|(key, _)| !lives(key)).map(|(_, mirror)| mirror.clone()).collect()
     }
 
-    /// What the mirror says of the static pod is what the API was told of it.
+    /// Notes the mirror. Its status is the static pod's status as the API was told it.
     pub fn mirror_changed(&self, mirror: &Arc<Pod>) {
         let mut state = self.state();
         let known = state.mirrors.get(&mirror.key());
@@ -69,7 +69,7 @@ impl Shared {
         }
     }
 
-    /// It is made again, if its static pod lives.
+    /// The mirror is made again, if its static pod lives.
     pub fn mirror_gone(&self, mirror: &Pod) {
         let mut state = self.state();
         if state.mirrors.get(&mirror.key()).is_some_and(|known| known.uid() == mirror.uid()) {

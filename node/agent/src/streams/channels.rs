@@ -65,7 +65,7 @@ pub struct Said {
     pub last: bool,
 }
 
-/// What a client's message says; `None` if it is about a channel on which clients say nothing.
+/// The content of a client's message; `None` if it is about a channel on which clients say nothing.
 pub fn read(message: &Bytes) -> Option<Said> {
     let (number, data) = (*message.first()?, message.slice(1..));
     if number == CLOSE {

@@ -28,7 +28,7 @@ use crate::{
 };
 
 const REMOTE_PROTOCOL: &str = "v5.channel.k8s.io";
-/// What the runtime is asked for in its place, over SPDY.
+/// The protocol that the runtime is asked for in its place, over SPDY.
 const REMOTE_STREAMS: &str = "v4.channel.k8s.io";
 /// A tunnel's WebSocket protocol has this in front of the protocol of the streams in it.
 const TUNNEL_PREFIX: &str = "SPDY/3.1+";
@@ -102,7 +102,7 @@ fn failed(said: String) -> Refusal {
     Refusal(StatusCode::INTERNAL_SERVER_ERROR, said)
 }
 
-/// Which streams a client wants to have.
+/// The streams that a client wants to have.
 fn wanted(call: &Call) -> Result<Streams, Refusal> {
     let flag = |name: &str| call.query.find(name) == Some("1");
     let tty = flag("tty");

@@ -247,7 +247,7 @@ mod tests {
         Frame::Data { stream, data: Bytes::from(data), last }
     }
 
-    /// What the client hears until the end, without pings: the channel and the text of each message.
+    /// The messages that the client receives until the end, without pings: the channel and the text of each.
     async fn heard(client: &mut WebSocketStream<DuplexStream>) -> Vec<(u8, String)> {
         let mut heard = Vec::new();
         while let Some(Ok(message)) = client.next().await {

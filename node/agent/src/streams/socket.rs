@@ -71,8 +71,8 @@ impl<C: Io> ToClient<C> {
         self.0.send(Message::Ping(Bytes::new())).await.map_err(|_| Gone)
     }
 
-    /// Says that this was all, and waits for the client to agree. What it still says is thrown away: a connection that is
-    /// dropped with unread bytes would take back what is on its way to the client.
+    /// Sends the close frame, and waits for the client to agree. The client's further messages are thrown away: a
+    /// connection that is dropped with unread bytes would lose the data that is on its way to the client.
     pub async fn close(mut self, mut from: FromClient<C>) {
         let ending = async {
             let normal = CloseFrame { code: CloseCode::Normal, reason: "".into() };
@@ -80,7 +80,7 @@ impl<C: Io> ToClient<C> {
                 while from.next().await.is_some() {}
             }
         };
-        // Whoever is silent for so long has got it, or never will.
+        // A client that is silent for so long has got the close frame, or never will.
         let _ = timeout(LAST_WORDS_WAIT, ending).await;
     }
 }

@@ -38,7 +38,7 @@ const PROTOCOL_HEADERS: [HeaderName; 7] = [
 /// A client's connection, once it has been answered that the protocol changes.
 pub struct Upgrade {
     pub connection: OnUpgrade,
-    /// The connection's place among those of the server.
+    /// The connection's place among the server's connections.
     pub place: Arc<OwnedSemaphorePermit>,
 }
 

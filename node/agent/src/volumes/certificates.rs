@@ -62,7 +62,7 @@ enum Answer {
     Refused(String),
 }
 
-/// Which key a pod asks for; `Unknown` if none of this kind is made here.
+/// The kind of key that a pod asks for; `Unknown` if no key of this kind is made here.
 pub fn key_kind(name: &str) -> KeyKind {
     match name {
         "ED25519" => KeyKind::Ed25519,

@@ -21,7 +21,7 @@ pub enum Foreign {
     Device(String),
 }
 
-/// What the volume is; `None` if the agent makes it itself.
+/// The source of the volume; `None` if the agent makes the volume itself.
 ///
 /// # Errors
 /// If its claim is not bound, or to something that this node cannot mount.

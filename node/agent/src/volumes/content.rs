@@ -1,4 +1,4 @@
-//! What the files of a volume hold: ConfigMaps, Secrets, the pod's own fields, and tokens.
+//! The content of a volume's files: ConfigMaps, Secrets, the pod's own fields, and tokens.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -49,7 +49,7 @@ fn medium(pod: &Pod, source: &EmptyDirVolumeSource) -> io::Result<Medium> {
 /// Makes the folder unless it is there. In memory it holds at most what the volume, the pod or the node may have.
 pub fn make(path: &Path, pod: &Pod, source: &EmptyDirVolumeSource, node_bytes: u64) -> io::Result<()> {
     let medium = medium(pod, source)?;
-    // One that an older version has put on the disk stays there with what is in it.
+    // A folder that an older version has put on the disk stays there with its content.
     let is_empty = || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none());
     if path.exists() && !(medium != Medium::Disk && !mounts::is_mounted(path)? && is_empty()) {
         return Ok(());
@@ -139,7 +139,7 @@ mod tests {
         make(&path, &Pod::default(), &EmptyDirVolumeSource::default(), 0).unwrap();
         let mode = || fs::metadata(&path).unwrap().permissions().mode() & 0o7777;
         assert_eq!(mode(), 0o777);
-        // What a container has changed stays.
+        // A mode that a container has changed stays.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o750)).unwrap();
         make(&path, &Pod::default(), &EmptyDirVolumeSource::default(), 0).unwrap();
         assert_eq!(mode(), 0o750);

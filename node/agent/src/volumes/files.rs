@@ -19,7 +19,7 @@ use std::{
 const DATA: &str = "..data";
 const DATA_NEXT: &str = "..data_tmp";
 const FOLDER_MODE: u32 = 0o755;
-/// What the pod's group may do beside: read files, enter folders; new files in a folder are its own too.
+/// The additional rights of the pod's group: read files, enter folders; new files in a folder belong to it too.
 const GROUP_FILE_MODE: u32 = 0o440;
 const GROUP_FOLDER_MODE: u32 = 0o2550;
 
@@ -48,7 +48,7 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
-/// Writes one file with exactly this mode. Who has it open, or mounted, sees the new content.
+/// Writes one file with exactly this mode. A process that has it open, or mounted, sees the new content.
 pub fn write_plain(path: &Path, content: &str, mode: u32) -> io::Result<()> {
     fs::write(path, content)?;
     set_mode(path, mode)
@@ -63,7 +63,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     let place = Place { group };
     place.folder(dir)?;
     let old = fs::read_link(dir.join(DATA)).ok();
-    // What a write that was interrupted has left.
+    // An interrupted write may have left files behind: they are removed.
     for entry in fs::read_dir(dir)?.flatten() {
         let name = entry.file_name();
         if name == DATA_NEXT {
@@ -102,7 +102,7 @@ fn is_inside(path: &str) -> bool {
     plain && !path.is_empty() && !path.starts_with("..")
 }
 
-/// Makes the links by which containers know the files, and removes those of files that are gone.
+/// Makes the links by which containers know the files, and removes the links of files that are gone.
 fn link(dir: &Path, files: &Files) -> io::Result<()> {
     let tops: BTreeSet<&str> = files.keys().filter_map(|p| p.split('/').next()).collect();
     for entry in fs::read_dir(dir)?.flatten() {

@@ -1,4 +1,4 @@
-//! Volumes of pods. Those of storage drivers are mounted in `csi`.
+//! Volumes of pods. The volumes of storage drivers are mounted in `csi`.
 //!
 //! Files that come from the API, perhaps secrets, never lie on a disk: they are kept in one file system in memory for
 //! all pods. Only the agent's own user enters the root folder; containers see the parts that are mounted for them.
@@ -76,7 +76,7 @@ pub struct Root {
     pub is_device: bool,
 }
 
-/// What is done on the node for one volume.
+/// The work that is done on the node for one volume.
 enum Make {
     Files(Files),
     EmptyDir(EmptyDirVolumeSource),
@@ -223,10 +223,10 @@ impl Volumes {
         Ok(())
     }
 
-    /// Takes back what storage drivers have mounted for a pod of which nothing runs any more.
+    /// Takes back the volumes that storage drivers have mounted for a pod of which nothing runs any more.
     ///
     /// # Errors
-    /// What is in the way.
+    /// The reason why a volume cannot be taken back.
     pub async fn take_back(&self, uid: &str) -> Result<(), String> {
         if !self.has_files {
             return Ok(());
@@ -338,7 +338,7 @@ impl Volumes {
         shared.map_err(|source| MaterialError::Io { what: host_path.display().to_string(), source })
     }
 
-    /// What every container sees beside its volumes: `/etc/hosts`.
+    /// The mounts that every container has beside its volumes: `/etc/hosts`.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -439,7 +439,7 @@ impl Volumes {
             let (dir, memory) = (self.pod_dir(uid), self.memory_dir().join(uid));
             let (logs, suffix) = (self.config.root_dir.join("logs"), format!("_{uid}"));
             let remove = move || {
-                // Whoever writes there now is waited for.
+                // Taking the lock waits for a write that is under way there.
                 drop(folders.writing.lock());
                 remove_unmounted(&dir)?;
                 remove_unmounted(&memory)?;

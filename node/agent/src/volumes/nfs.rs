@@ -1,5 +1,5 @@
-//! Folders of NFS servers. Such a server may be gone at any moment, and whoever asks for the folder then waits for ever: so
-//! nothing here looks into one, and the machine's own tool mounts it, in a process that can be left.
+//! Folders of NFS servers. Such a server may be gone at any moment, and a process that asks for the folder then waits
+//! for ever: so nothing here looks into one, and the machine's own tool mounts it, in a process that can be left.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::{io, path::Path, process::Stdio, time::Duration};

@@ -108,7 +108,7 @@ fn token(answer: &TokenRequest, now: Instant, now_unix_s: i64, jitter_s: u64) ->
     let status = answer.status.clone().unwrap_or_default();
     let left_s = status.expiration_timestamp.as_ref().map(|ends| ends.0.as_second().saturating_sub(now_unix_s));
     let asked_s = answer.spec.as_ref().and_then(|s| s.expiration_seconds).unwrap_or(3600);
-    // One that seems to have ended is new all the same: this machine's wall clock is wrong.
+    // A token that seems to have expired is new all the same: this machine's wall clock is wrong.
     let life_s = left_s.filter(|left| *left > 0).map_or(asked_s, |left| left.min(asked_s));
     let life_s = u64::try_from(life_s).unwrap_or(0).min(u64::from(u32::MAX));
     let renew_s = (life_s * TOKEN_RENEW_PERCENT / 100).min(TOKEN_AGE_S_MAX).saturating_sub(jitter_s);

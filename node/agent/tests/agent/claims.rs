@@ -123,7 +123,7 @@ async fn agent(world: &World) -> (Agent, Arc<Odd>) {
     (world.agent_with(world.api.client(), runtime.clone()).await, runtime)
 }
 
-/// What the scheduler makes of a claim: these pods may use its devices.
+/// Writes a claim as the scheduler allocates it: these pods may use its devices.
 fn claim(world: &World, pods: &[&str]) {
     let uid = |pod: &&str| world.api.get("pods", "default", pod).unwrap()["metadata"]["uid"].clone();
     let users: Vec<Value> = pods.iter().map(|pod| json!({"resource": "pods", "name": pod, "uid": uid(pod)})).collect();

@@ -60,7 +60,7 @@ impl Storage {
             .push(tokio::spawn(async move { driver.register(&socket, Path::new(ENDPOINT), said).await.unwrap() }));
     }
 
-    /// What was asked since the volume was there.
+    /// The calls to the driver since the volume was created and attached.
     fn calls(&self) -> Vec<String> {
         self.driver.calls().split_off(2)
     }

@@ -72,7 +72,7 @@ async fn a_pod_that_cannot_start_holds_nobody_up_and_ends_at_once() {
     world.until("the first container runs", || world.sandboxes().iter().any(|s| s.containers.len() == 1)).await;
     world.pod("web", plain());
     world.phase("web", "Running").await;
-    // What goes on is told while the pod waits.
+    // The pod's progress is reported while it waits.
     let near = || world.status("waits")["containerStatuses"][1]["state"]["running"].is_object();
     world.until("the first container is told", near).await;
     world.delete("waits");
@@ -125,7 +125,7 @@ async fn a_static_pod_runs_without_the_api_and_is_mirrored() {
     world.api.fail_all(None);
     let name = format!("web-{NODE}");
     world.phase(&name, "Running").await;
-    // Whoever deletes the mirror stops nothing.
+    // Deleting the mirror stops nothing.
     let (mirror, before) = (world.api.get("pods", "default", &name).unwrap(), world.sandboxes());
     world.delete(&name);
     let again =

@@ -95,7 +95,7 @@ impl World {
         self.until("gone", || self.api.get("pods", "default", name).is_none()).await;
     }
 
-    /// What the first run of a pod's container has said so far, as its log file has it.
+    /// The output so far of the first run of a pod's container, as its log file has it.
     pub fn log_of(&self, name: &str) -> String {
         let folders = std::fs::read_dir(self.root().join("logs")).into_iter().flatten().flatten().map(|e| e.path());
         let own = |path: &PathBuf| path.display().to_string().contains(&format!("default_{name}_"));

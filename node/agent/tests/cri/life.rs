@@ -1,4 +1,4 @@
-//! What only containers that run show of a pod's life: hooks, the order of ends, shared processes.
+//! The parts of a pod's life that only running containers show: hooks, the order of ends, shared processes.
 
 use keelstone_agent::containerd::BUSYBOX_IMAGE;
 use serde_json::{json, Value};

@@ -190,7 +190,7 @@ async fn containers_outlive_containerd() {
     let fresh = bed.fresh_runtime().observe().await.unwrap();
     assert_eq!(fresh, bed.runtime.observe().await.unwrap());
     assert!(fresh[0].ready && !fresh[0].ip.is_empty());
-    // What ended meanwhile is known with its exit code; containerd 2 has lost that, and says 255.
+    // A container that ended meanwhile is known with its exit code; containerd 2 has lost the code, and says 255.
     let exit_code = if bed::is_containerd_1() { 9 } else { 255 };
     assert_eq!(bed.until(&brief, |c| !c.is_running()).await.exit_code(), Some(exit_code));
 

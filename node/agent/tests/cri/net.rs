@@ -1,4 +1,4 @@
-//! Connections from within a network namespace, as those of an agent that lives there.
+//! Connections from within a network namespace, as an agent that lives there makes them.
 
 use std::{io, sync::Arc};
 

@@ -48,7 +48,7 @@ async fn say(socket: &mut Socket, message: &[u8]) {
     socket.send(Message::binary(message.to_vec())).await.unwrap();
 }
 
-/// All that is said until the end, by channel: output, errors, the Status.
+/// All data that arrives until the end, by channel: output, errors, the Status.
 async fn heard(what: &str, socket: &mut Socket) -> (String, String, Value) {
     let mut channels = [const { Vec::new() }; 5];
     let listening = async {
@@ -214,7 +214,7 @@ async fn ports_are_forwarded_for_new_and_old_clients() {
     assert_eq!(heard("old", &mut old).await.0, "hi\n");
 }
 
-/// A connection that speaks SPDY, as those of clients before WebSockets.
+/// A connection that speaks SPDY, as clients did before WebSockets.
 async fn spdy(agent: &Agent, path: &str, protocol: &str) -> BufReader<TcpStream> {
     let io = TcpStream::connect(("127.0.0.1", agent.port())).await.unwrap();
     let mut io = BufReader::new(io);

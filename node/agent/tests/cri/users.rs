@@ -1,4 +1,4 @@
-//! Pods whose users are not those of the node.
+//! Pods whose users are not the node's users.
 
 use std::os::unix::fs::MetadataExt;
 

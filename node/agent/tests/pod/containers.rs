@@ -36,7 +36,7 @@ fn run(name: &str, attempt: u32, phase: ContainerPhase) -> ContainerState {
     }
 }
 
-/// What is shown of the container `c` in the pod of a case.
+/// The status that is shown for the container `c` in the pod of a case.
 fn shown(policy: &str, kind: &str, runs: &[&str], pause_lasts: bool) -> String {
     let (mains, inits) = match kind {
         "main" => (json!([{"name": "c"}]), json!([])),

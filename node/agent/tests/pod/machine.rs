@@ -180,7 +180,7 @@ impl Machine {
         false
     }
 
-    /// What holds in every state.
+    /// Checks the invariants that hold in every state.
     fn check(&self) {
         let mut names = self.running();
         names.sort_unstable();

@@ -134,7 +134,7 @@ fn a_startup_probe_holds_back_what_follows_a_sidecar() {
     assert_eq!(machine.running(), ["side", "a"]);
 }
 
-/// What is stopped next, with the grace period, and whose preStop hook begins beside that.
+/// The containers that are stopped next, with the grace period, and the preStop hooks that begin beside that.
 fn stopped(machine: &Machine) -> Vec<String> {
     let actions = machine.plan().actions.into_iter();
     let told = |action| match action {

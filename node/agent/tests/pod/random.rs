@@ -31,7 +31,7 @@ fn spec() -> impl Strategy<Value = Value> {
     })
 }
 
-/// What happens to a pod between two rounds.
+/// An event that happens to a pod between two rounds.
 #[derive(Clone, Debug)]
 enum Event {
     Nothing,

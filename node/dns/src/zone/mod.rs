@@ -36,7 +36,7 @@ pub struct Zone {
 pub struct Answer<'i> {
     /// The chain of CNAMEs, from the name in the question on.
     pub aliases: Vec<Name<Vec<u8>>>,
-    /// What the last name of the chain has, or the name in the question.
+    /// The result for the last name of the chain, or for the name in the question.
     pub found: Found<'i>,
 }
 

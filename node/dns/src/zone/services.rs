@@ -92,7 +92,7 @@ fn of_cluster<'i>(service: &'i Service, addresses: &[IpAddr], ports: Ports<'_>, 
     })
 }
 
-/// The endpoints that answers may name: all, or those with one name.
+/// The endpoints that answers may name: all, or the endpoints with one host name.
 fn ready<'i>(service: &Service, entry: &'i ServiceEntry, name: Option<&str>) -> Vec<(&'i Slice, &'i Endpoint)> {
     let mut endpoints = Vec::new();
     for slice in entry.slices() {

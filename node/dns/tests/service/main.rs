@@ -35,7 +35,7 @@ async fn names_follow_the_masters_and_outlive_them() {
     );
     assert_eq!(bed.dig("-x 10.88.0.5").await, "db-0.db.shop.svc.cluster.local.\n");
 
-    // Without masters the last state stays, also for who starts anew.
+    // Without masters the last state stays, also for a server that starts anew.
     bed.state_has("10.88.0.5").await;
     bed.api.fail_all(Some(Fault::Refuse));
     bed.api.break_watches();

@@ -161,7 +161,8 @@ pub async fn read(io: &mut (impl AsyncReadExt + Unpin)) -> Answer {
     timeout(LONGEST, reading).await.expect("no answer in time")
 }
 
-/// A pod: it says its name and who it was asked by; it gives bodies back as they come, also after a change of protocol.
+/// A pod: it says its name and the client that asked; it gives bodies back as they come, also after a change of
+/// protocol.
 pub async fn pod(name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -34,7 +34,7 @@ async fn requests_reach_pods_and_who_is_not_served_learns_why() {
         assert_eq!(bed.get("a.example", "/x").await, served);
     }
 
-    // What changes holds for the next request on a connection that was open before.
+    // A change holds for the next request on a connection that was open before.
     let mut open = bed.connect().await;
     assert_eq!(ask(&mut open, "a.example", "/").await.body, "one / 127.0.0.1 http");
     bed.service("b", &[two]);
@@ -42,7 +42,7 @@ async fn requests_reach_pods_and_who_is_not_served_learns_why() {
     eventually("another Service", || async { bed.get("a.example", "/").await.1.starts_with("two") }).await;
     assert_eq!(ask(&mut open, "a.example", "/").await.body, "two / 127.0.0.1 http");
 
-    // Nobody ready; nobody there; one who hangs up without an answer.
+    // No pod is ready; no pod listens; a pod hangs up without an answer.
     for (name, pods, code) in
         [("none", vec![], 503), ("gone", vec![nobody().await], 502), ("rude", vec![rude().await], 502)]
     {
@@ -132,7 +132,7 @@ async fn each_host_has_its_certificate_and_clients_are_sent_to_it() {
     }
     assert!(bed.connect_tls("a.example", &certificates[1]).await.is_err());
 
-    // A new certificate is used at once, and who is connected stays.
+    // A new certificate is used at once, and open connections stay.
     let mut open = bed.connect_tls("a.example", &certificates[0]).await.unwrap();
     let renewed = secret("a.example");
     eventually("the new certificate", || async { bed.connect_tls("a.example", &renewed).await.is_ok() }).await;

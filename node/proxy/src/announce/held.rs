@@ -19,7 +19,7 @@ struct Due {
     pause: Duration,
 }
 
-/// What is to be done now.
+/// The actions to take now.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Step {
     /// Addresses to take, or to keep for longer.

@@ -37,7 +37,7 @@ impl Interfaces {
         own.max_by_key(|(net, _)| net.prefix_len()).map(|(_, interface)| interface).or_else(nodes)
     }
 
-    /// Those that have an address alone, without a network.
+    /// The interfaces that have `address` alone, without a network.
     pub fn with<'a>(&'a self, address: &'a IpAddr) -> impl Iterator<Item = &'a Interface> {
         self.0.iter().filter(|interface| interface.addresses.contains(&single(address)))
     }

@@ -1,8 +1,8 @@
 //! Announces addresses of load balancers on the node's network.
 //!
-//! The node takes the addresses on its own interface, and the kernel answers who asks for them. They are lent for
-//! [`ADDRESS_S`](crate::constants::ADDRESS_S) and renewed: those of a node whose proxy is gone end by themselves, long after
-//! another node has taken over, but not while the proxy only restarts.
+//! The node takes the addresses on its own interface, and the kernel answers neighbours that ask for them. They are
+//! lent for [`ADDRESS_S`](crate::constants::ADDRESS_S) and renewed: the addresses of a node whose proxy is gone end by
+//! themselves, long after another node has taken over, but not while the proxy only restarts.
 
 mod held;
 mod interface;
@@ -18,7 +18,7 @@ use tokio::{sync::watch, time::sleep_until};
 
 use crate::constants::{ADDRESS_S, ANNOUNCE_RETRY_MS};
 
-/// What a node is to announce.
+/// The addresses that a node is to announce.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Announced {
     pub addresses: BTreeSet<IpAddr>,

@@ -3,8 +3,8 @@ use crate::{
     table::{Frame, Part},
 };
 
-/// The table's fixed parts. It looks at what is forwarded, after the addresses of Services have become those of pods
-/// and before any of them has become another one. Traffic of the node itself does not come by.
+/// The table's fixed parts. It looks at forwarded packets, after the addresses of Services have become addresses of
+/// pods and before any of them has become another one. Traffic of the node itself does not come by.
 pub fn frame(family: Family) -> Frame {
     let address = family.address_type();
     let mut declarations = String::new();

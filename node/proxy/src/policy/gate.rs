@@ -22,7 +22,7 @@ pub struct Gate(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// What the agent has said and the API does not know yet.
+    /// The pod addresses that the agent has reported and the API does not know yet.
     told: Mutex<Addresses>,
     news: Notify,
     covered: watch::Sender<Covered>,
@@ -78,28 +78,28 @@ impl Gate {
         self.0.news.notified().await;
     }
 
-    /// What the agent has said and the API did not know the last time.
+    /// The pod addresses that the agent has reported and the API did not know the last time.
     pub fn pods(&self) -> Addresses {
         self.told().clone()
     }
 
-    /// There are no policies: nobody needs to wait.
+    /// There are no policies: no pod needs to wait.
     pub fn open(&self) {
         self.told().clear();
         self.0.covered.send_replace(Covered::All);
     }
 
-    /// There are policies, but it is not known yet for whom they hold.
+    /// There are policies, but it is not known yet for which pods they hold.
     pub fn close(&self) {
         self.0.covered.send_replace(Covered::Unknown);
     }
 
-    /// The rules for the pods of this node are in the kernel: for the addresses that the API knows, and for those that the
-    /// agent had `told` before they were planned.
+    /// The rules for the pods of this node are in the kernel: for the addresses that the API knows, and for the
+    /// addresses that the agent had `told` before they were planned.
     pub fn covered(&self, mut pods: Addresses, told: Addresses) {
         self.told().retain(|pod, addresses| match pods.get(pod) {
             Some(known) => !has_all(known, addresses),
-            // Either the API does not show it yet and somebody waits, or it has gone.
+            // Either the API does not show the pod yet and the agent waits, or the pod has gone.
             None => !matches!(&*self.0.covered.borrow(), Covered::These(before) if before.contains_key(pod)),
         });
         for (pod, addresses) in told {

@@ -1,7 +1,7 @@
-//! What policies and pods need in the table of a family.
+//! The items that policies and pods need in the table of a family.
 //!
-//! Only the pods of this node have rules. A new pod elsewhere is an element in the sets of those who allow it, and no rule
-//! changes.
+//! Only the pods of this node have rules. A new pod elsewhere is an element in the sets of the peers that select it,
+//! and no rule changes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,7 +86,7 @@ impl Policies {
         part
     }
 
-    /// What a pod needs: its places in sets and, if it is of this node, its chains.
+    /// The items that a pod needs: its places in sets and, if it is of this node, its chains.
     /// `told` are addresses that the API does not know yet.
     pub fn pod(&self, pod: &Pod, told: &[IpAddr], is_here: bool, family: Family) -> Part {
         let mut part = Part::default();

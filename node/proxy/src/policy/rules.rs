@@ -1,4 +1,4 @@
-//! What a NetworkPolicy says, ready to be asked.
+//! The rules of a NetworkPolicy, ready to be matched.
 
 use std::collections::BTreeMap;
 
@@ -31,9 +31,9 @@ pub struct Policy {
 /// Traffic that is allowed: with any of these peers, and to any of these ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// `None`: whoever it is.
+    /// `None`: any peer.
     pub peers: Option<Vec<Peer>>,
-    /// `None`: whatever it is, also what has no ports.
+    /// `None`: any port, and also traffic that has no ports.
     pub ports: Option<Vec<Port>>,
 }
 
@@ -107,7 +107,7 @@ impl Policy {
     }
 }
 
-/// One that no API server should have taken selects nobody: policies rather allow too little.
+/// A selector that no API server should have accepted selects nothing: policies rather allow too little.
 fn selector(selector: &meta::LabelSelector) -> LabelSelector {
     let value = serde_json::to_value(selector).unwrap_or_default();
     LabelSelector::from_value(&value).unwrap_or_else(|_| LabelSelector::nothing())
@@ -148,7 +148,7 @@ impl Selected {
         format!("peers-{}", digest(&format!("{namespaces} {:?}", self.pods)))
     }
 
-    /// `labels` are those of namespaces by name.
+    /// `labels` has the labels of each namespace, by its name.
     pub fn has(&self, pod: &Pod, labels: &BTreeMap<String, BTreeMap<String, String>>) -> bool {
         let in_namespace = match &self.namespaces {
             Namespaces::One(name) => name == pod.namespace(),

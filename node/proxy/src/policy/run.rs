@@ -147,7 +147,7 @@ fn is_same(old: &Pod, new: &Pod) -> bool {
     (&old.labels, &old.addresses, &old.node, &old.ports) == (&new.labels, &new.addresses, &new.node, &new.ports)
 }
 
-/// What is known of the cluster.
+/// The known state of the cluster.
 #[derive(Default)]
 struct View {
     node: String,

@@ -1,5 +1,5 @@
 //! Joins the pods of all nodes by plain routes, for machines of one network: a packet for a pod goes to the pod's node.
-//! What pods send out of the cluster gets their node's address.
+//! Packets that pods send out of the cluster get their node's address.
 //!
 //! [`plan`] says what the kernel should have, and which changes lead there. A CNI plug-in that joins the nodes makes this
 //! unnecessary.
@@ -40,13 +40,13 @@ pub async fn run(client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
         }
         tokio::select! {
             _ = events.next() => {}
-            // Whoever sets up an interface anew takes its routes away.
+            // An interface that is set up anew loses its routes.
             () = tokio::time::sleep(Duration::from_millis(LOOK_MS)) => kept = None,
         }
     }
 }
 
-/// Brings the kernel to what is wanted. Returns what failed; all else is done.
+/// Brings the kernel to the wanted state. Returns the failures; all else is done.
 async fn keep(wanted: &Wanted, cluster: &[IpNet]) -> Result<(), String> {
     let mut failed = Vec::new();
     for family in Family::ALL {
@@ -85,7 +85,7 @@ pub async fn clean_up() -> std::io::Result<()> {
     Ok(())
 }
 
-/// What a node needs so that its pods and those of others reach each other.
+/// The routes and ranges that a node needs so that its pods and the pods of other nodes reach each other.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Wanted {
     routes: Routes,

@@ -1,4 +1,4 @@
-//! Pure: which routes a node needs, and how to get there from those that it has.
+//! Pure: the routes that a node needs, and the changes that lead there from the routes that it has.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -44,7 +44,8 @@ impl From<core::Node> for Neighbour {
     }
 }
 
-/// What the machine with the addresses `own` needs. Of nodes whose ranges meet, the first by name is believed.
+/// The routes and ranges that the machine with the addresses `own` needs. Of nodes whose ranges meet, the first by name
+/// is believed.
 pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr]) -> Wanted {
     let mut wanted = Wanted::default();
     let is_here = |node: &&Arc<Neighbour>| node.addresses.iter().any(|address| own.contains(address));

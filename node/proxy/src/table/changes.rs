@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
 use super::item::{digest, Item};
 
-/// What becomes of an item.
+/// The change to one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Change {
     /// The trace of the value that the table has; `None` if it has no such item.

@@ -3,7 +3,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt};
 /// The name of a set or map.
 pub type SetName = Cow<'static, str>;
 
-/// What can be added to a table and taken from it by itself.
+/// An object that can be added to a table and taken from it by itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
     /// A set that the frame does not declare. Its value is the declaration, which never changes under one name.
@@ -19,7 +19,7 @@ pub enum Item {
 }
 
 impl Item {
-    /// What is remembered of a value to tell it from another one.
+    /// The trace that is remembered of a value to tell it from another one.
     pub(super) fn trace(&self, value: &str) -> Box<str> {
         match self {
             Self::Set(_) | Self::Map(_) => Box::default(),
@@ -38,13 +38,13 @@ pub fn digest(text: &str) -> String {
     format!("{hash:016x}")
 }
 
-/// A name of the API as `nft` can read it. The API takes no others than those that are left as they are, but may once
-/// have.
+/// A name of the API as `nft` can read it. The API accepts only names that this leaves as they are, but may once have
+/// accepted others.
 pub fn word(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '/') { c } else { '_' }).collect()
 }
 
-/// What one owner wants in a table. It is shown as sorted text.
+/// The items that one owner wants in a table. They are shown as sorted text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part(pub(super) BTreeMap<Item, String>);
 

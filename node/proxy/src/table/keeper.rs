@@ -18,7 +18,7 @@ pub struct Keeper {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// What the kernel has is to be read first.
+    /// The kernel's table is to be read first.
     Unknown,
     /// The table is to be made anew, in one transaction with all that is wanted.
     Missing,

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{frame::Frame, item::Item};
 
-/// What the kernel has: each item with its trace.
+/// The items that the kernel has, each with its trace.
 pub type Found = BTreeMap<Item, Box<str>>;
 
 /// The items of a listed table; `None` if the table has another frame.

@@ -5,7 +5,7 @@ use super::{
     item::{Item, Part},
 };
 
-/// What is wanted in a table, by owner, and what has changed of it since it was last written.
+/// The items that are wanted in a table, by owner, and their changes since the table was last written.
 ///
 /// Several owners may want the same item. If they want it with different values, the owner whose name comes first has
 /// its way, so that the table does not depend on the order in which they came.
@@ -80,12 +80,12 @@ impl Wanted {
         self.changes.entry(item.clone()).or_insert(Change { before, after: None }).after = after;
     }
 
-    /// Whoever wants something.
+    /// The owners that want any item.
     pub fn owners(&self) -> impl Iterator<Item = &Arc<str>> {
         self.owners.keys()
     }
 
-    /// What is to be written now. It counts as written from here on.
+    /// The changes that are to be written now. They count as written from here on.
     pub fn take_changes(&mut self) -> Changes {
         let changes = std::mem::take(&mut self.changes);
         Changes(changes.into_iter().filter(|(item, change)| change.is_one(item)).collect())

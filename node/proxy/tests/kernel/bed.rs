@@ -32,7 +32,7 @@ fn run(program: &str, arguments: &str) -> Result<String, String> {
     }
 }
 
-/// What a client was told: `name address`, the server's name and the client as the server sees it.
+/// The answer that a client got: `name address`, the server's name and the client as the server sees it.
 pub type Said = Result<String, ErrorKind>;
 
 impl Bed {
@@ -116,7 +116,7 @@ impl Bed {
         self.inside(host, || Connection::open(address)?.ask())
     }
 
-    /// The names of those who answer some connections, sorted.
+    /// The names of the servers that answer some connections, sorted.
     pub fn answerers(&self, host: &str, address: &str) -> Vec<String> {
         let ask = |_| self.ask(host, address).unwrap_or_else(|error| error.to_string());
         let mut names: Vec<String> = (0..16).map(ask).map(|said| said.split(' ').next().unwrap().into()).collect();

@@ -162,7 +162,7 @@ fn services_carry_traffic() {
     endpoints(&api, "both", &[A, B, ELSEWHERE]);
     until(true, || bed.table().contains("chain endpoints-3"));
 
-    // The last endpoint goes: whoever asks is refused at once.
+    // The last endpoint goes: clients are refused at once.
     endpoints(&api, "one", &[]);
     until(Err(ConnectionRefused), || bed.ask("b", "10.96.0.11:80"));
     api.remove("services", "n", "both");
@@ -211,7 +211,7 @@ fn policies_hold() {
     assert_eq!(bed.ask("b", &format!("{A}:8080")), Ok(format!("a {B}")), "only what comes in is closed");
     pod("b", B);
 
-    // What any policy allows passes, also through a Service.
+    // Traffic that any policy allows passes, also through a Service.
     let from_a =
         json!({"ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "a"}}}], "ports": [{"port": 8080}]}]});
     policy(&api, "from-a", "b", from_a);

@@ -1,4 +1,4 @@
-//! What Services need in a table, and how the table gets there. No kernel is asked: `model.rs` stands for it.
+//! The items that Services need in a table, and how the table gets there. No kernel is asked: `model.rs` stands for it.
 
 mod model;
 mod policies;
@@ -92,7 +92,7 @@ async fn sync(keeper: &mut Keeper, model: &Model, world: &World, changed: &[Stri
     keeper.write(model, Instant::now()).await.unwrap();
 }
 
-/// What a table means, without chains that are empty and out of use.
+/// The effective content of a table: without chains that are empty and out of use.
 fn meaning(model: &Model) -> Table {
     let mut table = model.table.lock().unwrap().clone().unwrap();
     table.chains.retain(|_, rules| !rules.is_empty());

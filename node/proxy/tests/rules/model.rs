@@ -1,4 +1,4 @@
-//! What `nft` and the kernel do with our transactions, as strictly as they do.
+//! A model of how `nft` and the kernel apply our transactions, as strict as they are.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

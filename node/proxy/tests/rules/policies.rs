@@ -1,4 +1,4 @@
-//! What NetworkPolicies and pods need in a table.
+//! The items that NetworkPolicies and pods need in a table.
 
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
@@ -79,7 +79,7 @@ fn wanted(
     text
 }
 
-/// Who may send and receive: pods of two namespaces, here and elsewhere, and two addresses outside of the cluster.
+/// The senders and receivers: pods of two namespaces, here and elsewhere, and two addresses outside of the cluster.
 const ENDS: [(&str, &str, &str); 6] = [
     ("n/a", "10.88.1.2@here", "app=a"),
     ("n/b", "10.88.1.3@here", "app=b"),
@@ -129,7 +129,7 @@ fn policy() -> impl Strategy<Value = Value> {
     )
 }
 
-/// What the API says of a packet.
+/// Whether the policies allow a packet, as the API defines them.
 fn is_allowed(policies: &[Value], packet: Packet) -> bool {
     let direction = |end: usize, peer: usize, kind: &str, peers: &str| {
         let holding: Vec<&Value> = policies.iter().filter(|policy| is_about(policy, end, kind)).collect();
@@ -231,7 +231,7 @@ impl Table {
         None
     }
 
-    /// What a rule does with a packet that it matches.
+    /// The verdict of a rule on a packet that it matches.
     fn verdict(&self, rule: &str, packet: Packet) -> Option<String> {
         let address = |end: usize| ENDS[end].1.split_once('@').unwrap().0;
         let field = |name: &str| match name {

@@ -36,7 +36,7 @@ impl ImageStore for CriRuntime {
         let request = pb::PullImageRequest { image: named(name), auth, sandbox_config };
         match self.images.clone().pull_image(request).await {
             Ok(pulled) => Ok(pulled.into_inner().image_ref),
-            // What the runtime answers is about the registry, also if its code says that something does not answer.
+            // An error that the runtime itself returns is about the registry, even if its code says "unavailable".
             Err(status) if std::error::Error::source(&status).is_none() => {
                 Err(RuntimeError::Failed(status.message().to_owned()))
             }

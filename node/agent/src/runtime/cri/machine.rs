@@ -49,7 +49,7 @@ impl CriRuntime {
         self.machine.get_or_try_init(look).await
     }
 
-    /// Who makes cgroups. Older runtimes do not say it: then the setting counts.
+    /// The runtime's cgroup driver. Older runtimes do not report it: then the setting counts.
     pub(super) async fn driver(&self) -> Result<Driver, RuntimeError> {
         let ask = || async {
             match call(LOOK, self.runtime().runtime_config(pb::RuntimeConfigRequest {})).await {

@@ -16,7 +16,7 @@ pub const POD_NAME: &str = "io.kubernetes.pod.name";
 pub const POD_NAMESPACE: &str = "io.kubernetes.pod.namespace";
 pub const POD_UID: &str = "io.kubernetes.pod.uid";
 pub const CONTAINER_NAME: &str = "io.kubernetes.container.name";
-/// Whose sandbox it is: agents that share a runtime leave each other's alone.
+/// The node that owns the sandbox: agents that share a runtime leave each other's sandboxes alone.
 pub const NODE: &str = "keelstone.io/node";
 /// The start's number, for people who look with the runtime's own tools.
 const ATTEMPT: &str = "keelstone.io/attempt";
@@ -67,7 +67,7 @@ fn namespaces(spec: &SandboxSpec, first_user: Option<u32>) -> pb::NamespaceOptio
     }
 }
 
-/// Those of a container: an ephemeral one may share the processes of another.
+/// The namespaces of a container: an ephemeral one may share the processes of another.
 fn namespaces_of_container(
     sandbox: &SandboxSpec,
     spec: &ContainerSpec,
@@ -201,7 +201,7 @@ fn device(device: &Device) -> pb::Device {
     }
 }
 
-/// Who the container runs as if its spec does not say: from its image.
+/// The user that the container runs as if its spec names none: from its image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageUser {
     pub uid: Option<i64>,
@@ -303,7 +303,7 @@ fn security(
         false => paths.iter().map(|p| (*p).to_owned()).collect(),
     };
     let uid = spec.run_as_user.or(user.uid);
-    // A group counts only beside a user; root is whom a container without one runs as.
+    // A group counts only beside a user; a container without a user runs as root.
     let uid = uid.or(spec.run_as_group.filter(|_| user.name.is_empty()).map(|_| 0));
     pb::LinuxContainerSecurityContext {
         capabilities: Some(pb::Capability {

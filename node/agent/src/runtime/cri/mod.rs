@@ -70,12 +70,12 @@ pub struct CriRuntime {
     promised_users: users::Promised,
 }
 
-/// What an earlier start of the same sandbox or container has left.
+/// The remains of an earlier start of the same sandbox or container.
 enum Earlier {
     Nothing,
-    /// Half of it, which has been removed.
+    /// A half-made one, which has been removed.
     Removed,
-    /// All of it: the agent did not hear of its success.
+    /// A complete one: the agent did not hear of its success.
     Whole(String),
 }
 
@@ -111,7 +111,7 @@ fn error(status: &Status) -> RuntimeError {
     }
 }
 
-/// What is not there need not be ended.
+/// A sandbox or container that is not there need not be ended.
 fn gone_is_fine<T: Default>(result: Result<T, RuntimeError>) -> Result<T, RuntimeError> {
     match result {
         Err(RuntimeError::NotFound(_)) => Ok(T::default()),
@@ -226,7 +226,8 @@ impl CriRuntime {
         Ok(call(CALL, self.runtime().run_pod_sandbox(request)).await?.pod_sandbox_id)
     }
 
-    /// What may hold the name of the sandbox that did not start. Runtimes say that in different words, so it is looked for.
+    /// The earlier sandbox that may hold the name of the one that did not start. Runtimes report a name conflict in
+    /// different words, so the sandbox is looked for.
     async fn earlier_sandbox(&self, spec: &SandboxSpec) -> Result<Earlier, RuntimeError> {
         let mut found = Earlier::Nothing;
         let labels = BTreeMap::from([(messages::POD_UID.to_owned(), spec.pod.uid.clone())]);
@@ -255,7 +256,8 @@ impl CriRuntime {
         }
     }
 
-    /// What may hold the name of the container that was not made. One that never ran is removed.
+    /// The earlier container that may hold the name of the one that was not made. A container that never ran is
+    /// removed.
     async fn earlier_container(&self, sandbox: &str, spec: &ContainerSpec) -> Result<Earlier, RuntimeError> {
         let mut found = Earlier::Nothing;
         for left in self.list_containers(sandbox).await? {
@@ -296,7 +298,7 @@ impl CriRuntime {
         Ok(())
     }
 
-    /// What a running container has in memory now.
+    /// The current working set of a running container.
     async fn memory_used_bytes(&self, id: &str) -> Result<u64, RuntimeError> {
         let all = call(LOOK, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
         let own = all.into_iter().find(|s| s.attributes.as_ref().is_some_and(|a| a.id == bare(id)));

@@ -39,7 +39,7 @@ impl CriRuntime {
             return Ok(None);
         }
         let mut promised = self.promised_users.lock().await;
-        // Also those of others that share the runtime.
+        // The list includes the sandboxes of other agents that share the runtime.
         let listed = self.list_sandboxes(BTreeMap::new()).await?;
         let others = promised.iter().filter(|(uid, _)| **uid != spec.pod.uid).map(|(_, first)| *first);
         let taken = listed.iter().filter_map(first_user).chain(others).collect();

@@ -1,4 +1,4 @@
-//! What the process runtime would have to leave out: pods that ask for it are refused.
+//! The features that the process runtime would have to leave out: pods that ask for them are refused.
 
 use k8s_openapi::api::core::v1::{AppArmorProfile, Container, Pod, PodSpec};
 

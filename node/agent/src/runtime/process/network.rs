@@ -55,7 +55,7 @@ impl Network {
 
     fn wire(&self, namespace: &str, address: &str) -> io::Result<()> {
         let outside = format!("v{}", namespace.trim_start_matches("ks-"));
-        // What an earlier, broken start may have left.
+        // An earlier, broken start may have left the namespace behind.
         let _ = ip(&["netns", "del", namespace]);
         ip(&["netns", "add", namespace])?;
         ip(&["link", "add", &outside, "type", "veth", "peer", "name", "eth0", "netns", namespace])?;
