@@ -20,7 +20,7 @@ pub const MERGE_PATCH: &str = "application/merge-patch+json";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 pub const PROTOBUF_EVENTS: &str = "application/vnd.kubernetes.protobuf;stream=watch";
 
-/// Where the API is served, and as whom to come.
+/// The address at which the API is served, and the client's credentials.
 #[derive(Clone)]
 pub struct Access {
     env: Env,

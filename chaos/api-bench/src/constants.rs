@@ -1,4 +1,4 @@
-//! What the rows do, in numbers.
+//! The numbers that define the benchmark's rows.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub const DELIVERY_TIME_MAX: Duration = Duration::from_secs(30);
 pub const START_TIME_MAX: Duration = Duration::from_secs(120);
 /// After the start, until the memory at rest is read.
 pub const REST: Duration = Duration::from_secs(5);
-/// HTTP/2 windows of the clients' connections: those of client-go.
+/// The HTTP/2 windows of the clients' connections: the same as client-go's.
 pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// Pods of each Deployment that the controllers are given.

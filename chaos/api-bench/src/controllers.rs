@@ -35,7 +35,7 @@ pub struct Programs<'a> {
     pub pki: PathBuf,
 }
 
-/// What it took until nothing was written any more.
+/// The time, writes and processor time spent until nothing was written any more.
 #[derive(Default)]
 struct Rest {
     took: Duration,
@@ -145,7 +145,7 @@ async fn pods(client: &Client) -> Outcome<u64> {
     Ok(first + page["metadata"]["remainingItemCount"].as_u64().unwrap_or(0))
 }
 
-/// The writes that the server has answered so far, without those that only hold leases.
+/// The writes that the server has answered so far, without the writes that only hold leases.
 async fn writes(client: &Client) -> Outcome<Writes> {
     let metrics = client.get("/metrics", "text/plain").await?;
     let mut writes = Writes::default();

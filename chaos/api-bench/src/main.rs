@@ -75,7 +75,7 @@ struct Flags {
     write: Option<PathBuf>,
 }
 
-/// What was measured of one control plane.
+/// The measurements of one control plane.
 struct Measured {
     name: &'static str,
     resident_at_rest: u64,
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    // What was started has to be ended in any case.
+    // The processes that were started have to be ended in any case.
     let interrupted = async {
         let mut terminated = io("signals", signal(SignalKind::terminate()))?;
         let interrupted = || Err(Failure::Failed("interrupted".into()));

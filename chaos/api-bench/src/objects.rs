@@ -1,4 +1,4 @@
-//! What is written.
+//! The objects that the benchmark writes.
 
 use serde_json::json;
 

@@ -60,7 +60,7 @@ pub async fn measure(plane: &ControlPlane, plan: &Plan) -> Outcome<Rows> {
         creates(plane, &clients, "single", "configmaps", plan.objects, |n| config_map(n, "")).await,
     );
     for (what, method, content, body) in singles() {
-        // What is deleted is gone for the others, so that comes last.
+        // Deleted objects are gone for the other rows, so deletion comes last.
         if wants(what) && method != Method::DELETE {
             add(with_count(what), single(plane, &clients, plan.objects, &method, content, body).await);
         }
@@ -161,7 +161,7 @@ async fn list(client: &Client, limit: u64, accept: &str) -> Outcome<()> {
         bytes += page.len();
         token = continue_token(&page);
     }
-    // More objects than those of the benchmark may be there, so the last page may lead to another.
+    // Objects other than the benchmark's may be there, so the last page may lead to another.
     match bytes as u64 > LISTED_OBJECTS * crate::constants::TEXT_BYTES as u64 {
         true => Ok(()),
         false => Err(Failure::Failed(format!("a list has {bytes} bytes only"))),

@@ -20,7 +20,7 @@ use crate::{
     rows::{creates, make_namespace},
 };
 
-/// What stands before the microseconds at which a write was due.
+/// The prefix of the time, in microseconds, at which a write was due.
 const MARK: &[u8] = b"due:";
 const DIGITS: usize = 10;
 /// In the annotations of the bookmark that follows the state.
@@ -81,7 +81,7 @@ pub async fn run(plane: &ControlPlane, clients: &[Client], load: Load, length: D
     Ok(Sample { latencies, counted: None, failed, took, cpu, resident_bytes: plane.resident_bytes() })
 }
 
-/// What informers do after the start of a control plane: all ask for the state as the first events of a watch.
+/// The load of informers after the start of a control plane: all ask for the state as the first events of a watch.
 pub async fn watch_lists(plane: &ControlPlane, clients: &[Client]) -> Outcome<Sample> {
     let path = fill(plane, clients, "watch-lists", WATCH_LIST_OBJECTS).await?;
     let state = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";

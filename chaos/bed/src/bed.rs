@@ -20,7 +20,7 @@ use crate::{
     shell, Failure, Outcome,
 };
 
-/// What the hosts have.
+/// The optional equipment of the hosts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BedOptions {
     /// A filesystem of its own for each: for full disks and losses of power.
@@ -40,8 +40,8 @@ pub struct Bed {
 }
 
 impl Bed {
-    /// Makes the bridge and the hosts, those of `plain` without disks and clocks of their own. Call it inside
-    /// [`crate::isolation::enter`]. What is not kept goes below `work`, logs below `run`.
+    /// Makes the bridge and the hosts; the hosts in `plain` get no disks and clocks of their own. Call it inside
+    /// [`crate::isolation::enter`]. Temporary files go below `work`, logs below `run`.
     ///
     /// # Errors
     /// [`Failure::Impossible`]: a program is missing, or the kernel refuses.

@@ -16,7 +16,7 @@ pub const HOSTS_MAX: usize = 16;
 pub const CLIENTS_MAX: u8 = 64;
 /// A host's own filesystem. Its image is sparse: only what is written takes space.
 pub const DISK_BYTES: u64 = 320 << 20;
-/// What a filled disk leaves free.
+/// The space that stays free on a filled disk.
 pub const FULL_LEFT_BYTES: u64 = 64 << 10;
 /// How long a process may take to end after SIGTERM.
 pub const STOP_TIME_MAX: Duration = Duration::from_secs(20);

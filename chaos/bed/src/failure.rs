@@ -1,7 +1,7 @@
 /// Why a run ended early.
 #[derive(Debug)]
 pub enum Failure {
-    /// What was promised did not hold: exit code 1.
+    /// A guarantee did not hold: exit code 1.
     Broken(String),
     /// It could not be tried: exit code 2.
     Impossible(String),

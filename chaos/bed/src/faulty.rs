@@ -26,7 +26,7 @@ use crate::{Failure, Outcome};
 /// Names are looked up each time: the folder behind changes without this filesystem, when it loses power.
 const TTL: Duration = Duration::ZERO;
 
-/// What goes wrong, changed while the filesystem is in use.
+/// The filesystem's faults, which are changed while it is in use.
 #[derive(Clone, Debug, Default)]
 pub struct Trouble(Arc<Wrong>);
 
@@ -276,7 +276,7 @@ impl Filesystem for Passing {
         let renamed = || {
             let (from, to) = (self.child(parent, name)?, self.child(to_parent, to_name)?);
             fs::rename(&from, &to)?;
-            // What is below a folder moves with it.
+            // The paths below a folder move with it.
             for path in self.kept().paths.values_mut() {
                 if let Ok(rest) = path.strip_prefix(&from) {
                     *path = if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) };

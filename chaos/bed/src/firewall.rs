@@ -1,5 +1,5 @@
-//! Which packets between which addresses are lost, by nftables on the bridge: it sees every packet between two hosts,
-//! and between a host and the suite's clients.
+//! Drops packets between chosen addresses, by nftables on the bridge: it sees every packet between two hosts, and
+//! between a host and the suite's clients.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,10 +9,10 @@ use std::{
 
 use crate::{shell::tool, Outcome};
 
-/// From whom to whom: one direction.
+/// The source and the destination of packets: one direction.
 pub type Pair = (Ipv4Addr, Ipv4Addr);
 
-/// What each nemesis, by its name, wants to be lost. Nemeses that act at the same time do not undo each other.
+/// The packets that each nemesis, by its name, wants dropped. Nemeses that act at the same time do not undo each other.
 #[derive(Debug, Default)]
 pub struct Firewall {
     cuts: BTreeMap<String, BTreeSet<Pair>>,

@@ -25,7 +25,7 @@ use crate::{
     shell, Failure, Outcome,
 };
 
-/// What a host runs.
+/// The command that a host runs.
 #[derive(Clone, Debug)]
 pub struct Launch {
     pub program: PathBuf,
@@ -38,17 +38,17 @@ pub struct Host {
     pub address: Ipv4Addr,
     /// The process keeps everything below it.
     pub data: PathBuf,
-    /// All that its processes ever said.
+    /// The file with all output that its processes ever wrote.
     pub log: PathBuf,
     /// Its own filesystem, with `data` on it.
     pub disk: Option<Disk>,
-    /// What its data goes through, if its disk can be slow or fail.
+    /// The filesystem that its data goes through, if its disk can be slow or fail.
     pub faulty: Option<FaultyDisk>,
     /// How late its packets are, if its cable can be slow.
     pub delay: Option<Delay>,
     /// The file that its wall clock is read from, with the library that reads it.
     pub clock: Option<(PathBuf, PathBuf)>,
-    /// What it sees of the run's mounts, if not all.
+    /// Its view of the run's mounts, if it does not see all of them.
     pub(crate) mounts: Option<Mounts>,
     /// Carries its frames for as long as it exists.
     pub(crate) _link: Option<Link>,
@@ -78,7 +78,7 @@ impl Host {
         Ok(())
     }
 
-    /// What `nsenter` takes to be on this host.
+    /// The arguments with which `nsenter` enters this host.
     pub fn namespaces(&self) -> Vec<String> {
         let mounts = self.mounts.as_ref().map(|m| format!("--mount={}", m.path().display()));
         std::iter::once(format!("--net=/run/netns/{}", self.name)).chain(mounts).collect()
@@ -145,7 +145,7 @@ impl Host {
     /// Runs a command of the system inside this host's network.
     ///
     /// # Errors
-    /// What the command said.
+    /// The command failed; the error has its output.
     pub fn inside(&self, words: &[&str]) -> Outcome<String> {
         let namespace = format!("--net=/run/netns/{}", self.name);
         shell(&[&["nsenter", &namespace, "--"], words].concat())

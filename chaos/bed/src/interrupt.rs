@@ -21,7 +21,7 @@ pub async fn interruption() -> Outcome<&'static str> {
 /// Runs until the end, or until SIGINT or SIGTERM, so that cleaning up can follow.
 ///
 /// # Errors
-/// Those of `work`, and that it was interrupted.
+/// The errors of `work`, or an interruption.
 pub async fn until_interrupted<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
     tokio::select! {
         biased;

@@ -39,7 +39,7 @@ impl Mounts {
         Ok(mounts)
     }
 
-    /// What `nsenter --mount=` takes.
+    /// The path to give to `nsenter --mount=`.
     pub fn path(&self) -> PathBuf {
         Path::new("/proc").join(self.holder.id().to_string()).join("ns/mnt")
     }

@@ -1,4 +1,5 @@
-//! What the benchmarks have in common: load, latencies, what processes use, and the table of figures side by side.
+//! The code that the benchmarks share: load, latencies, the resource usage of processes, and the table of figures side
+//! by side.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // for leaves alone: it reads clocks and /proc
 
 pub mod histogram;

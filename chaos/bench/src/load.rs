@@ -20,15 +20,15 @@ const WARM_UP: Duration = Duration::from_millis(300);
 pub trait Servers {
     /// Processor time of all of them so far.
     fn cpu_time(&self) -> Duration;
-    /// What the table shows as their memory.
+    /// The figure that the table shows as their memory.
     fn resident_bytes(&self) -> u64;
 }
 
-/// What was seen of one system in one row; rounds are merged.
+/// The measurements of one system in one row; rounds are merged.
 #[derive(Clone, Default)]
 pub struct Sample {
     pub latencies: Histogram,
-    /// What the throughput counts, where it is not the number of latencies.
+    /// The count that the throughput is computed from, where it is not the number of latencies.
     pub counted: Option<u64>,
     pub failed: u64,
     pub took: Duration,

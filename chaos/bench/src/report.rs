@@ -7,7 +7,7 @@ use crate::{io, load::Sample, Failure, Outcome};
 const MARK_END: &str = "<!-- end of the table -->";
 const MIB: f64 = (1 << 20) as f64;
 
-/// What was measured of all systems, ours first.
+/// The measurements of all systems, ours first.
 pub struct Table {
     systems: Vec<&'static str>,
     rates: Vec<String>,

@@ -1,4 +1,4 @@
-//! What a process uses, as /proc says.
+//! The resource usage of a process, read from /proc.
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 

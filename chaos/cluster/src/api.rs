@@ -67,7 +67,7 @@ impl Api {
     /// Asks one master after the other until one answers; its answer, if it is a success.
     ///
     /// # Errors
-    /// What the last one said.
+    /// The error of the last master that was asked.
     pub async fn ask(&self, client: u32, method: Method, path: &str, body: Option<&Value>) -> Result<Value, String> {
         let mut said = "no masters".to_owned();
         for master in self.masters() {
@@ -97,8 +97,8 @@ pub fn revision(object: &Value) -> i64 {
     object["metadata"]["resourceVersion"].as_str().and_then(|r| r.parse().ok()).unwrap_or(0)
 }
 
-/// What a list of the one object says of it, and the object's revision, 0 if there is none. A list, because that tells the
-/// revision that it was read at.
+/// The outcome of a read that lists the one object, and the object's revision, 0 if there is none. A list is used
+/// because it tells the revision that it was read at.
 pub fn read_by_list(list: &Value) -> (Outcome, i64) {
     let item = &list["items"][0];
     let mod_revision = if item.is_null() { 0 } else { revision(item) };

@@ -15,7 +15,7 @@ use crate::constants::{ANSWER_BYTES_MAX, CONNECT_MAX};
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::dial;
 
-/// Where the API is served, and as whom to come.
+/// The address at which the API is served, and the client's credentials.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// `host:port`.
@@ -25,7 +25,7 @@ pub struct Access {
     pub key: String,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Debug)]
 pub enum Sent {
     Answer {

@@ -1,5 +1,5 @@
-//! Whole masters and workers on the bed, and what is asked of a Kubernetes cluster under faults: clients of its API
-//! ([`workloads`]), faults of workers ([`nemeses`], beside those of the store, which strike the masters), and defects
+//! Whole masters and workers on the bed, and the tests of a Kubernetes cluster under faults: clients of its API
+//! ([`workloads`]), faults of workers ([`nemeses`], beside the store's faults, which strike the masters), and defects
 //! that the checks must find ([`planted`]).
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it starts processes and reads clocks
 

@@ -44,7 +44,7 @@ struct OfWorkers {
     target: Option<Arc<WholeTarget>>,
 }
 
-/// All faults: those of the masters and those of the workers of `target`.
+/// All faults: the faults of the masters and of the workers of `target`.
 pub fn all(target: Option<&Arc<WholeTarget>>) -> Vec<Arc<dyn Nemesis>> {
     let mut all = of_members();
     for kind in [Kind::Loss, Kind::Partition, Kind::Agent, Kind::Containerd, Kind::CutOff] {

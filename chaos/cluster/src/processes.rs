@@ -1,4 +1,4 @@
-//! What runs in containers, as the host sees it: each process carries its pod's name in its environment, and the
+//! The processes in containers, as the host sees them: each carries its pod's name in its environment, and the
 //! supervisors of the `process` runtime the worker's folder on their command lines.
 
 use std::{
@@ -33,7 +33,7 @@ fn stat(pid: i32) -> Option<(String, i32, u64)> {
 }
 
 /// The processes of a namespace's pods, by pod: each `pid:start time`, so that a recycled pid is another process.
-/// Only those that a container began with: what they start themselves comes and goes.
+/// Only the first process of each container counts: its children come and go.
 pub fn of_pods(namespace: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let run = format!("{RUN_VARIABLE}={namespace}");

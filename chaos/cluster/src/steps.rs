@@ -1,5 +1,5 @@
-//! What the loss of a master, and of a worker, costs step by step, out of a history: from the start of the fault until
-//! something was seen.
+//! The time that the loss of a master, or of a worker, costs step by step, read from a history: from the start of the
+//! fault until something was seen.
 
 use keelstone_chaos_store::{
     record::{Class, NEMESIS},

@@ -312,7 +312,7 @@ impl Target for WholeTarget {
     fn launch(&self, host: &Host, _members: &[Arc<Host>], _first: bool) -> Launch {
         let arguments = if self.is_member(host) { self.master(host) } else { self.agent(host) };
         if self.runtime == "cri" && !self.is_member(host) {
-            // What it says is in its log; the agent waits for it.
+            // The output of containerd is in its log; the agent waits for containerd.
             if let Err(failure) = self.start_containerd(host) {
                 eprintln!("{}", failure.text());
             }

@@ -47,7 +47,7 @@ impl Kubernetes {
     pub async fn start(keelstone: &Path, programs: &Path, etcd: Option<PathBuf>, work: &Path) -> Outcome<Self> {
         shell(&["ip", "address", "add", &format!("{ADDRESS}/32"), "dev", "lo"])?;
         let dir = work.join("kubernetes");
-        // Its certificates are those of machines of ours.
+        // It uses the certificates that `keelstone machines` makes for our machines.
         let mut machines = Command::new(keelstone);
         machines.arg("machines").arg("--dir").arg(&dir);
         machines.arg(format!("--master=m1={ADDRESS}")).arg(format!("--worker={NODE}={ADDRESS}"));

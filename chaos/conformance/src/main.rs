@@ -60,10 +60,10 @@ struct Arguments {
     /// Only tests that passed the last time.
     #[arg(long, conflicts_with = "all")]
     passed: bool,
-    /// Also tests that something known is in the way of. Those that `--focus` names are always tried.
+    /// Also runs tests with a known obstacle. The tests that `--focus` names are always tried.
     #[arg(long)]
     all: bool,
-    /// Records losses as what is true now.
+    /// Records lost tests (they passed before and do not now) in the results, instead of failing.
     #[arg(long)]
     accept: bool,
     /// Tests that run at the same time.

@@ -116,7 +116,7 @@ fn tags(index: &[u8]) -> serde_json::Result<BTreeMap<String, String>> {
     Ok(index.manifests.into_iter().filter_map(tag).collect())
 }
 
-/// What `/v2/NAME/manifests/TAG`, `/v2/NAME/manifests/DIGEST` or `/v2/NAME/blobs/DIGEST` asks for.
+/// The digest that `/v2/NAME/manifests/TAG`, `/v2/NAME/manifests/DIGEST` or `/v2/NAME/blobs/DIGEST` asks for.
 fn digest(tags: &BTreeMap<String, String>, path: &str) -> Option<String> {
     let (rest, reference) = path.strip_prefix("/v2/")?.rsplit_once('/')?;
     let (name, _) = rest.rsplit_once('/')?;

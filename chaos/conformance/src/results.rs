@@ -13,7 +13,7 @@ pub const FAILED: &str = "failed";
 pub const SKIPPED: &str = "skipped";
 pub const NOT_TRIED: &str = "not tried";
 
-/// What the suite said of one test.
+/// The suite's verdict on one test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
@@ -43,28 +43,28 @@ impl Test {
         self.name.trim_start_matches('[').split(']').next().unwrap_or_default()
     }
 
-    /// What is in its way, one by one.
+    /// The test's obstacles, one by one.
     pub fn why_not(&self) -> impl Iterator<Item = &str> {
         self.why_not.split(", ").map(|why| if why == NOTHING { "not looked into yet" } else { why })
     }
 }
 
-/// Which tests are worth a try.
+/// The selection of tests that are worth a try.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// Those that passed the last time.
+    /// The tests that passed the last time.
     Passed,
-    /// Those that nothing known is in the way of: most others wait for minutes until they give up.
+    /// The tests without a known obstacle: most others wait for minutes until they give up.
     Open,
     All,
 }
 
-/// What a run changed.
+/// The results that a run changed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Pass now, and did not.
+    /// The tests that pass now and did not before.
     pub gained: Vec<String>,
-    /// Passed, and do not now.
+    /// The tests that passed before and do not now.
     pub lost: Vec<String>,
 }
 
@@ -121,7 +121,7 @@ impl Results {
         self.0.iter().any(|t| !["A", "B"].contains(&t.gate.as_str()) && names.contains(&t.name))
     }
 
-    /// Those that passed and do not now.
+    /// The tests that passed before and do not now.
     pub fn lost(&self, verdicts: &Verdicts) -> Vec<String> {
         let passed = self.0.iter().filter(|t| t.result == PASSED);
         let lost = passed.filter(|t| verdicts.get(&t.name).is_some_and(|v| *v != Verdict::Passed));

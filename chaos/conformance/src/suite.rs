@@ -16,7 +16,7 @@ use crate::results::{Verdict, Verdicts};
 
 /// For all tests together.
 const SUITE_MAX: &str = "6h";
-/// What an interrupted suite is given to clean up and to write its report.
+/// The time that an interrupted suite is given to clean up and to write its report.
 const LAST_WORDS_S_MAX: u64 = 90;
 /// The first line of a test's failure is shown up to here.
 const WHY_CHARS_MAX: usize = 300;
@@ -25,7 +25,7 @@ pub struct Suite {
     programs: PathBuf,
     report: PathBuf,
     kubeconfig: PathBuf,
-    /// What tests and kubectl write beside their output; nothing of it is kept.
+    /// The folder for files that tests and kubectl write beside their output; none of them is kept.
     home: PathBuf,
     interrupted: Cell<bool>,
 }
@@ -39,7 +39,7 @@ impl Suite {
         Ok(suite)
     }
 
-    /// What the suite prints.
+    /// The file with the suite's output.
     pub fn log(&self) -> PathBuf {
         self.report.join("suite.log")
     }
@@ -49,7 +49,7 @@ impl Suite {
         self.interrupted.get()
     }
 
-    /// The verdict of each test of `names`. Those that disturb whatever runs beside them come last.
+    /// The verdict of each test of `names`. Tests that disturb whatever runs beside them come last.
     pub async fn run(&self, names: &[String], procs: u32) -> Outcome<Verdicts> {
         let (disruptive, others): (Vec<&String>, Vec<&String>) = names.iter().partition(|n| n.contains("[Disruptive]"));
         let mut verdicts: Verdicts = names.iter().map(|name| (name.clone(), Verdict::NotRun)).collect();
@@ -109,7 +109,7 @@ impl Suite {
                 let _ = tokio::time::timeout(Duration::from_secs(LAST_WORDS_S_MAX), suite.wait()).await;
             }
         }
-        // What it started and left behind.
+        // Kills the processes that the suite started and left behind.
         let _ = shell(&["kill", "-KILL", "--", &format!("-{group}")]);
         Ok(())
     }

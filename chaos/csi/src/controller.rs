@@ -11,7 +11,7 @@ use tonic::{async_trait, Request, Response, Status};
 
 use crate::{volumes, Answer, Driver};
 
-/// What a volume has if nobody asks for more.
+/// The size of a volume if nobody asks for more.
 const BYTES_MIN: i64 = 1 << 20;
 
 #[async_trait]

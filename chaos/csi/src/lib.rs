@@ -21,7 +21,7 @@ use volumes::Volumes;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub name: String,
-    /// Which node it serves.
+    /// The node that it serves.
     pub node: String,
     /// Where its volumes are.
     pub folder: PathBuf,

@@ -10,7 +10,7 @@ use nix::mount::{mount, umount2, MntFlags, MsFlags};
 
 const NOTHING: Option<&str> = None;
 
-/// What would be mounted, by where, with what.
+/// The mounts that would be made: the source of each, by mount point.
 pub type Pretended = BTreeMap<PathBuf, PathBuf>;
 
 /// Mount points as the kernel lists them.

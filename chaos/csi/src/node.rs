@@ -14,7 +14,7 @@ use tonic::{async_trait, Request, Response, Status};
 
 use crate::{mounts, volumes::Volume, Answer, Driver};
 
-/// What the node says of volumes that live and end with their pod.
+/// The key in the volume context by which the node marks volumes that live and end with their pod.
 const EPHEMERAL: &str = "csi.storage.k8s.io/ephemeral";
 
 fn failed(error: std::io::Error) -> Status {

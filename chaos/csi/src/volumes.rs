@@ -13,7 +13,7 @@ pub struct Volume {
     pub bytes: i64,
     /// The node that it is attached to; empty: none.
     pub node: String,
-    /// What nodes have let the file system grow to.
+    /// The size to which nodes have grown the file system.
     pub grown_bytes: i64,
 }
 

@@ -12,7 +12,7 @@ mod timeline;
 use keelstone_chaos_store::{figures, record::Line, Verdict};
 use serde::{Deserialize, Serialize};
 
-/// What is said above all: the run's name and how to repeat it.
+/// The head of the report: the run's name and how to repeat it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct About {
     /// Such as `3 members of keelstone`.

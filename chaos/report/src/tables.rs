@@ -24,7 +24,7 @@ pub fn checks(verdict: &Verdict) -> String {
     section("Checks", &format!("<table><tr><th>check</th><th></th>{head}</tr>{rows}</table>"))
 }
 
-/// What the suite itself remarked: faults that cannot strike here, members that ended by themselves.
+/// The suite's own notes: faults that cannot strike here, members that ended by themselves.
 pub fn notes(lines: &[Line]) -> String {
     let notes = lines.iter().filter(|l| l.source == "suite").filter_map(|l| l.what.as_str());
     let items: String = notes.map(|n| format!("<li>{}</li>", escape(n))).collect();

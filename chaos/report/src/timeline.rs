@@ -1,4 +1,5 @@
-//! Whatever was violated: the story, and the operations around it, client by client, with those of the story marked.
+//! The timeline of any violation: its story, and the operations around it, client by client, with the story's
+//! operations marked.
 
 use std::{collections::BTreeSet, fmt::Write};
 

@@ -1,4 +1,4 @@
-//! What the rows do, in numbers.
+//! The numbers that define the benchmark's rows.
 
 use std::time::Duration;
 

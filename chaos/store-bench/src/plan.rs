@@ -25,7 +25,7 @@ impl Plan {
         }
     }
 
-    /// What the table says of this run.
+    /// The table's description of this run.
     pub fn about(&self) -> String {
         let length = if self.quick { "Quick run" } else { "Full run" };
         let Self { rounds, round_s, large_keys, .. } = self;

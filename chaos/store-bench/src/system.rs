@@ -20,7 +20,7 @@ enum Kind {
     Example,
 }
 
-/// What one member is told.
+/// The arguments that one member is started with.
 pub struct MemberArguments<'a> {
     pub name: &'a str,
     pub dir: &'a Path,

@@ -1,8 +1,8 @@
 //! Unary calls over HTTP/2 with as little work as will do: what the generator costs is shared by both systems and
 //! hides how far they are apart.
 //!
-//! What it leaves out is what the rows do not need: headers of answers are not decoded, so that a call has failed if
-//! no message came; requests fit in one frame. Requests that are made together leave in one write.
+//! It leaves out the features that the rows do not need: headers of answers are not decoded, so that a call has failed
+//! if no message came; requests fit in one frame. Requests that are made together leave in one write.
 
 use std::{
     cell::RefCell,
@@ -31,7 +31,7 @@ use crate::{
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEAD_BYTES: usize = 9;
 const READ_BYTES: usize = 64 << 10;
-/// What a frame may hold if nobody said more, and both windows before anybody said so (RFC 9113, 4.2 and 6.9.2).
+/// The largest frame unless the peer allows more, and the default size of both windows (RFC 9113, 4.2 and 6.9.2).
 const FRAME_BYTES_MAX: usize = 16_384;
 const WINDOW_BYTES_DEFAULT: u32 = 65_535;
 /// Whether the message is compressed, and its length.
@@ -90,7 +90,7 @@ struct State {
     calls: BTreeMap<u32, Call>,
     streams: u32,
     authority: String,
-    /// What the server's dynamic table has, oldest first.
+    /// The fields in the server's dynamic table, oldest first.
     sent: Vec<Field>,
     send_window: i64,
     received_bytes: u32,

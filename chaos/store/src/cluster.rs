@@ -104,7 +104,7 @@ impl Cluster {
         client_source(OBSERVER)
     }
 
-    /// What a member says of itself.
+    /// The status that a member reports.
     pub async fn status(&self, name: &str) -> Option<pb::StatusResponse> {
         self.observer(self.host(name).ok()?).status().await.ok()
     }

@@ -14,7 +14,7 @@ use crate::{cluster::Cluster, constants::READY_TIME_MAX, etcd_client::Reply};
 const REST: Duration = Duration::from_secs(2);
 const FUTURE_REVISION: i64 = 1 << 40;
 
-/// What was found, told for people.
+/// Returns the findings as text for people.
 ///
 /// # Errors
 /// [`Failure::Broken`]: a refused transaction left something, or members differ.

@@ -1,4 +1,4 @@
-//! What is read of every member at the end: the log of all changes, and the hash of its state.
+//! The data that is read from every member at the end: the log of all changes, and the hash of its state.
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ use crate::{
     record::Class,
 };
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply<T> {
     Ok(T),
@@ -235,7 +235,7 @@ impl EtcdClient {
     /// A watch; its answers until the stream ends.
     ///
     /// # Errors
-    /// What went wrong.
+    /// The reason why the watch was not opened.
     pub async fn watch(&mut self, create: pb::WatchCreateRequest) -> Result<Streaming<pb::WatchResponse>, String> {
         let first = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = futures::stream::iter([first]).chain(futures::stream::pending());

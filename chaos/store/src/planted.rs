@@ -22,7 +22,7 @@ pub struct Plant {
     pub place: fn(&mut Vec<Line>) -> bool,
 }
 
-/// Those of the store's workloads.
+/// The planted defects for the store's workloads.
 pub const PLANTS: &[Plant] = &[
     Plant { name: "stale-read", check: "register", place: stale_read },
     Plant { name: "lost-write", check: "register", place: lost_write },
@@ -124,7 +124,7 @@ fn lost_append(lines: &mut Vec<Line>) -> bool {
     false
 }
 
-/// What was read before a write lacks an element in the middle, whatever became of the write.
+/// A list that was read before a write lacks an element in the middle, whatever the outcome of the write.
 fn stale_look(lines: &mut Vec<Line>) -> bool {
     let long = of(lines, "append", "look").find_map(|line| lists(line).into_iter().find(|list| list.len() > 3));
     long.map(|list| drop(list.remove(1))).is_some()

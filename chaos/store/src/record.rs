@@ -1,4 +1,4 @@
-//! What everybody did, in the order in which it ended.
+//! The operations of all clients and nemeses, in the order in which they ended.
 
 use std::{
     fs::File,
@@ -41,7 +41,7 @@ pub struct Line<W = Value> {
     pub class: Class,
     /// It changes the store if it is acknowledged.
     pub writes: bool,
-    /// What the source's checker reads.
+    /// The details that the source's checker reads.
     pub what: W,
 }
 

@@ -30,7 +30,7 @@ use crate::{
 pub struct Options {
     pub target: Arc<dyn Target>,
     pub workloads: Vec<Arc<dyn Workload>>,
-    /// Those that may strike; those that cannot work here are left out, with the reason.
+    /// The nemeses that may strike; any that cannot work here is left out, with the reason.
     pub nemeses: Vec<Arc<dyn Nemesis>>,
     pub members: usize,
     /// Hosts beside the members, for a target that has a use for them.
@@ -41,13 +41,13 @@ pub struct Options {
     /// Instead of one that the seed makes.
     pub schedule: Option<Schedule>,
     pub bed: BedOptions,
-    /// What is not kept.
+    /// The folder for files that are not kept.
     pub work: PathBuf,
-    /// What is kept: history, schedule, logs.
+    /// The folder for files that are kept: history, schedule, logs.
     pub folder: PathBuf,
 }
 
-/// What a run leaves.
+/// The records that a run leaves.
 #[derive(Debug)]
 pub struct Recorded {
     pub lines: Vec<Line>,
@@ -193,7 +193,7 @@ async fn strike(cluster: &Arc<Cluster>, schedule: &Schedule, nemeses: &Named, re
         let (cluster, nemeses, recorder) = (cluster.clone(), nemeses.clone(), recorder.clone());
         lanes.push(tokio::spawn(async move {
             for fault in lane {
-                // One that was slow to end is followed by rest all the same.
+                // A fault that was slow to end is followed by rest all the same.
                 let at = (begun + Duration::from_millis(fault.at_ms)).max(Instant::now() + REST);
                 tokio::time::sleep_until(at.into()).await;
                 one(&cluster, &nemeses, &fault, &recorder).await?;

@@ -1,4 +1,5 @@
-//! When which fault strikes whom: made from a seed before the run, kept in a file, and played again on another target.
+//! The time, kind and victim of each fault: made from a seed before the run, kept in a file, and played again on
+//! another target.
 
 use std::{path::Path, time::Duration};
 

@@ -21,11 +21,11 @@ pub struct Check {
     pub counts: [usize; 3],
 }
 
-/// What a run says.
+/// The verdict of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     pub checks: Vec<Check>,
-    /// Why it says too little.
+    /// The reasons why the run is inconclusive.
     pub inconclusive: Vec<String>,
 }
 

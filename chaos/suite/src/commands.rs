@@ -120,7 +120,7 @@ enum Bench {
         #[arg(long, default_value_t = 5_000)]
         pods: u32,
     },
-    /// What the loss of a master and of a worker costs, step by step, on a cluster of its own.
+    /// The time that the loss of a master and of a worker costs, step by step, on a cluster of its own.
     Losses {
         #[arg(long, default_value_t = 4)]
         rounds: u32,

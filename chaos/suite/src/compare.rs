@@ -22,7 +22,7 @@ pub struct CompareArguments {
     seed: u64,
     #[arg(long, default_value_t = 300)]
     seconds: u64,
-    /// All that can strike an etcd, if it is not given.
+    /// The faults to cause; by default, all that can strike an etcd.
     #[arg(long, value_delimiter = ',')]
     nemeses: Vec<String>,
     #[arg(long, default_value = "run/chaos-compare")]

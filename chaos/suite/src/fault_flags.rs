@@ -6,13 +6,13 @@ use keelstone_chaos_store::schedule::Schedule;
 
 use crate::failure::Outcome;
 
-/// What a run on the bed does to its hosts; the same for a store and for a whole cluster.
+/// The workloads and faults of a run on the bed; the same for a store and for a whole cluster.
 #[derive(Args)]
 pub struct FaultArguments {
-    /// Which clients; all if it is not given.
+    /// The workloads to run; by default, all.
     #[arg(long, value_delimiter = ',')]
     pub workloads: Vec<String>,
-    /// Which faults; all that can work here if it is not given.
+    /// The faults to cause; by default, all that can work here.
     #[arg(long, value_delimiter = ',')]
     pub nemeses: Vec<String>,
     /// Faults overlap.

@@ -53,7 +53,7 @@ pub fn find_newest() -> Outcome<Program> {
     find_all()?.pop().ok_or_else(|| Failure::impossible("there is no kubectl"))
 }
 
-/// What a command said.
+/// The exit code and the output of a command.
 #[derive(Debug, Clone)]
 pub struct Said {
     /// -1: it was killed because it did not end.

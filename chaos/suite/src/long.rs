@@ -19,7 +19,7 @@ use crate::{
 const SECONDS_WHOLE_MAX: u64 = 300;
 /// Folders that are kept, of runs that did not hold: the disk would be full of them some day.
 const KEPT_MAX: usize = 10;
-/// What came out so far, for people.
+/// The file with the results so far, for people.
 const RESULT_FILE: &str = "result.txt";
 
 #[derive(Args)]
@@ -35,7 +35,7 @@ pub struct LongArguments {
     /// The target's program.
     #[arg(long)]
     program: Option<PathBuf>,
-    /// What is judged, as the result names it.
+    /// The revision under test, as the result names it.
     #[arg(long, default_value = "unknown")]
     revision: String,
     /// A folder below it for each seed, and the result.
@@ -43,7 +43,7 @@ pub struct LongArguments {
     folder: PathBuf,
 }
 
-/// What came out of the runs so far.
+/// The results of the runs so far.
 #[derive(Default)]
 struct Tally {
     held: u32,

@@ -43,7 +43,7 @@ where
     ended
 }
 
-/// What the parts said last that was not mere information.
+/// Prints the last lines of the parts' logs, without the INFO and DEBUG lines.
 fn show_logs(dir: &Path) {
     let entries = std::fs::read_dir(dir.join("logs")).into_iter().flatten().flatten();
     for path in entries.map(|e| e.path()) {

@@ -12,7 +12,7 @@ use crate::{
 
 const STATUS_MAX: Duration = Duration::from_secs(3);
 
-/// What one member says of itself.
+/// The status that one member reports.
 #[derive(Clone, Debug)]
 pub struct MemberStatus {
     pub master: String,

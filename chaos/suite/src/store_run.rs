@@ -23,7 +23,7 @@ use crate::{
     table::SUMMARY_FILE,
 };
 
-/// What the run's report says above all.
+/// The file with the head of the run's report.
 const ABOUT_FILE: &str = "about.json";
 
 #[derive(Args)]
@@ -218,7 +218,7 @@ fn short(command: &str) -> String {
     kept.join(" ")
 }
 
-/// What losses cost step by step, if there were whole masters.
+/// The time that losses cost step by step, if there were whole masters.
 fn extras(lines: &[record::Line]) -> Vec<Extra> {
     let steps = cluster::steps::steps(lines);
     let mut names: Vec<(&str, &str)> = Vec::new();

@@ -21,7 +21,7 @@ const ANSWER_BYTES_MAX: u64 = 64 << 10;
 /// A way to an application.
 #[derive(Clone, Debug)]
 pub struct Way {
-    /// What leads there: `its load balancer`.
+    /// The route that leads there, such as `its load balancer`.
     pub by: &'static str,
     /// `ip:port`
     pub address: String,
@@ -32,7 +32,7 @@ pub struct Way {
 /// Asks for `/`; the body of an answer with code 200.
 ///
 /// # Errors
-/// What was answered instead, or why nothing was.
+/// The answer that came instead, or the reason why none came.
 pub async fn get(way: &Way) -> Result<String, String> {
     let ask = async {
         let mut stream = TcpStream::connect(&way.address).await?;
@@ -72,7 +72,7 @@ impl Drop for Visitor {
     }
 }
 
-/// What a client has met.
+/// The counts of a client's requests and failures.
 pub struct Met {
     pub requests: usize,
     pub failed: usize,

@@ -19,7 +19,7 @@ const WRITE_MAX: Duration = Duration::from_secs(2);
 /// Each write goes to one of so many ConfigMaps.
 const OBJECTS: u64 = 50;
 
-/// What the writer knows.
+/// The writer's record of its writes.
 #[derive(Clone, Default)]
 pub struct Record {
     /// When each acknowledged write was sent and answered.

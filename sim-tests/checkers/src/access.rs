@@ -25,7 +25,7 @@ pub struct Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub key: String,
-    /// What it wanted to write, which nobody else writes; `None` for a read.
+    /// The value that it wanted to write, which nobody else writes; `None` for a read.
     pub value: Option<String>,
     pub start_us: u64,
     pub end_us: u64,

@@ -46,7 +46,7 @@ pub fn check(txns: &[Txn]) -> Result<(), Violation> {
     Err(Violation::new(INVARIANT, format!("{name}:\n{}", told.join("\n"))))
 }
 
-/// What the reads tell.
+/// The facts that follow from the reads.
 struct Facts<'a> {
     txns: &'a [Txn],
     /// The transaction that appended an element.

@@ -1,5 +1,6 @@
 //! (2) Transfers between accounts: every read shows the whole sum, no account is overdrawn, and one revision has one
-//! state. The balances are those of the transfers that were carried out, and the store's log has these transfers and no others.
+//! state. The balances result from the transfers that were carried out, and the store's log has these transfers and no
+//! others.
 
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use crate::{
 
 pub const INVARIANT: &str = "evictions within the budget";
 
-/// `changes` are those of a namespace whose pods are all under one budget.
+/// `changes` are the changes of a namespace whose pods are all under one budget.
 ///
 /// # Errors
 /// The first eviction that leaves fewer than `min_available` pods.

@@ -19,7 +19,7 @@ pub fn check(history: &History, log: &[Event]) -> Result<(), Violation> {
             Call::Write { key, value } | Call::CompareAndSet { key, value, .. } => (key, value),
             Call::Read { .. } | Call::Delete { .. } => continue,
         };
-        // What was certainly refused must not be there.
+        // A write that was certainly refused must not be there.
         if !matches!(operation.outcome, Outcome::Failed { .. } | Outcome::Refused { .. }) {
             written.insert(value);
         }

@@ -19,7 +19,7 @@ pub struct Term {
     pub said: Vec<i64>,
 }
 
-/// What one stream told an observer.
+/// The proclamations that one stream delivered to an observer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
     pub who: String,
@@ -41,14 +41,14 @@ struct Candidate<'a> {
     created: i64,
     /// [`i64::MAX`] if it is still there.
     deleted: i64,
-    /// What it said, by revision.
+    /// The values that it proclaimed, by revision.
     words: Vec<(i64, &'a str)>,
 }
 
 /// `log` has all changes; the election's keys begin with `prefix`.
 ///
 /// # Errors
-/// Two leaders at one time, by what they were told or by the log, or an observer who was told something else.
+/// Two leaders at one time, by the answers that they got or by the log, or an observer that was told something else.
 pub fn check(prefix: &str, terms: &[Term], observed: &[Observed], log: &[Event]) -> Result<(), Violation> {
     let candidates = candidates(prefix, log);
     check_terms(terms, &candidates)?;

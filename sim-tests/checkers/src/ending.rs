@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// What a client knows of the end of a call, for checkers whose calls tell no more.
+/// The outcome of a call as its client knows it, for checkers whose calls tell no more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {

@@ -1,4 +1,4 @@
-//! What is allocated has one holder at a time: a volume, a device, a range of addresses.
+//! An allocated resource has one holder at a time: a volume, a device, a range of addresses.
 
 use serde_json::Value;
 

@@ -85,7 +85,7 @@ impl Graph {
             }
         }
         moments.sort_unstable();
-        // Those that have ended, and after whose end none has both begun and ended.
+        // The operations that have ended, and after whose end none has both begun and ended.
         let mut frontier: BTreeSet<usize> = BTreeSet::new();
         let mut before: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
         for (_, is_end, i) in moments {

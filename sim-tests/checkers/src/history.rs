@@ -2,7 +2,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Ending;
 
-/// What a client asked for. Every written value is written once in a history, so that a value names its write.
+/// A client's request. Every written value is written once in a history, so that a value names its write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Call {
@@ -38,7 +38,7 @@ impl Call {
     }
 }
 
-/// What the client knows of the end of its call.
+/// The outcome of a call as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -85,7 +85,7 @@ pub struct Event {
     pub value: Option<String>,
 }
 
-/// What all clients did.
+/// The operations of all clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     pub operations: Vec<Operation>,

@@ -8,7 +8,7 @@ use crate::Violation;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ran {
     pub identity: String,
-    /// Which run it was: of which pod, since when.
+    /// The run's description: its pod and its start.
     pub run: String,
     pub start_us: u64,
     pub end_us: u64,

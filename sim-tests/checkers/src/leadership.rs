@@ -1,5 +1,5 @@
 //! (12) One acting leader: the times at which two holders of one lease acted do not overlap, a term that has ended is over, and
-//! what is written under a lease is sent by whoever has it, as the store's log says.
+//! a write under a lease is sent by the lease's holder, as the store's log says.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub fn check_terms(terms: &[Acting]) -> Result<(), Violation> {
     check(terms)
 }
 
-/// A term of a lease: who has it, and how often it had changed hands.
+/// A term of a lease: its holder, and how often the lease had changed hands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Term {
     pub lease: String,

@@ -155,7 +155,7 @@ struct Search<'a> {
     furthest: usize,
 }
 
-/// Where a search stands: every operation before `first` is placed, and of the later ones those in `ahead`.
+/// The position of a search: every operation before `first` is placed, and so are the later operations in `ahead`.
 #[derive(Clone)]
 struct Place {
     first: usize,

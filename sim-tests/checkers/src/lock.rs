@@ -7,7 +7,7 @@ use crate::Violation;
 
 const INVARIANT: &str = "lock (6)";
 
-/// What a holder did.
+/// The actions of one holder of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     pub client: u32,

@@ -26,7 +26,7 @@ pub struct Seen {
     pub revision: i64,
 }
 
-/// What a copy was made of: a list, and the events of the watches that went on from it.
+/// The sources of a copy: a list, and the events of the watches that went on from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
     pub name: String,

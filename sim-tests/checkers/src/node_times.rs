@@ -28,7 +28,7 @@ pub enum What {
     Evicted { pod: String },
 }
 
-/// What happened to one node, in the order of revisions.
+/// A change of one node; changes come in the order of revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     pub node: String,
@@ -40,7 +40,7 @@ pub struct Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     pub node: String,
-    /// What ran on it.
+    /// The pods that ran on it.
     pub pods: Vec<String>,
     pub start_us: u64,
     pub end_us: u64,

@@ -135,7 +135,7 @@ pub fn is_finished(pod: &Value) -> bool {
     matches!(pod["status"]["phase"].as_str(), Some("Failed" | "Succeeded"))
 }
 
-/// What happened, for people: the last lines are told with a violation.
+/// An account of events, for people: the last lines are told with a violation.
 #[derive(Clone, Debug, Default)]
 pub struct Story(Vec<String>);
 

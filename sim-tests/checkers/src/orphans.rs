@@ -9,7 +9,7 @@ use crate::{
 
 pub const INVARIANT: &str = "an orphan has no node";
 
-/// `changes` are those of pods and nodes; no node may come later than its pods.
+/// `changes` are the changes of pods and nodes; no node may come later than its pods.
 ///
 /// # Errors
 /// The first pod that is marked as an orphan while its node exists.

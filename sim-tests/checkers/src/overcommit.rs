@@ -11,7 +11,7 @@ use crate::{
 
 const PODS: &str = "pods";
 
-/// What a node has, or a pod takes of it.
+/// The resources that a node has, or that a pod takes of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Room {
     /// Thousandths of each resource by its name; a pod takes one of `pods`.

@@ -7,7 +7,7 @@ use crate::{
 
 pub const INVARIANT: &str = "objects within the quota";
 
-/// `changes` are those of a namespace whose quota allows `hard` objects of `resource`.
+/// `changes` are the changes of a namespace whose quota allows `hard` objects of `resource`.
 ///
 /// # Errors
 /// The first creation beyond it.

@@ -1,5 +1,6 @@
-//! (2) Every read shows the log as it was at the revision at which it was made: newest states, those of a member that lags,
-//! and older ones alike. Two writes that overlap may come in either order in real time; in the log they have one.
+//! (2) Every read shows the log as it was at the revision at which it was made: newest states, the states of a member
+//! that lags, and older ones alike. Two writes that overlap may come in either order in real time; in the log they have
+//! one.
 
 use std::{collections::BTreeMap, iter::Peekable, slice::Iter};
 

@@ -61,7 +61,7 @@ impl<W: Write> Writer<W> {
     }
 
     /// # Errors
-    /// What was added cannot be written.
+    /// The data that was added cannot be written.
     pub fn flush(&mut self) -> io::Result<()> {
         self.to.flush()
     }

@@ -1,5 +1,5 @@
-//! (14) Whenever a pod is created, its ReplicaSet has not more than it asks for; whenever a ReplicaSet grows, those of
-//! its Deployment together ask for not more than it does, plus surge.
+//! (14) Whenever a pod is created, its ReplicaSet has no more pods than it asks for; whenever a ReplicaSet grows, the
+//! ReplicaSets of its Deployment together ask for no more pods than the Deployment does, plus surge.
 
 use std::collections::BTreeMap;
 

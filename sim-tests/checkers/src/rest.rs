@@ -10,7 +10,7 @@ const INVARIANT: &str = "rest (17)";
 /// Resources that change for ever: node and leader leases, the nodes' own heartbeats, events.
 const RESTLESS: [&str; 3] = ["leases", "nodes", "events"];
 
-/// `changes` are those of a time of rest.
+/// `changes` are the changes during a time of rest.
 ///
 /// # Errors
 /// The first change that nobody had asked for.
@@ -38,7 +38,7 @@ pub fn check_heartbeats(before: &[Change], rest: &[Change]) -> Result<(), Violat
     Ok(())
 }
 
-/// What a heartbeat leaves as it is; `None` for what has none.
+/// The fields that a heartbeat leaves unchanged; `None` for a resource without heartbeats.
 fn lasting(resource: &str, object: &Value) -> Option<Value> {
     let (metadata, spec) = (&object["metadata"], &object["spec"]);
     match resource {

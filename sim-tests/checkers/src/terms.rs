@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Violation;
 
-/// Collects who is said to lead in which term.
+/// Collects the reported leader of each term.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
     leaders: BTreeMap<u64, (u64, String)>,

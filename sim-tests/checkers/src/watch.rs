@@ -5,7 +5,7 @@ use crate::{Event, Violation};
 
 const INVARIANT: &str = "watch (5)";
 
-/// What one watcher saw: the answers in order, each with its events.
+/// The answers that one watcher received, in order, each with its events.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
     pub watcher: String,

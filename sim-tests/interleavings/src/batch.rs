@@ -24,7 +24,8 @@ struct Running {
 }
 
 impl Batch {
-    /// True if all seeds held, and those that ran twice had equal hashes; with something planted, if a seed found it.
+    /// True if all seeds held, and the seeds that ran twice had equal hashes; with something planted, if a seed found
+    /// it.
     ///
     /// # Errors
     /// If a process cannot be started.

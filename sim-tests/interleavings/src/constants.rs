@@ -29,5 +29,5 @@ pub const OFFLOAD_US_MAX: u64 = 1_500;
 /// Calls that wait at a member's door; one that finds it full was not made.
 pub const CALLS_QUEUED_MAX: usize = 256;
 pub const LEASE_TTL_S: i64 = 2;
-/// What is a pause at a fault point.
+/// The upper bound of a pause at a fault point.
 pub const POINT_PAUSE_US_MAX: u64 = 3_000;

@@ -47,7 +47,7 @@ const NETWORK: &[Kind] = &[Kind::Isolate, Kind::Deaf, Kind::Mute, Kind::Cut, Kin
 /// Mostly the power goes on one host only: with all members down there is little to interleave.
 const POWER_LOSS_ONE_PERCENT: u64 = 70;
 
-/// Whom faults strike, and what has struck.
+/// The members that faults strike, and the count of the faults that have struck.
 #[derive(Clone)]
 pub struct Faults {
     members: Vec<(Arc<Member>, NodeId)>,

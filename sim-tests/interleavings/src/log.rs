@@ -18,7 +18,7 @@ use crate::{member::Life, workloads::Load};
 /// All keys.
 const EVERYTHING: &[u8] = &[0];
 const COMPACTION_PAUSE_MS_MAX: u64 = 800;
-/// Revisions that a compaction leaves of those that were read.
+/// Of the revisions that were read, the most that a compaction leaves.
 const KEPT_REVISIONS_MAX: u64 = 10;
 
 #[derive(Clone, Default)]

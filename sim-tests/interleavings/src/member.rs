@@ -59,7 +59,7 @@ struct State {
     ended: Option<String>,
 }
 
-/// What a seed chooses of the members' settings.
+/// The members' settings that a seed chooses.
 #[derive(Clone, Copy, Debug)]
 pub struct Knobs {
     pub self_flush_one_in: u64,
@@ -87,7 +87,7 @@ impl Knobs {
 }
 
 impl Member {
-    /// A host; those of the first places are members from the beginning, under the place as their id.
+    /// A host; the hosts in the first places are members from the beginning, under the place as their id.
     pub fn new(seed: u64, place: u64, knobs: Knobs) -> Arc<Self> {
         let name = format!("m{place}");
         let random = Arc::new(SeededRandom::derive(seed, &name));

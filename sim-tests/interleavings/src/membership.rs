@@ -1,5 +1,6 @@
 //! Changes of the membership, one at a time, by an operator who goes on only once the last one is committed: a member is
-//! replaced; one whose disk is gone is refused, and replaced; a fourth one joins as a learner, votes, and goes again.
+//! replaced; a member whose disk is gone is refused, and replaced; a fourth one joins as a learner, votes, and goes
+//! again.
 
 use std::time::Duration;
 

@@ -29,7 +29,7 @@ use crate::{
     workloads::{self, Load, Workload},
 };
 
-/// What a run did.
+/// The summary of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Operations by their end: ok, failed, unknown.
@@ -99,7 +99,7 @@ struct World {
     looked: Looked,
 }
 
-/// What is seen of the members from outside.
+/// The members' state as it is seen from outside.
 #[derive(Default)]
 struct Looked {
     terms: Terms,
@@ -201,7 +201,7 @@ impl World {
             return Err(Violation::new("a process ended", format!("{member}: {why}")));
         }
         let lives: Vec<(String, Life)> = self.lives().into_iter().map(|(name, life)| (name.to_owned(), life)).collect();
-        // One that is about to be removed votes as long as it is there.
+        // A member that is about to be removed votes as long as it is there.
         let voters = self.members.iter().filter(|member| !member.has_lost_its_disk());
         let voters = voters.filter_map(|member| Some((member.name.as_str(), member.life()?.node)));
         let ends: BTreeMap<u64, (&str, u64)> =

@@ -28,7 +28,7 @@ const WATCH_MS_MAX: u64 = 1_500;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(70);
 
-/// What watchers saw, also those whose host is gone.
+/// The events that watchers saw, including watchers whose host is gone.
 #[derive(Clone, Default)]
 pub struct Watched(Arc<Mutex<State>>);
 

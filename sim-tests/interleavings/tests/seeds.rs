@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-/// What the run of these arguments said, and its exit code.
+/// The output and the exit code of a run with these arguments.
 fn run(arguments: &[&str]) -> (String, Option<i32>) {
     let output = Command::new(env!("CARGO_BIN_EXE_keelstone-interleavings")).args(arguments).output();
     let output = output.expect("the binary starts");
@@ -25,7 +25,7 @@ fn the_core_keeps_its_invariants_and_a_seed_decides_its_run() {
     assert!(said.contains("PowerLoss") && said.contains("Isolate"), "no fault struck: {said}");
 }
 
-/// What is put in, and the check that finds it in one of some seeds.
+/// Each planted bug is found by its check in one of several seeds.
 #[test]
 fn known_bugs_are_found() {
     for (bug, check) in [

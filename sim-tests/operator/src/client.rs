@@ -5,7 +5,7 @@ use http_body_util::BodyExt;
 use keelstone_client::{Body, BoxError, TcpOptions, TcpTransport, Transport};
 use keelstone_env::Env;
 
-/// A kube-rs client whose connections are those of `env`: of the simulated network in the simulation.
+/// A kube-rs client whose connections go through `env`: through the simulated network in the simulation.
 ///
 /// # Errors
 /// Addresses or certificates that cannot be used.

@@ -29,9 +29,9 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// How a new ship gets its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Naming {
-    /// The fleet and a number: who makes a ship that exists already is told so.
+    /// The fleet's name and a number: an attempt to make a ship that exists already is refused.
     Numbered,
-    /// The planted bug: the server draws a name. What the cache does not show yet is made once more.
+    /// The planted bug: the server draws a name. A ship that the cache does not show yet is made once more.
     Drawn,
 }
 

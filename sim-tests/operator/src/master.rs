@@ -22,7 +22,7 @@ const API_ADDRESS: &str = "master:6443";
 /// Signs tokens in this simulation, and nothing else anywhere.
 const TOKEN_KEY: &str = include_str!("token_key.pem");
 
-/// What the API server noted of the operator's writes.
+/// The API server's report on the operator's writes.
 #[derive(Clone, Default)]
 pub struct Written(Arc<Mutex<Report>>);
 
@@ -36,7 +36,7 @@ impl Written {
 /// A whole master (store, API server, scheduler, controllers) whose API server follows `plan`.
 ///
 /// # Errors
-/// What a master cannot start with.
+/// The error that keeps the master from starting.
 pub async fn serve(host: Host, plan: Plan, written: Written) -> turmoil::Result {
     let engine = MemEngine::open(host.env(), "/data/state", MemOptions::default())?;
     let master = Master::start(host.env(), config(plan), Arc::new(engine)).await?;

@@ -18,7 +18,7 @@ const SIZES: [usize; 3] = [1, 3, 5];
 /// The user looks for so long. A plan may delay the operator, but by then fleets are complete.
 const LOOKS_FOR: Duration = Duration::from_secs(30);
 
-/// What was broken; `None` if everything held.
+/// Returns the violation; `None` if everything held.
 ///
 /// # Errors
 /// A request of the user's own that was not answered as it should be.

@@ -29,7 +29,7 @@ const TICK: Duration = Duration::from_millis(2);
 /// How a run ended.
 #[derive(Debug)]
 pub struct Outcome {
-    /// What was broken; `None` if everything held.
+    /// The violation; `None` if everything held.
     pub violation: Option<String>,
     /// The operator's writes.
     pub report: Report,

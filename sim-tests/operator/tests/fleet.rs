@@ -26,7 +26,7 @@ fn writes(said: &Value) -> &[Value] {
 /// The operator sees its ships two to four seconds after it made them.
 const LATE_SHIPS: &str = "{users: [fleet-operator], resources: [secrets], effect: hold, ms: [2000, 4000]}";
 
-/// All that a plan can do, now and then.
+/// Rules that cause every effect of a plan now and then.
 const EVERYTHING: &str = "
     {users: [fleet-operator], effect: delay, percent: 20, ms: [10, 500]},
     {users: [fleet-operator], effect: stale, percent: 30, ms: [1000, 5000]},

@@ -15,7 +15,7 @@ use keelstone_env::fault::{Point, Sight};
 
 use crate::{faults::Kind, Options, Plant, Scenario};
 
-/// Which seeds, and how.
+/// The seeds to run, and the options to run them with.
 #[derive(Clone, Debug)]
 pub struct Batch {
     pub seeds: RangeInclusive<u64>,
@@ -27,15 +27,15 @@ pub struct Batch {
     pub jobs: usize,
     /// No seed is begun after this.
     pub time_max: Option<Duration>,
-    /// Seeds that are named in this file are left out; those that held are added to it.
+    /// Seeds that are named in this file are left out; seeds that held are added to it.
     pub done: Option<PathBuf>,
 }
 
-/// What [`Batch::run`] saw.
+/// The results of [`Batch::run`].
 #[derive(Debug, Default)]
 pub struct Batched {
     pub seeds: u64,
-    /// For each seed that failed: what its process said, or that two runs differed.
+    /// For each seed that failed: the output of its process, or that two runs differed.
     pub failures: Vec<String>,
     pub simulated_s: f64,
     pub wall_s: f64,
@@ -127,7 +127,7 @@ impl Batch {
             let error = String::from_utf8_lossy(&failed.stderr);
             eprint!("{error}");
             let options = self.options(seed);
-            // What cannot be repeated is to be known at once.
+            // The seed runs again, so that a failure that cannot be repeated is known at once.
             let again = start(&options)?.wait_with_output()?;
             let same = field(&String::from_utf8_lossy(&again.stdout), "hash=") == hashes[0].as_deref();
             let told = if same { "it can be repeated" } else { "AND THE NEXT RUN OF IT DIFFERS" };

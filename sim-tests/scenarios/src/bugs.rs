@@ -27,7 +27,7 @@ pub struct Hunt {
     pub shrink_trials: u64,
 }
 
-/// What became of one bug.
+/// The result of the search for one bug.
 #[derive(Debug)]
 pub struct Finding {
     pub bug: Plant,
@@ -79,8 +79,8 @@ fn scenario(bug: Plant) -> Scenario {
     }
 }
 
-/// The invariants that count as finding the bug: its own, and those that say the same of what clients saw. That
-/// something else went wrong, or that all came to a halt, says nothing.
+/// The invariants that count as finding the bug: its own, and the invariants that say the same of the clients'
+/// observations. That something else went wrong, or that all came to a halt, says nothing.
 fn invariants(bug: Plant) -> &'static [&'static str] {
     const EQUAL_STATE: &str = "equal state (4)";
     const COMMIT: &str = "commit on quorum (1)";

@@ -24,7 +24,7 @@ pub struct Effort {
 }
 
 impl Effort {
-    /// What `plan` asks for, for `time_factor` times as long.
+    /// The effort that `plan` asks for, for `time_factor` times as long.
     pub fn new(shared: &Shared, plan: &Plan, time_factor: u32) -> Self {
         Self {
             shared: shared.clone(),

@@ -13,7 +13,8 @@ pub const TARGET: &str = "keelstone_client::leader";
 /// Where each write of a leader is told of.
 pub const WRITES: &str = "keelstone_runtime::leading";
 
-/// Reads from the leader elector's own events who acts under which lease, and when; and under which term each write is sent.
+/// Reads from the leader elector's own events which holder acts under which lease, and when; and under which term each
+/// write is sent.
 #[derive(Clone, Default)]
 pub struct Leaders(Arc<Mutex<State>>);
 

@@ -63,7 +63,7 @@ impl Log {
     }
 
     /// Reads the log up to now and compacts it there, or after so many of 100 parts of what came since the last time.
-    /// What fails is left for the next time.
+    /// Work that fails is left for the next time.
     pub async fn compact(&self, kv: &dyn EtcdKv, shared: &Shared, percent: u64) {
         match self.read(kv).await {
             Ok(()) => self.compact_read(kv, shared, percent).await,
@@ -105,7 +105,7 @@ impl Log {
         let from = self.state().complete_to + 1;
         let (progress, requests) = mpsc::channel(1);
         let mut stream = kv.watch_with_progress(watch_request(&self.range.0, &self.range.1, from), requests).await?;
-        // What is read stays read when the rest takes too long.
+        // The events that were read are kept even if the rest takes too long.
         while self.state().complete_to < to {
             let answer = tokio::select! {
                 biased;

@@ -35,7 +35,7 @@ struct Arguments {
     /// With --seeds: begin no seed after so many seconds.
     #[arg(long, requires = "seeds")]
     seconds_max: Option<u64>,
-    /// With --seeds: leave out the seeds named in this file, and add those that held.
+    /// With --seeds: leave out the seeds named in this file, and add the seeds that held.
     #[arg(long, requires = "seeds")]
     done: Option<PathBuf>,
     /// With --seeds: fail if no seed has reached some fault point, had some sight, or met some kind of fault.

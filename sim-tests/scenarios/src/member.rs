@@ -21,7 +21,7 @@ use crate::{
     simulation::Shared,
 };
 
-/// What the fault injector may ask of a member.
+/// An order that the fault injector may give to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Hand leadership to another voter; `turn` says to which.
@@ -30,7 +30,7 @@ pub enum Order {
     Change(MemberChange),
 }
 
-/// What is seen of the members from outside.
+/// The members' state as it is seen from outside.
 #[derive(Clone, Default)]
 pub struct Members(Arc<Mutex<State>>);
 
@@ -47,7 +47,7 @@ struct State {
     damaged: BTreeSet<String>,
     /// Members that were added to the running cluster.
     joining: BTreeSet<String>,
-    /// What members can do that run as an older release.
+    /// The feature levels of the members that run as an older release.
     old: BTreeMap<String, u32>,
     /// Members whose process was ended from outside: what they said last is no longer so.
     ended: BTreeSet<String>,
@@ -140,7 +140,7 @@ impl Members {
         state.joining.clear();
     }
 
-    /// What a host's member can do from its next start on.
+    /// Sets the feature level of a host's member from its next start on.
     pub fn set_level(&self, host: &str, level: u32) {
         match level < FEATURE_LEVEL {
             true => self.state().old.insert(host.to_owned(), level),

@@ -4,7 +4,7 @@ use keelstone_env::bug::Bug;
 use keelstone_mvcc::Defect;
 use keelstone_runtime::Defect as ControllerDefect;
 
-/// What runs on the simulated hosts.
+/// The system that runs on the simulated hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Scenario {
     /// Three members of the store and clients.
@@ -16,7 +16,7 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// What this seed runs.
+    /// The scenario that this seed runs.
     pub fn of(self, seed: u64) -> Self {
         match self {
             Self::Mixed if seed.is_multiple_of(5) => Self::Stack,
@@ -50,7 +50,7 @@ pub enum Plant {
 }
 
 impl Plant {
-    /// Those that the general workloads and faults have to find.
+    /// The planted defects that the general workloads and faults have to find.
     pub fn hunted() -> impl Iterator<Item = Self> {
         let known = Bug::ALL.iter().map(|bug| Self::Known(*bug));
         let overlooked = Defect::ALL.iter().map(|defect| Self::Overlooked(*defect));
@@ -77,7 +77,7 @@ impl Plant {
     }
 }
 
-/// What one run does.
+/// The options of one run.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub seed: u64,
@@ -85,7 +85,7 @@ pub struct Options {
     pub plant: Option<Plant>,
     /// Every hashed event goes there as a line of text.
     pub dump: Option<PathBuf>,
-    /// What happened goes there, for people: `*.html` or JSON lines.
+    /// The file for the run's trace, for people: `*.html` or JSON lines.
     pub trace: Option<PathBuf>,
     /// The plan is read from this file; its seed and scenario count.
     pub case: Option<PathBuf>,

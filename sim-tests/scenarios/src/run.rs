@@ -90,7 +90,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     Ok(Ended { report, violation: ended.err() })
 }
 
-/// What goes into a trace.
+/// The log events that go into a trace.
 fn traced() -> Targets {
     Targets::new()
         .with_target("keelstone", tracing::Level::INFO)

@@ -12,7 +12,7 @@ impl Scratch {
         let memory = PathBuf::from("/dev/shm");
         let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };
         let path = parent.join(format!("keelstone-sim-{}", std::process::id()));
-        // What a killed process of the same id left.
+        // Removes the files that a killed process of the same id left.
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}

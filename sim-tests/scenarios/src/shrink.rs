@@ -18,7 +18,7 @@ use crate::{
 pub struct Shrunk {
     pub plan: Plan,
     pub invariant: String,
-    /// What the smallest case said.
+    /// The output of the smallest case.
     pub story: String,
     pub trials: u64,
 }

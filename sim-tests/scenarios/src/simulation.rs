@@ -22,7 +22,7 @@ pub enum Stage {
     Healed,
 }
 
-/// What a scenario wants of the fault injector once all faults are over.
+/// A scenario's request to the fault injector once all faults are over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
     /// No more than a quorum of the members is to be left whole.
@@ -30,7 +30,7 @@ pub enum Wish {
     Heal,
 }
 
-/// What the scenario's tasks and the loop that drives the simulation tell each other.
+/// The state that the scenario's tasks share with the loop that drives the simulation.
 #[derive(Clone, Default)]
 pub struct Shared(Arc<Mutex<State>>);
 

@@ -8,7 +8,7 @@ use tracing_subscriber::filter::Targets;
 
 use crate::leaders::{self, Leaders};
 
-/// What goes into the event hash: every event of ours, every message of the network.
+/// The input of the event hash: every event of ours, every message of the network.
 pub fn hashed() -> Targets {
     Targets::new()
         .with_target("keelstone", Level::TRACE)

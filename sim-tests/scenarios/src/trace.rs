@@ -1,4 +1,4 @@
-//! What happened in a run, for people: faults, events of INFO and above with their host, and what clients did.
+//! The trace of a run, for people: faults, events of INFO and above with their host, and the clients' operations.
 
 use std::{
     fmt::Write as _,
@@ -31,7 +31,7 @@ impl Trace {
         self.0.lock().expect("no panic while locked").push(line);
     }
 
-    /// What a client did or was told.
+    /// Records a client's action, or an answer that it got.
     pub fn client(&self, text: &str) {
         self.push("client", "client", text);
     }

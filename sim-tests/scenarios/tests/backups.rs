@@ -12,7 +12,7 @@ use keelstone_etcd_api::pb;
 use keelstone_mvcc::{Applied, Command, Entry, Mvcc, MvccOptions, Op, Payload};
 use keelstone_world::{DiskFaults, Host, PowerCut};
 
-/// What a crash keeps of unsynced data is drawn from the seed.
+/// The part of the unsynced data that a crash keeps is drawn from the seed.
 const SEEDS: u64 = 2;
 const WRITES: u64 = 8;
 const DIR: &str = "/backup";

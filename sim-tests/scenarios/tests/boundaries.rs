@@ -8,7 +8,7 @@ use keelstone_wal::{LogEntry, Wal, WalError, WalOptions};
 use keelstone_world::{DiskFaults, Host, PowerCut};
 use tokio::sync::oneshot;
 
-/// What a crash keeps of unsynced data is drawn from the seed.
+/// The part of the unsynced data that a crash keeps is drawn from the seed.
 const SEEDS: u64 = 4;
 /// Two entries of these fill a segment.
 const ENTRY_BYTES: usize = 600;
@@ -23,7 +23,7 @@ enum Step {
     Purge { through: u64 },
 }
 
-/// What the log holds.
+/// The content of the log.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Content {
     vote: Option<Vec<u8>>,
@@ -108,7 +108,8 @@ fn restart(host: &Host) -> bool {
     was_cut
 }
 
-/// What the log holds after a crash at this boundary, and what it may hold; `None` if the script has fewer.
+/// The log's content after a crash at this boundary, and the contents that are allowed; `None` if the script has fewer
+/// boundaries.
 async fn crash_the_log(seed: u64, boundaries: u64, before: bool) -> Option<(Content, [Content; 2])> {
     let host = Host::new(seed, "m1", 0);
     cut(&host, boundaries, before);
@@ -122,7 +123,7 @@ async fn crash_the_log(seed: u64, boundaries: u64, before: bool) -> Option<(Cont
             acknowledged = next.clone();
         }
     }
-    // What the process still does it does without power.
+    // Any work that the process still does happens without power.
     tokio::time::sleep(Duration::from_secs(1)).await;
     if !restart(&host) {
         assert_eq!(acknowledged, next, "without a crash all is acknowledged");

@@ -61,7 +61,7 @@ fn no_case_fails_again() {
     }
 }
 
-/// What `--shrink` writes fails in the same way, and is small.
+/// The case that `--shrink` writes fails in the same way, and is small.
 #[test]
 fn a_failing_seed_is_shrunk_to_a_case_that_fails() {
     let case = Case::new("shrunk", &format!("{SHORT_STORE}\nseed 1\nplant skipped-watch"));

@@ -10,7 +10,7 @@ pub const PREFIX: &str = "bank/";
 pub const ACCOUNTS: u64 = 5;
 /// The largest transfer.
 pub const AMOUNT_MAX: i64 = 20;
-/// What each account begins with.
+/// The opening balance of each account.
 const BALANCE: i64 = 100;
 
 pub fn account(number: u64) -> String {
@@ -39,7 +39,7 @@ pub fn transfer(from: &KeyValue, to: &KeyValue, amount: i64) -> Option<pb::TxnRe
     Some(guarded([(&from_name, from.mod_revision), (&to_name, to.mod_revision)], puts))
 }
 
-/// What the accounts have. One that is no number counts as empty: the sum is then wrong.
+/// The balances of the accounts. A value that is no number counts as empty: the sum is then wrong.
 pub fn balances(accounts: &[KeyValue]) -> BTreeMap<String, i64> {
     accounts.iter().map(|account| (text(&account.key), balance(account).unwrap_or(0))).collect()
 }

@@ -1,5 +1,5 @@
-//! What clients of the store do, the same in the simulation, on madsim and in chaos runs: they draw calls, make requests
-//! of them, and read the answers for the checkers.
+//! The workloads of the store's clients, the same in the simulation, on madsim and in chaos runs: they draw calls, make
+//! requests of them, and read the answers for the checkers.
 //!
 //! Pure: each test bed sends the requests, takes the time and keeps the history by itself.
 

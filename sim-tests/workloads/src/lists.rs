@@ -1,6 +1,6 @@
 use keelstone_checkers::append_list::Step;
 
-/// What a client of lists does in its transactions: it reads some of the keys, and appends to half of what it reads.
+/// The transactions of a client of lists: it reads some of the keys, and appends to half of the keys read.
 /// Draws and remembers, and does nothing else. A list is a key's value: its elements, each after a comma.
 #[derive(Debug)]
 pub struct ListClient {

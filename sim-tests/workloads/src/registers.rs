@@ -7,14 +7,14 @@ use keelstone_etcd_api::pb;
 
 use crate::requests::{delete, get, guarded, put, revision, text};
 
-/// What a client of registers asks for next: four of ten calls read, three write, two compare and set what the client
-/// knows, one deletes. Draws and remembers, and does nothing else.
+/// The next calls of a client of registers: four of ten calls read, three write, two compare and set with the revision
+/// that the client knows, one deletes. Draws and remembers, and does nothing else.
 #[derive(Debug)]
 pub struct RegisterClient {
     id: u32,
     keys: Vec<String>,
     writes: u64,
-    /// What was last learned of each key's modification revision.
+    /// The last known modification revision of each key.
     known: BTreeMap<String, i64>,
 }
 

@@ -19,7 +19,7 @@ const FROZEN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How often fast timers gain.
 const FAST_TIMERS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What of a host outlives its crashes: its disk, its clock, its randomness.
+/// The parts of a host that outlive its crashes: its disk, its clock, its randomness.
 #[derive(Clone)]
 pub struct Host {
     pub name: String,

@@ -1,7 +1,8 @@
 //! The simulated world: an [`keelstone_env::Env`] for every host, on turmoil. Disks, wall clocks, randomness and TLS
 //! serve the world on madsim too (`sim-tests/interleavings`, `--cfg madsim`), which has hosts and a network of its own.
 //!
-//! What it can do to a host (the fault model is written where faults are chosen, in `sim-tests/scenarios`):
+//! The faults that it can inflict on a host (the fault model is written where faults are chosen, in
+//! `sim-tests/scenarios`):
 //! - network: links cut, one-way, held, reordered, slow (turmoil), connections reset ([`Connections`]).
 //! - process: crash at any await point; memory is gone, the disk stays.
 //! - disk: lost unsynced data, torn writes, and [`DiskFaults`].

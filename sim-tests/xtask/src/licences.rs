@@ -32,7 +32,7 @@ struct Exception {
     allow: BTreeSet<String>,
 }
 
-/// What a crate is under that names no licence but has the text of one.
+/// The licence of a crate that names no licence but has the text of one.
 #[derive(Deserialize)]
 struct Clarification {
     #[serde(rename = "crate")]
@@ -52,7 +52,7 @@ struct Package {
     license: Option<String>,
 }
 
-/// What may be used: licences for all, and more for some.
+/// The allowed licences: some for all crates, and more for certain crates.
 struct Policy {
     allow: BTreeSet<String>,
     exceptions: BTreeMap<String, BTreeSet<String>>,

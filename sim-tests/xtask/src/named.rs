@@ -1,4 +1,4 @@
-//! What the docs name must exist: files in backquotes, and the pages and headings that links lead to.
+//! Checks that the things that the docs name exist: files in backquotes, and the pages and headings that links lead to.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +22,7 @@ pub fn check(root: &Path, faults: &mut Vec<String>) {
         let mut fault = |what: String| faults.push(format!("{}: {what}", page.display()));
         for name in quoted(text) {
             for path in alternatives(name) {
-                // What follows a star is for the reader.
+                // The part after a star is for the reader and is not checked.
                 let known = path.split_once('*').map_or(path.as_str(), |(before, _)| folder_of(before));
                 let is_there = match ROOTS.iter().any(|folder| path.starts_with(folder)) {
                     true => root.join(known).exists(),

@@ -16,7 +16,7 @@ const FILE_LINES_MEDIAN_MAX: usize = 250;
 /// The floors, from the ground: an arrow never points up.
 const FLOORS: [&str; 6] = ["store", "apiserver", "node", "controlplane", "sim-tests", "chaos"];
 
-/// Which crates of its own floor a crate may name (docs/architecture.md), beside `keelstone-env`, which all may.
+/// The crates of its own floor that a crate may name (docs/architecture.md), beside `keelstone-env`, which all may.
 const ARROWS: &[(&str, &[&str])] = &[
     ("madsim", &[]),
     ("env", &["madsim"]),

@@ -23,7 +23,7 @@ pub fn of_workspace(manifest: &str, crates: &[String]) -> Vec<String> {
     names(manifest, &["workspace"]).into_iter().filter(|name| !used.contains(name)).collect()
 }
 
-/// The names in these sections, also in those of a target. For `workspace`: in its list of dependencies.
+/// The names in these sections, also in a target's sections. For `workspace`: in its list of dependencies.
 fn names(manifest: &str, sections: &[&str]) -> Vec<String> {
     let table: toml::Table = manifest.parse().unwrap_or_default();
     let targets = table.get("target").and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::values);

@@ -115,7 +115,7 @@ impl Client {
         let mut answer = [0; ANSWER_BYTES_MAX];
         loop {
             let length = io("an answer", self.socket.recv(&mut answer).await)?;
-            // One that came too late for the question before.
+            // Skips a late answer to the previous question.
             if length < 12 || answer[..2] != self.id.to_be_bytes() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! What the master holds: Services, whose endpoints are nobody's but for a few that answer.
+//! The objects on the master: Services whose endpoints lead nowhere, except for a few that answer.
 
 use std::net::Ipv4Addr;
 

@@ -38,7 +38,7 @@ pub struct Elections {
     candidates: Mutex<BTreeMap<u32, Candidate>>,
 }
 
-/// What a candidate remembers between its turns.
+/// The state that a candidate keeps between its turns.
 #[derive(Clone, Debug)]
 struct Candidate {
     /// The revision of the lease that it saw last, and when it saw it first.

@@ -66,7 +66,7 @@ fn pods() -> String {
     format!("/api/v1/namespaces/{NAMESPACE}/pods")
 }
 
-/// What the pods wrote down.
+/// The runs that the pods recorded in their journals.
 fn runs(journals: &Path) -> Vec<Ran> {
     let files = fs::read_dir(journals).into_iter().flatten().flatten().map(|e| e.path());
     files.filter_map(|file| run(&file.file_name()?.to_string_lossy(), &fs::read_to_string(&file).ok()?)).collect()

@@ -44,7 +44,7 @@ pub struct Mirrors {
     copies: Mutex<BTreeMap<u32, Copy>>,
 }
 
-/// What one client has.
+/// One client's copy of the objects.
 #[derive(Clone, Debug, Default)]
 struct Copy {
     /// The master that it is made through.

@@ -1,4 +1,4 @@
-//! What users of a cluster do. One small file each, and one list, [`all`].
+//! The workloads of a cluster's users. One small file each, and one list, [`all`].
 
 mod election;
 mod identities;
@@ -94,7 +94,7 @@ fn deployment(app: &str, namespace: &str, replicas: u64) -> Value {
 /// Looks through any master until `seen` says yes.
 ///
 /// # Errors
-/// What was seen last, in one line.
+/// The last observation, in one line.
 async fn until(
     api: &Api,
     path: &str,

@@ -81,7 +81,7 @@ impl Workload for Nodes {
         there.map(drop).map_err(|said| Failure::impossible(format!("the steady pods: {said}")))
     }
 
-    /// Each client asks its master's member who leads; the first also looks at the processes.
+    /// Each client asks its master's member for the leader; the first client also looks at the processes.
     async fn turn(&self, actor: &mut Actor) {
         let start_us = actor.now_us();
         if self.api.masters().first() == Some(&actor.host) {
@@ -147,7 +147,7 @@ fn bounds(t: Timings) -> Bounds {
     }
 }
 
-/// What happened to the nodes and the steady pods, in the order of the log.
+/// The changes of the nodes and the steady pods, in the order of the log.
 pub fn node_changes(log: &[Object], windows: &Windows) -> Vec<Change> {
     let mut seen = Vec::new();
     // By node: Ready, and the last heartbeat.

@@ -104,7 +104,7 @@ impl Objects {
     }
 }
 
-/// What became of a write.
+/// The outcome of a write.
 fn written(sent: Sent) -> Outcome {
     let class = class(&sent);
     match sent {

@@ -33,7 +33,7 @@ pub struct Rollouts {
     api: Arc<Api>,
 }
 
-/// What is there at the end.
+/// The state at the end.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct End {
     wanted: u64,

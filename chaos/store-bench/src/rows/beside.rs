@@ -1,4 +1,4 @@
-//! What puts feel while something else goes on.
+//! The effect on puts of other work that goes on beside them.
 
 use std::{cell::RefCell, future::Future, path::Path, time::Duration};
 

@@ -18,7 +18,7 @@ const LEASED: &str = "leased/";
 /// The key of the lease that ends last.
 const LAST: &str = "leased/last";
 
-/// What goes on beside the puts.
+/// The activity that goes on beside the puts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disturbance {
     Nothing,

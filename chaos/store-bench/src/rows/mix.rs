@@ -1,4 +1,4 @@
-//! What an API server does: reads, guarded updates, creations, deletions and lists of objects of 1 KiB, beside
+//! The load of an API server: reads, guarded updates, creations, deletions and lists of objects of 1 KiB, beside
 //! watches of each kind of object.
 
 use std::time::Duration;

@@ -170,7 +170,7 @@ mod tests {
         let seen = damaged(&file);
         undo(&seen, &data, &kept).unwrap();
         assert_eq!(fs::read(&file).unwrap(), b"whole");
-        // What else was written meanwhile stays.
+        // Other data that was written meanwhile stays.
         fs::write(data.join("log"), b"promised").unwrap();
         fs::write(&file, b"whale, and more").unwrap();
         undo(&seen, &data, &kept).unwrap();

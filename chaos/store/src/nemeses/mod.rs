@@ -31,7 +31,7 @@ use crate::{
     target::Part,
 };
 
-/// What a nemesis does, until it is told to stop.
+/// A nemesis: it causes its fault until it is told to stop.
 #[async_trait]
 pub trait Nemesis: Send + Sync + Debug {
     /// Its name in the history, in schedules and on the command line.
@@ -65,7 +65,7 @@ pub trait Nemesis: Send + Sync + Debug {
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()>;
 }
 
-/// What was done to whom.
+/// The harm that was done, and the hosts that it struck.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Harm {
     pub hosts: Vec<String>,
@@ -134,7 +134,7 @@ pub fn all() -> Vec<Arc<dyn Nemesis>> {
     all
 }
 
-/// Those of `all` that are named; all of them without names.
+/// The nemeses of `all` that are named; all of them if `names` is empty.
 ///
 /// # Errors
 /// There is none of that name.

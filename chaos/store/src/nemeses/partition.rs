@@ -40,7 +40,7 @@ pub struct Partition {
 
 const FLAPS: u32 = 6;
 
-/// What is lost, from the members' addresses and the victim's place among them.
+/// The directions in which packets are lost, from the members' addresses and the victim's place among them.
 fn cuts(shape: Shape, all: &[Ipv4Addr], victim: usize, rng: &mut impl Rng) -> Vec<Pair> {
     let own = all[victim];
     let others: Vec<Ipv4Addr> = all.iter().copied().filter(|a| *a != own).collect();

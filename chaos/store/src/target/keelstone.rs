@@ -53,7 +53,7 @@ impl Target for KeelstoneTarget {
     }
 }
 
-/// Which files make up the state that RocksDB starts from.
+/// The manifests, which list the files that make up the state that RocksDB starts from.
 pub fn manifests(engine: &Path) -> Vec<PathBuf> {
     let is_manifest = |path: &PathBuf| path.file_name().is_some_and(|n| n.to_string_lossy().starts_with("MANIFEST"));
     files_in(engine, "").into_iter().filter(is_manifest).collect()

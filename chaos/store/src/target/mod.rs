@@ -1,4 +1,4 @@
-//! What is judged: the same workloads, faults and checkers for each.
+//! The systems under test: the same workloads, faults and checkers for each.
 
 mod etcd;
 mod keelstone;
@@ -17,12 +17,12 @@ pub use keelstone::{manifests, KeelstoneTarget};
 
 use crate::constants::{CLIENT_PORT, PEER_PORT};
 
-/// Files of a stopped member, for those who damage them.
+/// Files of a stopped member, for the nemeses that damage them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     Log,
     State,
-    /// What the state is loaded from at a start: etcd's `.snap` files, the MANIFEST of RocksDB.
+    /// The files that the state is loaded from at a start: etcd's `.snap` files, the MANIFEST of RocksDB.
     Snapshot,
 }
 

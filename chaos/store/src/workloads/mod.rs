@@ -1,4 +1,4 @@
-//! What clients do. One small file each behind [`Workload`], and one list, [`all`].
+//! The clients' workloads. One small file each behind [`Workload`], and one list, [`all`].
 
 mod append;
 mod bank;
@@ -53,7 +53,7 @@ pub trait Workload: Send + Sync + Debug {
         Ok(())
     }
 
-    /// Whose lines its check wants to see: its own, unless it is told.
+    /// The sources whose lines its check reads: by default, only the workload itself.
     fn sources(&self) -> Vec<&'static str> {
         vec![self.name()]
     }
@@ -61,7 +61,7 @@ pub trait Workload: Send + Sync + Debug {
     /// Judges the lines of its [`Workload::sources`]. `log` is every change of the store, in the order of revisions.
     ///
     /// # Errors
-    /// What was violated.
+    /// The violation that was found.
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation>;
 }
 
@@ -131,7 +131,7 @@ pub fn typed<T: serde::de::DeserializeOwned>(lines: &[&Line], kinds: &[&str]) ->
     wanted.map(|l| l.read().map_err(|e| Violation::new("history", e))).collect()
 }
 
-/// Those of `all` that are named; all of them without names.
+/// The workloads of `all` that are named; all of them if `names` is empty.
 ///
 /// # Errors
 /// There is none of that name.

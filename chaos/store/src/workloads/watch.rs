@@ -29,7 +29,7 @@ pub struct Followers {
     seen: Mutex<BTreeMap<u32, Seen>>,
 }
 
-/// What one follower was told.
+/// The answers that one follower received.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Seen {
     answers: Vec<Vec<Event>>,
@@ -113,7 +113,7 @@ impl Workload for Followers {
         actor.record(start_us, "follow", Class::Ok, false, &from);
     }
 
-    /// What each follower saw.
+    /// Records the answers that each follower received.
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
         for (number, seen) in self.seen().clone() {
             let line = Line {

@@ -75,7 +75,7 @@ impl Table {
 struct Losses {
     cluster: Cluster,
     endpoint: Endpoint,
-    /// What is waited for at most.
+    /// The time limit of each wait.
     limit: Duration,
 }
 
@@ -129,7 +129,7 @@ impl Losses {
         self.until("all replicas run", Instant::now(), &self.pods(), all).await.map(drop)
     }
 
-    /// Who holds a lease of the control plane: the master's name is in the holder's.
+    /// The master that holds a lease of the control plane: the holder's identity starts with the master's name.
     async fn holder(&self, lease: &str) -> Option<String> {
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{lease}");
         let lease = Connection::new(&self.endpoint).get(&path, REQUEST_MAX).await.success().ok()?;

@@ -30,7 +30,7 @@ const WATCHED: Duration = Duration::from_secs(30);
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(500);
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
 
-/// What the masters and the nodes have used so far.
+/// The processor time that the masters and the nodes have used so far.
 struct Used {
     at: Instant,
     masters: Duration,

@@ -60,7 +60,7 @@ impl Expectation {
         Some(Self { of_stderr, how, text: text.to_owned() })
     }
 
-    /// What is wrong with `said`; `text` has its variables filled in by then.
+    /// The complaint about `said`, if there is one; `text` has its variables filled in by then.
     pub fn complaint(&self, said: &str, text: &str) -> Option<String> {
         let (holds, word) = match self.how {
             How::Contains => (said.contains(text), "contains"),

@@ -25,7 +25,7 @@ pub struct VersionResult {
     pub failures: Vec<String>,
 }
 
-/// What the snippets of one version may use.
+/// The cluster, folder and variables that the snippets of one version may use.
 struct Bed<'a> {
     cluster: &'a Cluster,
     folder: tempfile::TempDir,

@@ -19,7 +19,7 @@ use crate::{
 
 const REQUEST_MAX: Duration = Duration::from_secs(5);
 
-/// What a mirror has seen.
+/// The state and the events that a mirror has seen.
 #[derive(Clone, Default)]
 pub struct Seen {
     pub name: String,
@@ -125,7 +125,7 @@ impl Seen {
             self.complain(format!("a list at {at} after revision {}", self.revision));
         }
         let items = list["items"].as_array().into_iter().flatten();
-        // What a watch would have told; all but the last change of an object is missing.
+        // The events that a watch would have delivered; all but the last change of an object is missing.
         let news = items.clone().filter(|i| revision(i) > self.revision);
         self.events.extend(news.map(|i| Event { revision: revision(i), key: name(i), value: Some(value(i)) }));
         self.state = items.map(|i| (name(i), (value(i), revision(i)))).collect();

@@ -28,7 +28,7 @@ pub async fn settle(endpoint: &Endpoint, namespace: &str) -> Outcome<i64> {
     Ok(revision(&object))
 }
 
-/// The log of changes, put together from all watchers, who must agree.
+/// The log of changes, put together from all watchers, which must agree.
 fn merged(observed: &[Seen]) -> Result<Vec<Event>, Violation> {
     let mut log: BTreeMap<(i64, &str), &Event> = BTreeMap::new();
     for seen in observed {

@@ -11,7 +11,7 @@ use crate::{
 };
 
 const MANIFEST: &str = include_str!("../../../../docs/application.yaml");
-/// What the manifest has for a newcomer, and two copies of the application cannot share.
+/// Values that the manifest has for a newcomer, and that two copies of the application cannot share.
 const DATA: &str = "/var/lib/keelstone-application";
 const NODE_PORT: &str = ", nodePort: 30080";
 const HOST: &str = "visits.example.com";

@@ -32,7 +32,7 @@ pub enum Length {
     Compact,
 }
 
-/// What all chapters work with.
+/// The state that all chapters share.
 pub struct Story {
     pub cluster: Cluster,
     pub kubectl: Kubectl,
@@ -61,7 +61,7 @@ impl Story {
     pub async fn tell(&mut self) -> Outcome<()> {
         let told = self.chapters().await;
         if told.is_err() {
-            // What was taken away must not stay away.
+            // The parts of the cluster that a chapter took down must not stay down.
             let _ = self.cluster.up().await;
         }
         let cleaned = self.clean().await;

@@ -43,7 +43,7 @@ impl Story {
         Ok(items(&list).map(Pod::from).collect())
     }
 
-    /// Waits until exactly `count` pods of the Deployment run, besides those that are leaving.
+    /// Waits until exactly `count` pods of the Deployment run, besides the pods that are leaving.
     pub async fn running_pods(&self, count: usize) -> Outcome<(Vec<Pod>, Duration)> {
         self.running_pods_where(count, |_| true).await
     }

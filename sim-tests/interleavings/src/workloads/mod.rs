@@ -1,4 +1,4 @@
-//! What clients do until the load ends; one file a workload, each with the checks that judge it.
+//! The workloads that clients run until the load ends; one file a workload, each with the checks that judge it.
 
 mod leases;
 mod lists;
@@ -24,7 +24,7 @@ use crate::{
     member::Member,
 };
 
-/// What all workloads have.
+/// The context that all workloads share.
 #[derive(Clone)]
 pub struct Load {
     pub seed: u64,
@@ -77,7 +77,7 @@ pub trait Workload {
     fn start(&self, load: &Load) -> Vec<JoinHandle<()>>;
 
     /// # Errors
-    /// What its history breaks; `log` are all changes of the store.
+    /// The invariant that its history breaks; `log` has all changes of the store.
     fn check(&self, log: &[Event]) -> Result<(), Violation>;
 }
 

@@ -2,7 +2,7 @@ use std::{fmt, str::FromStr};
 
 macro_rules! kinds {
     ($($(#[$about:meta])* $family:ident { $($kind:ident $name:literal,)* })*) => {
-        /// What goes wrong: one enumeration for each file that makes it happen, so that none is forgotten there.
+        /// The kinds of faults: one enumeration for each file that injects them, so that none is forgotten there.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Kind { $($family($family),)* }
 
@@ -84,9 +84,9 @@ pub struct Fault {
     pub at_ms: u64,
     pub for_ms: u64,
     pub kind: Kind,
-    /// Whom it falls on, if not links.
+    /// The hosts that it strikes, unless it strikes links.
     pub hosts: Vec<String>,
-    /// Network faults: between whom; `one_way` loses what goes from the first to the second.
+    /// The links that a network fault strikes; `one_way` loses the messages from the first host to the second.
     pub links: Vec<(String, String)>,
     /// How much; the kind says of what.
     pub amount: i64,

@@ -70,7 +70,7 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, now: Duration, kind: Mem
     let hosts: Vec<String> = fault.hosts.iter().filter(|name| nemesis.hosts.contains_key(*name)).cloned().collect();
     match kind {
         Membership::Release => {
-            // Those of the beginning are old already.
+            // Hosts that this fault strikes at time 0 run the old release already.
             if fault.at_ms == 0 {
                 return Effect::Once;
             }
@@ -195,7 +195,7 @@ impl Work {
             (Stage::Lost, _) if now < self.until => Stage::Lost,
             (Stage::Lost, _) => Stage::Removing,
             (Stage::Removing, Some(id)) => {
-                // One that does not hear it is asked again.
+                // A leader that misses the order is asked again.
                 let _ = nemesis.members.order_leader(Order::Change(MemberChange::Remove { id }));
                 Stage::Removing
             }

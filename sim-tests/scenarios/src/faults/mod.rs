@@ -2,8 +2,8 @@
 //!
 //! # The fault model
 //!
-//! A run's faults are a schedule, drawn from the seed before the run begins (or read from a case file): when,
-//! how long, what, and whom. Four lanes run beside each other, each with one fault at a time; a seed switches
+//! A run's faults are a schedule, drawn from the seed before the run begins (or read from a case file): the time,
+//! duration, kind and victims of each. Four lanes run beside each other, each with one fault at a time; a seed switches
 //! off a random part of the kinds, and sometimes whole lanes (swarm testing).
 //!
 //! - network ([`network`]): `partition`, `isolate_leader` (the leader of that moment), `one_way`, `hold`, `reorder`, `slow_link`, `reset`. Links are chosen by
@@ -56,9 +56,9 @@ use crate::{constants::*, member::Members};
 /// How a fault is taken back.
 type Undo = Box<dyn FnOnce(&mut Nemesis, &mut Sim<'_>)>;
 
-/// What became of a fault that was due.
+/// The effect of a fault that was due.
 enum Effect {
-    /// There was nothing to strike, or it strikes later: whoever notices counts it then.
+    /// There was nothing to strike, or it strikes later: the code that notices it counts it then.
     Nothing,
     /// Nobody has to take it back.
     Once,
@@ -122,7 +122,7 @@ impl Nemesis {
         }
     }
 
-    /// What else happens when a host loses its power.
+    /// Sets further work to be done when a host loses its power.
     pub fn on_power_loss(mut self, work: impl Fn(&str) + 'static) -> Self {
         self.on_power_loss = Box::new(work);
         self
@@ -159,7 +159,7 @@ impl Nemesis {
         self.operate(sim, now);
     }
 
-    /// What is left of faults of the membership is mended, also once all others are over.
+    /// Mends the remaining faults of the membership, also once all other faults are over.
     pub fn operate(&mut self, sim: &mut Sim<'_>, now: Duration) {
         let mut operator = std::mem::take(&mut self.operator);
         operator.step(self, sim, now);

@@ -56,7 +56,7 @@ fn leader_links(nemesis: &Nemesis, from_all: bool) -> Vec<(String, String)> {
     others.map(|other| (leader.clone(), other.clone())).collect()
 }
 
-/// What was held arrives in a seeded order: calls and answers of different connections overtake each other.
+/// The held messages arrive in a seeded order: calls and answers of different connections overtake each other.
 fn release_shuffled(nemesis: &Nemesis, sim: &mut Sim<'_>, a: &str, b: &str) {
     let ends = [sim.lookup(a), sim.lookup(b)];
     sim.links(|links| {

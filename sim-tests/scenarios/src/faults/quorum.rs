@@ -8,10 +8,10 @@ use turmoil::Sim;
 
 use super::Nemesis;
 
-/// The leader is among those that are not left whole so many times of 100.
+/// The chance, in percent, that the leader is put among the members that are not left whole.
 const LEADER_OUTSIDE_PERCENT: u64 = 70;
 
-/// What becomes of a member outside of the quorum.
+/// The fate of a member outside of the quorum.
 enum Outside {
     Ended,
     CutOff,
@@ -68,7 +68,7 @@ fn cut(nemesis: &mut Nemesis, sim: &mut Sim<'_>, a: &str, b: &str) {
     until_healed(nemesis, a, b);
 }
 
-/// What `from` sends does not reach `to`.
+/// The messages that `from` sends do not reach `to`.
 fn cut_one_way(nemesis: &mut Nemesis, sim: &mut Sim<'_>, from: &str, to: &str) {
     sim.partition_oneway(from, to);
     until_healed(nemesis, from, to);

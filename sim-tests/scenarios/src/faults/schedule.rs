@@ -114,7 +114,7 @@ impl Draw<'_> {
             Kind::Network(Network::Partition | Network::OneWay | Network::Hold | Network::Reorder) => {
                 links = self.links()
             }
-            // Who that is shows when it begins. Even amounts cut it off from the clients as well.
+            // The leader is known only when the fault begins. Even amounts cut it off from the clients as well.
             Kind::Network(Network::IsolateLeader) => amount = self.between(1, 3) as i64,
             Kind::Network(Network::Reset) => (links, for_ms) = (self.links(), 0),
             Kind::Network(Network::SlowLink) => {

@@ -39,7 +39,7 @@ pub struct Knobs {
     pub watch_batch_events: u64,
     /// Clients of the store pause together for so long, again and again; 0: never.
     pub lull_ms: u64,
-    /// What each pod of the stack's Deployment asks for, in thousandths of a core.
+    /// The CPU that each pod of the stack's Deployment asks for, in thousandths of a core.
     pub pod_cpu_millis: u64,
     /// And in MiB of memory.
     pub pod_memory_mib: u64,
@@ -101,7 +101,7 @@ impl Knobs {
         }
     }
 
-    /// What the product uses if nobody sets it low.
+    /// The values that the product uses if nobody lowers them.
     pub fn usual() -> Self {
         Self {
             flush_bytes: 64 << 20,

@@ -1,4 +1,4 @@
-//! What a run does, as data: drawn from a seed, or read from a case file, which shrinking writes and which is
+//! The plan of a run, as data: drawn from a seed, or read from a case file, which shrinking writes and which is
 //! then run as a regression test.
 //!
 //! A case file is lines of `name value`; `#` begins a comment. `seed` and `scenario` come first and decide
@@ -54,7 +54,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// What the options' case file says, or else what their seed does.
+    /// The plan in the options' case file, or else the plan drawn from their seed.
     ///
     /// # Errors
     /// If the case file cannot be read.
@@ -66,7 +66,7 @@ impl Plan {
         }
     }
 
-    /// What a seed does.
+    /// Draws the plan of a seed.
     pub fn draw(options: &Options) -> Self {
         let scenario = options.scenario.of(options.seed);
         let mut knobs = Knobs::draw(&SeededRandom::derive(options.seed, "knobs"));

@@ -1,4 +1,4 @@
-//! What the hollow machines run and have run, seen without asking an agent.
+//! The containers that the hollow machines run and have run, seen without asking an agent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +28,7 @@ pub struct Running {
     pub container: String,
 }
 
-/// What runs on all machines at this simulated time.
+/// The containers that run on all machines at this simulated time.
 fn running_at(workers: &[Worker], now: Duration) -> Vec<Running> {
     let now_ns = (Duration::from_secs(EPOCH_UNIX_S) + now).as_nanos() as i64;
     let mut all = Vec::new();
@@ -42,7 +42,7 @@ fn running_at(workers: &[Worker], now: Duration) -> Vec<Running> {
     all
 }
 
-/// What runs now, as a host of the simulation sees it.
+/// The containers that run now, as a host of the simulation sees them.
 pub fn running(workers: &[Worker]) -> Vec<Running> {
     running_at(workers, turmoil::sim_elapsed().unwrap_or_default())
 }

@@ -64,7 +64,7 @@ const POD_TOLERATION_S: i64 = 3;
 /// The same by the fastest timer.
 const POD_STAYS_MIN: Duration = Duration::from_millis(2_900);
 
-/// What runs on the client host, and what it leaves for the checks.
+/// The scenario that runs on the client host, and the records that it leaves for the checks.
 #[derive(Clone)]
 pub struct Scenario {
     plan: Arc<Plan>,
@@ -83,7 +83,7 @@ pub struct Scenario {
     revoked: Arc<Mutex<Vec<String>>>,
 }
 
-/// Whom faults may fall on.
+/// The hosts that faults may strike.
 pub fn fault_hosts() -> faults::Hosts {
     faults::Hosts {
         masters: (1..=MASTERS).map(|i| format!("m{i}")).collect(),
@@ -164,7 +164,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
 }
 
 impl Scenario {
-    /// What can be said once all has ended.
+    /// Runs the checks that are possible once everything has ended.
     fn check(
         &self,
         driven: Result<(), Violation>,
@@ -180,7 +180,7 @@ impl Scenario {
         let changes = objects::changes(&log);
         // A revision is seen at the end of the step in which it was applied; what waited for it may write in the same.
         leadership::check_writes(&leaders.writes(), &changes, |revision| self.members.time_of(revision), 2 * TICK)?;
-        // What odd objects ask for, and say of themselves, may be anything.
+        // The specs and statuses of odd objects may be anything.
         let sound: Vec<_> = changes.iter().filter(|change| !odd::is_odd(change)).cloned().collect();
         replicas::check(&sound)?;
         overcommit::check(&sound)?;
@@ -220,7 +220,7 @@ impl Scenario {
         }
         let settled = settle::settle(self).await;
         if settled.is_err() {
-            // What led to it may be seen there; what cannot be read is left out.
+            // The log may show the cause of the failure; the part that cannot be read is left out.
             let _ = self.log.read(&self.kv()).await;
         }
         settled

@@ -37,7 +37,7 @@ pub const STALE_MAX: Duration = Duration::from_secs(20);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
 
-/// What outlives the processes of one host.
+/// The state that outlives the processes of one host.
 #[derive(Clone)]
 pub struct NodeServices {
     host: String,

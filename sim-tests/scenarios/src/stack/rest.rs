@@ -1,5 +1,5 @@
-//! (17) When nothing is asked for, nobody writes: neither those who have brought all about, nor those who start then and
-//! know nothing of it. (18) Pods run on meanwhile, also while all masters are away.
+//! (17) When nothing is asked for, nobody writes: neither the processes that brought the state about, nor processes
+//! that start then and know nothing of it. (18) Pods run on meanwhile, also while all masters are away.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,11 +26,11 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// The Service of the masters themselves. A master that starts takes all of them for living until it has waited for their leases.
 const MASTERS_SERVICE: &str = "default/kubernetes";
 
-/// What says that an address belongs to a Service, by its name.
+/// The resources whose objects say, by their name, that an address belongs to a Service.
 const ADDRESSES: [&str; 2] = ["serviceips", "ipaddresses"];
 
 /// # Errors
-/// Whatever was written, and a container that did not run on.
+/// Any write, and a container that did not run on.
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     tokio::time::sleep(BEFORE_REST).await;
     settle::read_log(scenario).await?;

@@ -83,7 +83,7 @@ pub async fn read_log(scenario: &Scenario) -> Result<(), Violation> {
     Ok(())
 }
 
-/// What is still not as it should be.
+/// Describes the state that is still not as it should be, if there is any.
 async fn missing(scenario: &Scenario) -> ClientResult<Option<String>> {
     let client = scenario.user(0);
     let nodes = client.dynamic(&GroupVersionResource::new("", "v1", "nodes")).list_all(&ListOptions::default()).await?;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::simulation::Shared;
 
-/// What each node has, in thousandths of a core.
+/// The CPU of each node, in thousandths of a core.
 pub const NODE_CPU_MILLIS: u64 = 1_000;
 
 /// A node: its agent's life ends with its host's, its machine's does not.

@@ -36,7 +36,7 @@ fn names(knobs: &Knobs) -> Vec<String> {
     (1..=knobs.members.clamp(1, MEMBERS_MAX)).map(|i| format!("m{i}")).collect()
 }
 
-/// Whom faults may fall on.
+/// The hosts that faults may strike.
 pub fn fault_hosts(knobs: &Knobs) -> faults::Hosts {
     faults::Hosts { masters: names(knobs), workers: vec![], clients: vec![CLIENT.to_owned()] }
 }
@@ -91,7 +91,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(),
     workloads.iter().try_for_each(|workload| workload.check_log(&log))
 }
 
-/// What runs on the client host.
+/// The scenario that runs on the client host.
 struct Scenario {
     clients: Clients,
     members: Members,
@@ -136,7 +136,7 @@ impl Scenario {
                 tokio::time::sleep(pause).await;
                 let newest = clients.in_lull() || random.chance(50);
                 if newest && (clients.in_lull() || random.chance(25)) {
-                    // What fails here was compacted away already, or is the next time.
+                    // Errors are ignored: a write that fails here was compacted away already, or is the next time.
                     let _ = kv.put(put(SCRATCH, "")).await;
                     let _ = kv.delete_range(delete(SCRATCH)).await;
                 }

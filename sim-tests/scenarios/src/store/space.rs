@@ -31,7 +31,7 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
         shared.saw("quota_reached");
     }
     let kv = scenario.kv(0);
-    // What is compacted must have been read before. A full store goes on with deletions.
+    // Revisions must be read before they are compacted. A full store goes on with deletions.
     let deleted = async {
         while kv.delete_range(delete(KEY)).await.is_err() || scenario.log.read(&kv).await.is_err() {
             sleep(PAUSE).await;

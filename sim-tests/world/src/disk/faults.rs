@@ -1,4 +1,4 @@
-//! What goes wrong on a disk, beside the loss of unsynced data at a crash.
+//! The faults of a disk, beside the loss of unsynced data at a crash.
 //!
 //! | fault | what the process sees | what stays |
 //! |---|---|---|
@@ -17,7 +17,7 @@ use keelstone_env::Random;
 
 use super::{apply, Change, Inode, SimDisk, State};
 
-/// What goes wrong while it is set.
+/// The faults that a disk has while they are set.
 #[derive(Clone, Debug, Default)]
 pub struct DiskFaults {
     /// Syncs answer without having done anything: the planted defect that durability checks must find.
@@ -197,7 +197,7 @@ impl SimDisk {
         Some(damage)
     }
 
-    /// What was damaged for good so far.
+    /// The permanent damage so far.
     pub fn damage(&self) -> Vec<Damage> {
         self.state().damage.clone()
     }

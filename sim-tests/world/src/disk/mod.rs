@@ -39,7 +39,7 @@ struct State {
     damage: Vec<Damage>,
     /// An appended write that went elsewhere, while nothing durable lies behind its place.
     astray: Option<(u64, Change)>,
-    /// What the process of the host holds, and the number of each lock.
+    /// The paths that the host's process has locked, and the number of each lock.
     locks: BTreeMap<PathBuf, u64>,
     lock_next: u64,
 }
@@ -82,7 +82,7 @@ impl Change {
     }
 }
 
-/// What a disk writes whole.
+/// The unit that a disk writes whole.
 const SECTOR_BYTES: usize = 512;
 /// A crash keeps single sectors of a file behind the first that it loses so many times of 100.
 const SCATTERED_PERCENT: u64 = 30;
@@ -105,7 +105,7 @@ impl Inode {
         if random.chance(SCATTERED_PERCENT) {
             self.keep_sectors(&pending[kept..], random);
         }
-        // What a crash happened to keep was never synced: it does not vouch for what lies before it.
+        // Data that a crash happened to keep was never synced: it does not vouch for the data before it.
         let grown = self.settled == 0 && self.written > before;
         self.settled = if grown { before } else { self.settled.min(self.written) };
         self.current.clone_from(&self.durable);
@@ -180,7 +180,7 @@ fn folder_of(path: &Path) -> PathBuf {
     path.parent().unwrap_or(Path::new("/")).to_owned()
 }
 
-/// What `path` is called once `from`, which it may be or lie in, is called `to`.
+/// The new name of `path` once `from`, which it may be or lie in, is renamed to `to`.
 fn moved(path: &Path, from: &Path, to: &Path) -> PathBuf {
     path.strip_prefix(from).map_or_else(|_| path.to_owned(), |rest| to.iter().chain(rest).collect())
 }

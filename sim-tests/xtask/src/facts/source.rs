@@ -1,4 +1,4 @@
-//! Which packages are read, and where they lie.
+//! The packages that are read, and their locations.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -22,7 +22,7 @@ use super::{
 use crate::stack::Scenario;
 
 pub const NAME: &str = "addresses";
-/// What the masters give to load balancers, and the number of addresses in it.
+/// The range that the masters give to load balancers, and the number of addresses in it.
 pub const BALANCER_RANGE: &str = "192.0.2.0/31";
 const BALANCER_ADDRESSES: usize = 2;
 const BY_HAND: &str = "by-hand";

@@ -82,12 +82,12 @@ async fn apply(client: &Client, name: &str, manager: &str, data: Map<String, Val
     api(client, "", "configmaps").patch(name, &Patch::Apply(object), &options).await.map(drop)
 }
 
-/// The manager who wrote a value: the first word of it.
+/// The manager that wrote a value: the value's first word.
 fn writer(value: &Value) -> &str {
     value.as_str().and_then(|text| text.split(' ').next()).unwrap_or_default()
 }
 
-/// Each change of an object is one manager's, who changes its own field and leaves the others as they are.
+/// Each change of an object comes from one manager, which changes its own field and leaves the others as they are.
 fn check(changes: &[Change]) -> Result<(), Violation> {
     let mut known: BTreeMap<&str, Map<String, Value>> = BTreeMap::new();
     for change in changes.iter().filter(|c| c.resource == "configmaps" && c.name.starts_with(PREFIX)) {

@@ -50,7 +50,7 @@ impl Workload for Attachments {
     }
 }
 
-/// What the attacher does, and what an agent with storage drivers says of its node.
+/// Does the attacher's work, and annotates each node as an agent with storage drivers does.
 async fn attach(user: &Tenant) -> ClientResult<()> {
     let (api, options) = (user.api(ATTACHMENTS), PatchOptions::default());
     for worker in &user.scenario.workers {

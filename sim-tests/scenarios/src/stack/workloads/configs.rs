@@ -92,7 +92,7 @@ async fn run(id: u32, client: Client, random: SeededRandom, history: Arc<Mutex<H
     }
 }
 
-/// What an error says of a write.
+/// The outcome of a write that ended with this error.
 pub fn judge(error: &ClientError) -> Outcome {
     let certain = match error {
         ClientError::Status(status) => status.code < 500,
@@ -154,7 +154,7 @@ pub fn value_of(object: &DynamicObject) -> String {
     object.0["data"]["v"].as_str().unwrap_or_default().to_owned()
 }
 
-/// What the watcher saw, and the state that its list and events together say.
+/// The events that the watcher saw, and the state that its list and events together say.
 #[derive(Clone, Default)]
 pub struct Followed(Arc<Mutex<Seen>>);
 
@@ -195,7 +195,7 @@ pub async fn follow(client: Client, followed: Followed, shared: Shared, skips: b
                     shared.violated(violation);
                 }
                 from = watch_from(&api, start, &followed, &shared, &mut skip).await;
-                // What it has seen counts also if its place is gone.
+                // The revisions that the watcher has seen count even if its place is gone.
                 let seen = followed.observed().last().map_or(0, |observed| observed.complete_to);
                 if let Err(violation) = newest.observe("the watcher of ConfigMaps", seen) {
                     shared.violated(violation);

@@ -1,5 +1,5 @@
-//! A user whose pods have names of their own, as those of a StatefulSet: deleted, and made anew at once. (13) Never two
-//! of a name run at one time, on whatever nodes; `machines.rs` looks at that.
+//! A user whose pods have names of their own, as a StatefulSet's pods do: deleted, and made anew at once. (13) Never
+//! two of a name run at one time, on whatever nodes; `machines.rs` looks at that.
 
 use std::time::Duration;
 

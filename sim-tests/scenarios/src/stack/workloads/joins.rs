@@ -1,4 +1,5 @@
-//! What comes and goes with machines: bootstrap tokens that expire, requests for certificates, and pods of a node that does not exist.
+//! The objects that come and go with machines: bootstrap tokens that expire, requests for certificates, and pods of a
+//! node that does not exist.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,5 @@
-//! What users do on the API. A workload is one file: tasks that act, and what must hold of the changes that the store's
-//! log then has. To add one, write the file and add it to [`all`].
+//! The workloads of users on the API. A workload is one file: tasks that act, and the invariants of the changes that
+//! the store's log then has. To add one, write the file and add it to [`all`].
 
 pub mod addresses;
 mod applies;
@@ -35,15 +35,15 @@ pub trait Workload: Sync {
     /// Starts the users; the load has ended when all tasks have.
     fn start(&self, scenario: &Scenario) -> Vec<JoinHandle<()>>;
 
-    /// What must hold of the log, and of each beginning of it.
+    /// Checks the invariants that must hold of the log, and of each prefix of it.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The invariant that does not hold.
     fn check(&self, _changes: &[Change]) -> Result<(), Violation> {
         Ok(())
     }
 
-    /// What is not yet as it has to be once the faults have ended.
+    /// Describes the state that is not yet as it has to be once the faults have ended, if there is any.
     async fn unsettled(&self, _scenario: &Scenario) -> ClientResult<Option<String>> {
         Ok(None)
     }

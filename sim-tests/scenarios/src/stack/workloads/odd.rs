@@ -56,8 +56,8 @@ const THINK_MS_MAX: u64 = 100;
 /// Odd values that are put into a stored object at once.
 const STORED_ODD_VALUES: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// What every version has stored as it should be, or not at all: else the object is no object of the API, nobody can remove
-/// it, or a pod is gone there while it still runs somewhere.
+/// The fields that every version has stored as they should be, or not at all: else the object is no object of the API,
+/// nobody can remove it, or a pod is gone there while it still runs somewhere.
 const IDENTITY: [&str; 9] = [
     "/apiVersion",
     "/kind",
@@ -127,7 +127,7 @@ impl User {
         }
     }
 
-    /// What the API serves, as soon as there is a namespace for it.
+    /// The resources that the API serves, as soon as there is a namespace for their objects.
     async fn served(&self) -> Option<Vec<ServedResource>> {
         while self.effort.goes_on() {
             let created = create_namespace(&self.client).await;
@@ -279,7 +279,7 @@ fn put_identity_back(sound: &Value, object: &mut Value) {
 /// Removes every odd object, as an administrator would.
 ///
 /// # Errors
-/// What cannot be removed.
+/// The objects that cannot be removed.
 pub async fn remove(scenario: &Scenario) -> Result<(), Violation> {
     let client = scenario.user(0);
     let end = Instant::now() + LIVENESS_TIME_MAX;

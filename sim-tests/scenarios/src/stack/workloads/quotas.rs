@@ -1,4 +1,5 @@
-//! Users at all masters who create and delete Secrets at the limit of one quota. In the end it shows what is there.
+//! Users at all masters who create and delete Secrets at the limit of one quota. In the end the quota counts the
+//! Secrets that exist.
 
 use async_trait::async_trait;
 use keelstone_checkers::{objects::Change, quota, Violation};

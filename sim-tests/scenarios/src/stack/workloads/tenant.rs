@@ -1,4 +1,4 @@
-//! What the users of a workload with a namespace of its own have in common.
+//! The parts that the users of a workload with a namespace of its own have in common.
 
 use std::{fmt::Debug, time::Duration};
 

@@ -23,7 +23,7 @@ pub const NAME: &str = "upkeep";
 const ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 const POLICIES: &str = "validatingadmissionpolicies.admissionregistration.k8s.io";
 const MIGRATIONS: &str = "storageversionmigrations.storagemigration.k8s.io";
-/// What every namespace has.
+/// The objects that every namespace has.
 const GIVEN: [(&str, &str); 2] = [("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt")];
 const ACCOUNT: &str = "kubernetes.io/service-account.name";
 const THINK_MS_MAX: u64 = 1_000;

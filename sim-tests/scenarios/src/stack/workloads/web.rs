@@ -17,7 +17,8 @@ use crate::{effort::Effort, plan::Knobs, stack::Scenario};
 
 pub const NAME: &str = "web";
 pub const SELECTOR: &str = "app=web";
-/// No other pod has this port, so it tells the endpoints of this Service from those of others, odd ones too.
+/// No other pod has this port, so it tells the endpoints of this Service from the endpoints of other Services, odd ones
+/// too.
 pub const PORT: u16 = 8481;
 pub const SURGE: i64 = 1;
 /// At most so many; with the surge they fit on the three nodes.

@@ -1,5 +1,5 @@
 //! The store's own election service. Candidates campaign, say a few words as long as they lead, and resign or let their lease
-//! end; observers listen to whoever leads.
+//! end; observers listen to the current leader.
 
 use std::{
     sync::{Arc, Mutex},

@@ -88,7 +88,7 @@ async fn acquire(client: u32, kv: &GrpcKv, lease: i64, clients: &Clients, random
     None
 }
 
-/// What makes somebody the holder: a key on a lease.
+/// The claim that makes a client the holder: a key on a lease.
 pub struct Claim<'a> {
     pub key: &'a str,
     /// The revision at which the key was made.

@@ -15,7 +15,7 @@ use super::{calls, FIRST_KEY};
 /// No key of a workload is behind this.
 const LAST_KEY: &str = "\u{10ffff}";
 
-/// What all clients have read.
+/// The reads of all clients.
 #[derive(Clone, Default)]
 pub struct Looks(Arc<Mutex<Vec<Look>>>);
 

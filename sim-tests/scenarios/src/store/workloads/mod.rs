@@ -1,5 +1,5 @@
-//! What clients do on the store. A workload is one file: clients that act and record, and what must hold of what
-//! they saw. To add one, write the file and add it to [`all`].
+//! The workloads of clients on the store. A workload is one file: clients that act and record, and the invariants of
+//! their observations. To add one, write the file and add it to [`all`].
 
 mod append;
 mod bank;
@@ -48,10 +48,10 @@ pub trait Workload {
     /// Starts the clients; the load has ended when all tasks have.
     fn start(&self, clients: &Clients) -> Vec<JoinHandle<()>>;
 
-    /// What must hold whatever happened, without a log.
+    /// Checks the invariants that must hold whatever happened, without a log.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The invariant that does not hold.
     fn check(&self) -> Result<(), Violation>;
 
     /// Once the faults are over and all rest: what has not been told of yet, of all up to this revision. Asked again until
@@ -60,10 +60,10 @@ pub trait Workload {
         None
     }
 
-    /// What must hold of the log that was read at the end.
+    /// Checks the invariants that must hold of the log that was read at the end.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The invariant that does not hold.
     fn check_log(&self, _log: &[Event]) -> Result<(), Violation> {
         Ok(())
     }
@@ -87,7 +87,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
     ]
 }
 
-/// What the clients of all workloads share.
+/// The context that the clients of all workloads share.
 #[derive(Clone)]
 pub struct Clients {
     pub plan: Arc<Plan>,
@@ -124,7 +124,7 @@ impl Clients {
         GrpcKv::new(&self.env, options).expect("a valid endpoint")
     }
 
-    /// Who the clients are, where the store has users.
+    /// The user that the clients act as, where the store has users.
     fn user(&self) -> Option<User> {
         self.plan.workloads.iter().any(|name| name == users::NAME).then(users::root)
     }
@@ -175,7 +175,7 @@ impl Clients {
     }
 }
 
-/// What an error says of a write.
+/// The outcome of a write that ended with this error.
 fn judge(error: &KvError) -> Outcome {
     if error.outcome_unknown() {
         Outcome::Unknown { error: error.to_string() }

@@ -1,4 +1,5 @@
-//! The store's own lock service. Whoever is told that the lock is his writes to a resource that is fenced by his token. (6)
+//! The store's own lock service. A client that is told that it holds the lock writes to a resource that is fenced by
+//! its token. (6)
 
 use std::{
     sync::{Arc, Mutex},
@@ -71,8 +72,8 @@ async fn run(client: u32, kv: GrpcKv, random: SeededRandom, all: Arc<Mutex<Vec<S
     }
 }
 
-/// Waits for the lock at this member. The key that holds it, and the revision at which it did: those who held it before have
-/// written what they could by then.
+/// Waits for the lock at this member. Returns the key that holds it, and the revision at which it did: the earlier
+/// holders have made all the writes that they could by then.
 async fn take(clients: &Clients, member: &str, lease: i64) -> Option<(String, i64)> {
     let channel = clients.channel(member);
     let lock = async {

@@ -30,7 +30,7 @@ const WATCH_TIME_MAX: Duration = Duration::from_millis(300);
 #[derive(Default)]
 pub struct Retained {
     refusals: Arc<Mutex<Vec<Refusal>>>,
-    /// What a revision has to be readable for, at least.
+    /// The least time for which a revision has to be readable.
     kept_us: Mutex<u64>,
 }
 

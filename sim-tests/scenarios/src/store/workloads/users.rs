@@ -128,7 +128,7 @@ async fn visit(guest: u32, kv: GrpcKv, random: SeededRandom, seen: Arc<Mutex<See
     }
 }
 
-/// What root does with a key.
+/// A key that root opens and closes to the guest.
 struct Door {
     key: String,
     /// The role that opens it, if the guest has it; `None`: a permission of the guest's own role does.
@@ -166,7 +166,7 @@ impl Root {
         work(&mut self.seen.lock().expect("no panic while locked"))
     }
 
-    /// From the last step on only who says who he is gets served.
+    /// From the last step on, only authenticated clients are served.
     async fn set_up(&self) {
         for user in [root(), User { name: GUEST.into(), password: GUEST.into() }] {
             let User { name, password } = user;

@@ -45,7 +45,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 const HISTORIAN_PROGRESS_INTERVAL: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(150);
 
-/// What all watchers saw; a watcher that lost its place to compaction begins a new entry.
+/// The events that all watchers saw; a watcher that lost its place to compaction begins a new entry.
 #[derive(Clone, Default)]
 struct Watched(Arc<Mutex<Seen>>);
 
@@ -66,14 +66,14 @@ impl Watched {
         seen.observed.len() - 1
     }
 
-    /// As [`Watched::begin`], for `name`, who goes on for ever.
+    /// As [`Watched::begin`], for the watcher `name`, which never ends.
     fn begin_for(&self, name: &str, watcher: String, start_revision: i64) -> usize {
         let index = self.begin(watcher, start_revision);
         self.0.lock().expect("no panic while locked").current.insert(name.to_owned(), index);
         index
     }
 
-    /// Who has not told all up to `revision`, and how far they are.
+    /// The watchers that have not reported all changes up to `revision`, and the revision that each has reached.
     fn behind(&self, revision: i64) -> BTreeMap<String, i64> {
         let seen = self.0.lock().expect("no panic while locked");
         let told = seen.current.iter().map(|(name, index)| (name.clone(), seen.observed[*index].complete_to));
@@ -148,7 +148,7 @@ impl Workload for Watches {
         Ok(())
     }
 
-    /// Nobody who stays opens a watch again that has only fallen silent.
+    /// A watcher that stays at its member does not reopen a watch that has only fallen silent.
     fn unsettled(&self, clients: &Clients, revision: i64) -> Option<String> {
         let mut behind = self.watched.behind(revision);
         let away = clients.names.iter().filter(|name| clients.shared.is_away(name));
