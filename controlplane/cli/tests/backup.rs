@@ -16,14 +16,14 @@ use keelstone_etcd_api::pb;
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
 use tempfile::TempDir;
 
-struct Place {
+struct MemberSite {
     data: PathBuf,
     client: String,
     peer: String,
     cluster: String,
 }
 
-impl Place {
+impl MemberSite {
     fn new(dir: &Path, name: &str) -> Self {
         let peer = format!("http://{}", free_address());
         let cluster = format!("default={peer}");
@@ -88,7 +88,7 @@ async fn backups_are_made_checked_and_restored() {
     let dir = TempDir::new().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     let (snapshot, own, remote, exported) = (path("snapshot.db"), path("own"), path("remote"), path("exported.db"));
-    let place = Place::new(dir.path(), "data");
+    let place = MemberSite::new(dir.path(), "data");
     let (store, kv) = place.start(&["--backup-dir", &own]).await;
     for i in 0..20 {
         put(&kv, format!("before {i}")).await;
@@ -135,7 +135,7 @@ async fn backups_are_made_checked_and_restored() {
     assert!(ok(&["store", "verify", &exported]).contains(&format!("snapshot of revision {last}")));
 
     // Back to the middle: a new cluster whose revisions are new.
-    let back = Place::new(dir.path(), "back");
+    let back = MemberSite::new(dir.path(), "back");
     let revision = middle.to_string();
     let token = ["--initial-cluster-token", "after-the-accident"];
     let restore = ["store", "restore", "--from", &remote, "--to-revision", &revision, "--data-dir", back.data()];
@@ -156,7 +156,7 @@ async fn backups_are_made_checked_and_restored() {
 
     // A snapshot file, for each of three members.
     let names = ["a", "b", "c"];
-    let mut three = names.map(|name| Place::new(dir.path(), name));
+    let mut three = names.map(|name| MemberSite::new(dir.path(), name));
     let cluster = names.iter().zip(&three).map(|(name, place)| format!("{name}={}", place.peer));
     let cluster = cluster.collect::<Vec<_>>().join(",");
     let mut running = Vec::new();
@@ -174,7 +174,7 @@ async fn backups_are_made_checked_and_restored() {
     drop(running);
 
     // A snapshot that etcd's users import keeps its revisions.
-    let moved = Place::new(dir.path(), "moved");
+    let moved = MemberSite::new(dir.path(), "moved");
     ok(&["store", "import", &snapshot, "--data-dir", moved.data(), "--initial-cluster", &moved.cluster]);
     let (imported, kv) = moved.start(&[]).await;
     assert_eq!(get(&kv).await, (21, b"before 19".to_vec()));

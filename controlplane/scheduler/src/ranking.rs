@@ -16,14 +16,14 @@ pub struct Ranking {
     pod: Arc<PodInfo>,
     read: Position,
     /// By name.
-    places: Vec<Place>,
+    places: Vec<RankedNode>,
     groups: BTreeMap<Arc<Standing>, BTreeSet<Member>>,
     /// Nodes that pods are expected on, while judges look at the cluster as a whole: what these pods change is not in the
     /// node's marks.
     unsettled: BTreeSet<u32>,
 }
 
-struct Place {
+struct RankedNode {
     node: Arc<str>,
     standing: Arc<Standing>,
     score: i64,
@@ -66,7 +66,7 @@ impl Ranking {
             let standing =
                 members.get_key_value(&standing).map_or_else(|| Arc::new(standing), |(known, _)| known.clone());
             members.entry(standing.clone()).or_default().push((Reverse(score), index));
-            ranking.places.push(Place { node: node.name.clone(), standing, score });
+            ranking.places.push(RankedNode { node: node.name.clone(), standing, score });
         }
         ranking.groups = members.into_iter().map(|(standing, nodes)| (standing, nodes.into_iter().collect())).collect();
         Ok(ranking)

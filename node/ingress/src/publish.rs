@@ -18,7 +18,7 @@ const CLASS: &str = "keelstone";
 
 /// Where a proxy is.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct ProxyAddress {
     pub node: String,
     pub address: IpAddr,
     pub http_port: u16,
@@ -38,7 +38,7 @@ fn service() -> Value {
             {"name": "http", "port": 80}, {"name": "https", "port": 443}]}})
 }
 
-impl Place {
+impl ProxyAddress {
     fn slice_name(&self) -> String {
         format!("{SERVICE}-{}", self.node)
     }
@@ -68,7 +68,7 @@ fn resource(group: &str, plural: &str) -> GroupVersionResource {
 }
 
 /// Keeps what is said true, for ever.
-pub async fn keep(client: &Client, place: &Place) {
+pub async fn keep(client: &Client, place: &ProxyAddress) {
     loop {
         let pause = match publish(client, place).await {
             Ok(()) => PUBLISH_EVERY,
@@ -81,7 +81,7 @@ pub async fn keep(client: &Client, place: &Place) {
     }
 }
 
-async fn publish(client: &Client, place: &Place) -> ClientResult<()> {
+async fn publish(client: &Client, place: &ProxyAddress) -> ClientResult<()> {
     let classes = client.dynamic(&resource("networking.k8s.io", "ingressclasses"));
     if classes.get_opt(CLASS).await?.is_none() {
         let others = classes.list_all(&ListOptions::default()).await?.items;
@@ -107,7 +107,7 @@ fn there(created: ClientResult<DynamicObject>) -> ClientResult<()> {
 ///
 /// # Errors
 /// The API's.
-pub async fn set_ready(client: &Client, place: &Place, is_ready: bool) -> ClientResult<()> {
+pub async fn set_ready(client: &Client, place: &ProxyAddress, is_ready: bool) -> ClientResult<()> {
     let node = client.dynamic(&resource("", "nodes")).get(&place.node).await?;
     let wanted = place.slice(node.0["metadata"]["uid"].as_str().unwrap_or_default(), is_ready);
     let slices = client.dynamic(&resource("discovery.k8s.io", "endpointslices")).within(NAMESPACE);
@@ -126,7 +126,7 @@ pub async fn set_ready(client: &Client, place: &Place, is_ready: bool) -> Client
 ///
 /// # Errors
 /// The API's.
-pub async fn withdraw(client: &Client, place: &Place) -> ClientResult<()> {
+pub async fn withdraw(client: &Client, place: &ProxyAddress) -> ClientResult<()> {
     let slices = client.dynamic(&resource("discovery.k8s.io", "endpointslices")).within(NAMESPACE);
     match slices.delete(&place.slice_name(), &DeleteOptions::default()).await {
         Err(error) if !error.is_not_found() => Err(error),

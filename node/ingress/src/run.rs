@@ -13,7 +13,7 @@ use crate::{
     connections::accept,
     constants::{DRAIN_MAX, HANDOVER},
     follow::Cluster,
-    publish::{self, Place},
+    publish::{self, ProxyAddress},
     state::State,
     status,
 };
@@ -67,7 +67,7 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
     };
 
     let (http_port, https_port) = (plain.port(), secured.port());
-    let place = Place { node: config.node_name, address: config.address, http_port, https_port };
+    let place = ProxyAddress { node: config.node_name, address: config.address, http_port, https_port };
     let graceful = GracefulShutdown::new();
     let accepting = async {
         // With half of the rules, clients would be told that there is nothing.

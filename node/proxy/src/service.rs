@@ -64,7 +64,7 @@ const NODE_PORT: Kind = Kind {
 };
 
 /// Where clients find a port of a Service.
-struct Place {
+struct Frontend {
     kind: &'static Kind,
     key: String,
 }
@@ -105,7 +105,7 @@ impl Port<'_> {
         self.firewall(&balancer);
         if let Some(number) = self.port.node_port.filter(|_| self.is_in_family()) {
             let key = format!("{} . {number}", self.port.protocol);
-            self.external(&Place { kind: &NODE_PORT, key });
+            self.external(&Frontend { kind: &NODE_PORT, key });
         }
         for pod in &self.endpoints.neighbours {
             self.part.member("hairpin", format!("{pod} . {pod}"));
@@ -117,12 +117,12 @@ impl Port<'_> {
         self.service.cluster_ips.iter().any(|address| self.family.has(address))
     }
 
-    fn at(&self, address: IpAddr) -> Place {
-        Place { kind: &ADDRESS, key: format!("{address} . {} . {}", self.port.protocol, self.port.port) }
+    fn at(&self, address: IpAddr) -> Frontend {
+        Frontend { kind: &ADDRESS, key: format!("{address} . {} . {}", self.port.protocol, self.port.port) }
     }
 
     /// Traffic that is for the cluster's own clients.
-    fn internal(&mut self, place: &Place) {
+    fn internal(&mut self, place: &Frontend) {
         let reach = if self.service.is_internal_local { Reach::Local } else { Reach::Cluster };
         match self.spread(place, place.kind.endpoints, reach) {
             Some(chain) => self.part.lead(place.kind.services, &*place.key, &format!("goto {chain}")),
@@ -131,7 +131,7 @@ impl Port<'_> {
     }
 
     /// Traffic from outside, or that would come back from there.
-    fn external(&mut self, place: &Place) {
+    fn external(&mut self, place: &Frontend) {
         let everywhere = self.spread(place, place.kind.endpoints, Reach::Cluster);
         let mut rules = Vec::new();
         let mut name = format!("{}-{}", place.kind.chains, self.endpoints.cluster.len());
@@ -160,13 +160,13 @@ impl Port<'_> {
 
     /// Answers for missing endpoints: with a refusal if there are none at all, by silence if there are some elsewhere, so
     /// that load balancers turn to another node.
-    fn refuse(&mut self, place: &Place) {
+    fn refuse(&mut self, place: &Frontend) {
         let verdict = if self.endpoints.is_empty() { REFUSE } else { "drop" };
         self.part.lead(place.kind.without_endpoints, &*place.key, verdict);
     }
 
     /// Makes the chain that sends each connection to one of the endpoints; `None` if there are none.
-    fn spread(&mut self, place: &Place, map: &'static str, reach: Reach) -> Option<String> {
+    fn spread(&mut self, place: &Frontend, map: &'static str, reach: Reach) -> Option<String> {
         let endpoints = match reach {
             Reach::Cluster => &self.endpoints.cluster,
             Reach::Local => &self.endpoints.local,

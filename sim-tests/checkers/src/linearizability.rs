@@ -157,7 +157,7 @@ struct Search<'a> {
 
 /// The position of a search: every operation before `first` is placed, and so are the later operations in `ahead`.
 #[derive(Clone)]
-struct Place {
+struct Prefix {
     first: usize,
     ahead: Vec<usize>,
     state: State,
@@ -166,7 +166,7 @@ struct Place {
 impl Search<'_> {
     /// Depth first over all orders that agree with real time; true if one explains all known answers.
     fn run(&mut self, start: State) -> bool {
-        let mut stack = vec![Place { first: 0, ahead: Vec::new(), state: start }];
+        let mut stack = vec![Prefix { first: 0, ahead: Vec::new(), state: start }];
         while let Some(place) = stack.pop() {
             self.furthest = self.furthest.max(place.first);
             if self.finished(&place) {
@@ -185,11 +185,11 @@ impl Search<'_> {
     }
 
     /// All operations with a known answer are placed; the others may never have happened.
-    fn finished(&self, place: &Place) -> bool {
+    fn finished(&self, place: &Prefix) -> bool {
         (place.first..self.operations.len()).all(|i| place.ahead.contains(&i) || self.unknown(i))
     }
 
-    fn successors(&self, place: &Place) -> Vec<Place> {
+    fn successors(&self, place: &Prefix) -> Vec<Prefix> {
         // The next operation must begin before every other unplaced one with a known answer ends.
         let mut deadline_us = u64::MAX;
         let mut next = Vec::new();
@@ -210,7 +210,7 @@ impl Search<'_> {
         next.into_iter().rev().filter_map(|i| self.place(place, i)).collect()
     }
 
-    fn place(&self, place: &Place, index: usize) -> Option<Place> {
+    fn place(&self, place: &Prefix, index: usize) -> Option<Prefix> {
         let state = step(&place.state, self.operations[index])?;
         let mut ahead = place.ahead.clone();
         ahead.push(index);
@@ -222,7 +222,7 @@ impl Search<'_> {
         }
         // An operation of unknown outcome that is skipped for good would hold `first` back; it stays
         // placeable, and `ahead` grows by at most the operations in flight.
-        Some(Place { first, ahead, state })
+        Some(Prefix { first, ahead, state })
     }
 }
 

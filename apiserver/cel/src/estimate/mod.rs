@@ -28,7 +28,7 @@ struct Found<'s> {
     cost: Range,
     size: Option<Range>,
     items: Option<Items>,
-    place: Option<Place<'s>>,
+    place: Option<Origin<'s>>,
     ty: Type,
     number: Option<i64>,
 }
@@ -43,7 +43,7 @@ struct Items {
 
 /// Where in the schema a value comes from.
 #[derive(Clone, Copy)]
-enum Place<'s> {
+enum Origin<'s> {
     At(&'s Schema),
     /// A key of a map, of this size.
     Key(u64),
@@ -56,7 +56,7 @@ struct Local<'s> {
     found: Found<'s>,
 }
 
-impl<'s> Place<'s> {
+impl<'s> Origin<'s> {
     fn size(self) -> Option<Range> {
         match self {
             Self::At(schema) => Some(Range { min: 0, max: schema.elements_max }),
@@ -107,8 +107,8 @@ struct Estimate<'s> {
 
 impl<'s> Estimate<'s> {
     /// A place below another one. A value that comes from nowhere in the schema counts as if it was the root.
-    fn below(&self, place: Option<Place<'s>>, step: impl FnOnce(Place<'s>) -> Place<'s>) -> Option<Place<'s>> {
-        Some(place.map_or(Place::At(self.schema), step))
+    fn below(&self, place: Option<Origin<'s>>, step: impl FnOnce(Origin<'s>) -> Origin<'s>) -> Option<Origin<'s>> {
+        Some(place.map_or(Origin::At(self.schema), step))
     }
 
     fn of(&mut self, expr: &Expr) -> Found<'s> {
@@ -134,7 +134,7 @@ impl<'s> Estimate<'s> {
                         found.cost = local.found.cost;
                         found.size = local.found.size;
                     }
-                    None => found.place = Some(Place::At(self.schema)),
+                    None => found.place = Some(Origin::At(self.schema)),
                 }
             }
             Kind::Select { operand, field, test } => {
@@ -144,11 +144,11 @@ impl<'s> Estimate<'s> {
                     let costs = matches!(operand.ty, Type::Map(_) | Type::Struct(_));
                     found.cost = found.cost.add(Range::fixed(u64::from(costs)));
                     found.place = self.below(operand.place, |place| match place {
-                        Place::At(schema) => {
+                        Origin::At(schema) => {
                             let known = unescape(field).and_then(|name| schema.field(&name));
-                            known.map_or(Place::Lost, Place::At)
+                            known.map_or(Origin::Lost, Origin::At)
                         }
-                        _ => Place::Lost,
+                        _ => Origin::Lost,
                     });
                 }
             }
@@ -176,7 +176,7 @@ impl<'s> Estimate<'s> {
         // The size that the schema gives for a place is better than the size that follows from a loop over it.
         let from_loop = if matches!(expr.kind, Kind::Ident(_)) { found.size.take() } else { None };
         let scalar = is_scalar(&found.ty).then(|| Range::fixed(1));
-        found.size = found.size.or(known).or(found.place.and_then(Place::size)).or(scalar).or(from_loop);
+        found.size = found.size.or(known).or(found.place.and_then(Origin::size)).or(scalar).or(from_loop);
         found
     }
 
@@ -201,7 +201,7 @@ impl<'s> Estimate<'s> {
                 return;
             }
             ("_+_", [left, right]) => found.items = joined(left.items, right.items),
-            ("_[_]", [operand, _]) => found.place = self.below(operand.place, Place::inner),
+            ("_[_]", [operand, _]) => found.place = self.below(operand.place, Origin::inner),
             _ => {}
         }
         let mut cost: Option<Range> = None;
@@ -246,8 +246,8 @@ impl<'s> Estimate<'s> {
             let size = range.items.map(|items| if is_key { items.key } else { items.value });
             let place = self.below(range.place, |place| match place {
                 place if !is_key => place.inner(),
-                Place::At(Schema { shape: Shape::Map(_), key_max, .. }) => Place::Key(*key_max),
-                _ => Place::Lost,
+                Origin::At(Schema { shape: Shape::Map(_), key_max, .. }) => Origin::Key(*key_max),
+                _ => Origin::Lost,
             });
             let found = Found { cost: Range::fixed(1), size, items: None, place, ty: Type::Dyn, number: None };
             Local { name: name.clone(), found }

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use super::{path::below, Found, Place, Rule};
+use super::{path::below, Found, Rule, RuleTree};
 use crate::{
     constants::{MESSAGE_BYTES_MAX, OBJECT_COST_MAX},
     program::Inputs,
@@ -40,7 +40,7 @@ struct State {
     found: Found,
 }
 
-pub(super) fn check(root: &Place, schema: Option<&Schema>, new: &Json, old: Option<&Json>) -> Found {
+pub(super) fn check(root: &RuleTree, schema: Option<&Schema>, new: &Json, old: Option<&Json>) -> Found {
     let mut state = State { budget: OBJECT_COST_MAX, found: Found::default() };
     let origin = Origin { own: old.map(|old| Pair { new, old, schema }), parent: None };
     // Stopped or not, all causes are there.
@@ -71,7 +71,7 @@ impl<'a> Origin<'a> {
 impl State {
     fn place<'a>(
         &mut self,
-        place: &'a Place,
+        place: &'a RuleTree,
         schema: Option<&'a Schema>,
         at: &Path,
         new: &'a Json,
@@ -121,7 +121,7 @@ impl State {
 
     fn rules<'a>(
         &mut self,
-        place: &'a Place,
+        place: &'a RuleTree,
         schema: Option<&'a Schema>,
         at: &Path,
         new: &'a Json,
@@ -181,7 +181,7 @@ impl State {
     fn failed(
         &mut self,
         rule: &Rule,
-        place: &Place,
+        place: &RuleTree,
         at: &Path,
         new: &Json,
         inputs: &Inputs,
@@ -225,7 +225,7 @@ impl State {
     }
 }
 
-fn add(causes: &mut Causes, rule: &Rule, place: &Place, at: &Path, new: &Json, detail: &str) {
+fn add(causes: &mut Causes, rule: &Rule, place: &RuleTree, at: &Path, new: &Json, detail: &str) {
     // Whole objects and lists are not repeated.
     let is_plain = !["object", "array"].contains(&place.type_name.as_str());
     match rule.reason.as_deref() {

@@ -18,7 +18,7 @@ use path::Step;
 #[derive(Debug)]
 pub struct Rules {
     schema: Option<Schema>,
-    root: Option<Place>,
+    root: Option<RuleTree>,
 }
 
 /// The errors and warnings that the rules find in an object.
@@ -31,14 +31,14 @@ pub struct Found {
 
 /// A place in the schema with rules, or with such places below it.
 #[derive(Debug, Default)]
-struct Place {
+struct RuleTree {
     /// The type in the schema's words, which some errors show as the value.
     type_name: String,
     rules: Vec<Rule>,
-    all_of: Vec<Place>,
-    items: Option<Box<Place>>,
-    fields: BTreeMap<String, Place>,
-    values: Option<Box<Place>>,
+    all_of: Vec<RuleTree>,
+    items: Option<Box<RuleTree>>,
+    fields: BTreeMap<String, RuleTree>,
+    values: Option<Box<RuleTree>>,
 }
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Rules {
     /// Compiles the rules of an `openAPIV3Schema`. A rule with an error refuses each object, so nothing is hidden here.
     pub fn compile(schema: &Json) -> Self {
         let root = Schema::read(schema, true);
-        let place = Place::read(schema, schema, root.as_ref());
+        let place = RuleTree::read(schema, schema, root.as_ref());
         Self { schema: root, root: place }
     }
 
@@ -85,7 +85,7 @@ impl Rules {
     }
 }
 
-impl Place {
+impl RuleTree {
     /// `validations` has the rules, `node` the schema that they are about: for what stands below `allOf`, the two differ.
     fn read(validations: &Json, node: &Json, schema: Option<&Schema>) -> Option<Self> {
         let rules = validations["x-kubernetes-validations"].as_array().into_iter().flatten();

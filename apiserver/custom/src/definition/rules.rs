@@ -36,7 +36,7 @@ const META: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 /// Where a schema stands.
 #[derive(Clone, Copy, Default)]
-struct Place<'a> {
+struct Position<'a> {
     is_root: bool,
     /// Within the metadata of an object.
     in_meta: bool,
@@ -65,14 +65,14 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
         default_values::check(schema, at, &mut structural);
     }
     found.extend(structural);
-    check_part(schema, Place { is_root: true, ..Place::default() }, at, &mut found);
+    check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
     if found.is_empty() {
         Rules::validate(schema, at, &mut found);
     }
     causes.extend(found);
 }
 
-fn check_part(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
+fn check_part(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
     if !schema.is_object() {
         return;
     }
@@ -88,7 +88,7 @@ fn check_part(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
 }
 
 /// Refuses keywords that are not supported, or not allowed at this place.
-fn check_words(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
+fn check_words(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
     let kind = text(schema, "type");
     if kind == "null" {
         causes.forbidden(&at.child("type"), "type cannot be set to null, use nullable as an alternative");
@@ -216,10 +216,10 @@ fn check_keys(schema: &Value, keys: &[&str], at: &Path, causes: &mut Causes) {
     }
 }
 
-fn check_below(schema: &Value, place: Place, at: &Path, causes: &mut Causes) {
-    let below = Place { is_root: false, ..place };
+fn check_below(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
+    let below = Position { is_root: false, ..place };
     let entries = match place.in_meta {
-        true => Place { no_defaults: Some("inside additionalProperties applying to object metadata"), ..below },
+        true => Position { no_defaults: Some("inside additionalProperties applying to object metadata"), ..below },
         false => below,
     };
     check_part(&schema["additionalProperties"], entries, &at.child("additionalProperties"), causes);

@@ -41,7 +41,7 @@ fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
             return Err(format!("{field} of the {kind} is not supported"));
         }
     }
-    let place = Place { env, file };
+    let place = ConfigFile { env, file };
     let server = cluster["server"].as_str().ok_or("the current context names no cluster with a server")?;
     let mut target = Target::at(server)?;
     if let Some(name) = cluster["tls-server-name"].as_str() {
@@ -69,12 +69,12 @@ fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
 }
 
 /// Where the file is, and what it names.
-struct Place<'a> {
+struct ConfigFile<'a> {
     env: &'a Env,
     file: &'a Path,
 }
 
-impl Place<'_> {
+impl ConfigFile<'_> {
     fn read(&self, named: &str) -> Result<String, String> {
         files::text(self.env, &self.file.with_file_name(named))
     }

@@ -30,17 +30,17 @@ pub struct Target {
     pub authorization: String,
     /// Without TLS.
     pub is_plain: bool,
-    place: Place,
+    place: Destination,
 }
 
-impl Default for Place {
+impl Default for Destination {
     fn default() -> Self {
         Self::Host(String::new(), HTTPS_PORT)
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Place {
+enum Destination {
     Host(String, u16),
     Service { namespace: String, name: String, port: u16 },
 }
@@ -69,7 +69,7 @@ impl Target {
             Some(path) => format!("/{path}"),
         };
         let authority = format!("{server_name}:{port}");
-        let place = Place::Service { namespace, name, port };
+        let place = Destination::Service { namespace, name, port };
         Ok(Self { authority, server_name, path, ca, place, ..Self::default() })
     }
 
@@ -83,7 +83,7 @@ impl Target {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         let port = url.port_u16().unwrap_or(if is_plain { HTTP_PORT } else { HTTPS_PORT });
         let authority = url.authority().map(ToString::to_string).unwrap_or_default();
-        let place = Place::Host(host.clone(), port);
+        let place = Destination::Host(host.clone(), port);
         Ok(Self { authority, server_name: host, path: url.path().to_owned(), is_plain, place, ..Self::default() })
     }
 
@@ -111,8 +111,8 @@ impl Target {
     /// Why there are none.
     pub async fn places(&self, env: &Env, lister: &Arc<dyn Lister>) -> Result<Vec<(String, u16)>, String> {
         let (namespace, name, port) = match &self.place {
-            Place::Host(host, port) => return Ok(vec![(host.clone(), *port)]),
-            Place::Service { namespace, name, port } => (namespace, name, *port),
+            Destination::Host(host, port) => return Ok(vec![(host.clone(), *port)]),
+            Destination::Service { namespace, name, port } => (namespace, name, *port),
         };
         let found = match lister.get("", "services", namespace, name) {
             Some(found) => Some(found),
@@ -154,9 +154,9 @@ mod tests {
     fn a_url_names_host_port_and_path() {
         let read = |url: &str| Target::read(&json!({"url": url})).unwrap();
         let target = read("https://[::1]:8443/a/b");
-        assert_eq!(target.place, Place::Host("::1".into(), 8443));
+        assert_eq!(target.place, Destination::Host("::1".into(), 8443));
         assert_eq!((target.authority.as_str(), target.path.as_str()), ("[::1]:8443", "/a/b"));
-        assert_eq!(read("https://hooks.example").place, Place::Host("hooks.example".into(), 443));
+        assert_eq!(read("https://hooks.example").place, Destination::Host("hooks.example".into(), 443));
         assert!(Target::read(&json!({})).is_err());
         assert!(Target::read(&json!({"url": "https://a", "caBundle": "?"})).unwrap_err().starts_with("caBundle: "));
     }

@@ -7,14 +7,14 @@ use tempfile::TempDir;
 
 use crate::{
     common::{eventually, ok, Running},
-    place::Place,
+    place::MemberSite,
 };
 
 const KEYS: usize = 400;
 
 struct Cluster {
     _dir: TempDir,
-    places: [Place; 3],
+    places: [MemberSite; 3],
     running: [Option<Running>; 3],
     all: String,
 }
@@ -23,14 +23,14 @@ impl Cluster {
     /// Three members with `KEYS` keys, of which their logs know nothing: they were restored.
     fn restored() -> Self {
         let dir = TempDir::new().unwrap();
-        let first = Place::new(dir.path(), "first");
+        let first = MemberSite::new(dir.path(), "first");
         let running = first.start_first();
         eventually("the first member takes writes", || first.puts("key 0"));
         assert!((1..KEYS).all(|at| first.puts(&format!("key {at}"))));
         let snapshot = dir.path().join("snapshot.db").display().to_string();
         ok(&["store", "snapshot", "save", &snapshot, "--endpoints", &first.client]);
         running.signal(Signal::SIGTERM);
-        let places = ["m0", "m1", "m2"].map(|name| Place::new(dir.path(), name));
+        let places = ["m0", "m1", "m2"].map(|name| MemberSite::new(dir.path(), name));
         let all = places.each_ref().map(|place| format!("{}={}", place.name, place.peer)).join(",");
         for place in &places {
             let restore = ["store", "restore", &snapshot, "--name", &place.name, "--data-dir", place.data()];

@@ -14,13 +14,13 @@ mod upgrade;
 
 use common::{eventually, fails, free_address, ok, run};
 use nix::sys::signal::Signal;
-use place::Place;
+use place::MemberSite;
 use tempfile::TempDir;
 
 #[test]
 fn a_cluster_grows_replaces_a_dead_member_shrinks_and_outlives_its_quorum() {
     let dir = TempDir::new().unwrap();
-    let [mut m0, m1, m2] = ["m0", "m1", "m2"].map(|name| Place::new(dir.path(), name));
+    let [mut m0, m1, m2] = ["m0", "m1", "m2"].map(|name| MemberSite::new(dir.path(), name));
     let first = m0.start_first();
     eventually("the first member takes writes", || m0.puts("alone"));
 

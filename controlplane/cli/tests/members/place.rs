@@ -8,14 +8,14 @@ use std::{
 use crate::common::{free_address, run, Running};
 
 /// Where a member lives.
-pub struct Place {
+pub struct MemberSite {
     pub name: String,
     pub data: PathBuf,
     pub client: String,
     pub peer: String,
 }
 
-impl Place {
+impl MemberSite {
     pub fn new(dir: &Path, name: &str) -> Self {
         let (client, peer) = (free_address(), format!("http://{}", free_address()));
         Self { name: name.to_owned(), data: dir.join(name), client, peer }

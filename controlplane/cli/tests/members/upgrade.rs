@@ -5,11 +5,11 @@ use tempfile::TempDir;
 
 use crate::{
     common::{eventually, run, Running},
-    place::Place,
+    place::MemberSite,
 };
 
 struct Member {
-    place: Place,
+    place: MemberSite,
     running: Option<Running>,
 }
 
@@ -38,7 +38,7 @@ impl Member {
 #[test]
 fn a_cluster_is_upgraded_member_by_member_and_never_goes_back() {
     let dir = TempDir::new().unwrap();
-    let mut members = ["m0", "m1", "m2"].map(|name| Member { place: Place::new(dir.path(), name), running: None });
+    let mut members = ["m0", "m1", "m2"].map(|name| Member { place: MemberSite::new(dir.path(), name), running: None });
     let all = members.each_ref().map(|member| format!("{}={}", member.place.name, member.place.peer)).join(",");
     let how = ["--initial-cluster", &all];
     members.iter_mut().for_each(|member| member.start(1, &how));

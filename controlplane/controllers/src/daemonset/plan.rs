@@ -30,7 +30,7 @@ pub struct Plan {
 }
 
 /// One node with the set's pods on it that are not being deleted, oldest first.
-pub(super) struct Place {
+pub(super) struct NodePods {
     pub node: String,
     pub wanted: Wanted,
     pub pods: Vec<Arc<Pod>>,
@@ -84,12 +84,12 @@ pub fn plan(
 }
 
 /// The set's pods by node. Pods of nodes that are gone are deleted.
-fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan: &mut Plan) -> Vec<Place> {
-    let mut places: BTreeMap<&str, Place> = all_nodes
+fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan: &mut Plan) -> Vec<NodePods> {
+    let mut places: BTreeMap<&str, NodePods> = all_nodes
         .iter()
         .map(|node| {
             let wanted = nodes::wanted(set, node);
-            (node.name(), Place { node: node.name().to_owned(), wanted, pods: Vec::new(), has_leaving: false })
+            (node.name(), NodePods { node: node.name().to_owned(), wanted, pods: Vec::new(), has_leaving: false })
         })
         .collect();
     for pod in all_pods {
@@ -100,7 +100,7 @@ fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan:
             None => plan.delete.push(pod.clone()),
         }
     }
-    let mut places: Vec<Place> = places.into_values().collect();
+    let mut places: Vec<NodePods> = places.into_values().collect();
     for place in &mut places {
         place.pods.sort_by_key(|pod| (pod.metadata.creation_timestamp.clone(), pod.name().to_owned()));
     }
@@ -109,7 +109,7 @@ fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan:
 
 fn status(
     set: &DaemonSet,
-    places: &[Place],
+    places: &[NodePods],
     is_new: &dyn Fn(&Pod) -> bool,
     min_ready: Duration,
     now: Timestamp,

@@ -10,13 +10,13 @@ use k8s_openapi::{
 
 use super::{
     nodes::Wanted,
-    plan::{Place, Plan},
+    plan::{NodePods, Plan},
 };
 use crate::common::{pods, share::share};
 
 pub fn plan(
     set: &DaemonSet,
-    places: &[Place],
+    places: &[NodePods],
     is_new: &dyn Fn(&Pod) -> bool,
     min_ready: Duration,
     now: Timestamp,
@@ -26,7 +26,7 @@ pub fn plan(
     if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
         return;
     }
-    let places: Vec<&Place> = places.iter().filter(|place| place.wanted == Wanted::Run).collect();
+    let places: Vec<&NodePods> = places.iter().filter(|place| place.wanted == Wanted::Run).collect();
     let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
     let desired = i32::try_from(places.len()).unwrap_or(i32::MAX);
     let bound = |value: Option<&IntOrString>, default: i32| {
@@ -36,8 +36,8 @@ pub fn plan(
     let surge = bound(rolling.and_then(|rolling| rolling.max_surge.as_ref()), 0);
     let unavailable = bound(rolling.and_then(|rolling| rolling.max_unavailable.as_ref()), 1);
     let is_available = |pod: &Arc<Pod>| pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero());
-    let old = |place: &Place| place.pods.iter().find(|pod| !is_new(pod) && !pods::is_finished(pod)).cloned();
-    let new = |place: &Place| place.pods.iter().find(|pod| is_new(pod) && !pods::is_finished(pod)).cloned();
+    let old = |place: &NodePods| place.pods.iter().find(|pod| !is_new(pod) && !pods::is_finished(pod)).cloned();
+    let new = |place: &NodePods| place.pods.iter().find(|pod| is_new(pod) && !pods::is_finished(pod)).cloned();
     if surge == 0 {
         let missing = places.iter().filter(|place| !place.pods.iter().any(is_available)).count();
         // Replacing a pod that serves nobody costs nothing.
@@ -47,7 +47,7 @@ pub fn plan(
         return;
     }
     // Where the new pod serves already, the old one goes now and makes room for the next.
-    let waits = |place: &Place| place.has_leaving || new(place).is_some_and(|new| !is_available(&new));
+    let waits = |place: &NodePods| place.has_leaving || new(place).is_some_and(|new| !is_available(&new));
     let beside = places.iter().filter(|place| old(place).is_some() && waits(place)).count();
     let mut room = surge.saturating_sub(beside);
     for place in places {

@@ -55,7 +55,7 @@ struct Wanted<'a> {
 }
 
 /// A device that may be chosen, and what this search has of it.
-struct Place<'a> {
+struct Candidate<'a> {
     pool: usize,
     slice: &'a ResourceSlice,
     device: &'a Device,
@@ -81,7 +81,7 @@ pub struct Search<'a> {
     node: &'a NodeInfo,
     claims: &'a [Arc<ResourceClaim>],
     pools: Vec<Pool<'a>>,
-    places: Vec<Place<'a>>,
+    places: Vec<Candidate<'a>>,
     /// By claim, request and alternative.
     wanted: Vec<Vec<Vec<Wanted<'a>>>>,
     constraints: Vec<Vec<Constraint<'a>>>,
@@ -103,7 +103,7 @@ impl<'a> Search<'a> {
         let places = usable.flat_map(|(index, pool)| {
             pool.devices.iter().map(move |&(slice, device)| {
                 let id = id(pool.driver, pool.name, &device.name);
-                Place { pool: index, slice, device, id, claims: Vec::new(), used: None }
+                Candidate { pool: index, slice, device, id, claims: Vec::new(), used: None }
             })
         });
         let mut search = Self {
@@ -195,7 +195,7 @@ impl<'a> Search<'a> {
 
     /// The device is what the class and the request select.
     fn suits(&self, wanted: &Wanted<'a>, place: usize) -> Result<bool, String> {
-        let Place { slice, device, id, .. } = &self.places[place];
+        let Candidate { slice, device, id, .. } = &self.places[place];
         let of_class = wanted.class.spec.iter().flat_map(|spec| spec.selectors.iter().flatten());
         for selector in of_class.chain(wanted.wish.selectors) {
             let Some(cel) = &selector.cel else { return Err("a selector of an unknown type".to_owned()) };
@@ -307,7 +307,7 @@ impl<'a> Search<'a> {
     }
 
     fn is_free(&self, at: At, wish: Wish, place: usize) -> bool {
-        let Place { claims, id, .. } = &self.places[place];
+        let Candidate { claims, id, .. } = &self.places[place];
         match wish.is_admin {
             true => !claims.contains(&at.claim),
             false => claims.is_empty() && !self.inventory.taken.is_whole(id),
@@ -327,7 +327,7 @@ impl<'a> Search<'a> {
     }
 
     fn has_room(&self, wish: Wish, place: usize) -> Result<bool, String> {
-        let Place { device, id, used, .. } = &self.places[place];
+        let Candidate { device, id, used, .. } = &self.places[place];
         let used: Vec<&Amounts> = self.inventory.taken.share(id).into_iter().chain(used).collect();
         amounts::fits(device, wish.capacity, &used)
     }
@@ -346,7 +346,7 @@ impl<'a> Search<'a> {
     /// Gives a device to a request, if nothing is against it. `must`: the request is for this very device.
     fn take(&mut self, at: At, place: usize, must: bool) -> Result<Option<Undo>, Stop> {
         let wish = self.wanted[at.claim][at.request][at.alternative].wish;
-        let Place { pool, slice, device, .. } = self.places[place];
+        let Candidate { pool, slice, device, .. } = self.places[place];
         let (driver, is_shared) = (&*slice.spec.driver, device.allow_multiple_allocations == Some(true));
         if !self.is_free(at, wish, place) {
             return Ok(None);
@@ -389,7 +389,7 @@ impl<'a> Search<'a> {
     /// Takes back what [`Search::take`] gave last.
     fn give_back(&mut self, at: At, Undo { place, counted, used_before }: Undo) {
         let Some(given) = self.given[at.claim].pop() else { return };
-        let Place { pool, device, claims, used, .. } = &mut self.places[place];
+        let Candidate { pool, device, claims, used, .. } = &mut self.places[place];
         debug_assert!(std::ptr::eq(given.device, *device), "devices are taken back in reverse order");
         if given.amounts.is_none() {
             claims.pop();

@@ -89,7 +89,7 @@ impl Images {
         let of_volumes = of_volumes.map(|image| (image.name.as_str(), image.pull_policy.as_str()));
         let own = (spec.image.as_str(), spec.image_pull_policy.as_str());
         for (image, policy) in std::iter::once(own).chain(of_volumes) {
-            let place = Place { shared, pod, container: &spec.name, sandbox };
+            let place = Requester { shared, pod, container: &spec.name, sandbox };
             self.ensure(store, &place, image, policy).await?;
         }
         Ok(())
@@ -98,11 +98,11 @@ impl Images {
     async fn ensure(
         &self,
         store: &dyn ImageStore,
-        place: &Place<'_>,
+        place: &Requester<'_>,
         image: &str,
         policy: &str,
     ) -> Result<(), RuntimeError> {
-        let Place { shared, pod, container, sandbox } = *place;
+        let Requester { shared, pod, container, sandbox } = *place;
         let refused =
             |reason: &'static str, said: String| RuntimeError::Image { image: image.to_owned(), reason, said };
         let Some(name) = ImageName::parse(image) else {
@@ -211,7 +211,7 @@ impl Images {
 }
 
 /// The pod that needs an image.
-struct Place<'a> {
+struct Requester<'a> {
     shared: &'a Shared,
     pod: &'a Pod,
     container: &'a str,

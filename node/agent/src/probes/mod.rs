@@ -39,7 +39,7 @@ impl fmt::Display for Kind {
 }
 
 /// Pod uid, container id, kind.
-type Place = (String, String, Kind);
+type ProbeKey = (String, String, Kind);
 
 pub struct Probes {
     env: Env,
@@ -47,7 +47,7 @@ pub struct Probes {
     events: EventRecorder,
     node_address: String,
     since_unix_ns: i64,
-    tasks: Mutex<BTreeMap<Place, AbortHandle>>,
+    tasks: Mutex<BTreeMap<ProbeKey, AbortHandle>>,
 }
 
 impl Probes {
@@ -73,7 +73,7 @@ impl Probes {
         memory: &Arc<Mutex<PodMemory>>,
         wake: &Arc<Notify>,
     ) {
-        let mut wanted: BTreeMap<Place, (Target, Probe)> = BTreeMap::new();
+        let mut wanted: BTreeMap<ProbeKey, (Target, Probe)> = BTreeMap::new();
         let spec = pod.spec.as_ref();
         let address = sandboxes.iter().find(|s| s.ready).map(|s| s.ip.clone()).filter(|ip| !ip.is_empty());
         let address = address.unwrap_or_else(|| self.node_address.clone());

@@ -47,13 +47,13 @@ struct Known {
 }
 
 /// Pod uid, volume, number of the source in the volume.
-type Place = (String, String, usize);
+type SourceKey = (String, String, usize);
 
 pub struct Certificates {
     env: Env,
     client: Client,
     node: String,
-    known: Mutex<BTreeMap<Place, Known>>,
+    known: Mutex<BTreeMap<SourceKey, Known>>,
 }
 
 enum Answer {
@@ -112,7 +112,7 @@ impl Certificates {
         &self,
         objects: &Objects,
         pod: &Pod,
-        place: &Place,
+        place: &SourceKey,
         known: Known,
         wanted: &PodCertificateProjection,
     ) -> Result<Credentials, MaterialError> {

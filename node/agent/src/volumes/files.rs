@@ -60,7 +60,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     if let Some(path) = files.keys().find(|path| !is_inside(path)) {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{path:?} is no path within a volume")));
     }
-    let place = Place { group };
+    let place = Ownership { group };
     place.folder(dir)?;
     let old = fs::read_link(dir.join(DATA)).ok();
     // An interrupted write may have left files behind: they are removed.
@@ -120,11 +120,11 @@ fn link(dir: &Path, files: &Files) -> io::Result<()> {
     Ok(())
 }
 
-struct Place {
+struct Ownership {
     group: Option<u32>,
 }
 
-impl Place {
+impl Ownership {
     /// The files with what the group adds to their modes.
     fn wanted(&self, files: &Files) -> Files {
         let more = if self.group.is_some() { GROUP_FILE_MODE } else { 0 };

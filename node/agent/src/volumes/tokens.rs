@@ -34,12 +34,12 @@ pub struct Token {
 }
 
 /// Pod uid, audience, path.
-type Place = (String, String, String);
+type TokenKey = (String, String, String);
 
 pub struct Tokens {
     env: Env,
     client: Client,
-    known: Mutex<BTreeMap<Place, Token>>,
+    known: Mutex<BTreeMap<TokenKey, Token>>,
 }
 
 impl Tokens {

@@ -31,7 +31,7 @@ use messages::ImageUser;
 use pb::{image_service_client::ImageServiceClient, runtime_service_client::RuntimeServiceClient};
 use tokio::sync::OnceCell;
 use tonic::{transport::Channel, Code, Response, Status};
-use watcher::{Known, Place};
+use watcher::{ContainerKey, Known};
 
 use super::{
     ContainerSpec, ContainerState, ExecOutput, Layers, PodIdentity, Runtime, RuntimeError, SandboxSpec, SandboxState,
@@ -197,7 +197,7 @@ impl CriRuntime {
             return Ok(Some(details));
         }
         let metadata = listed.metadata.clone().unwrap_or_default();
-        let place: Place = (listed.pod_sandbox_id.clone(), metadata.name, metadata.attempt);
+        let place: ContainerKey = (listed.pod_sandbox_id.clone(), metadata.name, metadata.attempt);
         // Asked before the status: a start that has ended by now has left the state `created` behind.
         let starting = self.known.is_starting(&place);
         let request = pb::ContainerStatusRequest { container_id: listed.id.clone(), verbose: false };

@@ -13,7 +13,7 @@ use crate::runtime::{ContainerPhase, ContainerState};
 const SETTLED_NS: i64 = 10_000_000_000;
 
 /// A container of a pod, before the runtime has given it an id.
-pub type Place = (String, String, u32);
+pub type ContainerKey = (String, String, u32);
 
 /// Sandboxes and containers whose details no longer change.
 #[derive(Default)]
@@ -28,7 +28,7 @@ struct State {
     /// Container id to the state in the list for which the details were asked, and the details.
     details: BTreeMap<String, (i32, ContainerState)>,
     /// Containers that this agent is starting at this moment.
-    starting: BTreeSet<Place>,
+    starting: BTreeSet<ContainerKey>,
 }
 
 impl Known {
@@ -67,12 +67,12 @@ impl Known {
         state.details.retain(|id, _| containers.contains(id.as_str()));
     }
 
-    pub fn is_starting(&self, place: &Place) -> bool {
+    pub fn is_starting(&self, place: &ContainerKey) -> bool {
         self.state().starting.contains(place)
     }
 
     /// Marks a container as being started until the guard is dropped.
-    pub fn starting(&self, place: Place) -> Starting<'_> {
+    pub fn starting(&self, place: ContainerKey) -> Starting<'_> {
         self.state().starting.insert(place.clone());
         Starting { known: self, place }
     }
@@ -80,7 +80,7 @@ impl Known {
 
 pub struct Starting<'a> {
     known: &'a Known,
-    place: Place,
+    place: ContainerKey,
 }
 
 impl Drop for Starting<'_> {
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn a_start_is_marked_while_it_lasts() {
         let known = Known::default();
-        let place: Place = ("s".into(), "c".into(), 0);
+        let place: ContainerKey = ("s".into(), "c".into(), 0);
         let guard = known.starting(place.clone());
         assert!(known.is_starting(&place));
         drop(guard);
