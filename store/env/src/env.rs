@@ -53,6 +53,11 @@ impl Env {
         Self { wall, random, net, disk, tls, offload }
     }
 
+    /// This world with another wall clock, such as one that is a year ahead.
+    pub fn with_wall(&self, wall: Arc<dyn WallClock>) -> Self {
+        Self { wall, ..self.clone() }
+    }
+
     /// This world with another disk, such as one that measures.
     pub fn with_disk(&self, disk: Arc<dyn Disk>) -> Self {
         Self { disk, ..self.clone() }

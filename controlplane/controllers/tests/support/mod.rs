@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
         Arc, Mutex,
     },
     time::Duration,
@@ -22,7 +22,7 @@ use keelstone_client::{
     Object, Patch, PatchOptions, Transport, TransportError,
 };
 use keelstone_controllers::{common::discovery, run, ControllersConfig};
-use keelstone_env::Env;
+use keelstone_env::{Env, WallClock};
 use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::run_when_leader;
 use keelstone_scheduler::SchedulerConfig;
@@ -43,6 +43,17 @@ pub struct World {
     alive: Arc<Mutex<BTreeSet<String>>>,
     /// The scheduler assigns pods to nodes, not the nodes themselves.
     is_scheduled: Arc<AtomicBool>,
+    /// The number of days by which the wall clock of the API server and the controllers is ahead.
+    pub days_ahead: Arc<AtomicU64>,
+}
+
+struct Ahead(Arc<AtomicU64>);
+
+impl WallClock for Ahead {
+    fn since_unix_epoch(&self) -> Duration {
+        let now = Env::os().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap();
+        now + Duration::from_secs(self.0.load(Ordering::Relaxed) * 24 * 60 * 60)
+    }
 }
 
 /// A connection on which some requests are never answered.
@@ -82,14 +93,15 @@ pub fn gvr(text: &str) -> GroupVersionResource {
 
 impl World {
     pub async fn start() -> Self {
-        let env = Env::os();
+        let days_ahead = Arc::<AtomicU64>::default();
+        let env = Env::os().with_wall(Arc::new(Ahead(days_ahead.clone())));
         let config = ApiServerConfig { bootstrap_tokens: true, ..ApiServerConfig::new("m1", TOKEN_KEY) };
         let server = ApiServer::start(env.clone(), config, MemoryKv::new()).await.unwrap();
         while !server.is_ready().await {
             sleep(Duration::from_millis(10)).await;
         }
         let client = client_of(&env, &server, "kubernetes-admin", &["system:masters", "system:authenticated"]);
-        let world = Self { server, client, alive: Arc::default(), is_scheduled: Arc::default() };
+        let world = Self { server, client, alive: Arc::default(), is_scheduled: Arc::default(), days_ahead };
         tokio::spawn(kubelets(world.client.clone(), world.alive.clone(), world.is_scheduled.clone()));
         world
     }
@@ -122,7 +134,7 @@ impl World {
     ) -> CancellationToken {
         let user = User::new("system:kube-controller-manager", &["system:authenticated"]);
         let inner = InProcess::<_, Full<Bytes>>::new(self.server.local_service(user));
-        let client = Client::new(Env::os(), Hanging { inner, hangs });
+        let client = Client::new(self.client.env().clone(), Hanging { inner, hangs });
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         tokio::spawn(async move {

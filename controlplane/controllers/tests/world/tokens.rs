@@ -1,8 +1,9 @@
 //! Tokens that lie in Secrets: service account tokens and bootstrap tokens.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use k8s_openapi::api::core::v1::Secret;
+use keelstone_access::authn::token_use::{Day, INVALID_SINCE, LAST_USED};
 use keelstone_client::DeleteOptions;
 use keelstone_controllers::{AccountKey, ControllersConfig};
 use serde_json::{json, Value};
@@ -54,6 +55,39 @@ async fn a_token_in_a_secret_is_good_until_the_secret_or_its_account_goes() {
     world.delete("serviceaccounts", "default", "ci", DeleteOptions::default()).await;
     assert_eq!(user_of(&world, &second).await, Value::Null);
     world.until("the Secret is gone", || async { world.get("secrets", "default", "token").await.is_none() }).await;
+}
+
+/// Lets a year and a day pass, has the controller look at the Secret, and returns the Secret's labels.
+async fn a_year_later(world: &World) -> Option<Value> {
+    let days = world.days_ahead.fetch_add(366, Ordering::Relaxed);
+    world.patch("secrets", "default", "token", json!({"metadata": {"annotations": {"day": days.to_string()}}})).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    Some(world.get("secrets", "default", "token").await?["metadata"]["labels"].clone())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_automatic_token_that_nobody_uses_is_refused_and_later_deleted() {
+    let world = start().await;
+    world.create("serviceaccounts", json!({"metadata": {"name": "ci", "namespace": "default"}})).await.unwrap();
+    let token = ask_for_token(&world).await;
+    let first_day = Day::of(world.client.env().unix_time_s());
+    assert_eq!(user_of(&world, &token).await, "system:serviceaccount:default:ci");
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let labels = a_year_later(&world).await.unwrap();
+    assert!(Day::parse(labels[LAST_USED].as_str().unwrap()) >= Some(first_day));
+    assert!(labels[INVALID_SINCE].is_null(), "somebody has asked for this token");
+
+    let reader = json!({"name": "c", "image": "i", "envFrom": [{"secretRef": {"name": "token"}}]});
+    let pod = json!({"metadata": {"name": "p", "namespace": "default"}, "spec": {"containers": [reader]}});
+    world.create("pods", pod).await.unwrap();
+    world.patch("serviceaccounts", "default", "ci", json!({"secrets": [{"name": "token"}]})).await;
+    assert!(a_year_later(&world).await.unwrap()[INVALID_SINCE].is_null(), "a pod reads it");
+
+    world.delete("pods", "default", "p", DeleteOptions::default()).await;
+    assert!(a_year_later(&world).await.unwrap()[INVALID_SINCE].is_string());
+    assert_eq!(user_of(&world, &token).await, Value::Null);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(a_year_later(&world).await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -136,7 +136,7 @@ impl Scenario {
                 tokio::time::sleep(pause).await;
                 let newest = clients.in_lull() || random.chance(50);
                 if newest && (clients.in_lull() || random.chance(25)) {
-                    // Errors are ignored: a write that fails here was compacted away already, or is the next time.
+                    // A key that comes and goes just before a compaction. If a write fails, a later round tries again.
                     let _ = kv.put(put(SCRATCH, "")).await;
                     let _ = kv.delete_range(delete(SCRATCH)).await;
                 }
