@@ -163,11 +163,12 @@ impl Facts {
         self.by_name.get(name).copied()
     }
 
-    /// By kind. The kinds of `meta.k8s.io` (DeleteOptions, Status) belong to every group.
+    /// By kind. The kinds of `meta.k8s.io` belong to the core group too, and its options to every group. Another group's
+    /// `Table` or `Status` is a custom kind.
     pub fn by_gvk(&self, gvk: &GroupVersionKind) -> Option<TypeId> {
         self.by_gvk.get(gvk).copied().or_else(|| {
             let shared = GroupVersionKind::new("meta.k8s.io", "v1", &gvk.kind);
-            self.by_gvk.get(&shared).copied()
+            self.by_gvk.get(&shared).copied().filter(|_| gvk.group.is_empty() || gvk.kind.ends_with("Options"))
         })
     }
 
@@ -304,5 +305,11 @@ mod tests {
         let spec = facts.get(facts.by_name("core.v1.PodSpec").unwrap());
         assert_eq!(spec.fields["nodeSelector"].atomic, Some(true));
         assert!(spec.fields["volumes"].retain_keys && spec.fields["volumes"].patch_merge);
+    }
+
+    #[test]
+    fn a_custom_table_is_not_the_built_in_one() {
+        let is_known = |group, kind| Facts::global().by_gvk(&GroupVersionKind::new(group, "v1", kind)).is_some();
+        assert!(is_known("", "Status") && is_known("apps", "DeleteOptions") && !is_known("example.com", "Table"));
     }
 }

@@ -144,7 +144,7 @@ pub trait Resource: Send + Sync + 'static {
 
     /// For how long an object is kept after its last write, in seconds; `None`: for ever.
     fn ttl_s(&self, _object: &Value) -> Option<i64> {
-        (self.info().plural == "events").then_some(crate::constants::EVENT_TTL_S)
+        None
     }
 
     /// True if an update without a resourceVersion replaces whatever is there.

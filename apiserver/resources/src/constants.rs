@@ -2,7 +2,7 @@
 
 /// All values of a ConfigMap or Secret together.
 pub const DATA_BYTES_MAX: usize = 1024 * 1024;
-/// Addresses of one EndpointSlice.
+/// Endpoints that the API accepts in one EndpointSlice. The controller's own slices are smaller.
 pub const SLICE_ENDPOINTS_MAX: usize = 1000;
 /// Ports of one EndpointSlice.
 pub const SLICE_PORTS_MAX: usize = 20_000;

@@ -67,6 +67,10 @@ impl Resource for Version {
         (self.check_update)(&self.stored_form(new), &self.stored_form(old), causes);
     }
 
+    fn ttl_s(&self, object: &Value) -> Option<i64> {
+        self.stored.ttl_s(&self.stored_form(object))
+    }
+
     fn has_generation(&self) -> bool {
         self.stored.has_generation()
     }

@@ -1,5 +1,5 @@
 use keelstone_machinery::{field::Causes, ResourceInfo};
-use keelstone_registry::{Column, Resource};
+use keelstone_registry::{constants::EVENT_TTL_S, Column, Resource};
 use serde_json::Value;
 
 use crate::check;
@@ -127,6 +127,10 @@ impl Resource for Events {
 
     fn validate(&self, object: &Value, causes: &mut Causes) {
         check(object, "reportingComponent", causes);
+    }
+
+    fn ttl_s(&self, _object: &Value) -> Option<i64> {
+        Some(EVENT_TTL_S)
     }
 
     fn fields(&self) -> &'static [&'static str] {

@@ -8,7 +8,9 @@ use http::Request;
 use http_body_util::{BodyExt, Full};
 use keelstone_apiserver::RunningApiServer;
 use keelstone_env::Env;
+use keelstone_etcd_api::pb;
 use keelstone_storage::testing::MemoryKv;
+use keelstone_store_client::EtcdKv;
 use serde_json::{json, Value};
 use tower::ServiceExt;
 
@@ -114,4 +116,30 @@ async fn a_definition_of_a_built_in_kind_takes_nothing_with_it() {
     let (code, found) = call(&server, "GET", &format!("{LEASES}/a"), &Value::Null).await;
     assert_eq!((code, &found["spec"]["holderIdentity"]), (200, &json!("x")));
     server.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_expire_and_objects_of_a_custom_kind_of_that_name_do_not() {
+    let kv = MemoryKv::new();
+    let server = start_on(Env::os(), kv.clone(), |_| {}).await;
+    let mut events = definition();
+    events["metadata"]["name"] = "events.example.com".into();
+    events["spec"]["names"] = json!({"plural": "events", "kind": "Event"});
+    assert_eq!(call(&server, "POST", DEFINITIONS, &events).await.0, 201);
+    until_established(&server, "events.example.com").await;
+    let newer = json!({"eventTime": "2026-01-01T00:00:00.000000Z", "type": "Normal", "reason": "r", "action": "a",
+        "reportingController": "c", "reportingInstance": "i"});
+    for (api, name, mut object, expires) in [
+        ("/apis/example.com/v1", "custom", json!({}), false),
+        ("/api/v1", "older", json!({}), true),
+        ("/apis/events.k8s.io/v1", "newer", newer, true),
+    ] {
+        object["metadata"]["name"] = name.into();
+        let (code, made) = call(&server, "POST", &format!("{api}/namespaces/default/events"), &object).await;
+        assert_eq!(code, 201, "{made}");
+        let all = pb::RangeRequest { key: "/".into(), range_end: "0".into(), ..Default::default() };
+        let stored = kv.range(all).await.unwrap().kvs;
+        let stored = stored.iter().find(|stored| stored.key.ends_with(format!("/default/{name}").as_bytes())).unwrap();
+        assert_eq!(stored.lease != 0, expires, "{name}");
+    }
 }
