@@ -61,6 +61,9 @@ pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
         ..Counts::default()
     };
     let is_index = |index: &i32| (0..spec.completions.unwrap_or(0)).contains(index);
+    // The job may have been made smaller.
+    counts.completed.0.retain(is_index);
+    counts.failed_indexes.0.retain(is_index);
     for pod in all {
         if pod.is_terminating() && !crate::common::pods::is_finished(pod) {
             counts.terminating += 1;

@@ -54,6 +54,13 @@ pub fn time_left(job: &Job, now: Timestamp) -> Option<Duration> {
     Some(limit.saturating_sub(clock::between(start.0, now)))
 }
 
+/// How often the containers of the active pods were started again.
+fn restarts(counts: &Counts) -> i32 {
+    let statuses = counts.active.iter().filter_map(|pod| pod.status.as_ref());
+    let containers = statuses.flat_map(|of| of.container_statuses.iter().chain(&of.init_container_statuses).flatten());
+    containers.map(|container| container.restart_count).fold(0, i32::saturating_add)
+}
+
 /// Why the job's work is over; `None` while it goes on.
 pub fn verdict(job: &Job, counts: &Counts, now: Timestamp) -> Option<Verdict> {
     let spec = job.spec.as_ref()?;
@@ -70,7 +77,9 @@ pub fn verdict(job: &Job, counts: &Counts, now: Timestamp) -> Option<Verdict> {
     if time_left(job, now).is_some_and(|left| left.is_zero()) {
         return Some((FAILURE_TARGET, "DeadlineExceeded", "Job was active longer than specified deadline".into()));
     }
-    if counts.failed > spec.backoff_limit.unwrap_or(6) {
+    let limit = spec.backoff_limit.unwrap_or(6);
+    let in_place = spec.template.spec.as_ref().and_then(|pod| pod.restart_policy.as_deref()) == Some("OnFailure");
+    if counts.failed > limit || (in_place && restarts(counts) >= limit.max(1)) {
         let said = "Job has reached the specified backoff limit";
         return Some((FAILURE_TARGET, "BackoffLimitExceeded", said.into()));
     }

@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use k8s_openapi::{
     api::{
-        batch::v1::{Job, JobStatus},
+        batch::v1::{Job, JobCondition, JobStatus},
         core::v1::Pod,
     },
     apimachinery::pkg::apis::meta::v1::Time,
@@ -23,7 +23,7 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     pub status: JobStatus,
-    /// Pods that the status has counted: their finalizer goes.
+    /// Pods that the status has counted, or is not to count: their finalizer goes.
     pub release: Vec<Arc<Pod>>,
     pub delete: Vec<Arc<Pod>>,
     pub create: Vec<Pod>,
@@ -46,8 +46,9 @@ pub fn plan(job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
     let counts = count::count(job, all);
     let is_suspended = job.spec.as_ref().and_then(|spec| spec.suspend) == Some(true);
     let verdict = finish::verdict(job, &counts, now);
+    let goes_on = verdict.is_none();
     write_counts(&mut plan.status, job, &counts);
-    if is_suspended && verdict.is_none() {
+    if is_suspended && goes_on {
         suspend(&mut plan, &counts, now);
     } else {
         resume(&mut plan.status, now);
@@ -58,6 +59,10 @@ pub fn plan(job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
     }
     plan.release = counts.release;
     plan.delete.truncate(REPLICA_BURST_MAX);
+    if goes_on {
+        // A pod that the job itself has no more use for has not failed.
+        plan.release.extend(plan.delete.iter().filter(|pod| pods::is_tracked(pod)).cloned());
+    }
     plan.create.truncate(REPLICA_BURST_MAX);
     plan
 }
@@ -132,6 +137,11 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
     let left = completions.map_or(usize::MAX, |completions| completions.saturating_sub(done));
     let has_result = spec.completions.is_none() && counts.succeeded > 0;
     let wanted = if has_result { counts.active.len().min(parallelism) } else { parallelism.min(left) };
+    let is_beyond = |pod: &&Arc<Pod>| pods::is_indexed(job) && pods::index(pod) >= spec.completions;
+    plan.delete = counts.active.iter().filter(is_beyond).cloned().collect();
+    if !plan.delete.is_empty() {
+        return;
+    }
     let mut active = counts.active.clone();
     if active.len() > wanted {
         active.sort_by_key(|pod| (all_pods::is_ready(pod), pods::index(pod).map(std::cmp::Reverse)));
@@ -156,15 +166,16 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
 }
 
 /// The indexes without a pod that works on them, each with the number of its failures.
-fn free_indexes<'a>(job: &Job, counts: &'a Counts, all: &'a [Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> + 'a {
+fn free_indexes<'a>(job: &'a Job, counts: &'a Counts, all: &'a [Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> + 'a {
     let taken: BTreeSet<i32> = counts.active.iter().filter_map(|pod| pods::index(pod)).collect();
     let completions = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(0);
     let done = move |index: &i32| {
         taken.contains(index) || counts.completed.0.contains(index) || counts.failed_indexes.0.contains(index)
     };
-    (0..completions).filter(move |index| !done(index)).map(|index| {
+    (0..completions).filter(move |index| !done(index)).map(move |index| {
         let ended = all.iter().filter(|pod| pods::index(pod) == Some(index) && all_pods::phase(pod) == "Failed");
-        (index, ended.map(|pod| pods::failures_before(pod).saturating_add(1)).max().unwrap_or(0))
+        let counted = |pod: &Pod| i32::from(pods::action(job, pod) != "Ignore");
+        (index, ended.map(|pod| pods::failures_before(pod).saturating_add(counted(pod))).max().unwrap_or(0))
     })
 }
 
@@ -207,14 +218,13 @@ pub fn status_differs(old: &JobStatus, new: &JobStatus) -> bool {
         || old.conditions.clone().unwrap_or_default() != new.conditions.clone().unwrap_or_default()
 }
 
-/// For events: what the end was.
-pub fn end_of(status: &JobStatus) -> Option<(&str, &str)> {
-    let ended = status
+/// The condition that says how the job has ended.
+pub fn end_of(status: &JobStatus) -> Option<&JobCondition> {
+    status
         .conditions
         .iter()
         .flatten()
-        .find(|condition| [COMPLETE, FAILED].contains(&condition.type_.as_str()) && condition.status == "True")?;
-    Some((&ended.type_, ended.message.as_deref().unwrap_or_default()))
+        .find(|condition| [COMPLETE, FAILED].contains(&condition.type_.as_str()) && condition.status == "True")
 }
 
 #[cfg(test)]
@@ -286,7 +296,7 @@ mod tests {
         }
 
         fn ended(&self) -> Option<String> {
-            end_of(self.job.status.as_ref()?).map(|(end, _)| end.to_owned())
+            end_of(self.job.status.as_ref()?).map(|end| end.type_.clone())
         }
     }
 
@@ -324,9 +334,48 @@ mod tests {
         let mut world = World::new(json!({"completions": 2, "parallelism": 2}));
         world.step(false);
         world.job.spec.as_mut().unwrap().suspend = Some(true);
-        assert_eq!(world.step(false).delete.len(), 2);
+        let plan = world.step(false);
+        assert_eq!((plan.delete.len(), plan.release.len()), (2, 2), "they do not count as failed");
         world.job.spec.as_mut().unwrap().suspend = Some(false);
         assert_eq!(world.step(false).create.len(), 2);
+    }
+
+    #[test]
+    fn restarts_in_place_count_as_failures() {
+        let template = json!({"spec": {"restartPolicy": "OnFailure", "containers": [{"name": "c"}]}});
+        let mut world = World::new(json!({"completions": 1, "backoffLimit": 2, "template": template}));
+        world.step(false);
+        for (restarts, end) in [(1, None), (2, Some("Failed"))] {
+            let container = json!({"name": "c", "image": "", "imageID": "", "ready": false, "restartCount": restarts});
+            let status = json!({"phase": "Running", "containerStatuses": [container]});
+            world.change("001", |pod| pod.status = serde_json::from_value(status).unwrap());
+            (0..3).for_each(|_| drop(world.step(false)));
+            assert_eq!(world.ended().as_deref(), end);
+        }
+    }
+
+    #[test]
+    fn a_job_that_shrinks_gives_up_the_indexes_beyond() {
+        let mut world = World::new(json!({"completions": 4, "parallelism": 4, "completionMode": "Indexed"}));
+        world.step(false);
+        world.change("003", |pod| pod.status = serde_json::from_value(json!({"phase": "Succeeded"})).unwrap());
+        world.step(false);
+        let spec = world.job.spec.as_mut().unwrap();
+        (spec.completions, spec.parallelism) = (Some(2), Some(2));
+        let plan = world.step(false);
+        assert_eq!(plan.status.completed_indexes, None);
+        assert_eq!(plan.delete.iter().map(|pod| pods::index(pod)).collect::<Vec<_>>(), [Some(3)]);
+    }
+
+    #[test]
+    fn an_ignored_failure_costs_its_index_no_try() {
+        let ignore = json!({"rules": [{"action": "Ignore", "onExitCodes": {"operator": "In", "values": [1]}}]});
+        let spec = json!({"completions": 1, "completionMode": "Indexed", "backoffLimitPerIndex": 1, "podFailurePolicy": ignore});
+        let mut world = World::new(spec);
+        world.step(false);
+        world.end_one(false);
+        world.now += 1000;
+        assert_eq!(pods::failures_before(&world.step(false).create[0]), 0);
     }
 
     proptest! {

@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use futures::{stream, StreamExt};
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use keelstone_client::{
-    parse_version, split_key, Client, ClientResult, DeleteOptions, Object, Patch, PatchOptions, Propagation, Store,
+    parse_version, split_key, Client, ClientResult, DeleteOptions, Index, Object, Patch, PatchOptions, Propagation,
+    Store,
 };
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{
@@ -33,6 +34,8 @@ use crate::{
 const MANAGED_BY_US: &str = "kubernetes.io/job-controller";
 /// In a key, in place of a job's name: the namespace's pods whose job was deleted and left them as orphans.
 const ORPHANS: &str = "";
+/// Index of the pods that hold the finalizer, by their job's key.
+const TRACKED_BY: &str = "tracked-by";
 
 /// Runs Jobs.
 pub struct JobController {
@@ -48,9 +51,10 @@ fn selector_of(job: &Job) -> LabelSelector {
     selector.map_or_else(LabelSelector::nothing, selector::of)
 }
 
-/// The name of the pod's job, or [`ORPHANS`].
-fn job_of(pod: &Pod) -> &str {
-    controller_of(&pod.metadata).filter(|owner| owner.kind == "Job").map_or(ORPHANS, |owner| &owner.name)
+/// The key of the job whose finalizer the pod holds, or that of the [`ORPHANS`].
+fn tracked_by(pod: &Pod) -> Vec<String> {
+    let job = controller_of(&pod.metadata).filter(|owner| owner.kind == "Job").map_or(ORPHANS, |owner| &owner.name);
+    is_tracked(pod).then(|| format!("{}/{job}", pod.namespace())).into_iter().collect()
 }
 
 impl JobController {
@@ -58,11 +62,12 @@ impl JobController {
         let client = client.named("job-controller");
         let jobs = informers.store::<Job>();
         let pods = OwnedPods::new(&client, informers, "job-controller");
+        pods.store().add_index(Index::new(TRACKED_BY, tracked_by));
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), jobs.clone());
         let this = Self { client, jobs: jobs.clone(), pods, written: Mutex::default() };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&jobs).watch_mapped(&all, move |pod| {
             let mut keys = owners_of(pod, &of_pod, selector_of);
-            keys.extend((is_tracked(pod) && job_of(pod) == ORPHANS).then(|| format!("{}/{ORPHANS}", pod.namespace())));
+            keys.extend(tracked_by(pod));
             keys
         })
     }
@@ -76,15 +81,19 @@ impl JobController {
         let version = parse_version(written.resource_version());
         self.written.lock().unwrap_or_else(PoisonError::into_inner).insert(job.key(), version);
         match plan::end_of(&plan.status) {
-            Some(("Complete", _)) => self.pods.events.normal(job, "Completed", "Job completed"),
-            Some((_, why)) => self.pods.events.warning(job, "BackoffLimitExceeded", why),
+            Some(end) if end.type_ == "Complete" => self.pods.events.normal(job, "Completed", "Job completed"),
+            Some(end) => {
+                let [reason, message] = [&end.reason, &end.message].map(|text| text.as_deref().unwrap_or_default());
+                self.pods.events.warning(job, reason, message);
+            }
             None => {}
         }
         Ok(())
     }
 
-    /// Takes the finalizer from pods that the status has counted, or that nobody counts any more.
-    async fn release(&self, key: &str, counted: Vec<Arc<Pod>>) -> ClientResult<()> {
+    /// Takes the finalizer from pods that the status has counted, or that nobody counts any more. Returns the pods that
+    /// have changed meanwhile and keep it: their events bring the job back here.
+    async fn release(&self, key: &str, counted: Vec<Arc<Pod>>) -> ClientResult<Vec<Arc<Pod>>> {
         let api = self.client.namespaced::<Pod>(split_key(key).0);
         let calls = counted.into_iter().map(|pod| {
             let api = api.clone();
@@ -92,19 +101,22 @@ impl JobController {
                 let left = pod.metadata.finalizers.iter().flatten().filter(|finalizer| *finalizer != TRACKED);
                 let left: Vec<&String> = left.collect();
                 let metadata = json!({"uid": pod.uid(), "resourceVersion": pod.resource_version(), "finalizers": left});
-                api.patch(pod.name(), &Patch::Merge(json!({"metadata": metadata})), &PatchOptions::default()).await
+                let patch = Patch::Merge(json!({"metadata": metadata}));
+                let result = api.patch(pod.name(), &patch, &PatchOptions::default()).await;
+                (pod, result)
             }
         });
         let results: Vec<_> = stream::iter(calls).buffer_unordered(REQUESTS_PER_KEY_MAX).collect().await;
-        for result in results {
+        let mut kept = Vec::new();
+        for (pod, result) in results {
             self.pods.wrote(key, &result);
             match result {
-                // Changed meanwhile: its event brings the job back here.
-                Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
+                Err(error) if error.is_conflict() => kept.push(pod),
+                Err(error) if !error.is_not_found() => return Err(error),
                 _ => {}
             }
         }
-        Ok(())
+        Ok(kept)
     }
 
     fn forget(&self, key: &str) {
@@ -122,15 +134,19 @@ impl Reconciler for JobController {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let (namespace, name) = split_key(key);
         let job = self.jobs.get_in(namespace, name);
-        let gone = job.is_none();
+        // Nobody counts the pods of a job that is gone, also if another has taken its name.
+        let mut left = self.pods.store().by_index(TRACKED_BY, key);
+        left.retain(|pod| {
+            let own = job.as_ref().filter(|job| pod.controller_uid() == Some(job.uid()));
+            own.is_none_or(|job| job.is_terminating() && pod.is_terminating())
+        });
+        let is_tidy = left.is_empty();
+        self.release(key, left).await?;
         let Some(job) = job.filter(|job| !job.is_terminating()) else {
-            let mut left = self.pods.store().list_in(namespace);
-            left.retain(|pod| is_tracked(pod) && job_of(pod) == name && (gone || pod.is_terminating()));
-            if left.is_empty() {
+            if is_tidy {
                 self.forget(key);
                 return Ok(Action::Done);
             }
-            self.release(key, left).await?;
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         };
         let manager = job.spec.as_ref().and_then(|spec| spec.managed_by.as_deref());
@@ -145,7 +161,7 @@ impl Reconciler for JobController {
         let all = |_: &Pod| true;
         let cached = self.pods.claim(&*job, &selector_of(&job), all).await?;
         let pods = self.pods.current(&*job, cached, all).await?;
-        let plan = plan::plan(&job, &pods, clock::now(self.client.env()));
+        let mut plan = plan::plan(&job, &pods, clock::now(self.client.env()));
         if plan.expired {
             let options = DeleteOptions::uid(job.uid()).propagation(Propagation::Background);
             return match self.client.namespaced::<Job>(namespace).delete(name, &options).await {
@@ -154,7 +170,9 @@ impl Reconciler for JobController {
             };
         }
         self.write_status(&job, &plan).await?;
-        self.release(key, plan.release).await?;
+        // A pod that goes with its finalizer would count as failed.
+        let kept = self.release(key, plan.release).await?;
+        plan.delete.retain(|pod| kept.iter().all(|kept| kept.uid() != pod.uid()));
         self.pods.delete(&*job, plan.delete).await?;
         match self.pods.create(&*job, plan.create.into_iter()).await {
             Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
