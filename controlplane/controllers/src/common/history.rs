@@ -6,11 +6,12 @@ use k8s_openapi::{
     Resource,
 };
 use keelstone_client::{Client, ClientResult, DeleteOptions, Index, Object, Store};
-use keelstone_runtime::SharedInformers;
+use keelstone_machinery::selector::LabelSelector;
+use keelstone_runtime::{ReconcileError, SharedInformers};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
 
-use super::{ownership, pods};
+use super::{ownership, pods, selector};
 
 /// The label by which pods name the state that they were made from.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -25,6 +26,7 @@ impl History {
     pub fn new(client: &Client, informers: &SharedInformers) -> Self {
         let revisions = informers.store::<ControllerRevision>();
         revisions.add_index(Index::controller());
+        revisions.add_index(pods::orphans());
         Self { client: client.clone(), revisions }
     }
 
@@ -33,6 +35,25 @@ impl History {
         let mut all = self.revisions.by_index(pods::BY_CONTROLLER, owner.uid());
         all.sort_by(|a, b| (number(a), a.name()).cmp(&(number(b), b.name())));
         all
+    }
+
+    /// Takes over the revisions that a deleted owner has left as orphans. True if there were any: the cache lacks that yet.
+    ///
+    /// # Errors
+    /// If one cannot be adopted.
+    pub async fn adopt<T: Object + Resource>(&self, owner: &T, wanted: &LabelSelector) -> Result<bool, ReconcileError> {
+        let mut left = self.revisions.by_index(pods::ORPHANS, owner.namespace());
+        left.retain(|one| !one.is_terminating() && selector::matches(wanted, one.metadata.labels.as_ref()));
+        if left.is_empty() {
+            return Ok(false);
+        }
+        ownership::check_may_adopt(&self.client.resource::<T>(), owner).await?;
+        let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
+        for one in left {
+            let references = one.metadata.owner_references.as_ref();
+            ownership::adopt(&api, &*one, references, ownership::controller_reference(owner)).await?;
+        }
+        Ok(true)
     }
 
     /// The revision of the owner's template, which is the newest one from now on. An older one with the same template is

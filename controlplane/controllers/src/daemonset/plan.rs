@@ -247,4 +247,14 @@ mod tests {
         let plan = decide(&set, &nodes(2), &both);
         assert_eq!((plan.create, names(&plan.delete)), (vec!["n1".to_owned()], vec!["p0old"]));
     }
+
+    #[test]
+    fn a_failed_pod_of_a_surge_waits_out_its_pause() {
+        let set = set(json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}}));
+        let mut failed = (*pod(0, "new", false)).clone();
+        failed.status.as_mut().unwrap().phase = Some("Failed".into());
+        let pods = [pod(0, "old", true), Arc::new(failed), pod(1, "old", true)];
+        let plan = plan(&set, "new", &nodes(2), &pods, &|_| Duration::from_secs(60), Timestamp::UNIX_EPOCH);
+        assert_eq!((plan.create.len(), plan.delete.len()), (0, 0));
+    }
 }

@@ -96,6 +96,9 @@ impl Reconciler for DaemonSetController {
             true => self.pods.current(&*set, cached, all).await?,
             false => return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS))),
         };
+        if self.history.adopt(&*set, &selector::of(&set.spec.selector)).await? {
+            return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
+        }
         let newest = self.history.newest(&*set, &set.spec.template).await?;
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);

@@ -46,8 +46,11 @@ pub fn plan(
         plan.delete.extend(useful.into_iter().take(unavailable.saturating_sub(missing)));
         return;
     }
+    // A new pod that has failed keeps its node's turn until its pause is over and it is deleted.
+    let is_taken =
+        |place: &NodePods| place.has_leaving || place.pods.iter().any(|pod| is_new(pod) && pods::is_finished(pod));
     // Where the new pod serves already, the old one goes now and makes room for the next.
-    let waits = |place: &NodePods| place.has_leaving || new(place).is_some_and(|new| !is_available(&new));
+    let waits = |place: &NodePods| is_taken(place) || new(place).is_some_and(|new| !is_available(&new));
     let beside = places.iter().filter(|place| old(place).is_some() && waits(place)).count();
     let mut room = surge.saturating_sub(beside);
     for place in places {
@@ -56,7 +59,7 @@ pub fn plan(
             Some(new) if is_available(&new) => plan.delete.push(old),
             Some(_) => {}
             None if !is_available(&old) => plan.delete.push(old),
-            None if room > 0 && !place.has_leaving => {
+            None if room > 0 && !is_taken(place) => {
                 room -= 1;
                 plan.create.push(place.node.clone());
             }

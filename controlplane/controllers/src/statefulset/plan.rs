@@ -82,8 +82,8 @@ pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now:
     steps
 }
 
-/// The revision of a pod that is created. The partition keeps the first pods back; a set that has none, not even 0, keeps
-/// back as many as are still `current`.
+/// The revision of a pod that is created. The partition keeps the first pods back; an ordered set that has none, not even 0,
+/// keeps back as many as are still `current`.
 fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>, current: usize) -> &'a str {
     let strategy = set.spec.update_strategy.as_ref();
     if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
@@ -91,7 +91,8 @@ fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>, cu
     }
     let first = ordinals(set).start;
     let has_partition = strategy.is_some_and(|strategy| strategy.rolling_update.is_some());
-    let kept = if has_partition { partition(set) } else { i32::try_from(current).unwrap_or(i32::MAX) };
+    let kept =
+        if has_partition || !is_ordered(set) { partition(set) } else { i32::try_from(current).unwrap_or(i32::MAX) };
     if number < first.saturating_add(kept) {
         revisions.current
     } else {
@@ -113,7 +114,7 @@ fn updates(set: &StatefulSet, pods: &BTreeMap<i32, &Arc<Pod>>, update: &str, now
     let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
     let unavailable = rolling.and_then(|rolling| rolling.max_unavailable.as_ref()).unwrap_or(&IntOrString::Int(1));
     let replicas = i32::try_from(wanted.len()).unwrap_or(i32::MAX);
-    let unavailable = usize::try_from(share(unavailable, replicas, true).max(1)).unwrap_or(1);
+    let unavailable = usize::try_from(share(unavailable, replicas, false).max(1)).unwrap_or(1);
     let unsettled = wanted.clone().filter(|number| pods.get(number).is_none_or(|pod| !is_settled(set, pod, now)));
     let mut room = unavailable.saturating_sub(unsettled.count());
     let from = wanted.start.saturating_add(partition(set));
@@ -127,8 +128,7 @@ fn updates(set: &StatefulSet, pods: &BTreeMap<i32, &Arc<Pod>>, update: &str, now
                 room -= 1;
                 steps.push(Step::Delete((*pod).clone()));
             }
-            (true, true) => return steps,
-            (false, _) => {}
+            _ => {}
         }
         if steps.len() >= unavailable {
             return steps;
@@ -226,6 +226,20 @@ pub(super) mod tests {
             self::set(3, json!({"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 2}}}));
         assert_eq!(decide(&part, &pods(&[2], true)), [""; 0]);
         assert_eq!(decide(&part, &[pod(0, "old", true)]), ["+1 old"], "the partition keeps it back");
+    }
+
+    #[test]
+    fn a_broken_first_pod_of_a_parallel_set_gets_its_update() {
+        let set = set(3, json!({"podManagementPolicy": "Parallel"}));
+        let pods = [pod(0, "old", false), pod(1, "old", true), pod(2, "old", true)];
+        assert_eq!(decide(&set, &pods), ["-db-0"]);
+        assert_eq!(decide(&set, &pods[1..]), ["+0 new"]);
+    }
+
+    #[test]
+    fn half_of_three_pods_is_one() {
+        let set = set(3, json!({"updateStrategy": {"rollingUpdate": {"partition": 0, "maxUnavailable": "50%"}}}));
+        assert_eq!(decide(&set, &[pod(0, "old", true), pod(1, "old", true), pod(2, "old", true)]), ["-db-2"]);
     }
 
     proptest! {

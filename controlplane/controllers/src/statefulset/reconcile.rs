@@ -24,7 +24,9 @@ use crate::{
         clock,
         history::{self, History, REVISION_LABEL},
         owned_pods::{owners_of, OwnedPods},
-        ownership, selector,
+        ownership,
+        pods::phase,
+        selector,
     },
     constants::CONTROLLER_WORKERS,
 };
@@ -46,11 +48,17 @@ impl StatefulSetController {
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), sets.clone());
         let history = History::new(&client, informers);
         let claims = informers.store::<PersistentVolumeClaim>();
+        let (all_claims, of_claim) = (claims.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), claims, pods, history };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
             .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector)))
+            .watch_mapped(&all_claims, move |claim| {
+                // A claim is named after its pod, and that after its set.
+                let sets = of_claim.list_in(claim.namespace());
+                sets.iter().filter(|set| claim.name().contains(set.name())).map(|set| set.key()).collect()
+            })
     }
 
     /// The revision that pods had before the update, which is the newest one while no update is under way.
@@ -60,7 +68,7 @@ impl StatefulSetController {
         known.map_or_else(|| newest.clone(), |revision| (*revision).clone())
     }
 
-    async fn create(&self, set: &StatefulSet, ordinal: i32, revision: &ControllerRevision) -> ClientResult<()> {
+    async fn create_claims(&self, set: &StatefulSet, ordinal: i32) -> ClientResult<()> {
         for claim in claims::of_pod(set, ordinal) {
             if self.claims.get(&claim.key()).is_none() {
                 match self.client.resource::<PersistentVolumeClaim>().create(&claim).await {
@@ -77,6 +85,23 @@ impl StatefulSetController {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// A pod that waits does not protect its claims, and would wait for ever for one that was deleted.
+    async fn replace_claims(&self, set: &StatefulSet, pods: &[Arc<Pod>]) -> ClientResult<()> {
+        for pod in pods {
+            let waits = phase(pod) == "Pending" && !pod.is_terminating();
+            if let Some(ordinal) = identity::ordinal(set, pod).filter(|own| waits && plan::ordinals(set).contains(own))
+            {
+                self.create_claims(set, ordinal).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn create(&self, set: &StatefulSet, ordinal: i32, revision: &ControllerRevision) -> ClientResult<()> {
+        self.create_claims(set, ordinal).await?;
         let template = history::template(revision).unwrap_or_else(|| set.spec.template.clone());
         let pod = identity::new_pod(set, ordinal, revision.name(), &template);
         let created = self.client.resource::<Pod>().create(&pod).await;
@@ -161,6 +186,9 @@ impl Reconciler for StatefulSetController {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
         let pods = self.pods.current(&*set, cached, named).await?;
+        if self.history.adopt(&*set, &selector::of(&set.spec.selector)).await? {
+            return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
+        }
         let newest = self.history.newest(&*set, &set.spec.template).await?;
         let current = self.current(&set, &newest);
         let revisions = Revisions { current: current.name(), update: newest.name() };
@@ -178,6 +206,10 @@ impl Reconciler for StatefulSetController {
                 Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
                 taken => taken?,
             }
+        }
+        match self.replace_claims(&set, &pods).await {
+            Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
+            replaced => replaced?,
         }
         let used = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL));
         let live: BTreeSet<String> = used.chain([newest.name(), current.name()]).map(str::to_owned).collect();
