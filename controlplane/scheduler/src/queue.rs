@@ -44,6 +44,8 @@ pub struct Queue {
     timed: BTreeSet<(Instant, String)>,
     /// The pods that wait for a change in the cluster.
     unschedulable: BTreeSet<String>,
+    /// Those of them that go by where other pods are.
+    sociable: BTreeSet<String>,
     arrivals: u64,
     /// Changes in the cluster that may have made room.
     changes: u64,
@@ -93,6 +95,7 @@ impl Queue {
             Stage::Unschedulable(at) => {
                 self.timed.remove(&(at, key.to_owned()));
                 self.unschedulable.remove(key);
+                self.sociable.remove(key);
             }
             Stage::Taken(_) => {}
         }
@@ -101,6 +104,8 @@ impl Queue {
     fn put(&mut self, key: &str, stage: Stage) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let (rank, old) = (entry.rank, std::mem::replace(&mut entry.stage, stage));
+        let spread = entry.pod.pod.spec.as_ref().and_then(|spec| spec.topology_spread_constraints.as_ref());
+        let is_sociable = entry.pod.affinity.is_some() || spread.is_some();
         self.unlink(key, rank, old);
         match stage {
             Stage::Active => drop(self.active.insert((rank, key.to_owned()))),
@@ -108,6 +113,9 @@ impl Queue {
             Stage::Unschedulable(at) => {
                 self.timed.insert((at, key.to_owned()));
                 self.unschedulable.insert(key.to_owned());
+                if is_sociable {
+                    self.sociable.insert(key.to_owned());
+                }
             }
             Stage::Taken(_) => {}
         }
@@ -167,6 +175,13 @@ impl Queue {
     pub fn cluster_changed(&mut self, now: Instant) {
         self.changes += 1;
         while let Some(key) = self.unschedulable.pop_first() {
+            self.release(&key, now);
+        }
+    }
+
+    /// A pod has got its node. That makes no room, but lets pods in that go by where other pods are.
+    pub fn pod_arrived(&mut self, now: Instant) {
+        while let Some(key) = self.sociable.pop_first() {
             self.release(&key, now);
         }
     }

@@ -17,6 +17,7 @@ use crate::{
     drivers::DriverChange,
     node_info::NodeInfo,
     pod_info::{is_terminal, node_of, nominated_node_of, scheduler_of, PodInfo},
+    resources::{pod_requests, Defaults},
 };
 
 impl Scheduler {
@@ -67,7 +68,10 @@ impl Scheduler {
                 if lost_node {
                     self.queue.look_again(&new.key(), self.now());
                 }
-                if freed {
+                // Room that was kept for the pod is free when it goes, or goes elsewhere.
+                let kept = if node_of(&old).is_empty() { nominated_node_of(&old) } else { "" };
+                let goes_to = if node_of(&new).is_empty() { nominated_node_of(&new) } else { node_of(&new) };
+                if freed || !kept.is_empty() && (kept != goes_to || new.is_terminating()) {
                     self.queue.cluster_changed(self.now());
                 }
             }
@@ -90,7 +94,8 @@ impl Scheduler {
     }
 
     pub(super) fn take_pod(&mut self, pod: &Arc<Pod>) {
-        let new_here = !node_of(pod).is_empty() && self.cache.snapshot.node_of_pod(&pod.key()).is_none();
+        let is_new = self.cache.is_assumed(pod) || self.cache.snapshot.node_of_pod(&pod.key()).is_none();
+        let new_here = is_new && !node_of(pod).is_empty();
         self.cache.set_pod(pod);
         if self.is_ours(pod) {
             if !self.cache.is_assumed(pod) {
@@ -100,8 +105,7 @@ impl Scheduler {
             self.queue.remove(&pod.key());
             self.cache.snapshot.withdraw(&pod.key());
             if new_here && has_labels(pod) {
-                // It may be what another pod wants to be near.
-                self.queue.cluster_changed(self.now());
+                self.queue.pod_arrived(self.now());
             }
         }
     }
@@ -109,13 +113,14 @@ impl Scheduler {
     fn pod_gone(&mut self, pod: &Pod) {
         let key = pod.key();
         self.queue.remove(&key);
-        if self.cache.remove_pod(&key) {
+        let was_nominated = self.cache.snapshot.nominations().node_of(&key).is_some();
+        if self.cache.remove_pod(&key) || was_nominated {
             self.queue.cluster_changed(self.now());
         }
     }
 
     /// The pod waits for this scheduler.
-    fn is_ours(&self, pod: &Pod) -> bool {
+    pub(super) fn is_ours(&self, pod: &Pod) -> bool {
         let spec = pod.spec.as_ref();
         let gated = spec.and_then(|s| s.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty());
         // Its claims are still being made.
@@ -197,7 +202,9 @@ fn has_labels(pod: &Pod) -> bool {
 
 /// A running pod asks for less than before, or its labels (which affinity looks at) are others.
 fn shrunk(old: &Pod, new: &Pod) -> bool {
-    old.metadata.labels != new.metadata.labels || old.spec != new.spec
+    old.metadata.labels != new.metadata.labels
+        || old.spec != new.spec
+        || pod_requests(old, Defaults::NONE) != pod_requests(new, Defaults::NONE)
 }
 
 /// A node's change may let pods in that it kept out.

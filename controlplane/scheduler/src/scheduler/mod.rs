@@ -19,7 +19,10 @@ use keelstone_env::{
     contain,
     fault::{self, Point},
 };
-use keelstone_runtime::{LeaderContext, SharedInformers};
+use keelstone_runtime::{
+    claims::{is_bound, of_pod, SELECTED_NODE},
+    LeaderContext, SharedInformers,
+};
 use serde_json::json;
 use tokio::time::{sleep_until, Instant};
 
@@ -339,9 +342,21 @@ impl Scheduler {
                 let message = format!("assigning the pod to {node} failed: {error}");
                 self.recorder(&pod).event(&ObjectRef::of(&*pod.pod), EventType::Warning, "FailedScheduling", message);
                 self.unassume(&pod);
+                if self.waits_for_volume(&pod, &node) {
+                    // The volume ties the pod to this node, so no other pod may take its room meanwhile.
+                    self.cache.snapshot.nominate(pod.clone(), &node);
+                }
                 self.queue.retry(&pod.key, self.now());
             }
         }
+    }
+
+    /// A volume is still being made for the pod on this node.
+    fn waits_for_volume(&self, pod: &PodInfo, node: &str) -> bool {
+        let waits = self.pods.store().get(&pod.key).is_some_and(|now| now.uid() == pod.uid() && self.is_ours(&now));
+        let names = of_pod(&pod.pod);
+        let mut claims = names.iter().filter_map(|name| self.cache.snapshot.storage.claim(pod.namespace(), name));
+        waits && claims.any(|claim| !is_bound(claim) && claim.annotation(SELECTED_NODE) == Some(node))
     }
 
     /// The room is free again, unless the API says otherwise.

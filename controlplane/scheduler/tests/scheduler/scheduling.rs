@@ -32,12 +32,12 @@ fn node(api: &FakeApi, name: &str, cpu: u32) {
     api.put("nodes", json!({"metadata": {"name": name}, "status": {"allocatable": {"cpu": cpu.to_string(), "memory": "8Gi", "pods": "110"}}}));
 }
 
+fn asks(cpu: &str) -> Value {
+    json!([{"name": "c", "resources": {"requests": {"cpu": cpu}}}])
+}
+
 fn pod(api: &FakeApi, name: &str, cpu: &str) {
-    api.put(
-        "pods",
-        json!({"metadata": {"name": name, "namespace": "n"}, "spec": {
-        "containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}}}]}}),
-    );
+    api.put("pods", json!({"metadata": {"name": name, "namespace": "n"}, "spec": {"containers": asks(cpu)}}));
 }
 
 fn node_of(api: &FakeApi, name: &str) -> String {
@@ -196,4 +196,95 @@ async fn a_second_scheduler_takes_over_and_counts_what_the_first_assigned() {
     }
     sleep(Duration::from_secs(60)).await;
     assert_eq!(load(&api), BTreeMap::from([("a".into(), 4), ("b".into(), 4)]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_keeps_its_room_while_its_volume_is_made() {
+    let api = FakeApi::new();
+    node(&api, "a", 1);
+    api.put(
+        "storageclasses",
+        json!({"metadata": {"name": "slow"}, "provisioner": "x", "volumeBindingMode": "WaitForFirstConsumer"}),
+    );
+    api.put(
+        "persistentvolumeclaims",
+        json!({"metadata": {"name": "data", "namespace": "n"}, "spec": {"storageClassName": "slow"}}),
+    );
+    let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]);
+    api.put(
+        "pods",
+        json!({"metadata": {"name": "db", "namespace": "n"}, "spec": {"containers": asks("1"), "volumes": volumes}}),
+    );
+    start(api.client(), "one");
+    sleep(Duration::from_secs(30)).await;
+    for i in 0..10 {
+        pod(&api, &format!("p{i}"), "1");
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(load(&api), BTreeMap::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_follows_the_one_that_it_wants_to_be_near() {
+    let api = FakeApi::new();
+    api.put(
+        "nodes",
+        json!({"metadata": {"name": "a", "labels": {"zone": "1"}}, "status": {"allocatable": {"pods": "110"}}}),
+    );
+    let term = json!({"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": "zone"});
+    let near = json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+    api.put(
+        "pods",
+        json!({"metadata": {"name": "web", "namespace": "n"}, "spec": {"containers": [], "affinity": near}}),
+    );
+    start(api.client(), "one");
+    sleep(Duration::from_secs(10)).await;
+    api.put(
+        "pods",
+        json!({"metadata": {"name": "db", "namespace": "n", "labels": {"app": "db"}}, "spec": {"containers": []}}),
+    );
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(node_of(&api, "web"), "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_kept_for_a_deleted_pod_goes_to_others() {
+    let api = FakeApi::new();
+    node(&api, "a", 2);
+    api.put(
+        "pods",
+        json!({"metadata": {"name": "old", "namespace": "n"}, "spec": {"nodeName": "a", "containers": asks("1")}}),
+    );
+    let spec = json!({"priority": 5, "preemptionPolicy": "Never", "containers": asks("2")});
+    api.put(
+        "pods",
+        json!({"metadata": {"name": "big", "namespace": "n"}, "spec": spec, "status": {"nominatedNodeName": "a"}}),
+    );
+    pod(&api, "small", "1");
+    start(api.client(), "one");
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(node_of(&api, "small"), "");
+    api.remove("pods", "n", "big");
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(node_of(&api, "small"), "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_freed_by_a_resize_is_used() {
+    let api = FakeApi::new();
+    node(&api, "a", 2);
+    let has = |cpu: &str| {
+        let container = json!({"name": "c", "image": "", "imageID": "", "ready": true, "restartCount": 0,
+            "allocatedResources": {"cpu": cpu}});
+        let spec = json!({"nodeName": "a", "containers": asks("1")});
+        api.put("pods", json!({"metadata": {"name": "big", "namespace": "n"}, "spec": spec, "status": {"containerStatuses": [container]}}));
+    };
+    has("2");
+    pod(&api, "next", "1");
+    start(api.client(), "one");
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(node_of(&api, "next"), "");
+    has("1");
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(node_of(&api, "next"), "a");
 }
