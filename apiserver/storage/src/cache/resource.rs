@@ -110,7 +110,12 @@ impl State {
             changed.entry(change.key()).or_insert(change.old_object());
         }
         let before: Vec<&StoredObject> = changed.values().copied().flatten().collect();
-        let unchanged = self.objects_under(prefix, start).filter(move |object| !changed.contains_key(object.key()));
+        // Both are in key order. A search for each key would make up most of a long list, as each page counts the rest.
+        let mut changed = changed.into_keys().peekable();
+        let unchanged = self.objects_under(prefix, start).filter(move |object| {
+            while changed.next_if(|key| *key < object.key()).is_some() {}
+            changed.peek() != Some(&object.key())
+        });
         Some(in_key_order(unchanged, before.into_iter()))
     }
 
