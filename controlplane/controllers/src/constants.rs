@@ -85,3 +85,5 @@ pub const NODE_RANGE_BITS_MAX: u8 = 16;
 pub const UNUSED_TOKEN_DAYS: i64 = 365;
 /// Such a token is looked at once in this time.
 pub const UNUSED_TOKEN_LOOK_S: u64 = 24 * 60 * 60;
+/// A budget for whose pods' controller the number of replicas is not known is looked at again after this time.
+pub const BUDGET_RETRY_S: u64 = 30;

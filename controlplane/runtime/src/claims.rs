@@ -19,7 +19,7 @@ pub const NODE_FOLDERS: &str = "keelstone.io/volumes";
 /// Classes with this provisioner have only the volumes that somebody has made by hand.
 pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
 
-const OLD_CLASS: &str = "volume.beta.kubernetes.io/storage-class";
+pub const OLD_CLASS: &str = "volume.beta.kubernetes.io/storage-class";
 
 /// The names of the claims that the pod uses, including the claims that are made for it.
 pub fn of_pod(pod: &Pod) -> Vec<String> {

@@ -20,6 +20,23 @@ impl ServedResource {
     }
 }
 
+/// The resource by which URLs name an object's apiVersion and kind.
+///
+/// # Errors
+/// If the API does not serve them.
+pub async fn resource_of(client: &Client, api_version: &str, kind: &str) -> Result<GroupVersionResource, String> {
+    let root = if api_version.contains('/') { "apis" } else { "api" };
+    let unknown = || format!("no matches for kind {kind:?} in version {api_version:?}");
+    let list: Value = match client.call(Method::GET, &format!("/{root}/{api_version}"), None).await {
+        Err(error) if error.is_not_found() => return Err(unknown()),
+        answer => answer.map_err(|error| error.to_string())?,
+    };
+    let mut resources = list["resources"].as_array().into_iter().flatten();
+    let name = resources.find_map(|r| r["name"].as_str().filter(|name| r["kind"] == kind && !name.contains('/')));
+    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    Ok(GroupVersionResource::new(group, version, name.ok_or_else(unknown)?))
+}
+
 /// The resources that discovery reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Served {

@@ -94,6 +94,12 @@ pub fn next(status: &PodDisruptionBudgetStatus, now: Timestamp) -> Option<Durati
     status.disrupted_pods.iter().flatten().filter_map(|(_, since)| left(since, now)).min()
 }
 
+/// Whether the budget goes by the number of pods that their controllers want.
+pub fn needs_scale(budget: &PodDisruptionBudget) -> bool {
+    let is_share = |least: &Option<IntOrString>| matches!(least, Some(IntOrString::String(_)));
+    budget.spec.as_ref().is_some_and(|spec| spec.max_unavailable.is_some() || is_share(&spec.min_available))
+}
+
 /// How many pods there are to be, and how many of them healthy.
 fn bounds(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], scale: Result<i32, String>) -> Result<(i32, i32), String> {
     let spec = budget.spec.clone().unwrap_or_default();

@@ -1,9 +1,10 @@
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, ReplicaSet, StatefulSet},
+        autoscaling::v1::Scale,
         core::v1::{Pod, ReplicationController},
         policy::v1::PodDisruptionBudget,
     },
@@ -15,8 +16,8 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 
 use super::plan;
 use crate::{
-    common::{clock, ownership::controller_of, pods, selector},
-    constants::CONTROLLER_WORKERS,
+    common::{clock, discovery, ownership::controller_of, pods, selector},
+    constants::{BUDGET_RETRY_S, CONTROLLER_WORKERS},
 };
 
 /// Keeps the status of disruption budgets.
@@ -66,15 +67,13 @@ impl DisruptionController {
             .watch_mapped(&this.controllers, |_| Vec::new())
     }
 
-    /// How many pods the controllers of these want in all.
-    fn scale(&self, namespace: &str, pods: &[Arc<Pod>]) -> Result<i32, String> {
+    /// How many pods the controllers of these want in all. A pod without a controller adds nothing.
+    async fn scale(&self, namespace: &str, pods: &[Arc<Pod>]) -> Result<i32, String> {
         let mut scales = BTreeMap::new();
         for pod in pods {
-            let Some(owner) = controller_of(&pod.metadata) else {
-                return Err(format!("found no controller ref for pod \"{}\"", pod.name()));
-            };
+            let Some(owner) = controller_of(&pod.metadata) else { continue };
             if !scales.contains_key(&owner.uid) {
-                let (uid, scale) = self.scale_of(namespace, owner)?;
+                let (uid, scale) = self.scale_of(namespace, owner).await?;
                 scales.insert(owner.uid.clone(), (uid, scale));
             }
         }
@@ -84,31 +83,45 @@ impl DisruptionController {
     }
 
     /// The uid of the object that says how many pods there are to be, and that number.
-    fn scale_of(&self, namespace: &str, owner: &OwnerReference) -> Result<(String, i32), String> {
+    async fn scale_of(&self, namespace: &str, owner: &OwnerReference) -> Result<(String, i32), String> {
         let mine = |uid: &str| uid == owner.uid;
-        let scale = match owner.kind.as_str() {
-            "ReplicaSet" => self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).map(|set| {
-                let deployment = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment");
-                let deployment = deployment.and_then(|owner| {
-                    self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)
-                });
-                match deployment {
-                    Some(found) => (found.uid().to_owned(), found.spec.replicas),
-                    None => (set.uid().to_owned(), set.spec.replicas),
-                }
-            }),
-            "StatefulSet" => {
+        let scale = match (owner.api_version.as_str(), owner.kind.as_str()) {
+            ("apps/v1", "ReplicaSet") => {
+                self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).map(|set| {
+                    let deployment = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment");
+                    let deployment = deployment.and_then(|owner| {
+                        self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)
+                    });
+                    match deployment {
+                        Some(found) => (found.uid().to_owned(), found.spec.replicas),
+                        None => (set.uid().to_owned(), set.spec.replicas),
+                    }
+                })
+            }
+            ("apps/v1", "StatefulSet") => {
                 let set = self.stateful_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid()));
                 set.map(|set| (set.uid().to_owned(), set.spec.replicas))
             }
-            "ReplicationController" => {
+            ("v1", "ReplicationController") => {
                 let found = self.controllers.get_in(namespace, &owner.name).filter(|found| mine(found.uid()));
                 found.map(|found| (found.uid().to_owned(), found.spec.as_ref().and_then(|spec| spec.replicas)))
             }
-            kind => return Err(format!("{kind} \"{}\" does not say how many pods it wants", owner.name)),
+            (_, kind) => {
+                let silent = || format!("{kind} \"{}\" does not say how many pods it wants", owner.name);
+                let scale = self.ask(namespace, owner).await.ok_or_else(silent)?;
+                Some((owner.uid.clone(), Some(scale.spec.and_then(|spec| spec.replicas).unwrap_or(0))))
+            }
         };
         // A controller that is gone wants none.
         Ok(scale.map_or_else(|| (owner.uid.clone(), 0), |(uid, replicas)| (uid, replicas.unwrap_or(1))))
+    }
+
+    /// The subresource `scale` of a controller of any other kind, such as an operator's.
+    async fn ask(&self, namespace: &str, owner: &OwnerReference) -> Option<Scale> {
+        let resource = discovery::resource_of(&self.client, &owner.api_version, &owner.kind).await.ok()?;
+        let api = self.client.dynamic(&resource).within(namespace);
+        let scale: Scale = api.get_subresource(&owner.name, "scale").await.ok()?;
+        (scale.metadata.uid.as_ref() == Some(&owner.uid)).then_some(scale)
     }
 }
 
@@ -125,8 +138,10 @@ impl Reconciler for DisruptionController {
         let selects =
             |pod: &Arc<Pod>| !pods::is_finished(pod) && selector::matches(&selector, pod.metadata.labels.as_ref());
         let pods: Vec<Arc<Pod>> = self.pods.list_in(namespace).into_iter().filter(selects).collect();
+        let scale = if plan::needs_scale(&budget) { self.scale(namespace, &pods).await } else { Ok(0) };
+        let retry = scale.is_err().then_some(Duration::from_secs(BUDGET_RETRY_S));
         let now = clock::now(self.client.env());
-        let status = plan::status(&budget, &pods, self.scale(namespace, &pods), now);
+        let status = plan::status(&budget, &pods, scale, now);
         if budget.status.as_ref() != Some(&status) {
             // The version that was seen goes along: an eviction that was granted meanwhile is not forgotten.
             let changed = PodDisruptionBudget { status: Some(status.clone()), ..(*budget).clone() };
@@ -135,6 +150,6 @@ impl Reconciler for DisruptionController {
                 _ => {}
             }
         }
-        Ok(plan::next(&status, now).map_or(Action::Done, Action::Requeue))
+        Ok(plan::next(&status, now).into_iter().chain(retry).min().map_or(Action::Done, Action::Requeue))
     }
 }

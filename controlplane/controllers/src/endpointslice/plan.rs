@@ -6,7 +6,7 @@ use std::{
 use k8s_openapi::{
     api::{
         core::v1::{Node, Pod, Service},
-        discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice},
+        discovery::v1::{Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, ForNode, ForZone},
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -140,9 +140,20 @@ fn endpoint(service: &Service, pod: &Pod, address: String, zone: &impl Fn(&str) 
         hostname: endpoints::hostname(pod, service),
         node_name: (!node.is_empty()).then(|| node.to_owned()),
         target_ref: Some(endpoints::reference(pod)),
+        hints: hints(service, node, zone(node)),
         zone: zone(node),
         ..Endpoint::default()
     }
+}
+
+/// Tells the proxies to keep traffic in the endpoint's zone or on its node, if the Service's `trafficDistribution` asks for that.
+fn hints(service: &Service, node: &str, zone: Option<String>) -> Option<EndpointHints> {
+    let wish = service.spec.as_ref()?.traffic_distribution.as_deref()?;
+    let hints = EndpointHints {
+        for_zones: zone.filter(|zone| !zone.is_empty()).map(|name| vec![ForZone { name }]),
+        for_nodes: (wish == "PreferSameNode" && !node.is_empty()).then(|| vec![ForNode { name: node.to_owned() }]),
+    };
+    (hints != EndpointHints::default()).then_some(hints)
 }
 
 /// `None` if this is no slice of addresses.
@@ -305,6 +316,20 @@ mod tests {
         let mut uids: Vec<_> = refs.map(|r| r.uid.unwrap()).collect();
         uids.sort();
         uids
+    }
+
+    #[test]
+    fn hints_follow_the_traffic_distribution() {
+        let (zones, nodes) = (json!([{"name": "z1"}]), json!([{"name": "w1"}]));
+        for (wish, hints) in [
+            (Value::Null, Value::Null),
+            (json!("PreferSameZone"), json!({"forZones": zones})),
+            (json!("PreferSameNode"), json!({"forZones": zones, "forNodes": nodes})),
+        ] {
+            let service = service(|service| service["spec"]["trafficDistribution"] = wish);
+            let plan = plan(&service, &[pod(1, true, 80)], &[], |_| Some("z1".into()));
+            assert_eq!(json!(plan.create[0])["endpoints"][0]["hints"], hints);
+        }
     }
 
     #[test]

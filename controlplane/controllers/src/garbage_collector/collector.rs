@@ -140,6 +140,11 @@ impl Collector {
             return Ok(Some(OwnerState::Gone));
         }
         let live = self.client.dynamic(&resource.gvr).within(namespace).get_opt(&owner.name).await?;
+        if live.is_none() && resource.gvr.group.contains('.') {
+            // A version of a custom kind that is no longer served answers 404 too. Then this fails, and nothing is concluded.
+            let one = ListOptions { limit: Some(1), ..ListOptions::default() };
+            self.client.read_as::<Outline>(&resource.gvr).within(namespace).list(&one).await?;
+        }
         let Some(live) = live.filter(|live| live.uid() == owner.uid) else {
             let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
             absent.insert(place);

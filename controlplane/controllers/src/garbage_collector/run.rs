@@ -237,5 +237,27 @@ fn is_meant(owner: &OwnerReference, resource: &ServedResource, found: &Outline, 
 
 /// Events own nothing, are many, and go by themselves.
 fn is_collectable(resource: &ServedResource) -> bool {
-    resource.allows(&["get", "list", "watch", "delete"]) && resource.gvr.resource != "events"
+    let is_event = resource.gvr.resource == "events" && ["", "events.k8s.io"].contains(&resource.gvr.group.as_str());
+    resource.allows(&["get", "list", "watch", "delete"]) && !is_event
+}
+
+#[cfg(test)]
+mod tests {
+    use keelstone_machinery::gvk::GroupVersionResource;
+
+    use super::{is_collectable, ServedResource};
+
+    #[test]
+    fn only_built_in_events_are_left_out() {
+        let events = |group: &str| ServedResource {
+            gvr: GroupVersionResource::new(group, "v1", "events"),
+            kind: "Event".into(),
+            namespaced: true,
+            verbs: ["get", "list", "watch", "delete"].map(str::to_owned).into(),
+        };
+        assert_eq!(
+            ["", "events.k8s.io", "example.com"].map(|group| is_collectable(&events(group))),
+            [false, false, true]
+        );
+    }
 }

@@ -24,7 +24,7 @@ use super::{
     plan::{self, Decision, Scale},
 };
 use crate::{
-    common::{clock, selector},
+    common::{clock, discovery, selector},
     constants::{CONTROLLER_WORKERS, SCALE_LOOK_S},
 };
 
@@ -105,7 +105,7 @@ impl HorizontalPodAutoscalers {
     async fn scale_of(&self, autoscaler: &HorizontalPodAutoscaler) -> Result<(DynamicApi, ApiScale), String> {
         let target = &autoscaler.spec.scale_target_ref;
         let api_version = target.api_version.as_deref().filter(|version| !version.is_empty()).unwrap_or("v1");
-        let resource = ask::resource_of(&self.client, api_version, &target.kind).await?;
+        let resource = discovery::resource_of(&self.client, api_version, &target.kind).await?;
         let api = self.client.dynamic(&resource).within(autoscaler.namespace());
         let scale = api.get_subresource(&target.name, "scale").await.map_err(|error| error.to_string())?;
         Ok((api, scale))

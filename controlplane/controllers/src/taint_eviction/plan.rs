@@ -14,15 +14,14 @@ pub enum Stay {
 }
 
 /// The stay that a pod's tolerations allow under a node's taints. Only NoExecute taints count. A pod that does not
-/// tolerate one of them must go; else the shortest `tolerationSeconds` of the tolerations in use counts.
+/// tolerate one of them must go; else each taint has the first toleration that fits it, and the shortest of these counts.
 pub fn stay(taints: &[Taint], tolerations: &[Toleration]) -> Stay {
     let mut shortest: Option<Duration> = None;
     for taint in taints.iter().filter(|taint| taint.effect == "NoExecute") {
-        let mut used = tolerations.iter().filter(|toleration| tolerates(toleration, taint)).peekable();
-        if used.peek().is_none() {
+        let Some(used) = tolerations.iter().find(|toleration| tolerates(toleration, taint)) else {
             return Stay::For(Duration::ZERO);
-        }
-        for limit in used.filter_map(|toleration| toleration.toleration_seconds) {
+        };
+        if let Some(limit) = used.toleration_seconds {
             let limit = clock::seconds(limit);
             shortest = Some(shortest.map_or(limit, |shortest| shortest.min(limit)));
         }
@@ -43,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_toleration_counts() {
+    fn the_first_toleration_of_a_taint_counts() {
         let lost = json!([{"key": "k", "effect": "NoExecute"}, {"key": "soft", "effect": "NoSchedule"}]);
         assert_eq!(stays(json!([]), json!([])), Stay::Forever);
         assert_eq!(stays(json!([{"key": "soft", "effect": "NoSchedule"}]), json!([])), Stay::Forever);
@@ -51,7 +50,7 @@ mod tests {
         assert_eq!(stays(lost.clone(), json!([{"operator": "Exists"}])), Stay::Forever);
         let two = json!([{"key": "k", "operator": "Exists", "tolerationSeconds": 300},
             {"key": "k", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 20}]);
-        assert_eq!(stays(lost.clone(), two), Stay::For(Duration::from_secs(20)));
+        assert_eq!(stays(lost.clone(), two), Stay::For(Duration::from_secs(300)));
         let negative = json!([{"key": "k", "operator": "Exists", "tolerationSeconds": -5}]);
         assert_eq!(stays(lost.clone(), negative), Stay::For(Duration::ZERO));
         let other = json!([{"key": "k", "operator": "Equal", "value": "x"}]);

@@ -230,7 +230,13 @@ impl Reconciler for ClaimBinder {
                 return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
             }
             Step::Lose(_) => {}
-            Step::Wait(why) => self.say(&claim, why),
+            Step::Wait(why) => match claim::late_class(&claim, &self.classes.list()) {
+                Some(class) => {
+                    let metadata = json!({"resourceVersion": claim.resource_version()});
+                    self.patch(&claim, json!({"metadata": metadata, "spec": {"storageClassName": class}})).await?;
+                }
+                None => self.say(&claim, why),
+            },
         }
         Ok(Action::Done)
     }

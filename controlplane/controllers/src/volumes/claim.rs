@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{cmp::Reverse, sync::Arc};
 
 use k8s_openapi::api::{
     core::v1::{PersistentVolume, PersistentVolumeClaim},
@@ -7,11 +7,13 @@ use k8s_openapi::api::{
 use keelstone_client::Object;
 use keelstone_runtime::claims::{
     best, capacity, class_of, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted, FOLDER_PROVISIONER,
-    NO_PROVISIONER, SELECTED_NODE,
+    NO_PROVISIONER, OLD_CLASS, SELECTED_NODE,
 };
 
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
 pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
+const DEFAULT_MARKS: [&str; 2] =
+    ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
 /// The next step for a claim.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,12 +54,13 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         return keep(claim, volumes.iter().find(|volume| volume.name() == named));
     }
     let node = claim.annotation(SELECTED_NODE);
-    let waits = class.is_some_and(waits_for_pod) && node.is_none();
+    // Only the scheduler knows which volumes the pod's node can reach.
+    let is_schedulers = class.is_some_and(waits_for_pod);
     match best(claim, volumes.iter()) {
-        Some(volume) if !waits || is_reserved_for(volume, claim) => return Step::Bind(volume.clone()),
+        Some(volume) if !is_schedulers || is_reserved_for(volume, claim) => return Step::Bind(volume.clone()),
         _ => {}
     }
-    if waits {
+    if is_schedulers && node.is_none() {
         let message = "waiting for first consumer to be created before binding";
         return Step::Wait(Reason::normal("WaitForFirstConsumer", message));
     }
@@ -75,6 +78,10 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
             let message = "no persistent volume suits this claim, and its storage class makes none";
             Step::Wait(Reason::normal("FailedBinding", message))
         }
+        (FOLDER_PROVISIONER, _) if !fits_a_folder(claim) => {
+            let message = "a folder is made empty and is no device: it serves no data source and no volumeMode Block";
+            Step::Wait(Reason::fault("ProvisioningFailed", message))
+        }
         (FOLDER_PROVISIONER, Some(node)) => Step::MakeFolder(node.to_owned()),
         (FOLDER_PROVISIONER, None) => {
             let message = "a folder is made on the node of its pod: the storage class needs volumeBindingMode \
@@ -83,6 +90,24 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         }
         (other, _) => Step::Ask(other.to_owned()),
     }
+}
+
+fn fits_a_folder(claim: &PersistentVolumeClaim) -> bool {
+    claim.spec.as_ref().is_none_or(|spec| {
+        spec.data_source.is_none() && spec.data_source_ref.is_none() && spec.volume_mode.as_deref() != Some("Block")
+    })
+}
+
+/// The class for a waiting claim that was made while no class was the default. Of several defaults the newest counts.
+pub fn late_class(claim: &PersistentVolumeClaim, classes: &[Arc<StorageClass>]) -> Option<String> {
+    let is_open = claim.spec.as_ref().is_some_and(|spec| spec.storage_class_name.is_none());
+    if !is_open || claim.annotation(OLD_CLASS).is_some() || !volume_of(claim).is_empty() {
+        return None;
+    }
+    let defaults =
+        classes.iter().filter(|class| DEFAULT_MARKS.iter().any(|mark| class.annotation(mark) == Some("true")));
+    let created = |class: &StorageClass| class.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    defaults.map(|class| (Reverse(created(class)), class.name().to_owned())).min().map(|(_, name)| name)
 }
 
 /// The event for a bound claim that asks for more than its volume has. Only a storage driver's resizer can grow a volume.
@@ -169,6 +194,11 @@ mod tests {
         let free = [volume(Value::Null)];
         assert_eq!(said(&plan(&new, &free, Some(&waiting))), "WaitForFirstConsumer");
         assert_eq!(plan(&placed, &[], Some(&waiting)), Step::MakeFolder("n1".into()));
+        assert_eq!(
+            plan(&placed, &free, Some(&waiting)),
+            Step::MakeFolder("n1".into()),
+            "the scheduler has passed it over"
+        );
         assert_eq!(said(&plan(&new, &[], Some(&class(FOLDER_PROVISIONER, "Immediate")))), "ProvisioningFailed");
         assert_eq!(said(&plan(&new, &free, Some(&class("example.com/disk", "Immediate")))), "bind");
         assert_eq!(said(&plan(&new, &[], Some(&class("example.com/disk", "Immediate")))), "ask");
@@ -176,6 +206,31 @@ mod tests {
         assert_eq!(said(&plan(&new, &[], None)), "ProvisioningFailed");
         let kept = [volume(json!({"namespace": "x", "name": "data"}))];
         assert_eq!(said(&plan(&new, &kept, Some(&waiting))), "bind", "whoever made the volume has decided");
+    }
+
+    #[test]
+    fn a_folder_is_no_copy_and_no_device() {
+        let waiting = class(FOLDER_PROVISIONER, "WaitForFirstConsumer");
+        let source = json!({"kind": "PersistentVolumeClaim", "name": "old"});
+        for (field, value) in
+            [("dataSource", source.clone()), ("dataSourceRef", source), ("volumeMode", json!("Block"))]
+        {
+            let mut asked = json!(claim(json!({SELECTED_NODE: "n1"}), ""));
+            asked["spec"][field] = value;
+            let asked = serde_json::from_value(asked).unwrap();
+            assert_eq!(said(&plan(&asked, &[], Some(&waiting))), "ProvisioningFailed", "{field}");
+        }
+    }
+
+    #[test]
+    fn a_claim_gets_a_default_class_that_comes_after_it() {
+        let mut default = class("example.com/disk", "Immediate");
+        default.metadata.annotations = Some([(DEFAULT_MARKS[0].into(), "true".into())].into());
+        let (classes, mut claim) = ([Arc::new(default)], claim(json!({}), ""));
+        for (named, late) in [(Some(""), None), (Some("other"), None), (None, Some("local"))] {
+            claim.spec.get_or_insert_default().storage_class_name = named.map(str::to_owned);
+            assert_eq!(late_class(&claim, &classes).as_deref(), late);
+        }
     }
 
     #[test]

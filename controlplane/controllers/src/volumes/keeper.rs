@@ -71,6 +71,13 @@ impl Reconciler for VolumeKeeper {
         let api = self.client.resource::<PersistentVolume>();
         let claim = self.claim_of(&found).await?;
         let is_protected = !found.is_terminating() || claim.is_some();
+        let was_bound = found.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Bound");
+        if let Some(node) =
+            folder::node_of(&found).filter(|_| !is_protected && was_bound && volume::is_to_be_deleted(&found))
+        {
+            // The volume was deleted before its claim: the folder has to go while the finalizer still holds the volume.
+            self.remove_folder(&found, node).await?;
+        }
         let volume = match protect::change(&found.metadata, protect::OF_VOLUME, is_protected) {
             Some(change) => match api.patch(key, &Patch::Merge(change), &PatchOptions::default()).await {
                 Err(error) if error.is_not_found() => return Ok(Action::Done),
@@ -78,7 +85,8 @@ impl Reconciler for VolumeKeeper {
             },
             None => (*found).clone(),
         };
-        if volume.is_terminating() {
+        // A driver's provisioner keeps its own finalizer until it has seen the volume released.
+        if volume.is_terminating() && volume.metadata.finalizers.as_ref().is_none_or(Vec::is_empty) {
             return Ok(Action::Done);
         }
         let phase = volume::phase(&volume, claim.as_ref());

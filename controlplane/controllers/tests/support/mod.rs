@@ -74,7 +74,11 @@ impl<T: Transport> Transport for Hanging<T> {
 
 pub fn gvr(text: &str) -> GroupVersionResource {
     match text {
-        "deployments" | "replicasets" | "statefulsets" | "daemonsets" => GroupVersionResource::new("apps", "v1", text),
+        "deployments" | "replicasets" | "statefulsets" | "daemonsets" | "controllerrevisions" => {
+            GroupVersionResource::new("apps", "v1", text)
+        }
+        "customresourcedefinitions" => GroupVersionResource::new("apiextensions.k8s.io", "v1", text),
+        "herds" => GroupVersionResource::new("example.com", "v1", text),
         "jobs" | "cronjobs" => GroupVersionResource::new("batch", "v1", text),
         "horizontalpodautoscalers" => GroupVersionResource::new("autoscaling", "v2", text),
         "poddisruptionbudgets" => GroupVersionResource::new("policy", "v1", text),

@@ -165,3 +165,31 @@ async fn a_frozen_leader_is_replaced_and_does_no_harm_when_it_wakes() {
     let lease = world.get("leases", "kube-system", "kube-controller-manager").await.unwrap();
     assert_eq!(lease["spec"]["holderIdentity"], "two");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_lives_on_in_another_version() {
+    let world = World::start().await;
+    let versions = |old: bool| {
+        let schema = json!({"openAPIV3Schema": {"type": "object"}});
+        json!([{"name": "v1alpha1", "served": old, "storage": old, "schema": schema},
+            {"name": "v1", "served": !old, "storage": !old, "schema": schema}])
+    };
+    let definition = json!({"metadata": {"name": "herds.example.com"}, "spec": {"group": "example.com",
+        "scope": "Cluster", "names": {"plural": "herds", "kind": "Herd"}, "versions": versions(true)}});
+    world.create("customresourcedefinitions", definition).await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    world.controllers(ControllersConfig::default());
+    sleep(Duration::from_secs(5)).await;
+    world
+        .patch("customresourcedefinitions", "", "herds.example.com", json!({"spec": {"versions": versions(false)}}))
+        .await;
+    sleep(Duration::from_secs(2)).await;
+    let herd = json!({"apiVersion": "example.com/v1", "kind": "Herd", "metadata": {"name": "h"}});
+    let uid = world.create("herds", herd).await.unwrap().0["metadata"]["uid"].clone();
+    let owners = json!([{"apiVersion": "example.com/v1", "kind": "Herd", "name": "h", "uid": uid},
+        {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "gone"}]);
+    let kept = json!({"metadata": {"name": "kept", "namespace": "default", "ownerReferences": owners}});
+    world.create("configmaps", kept).await.unwrap();
+    sleep(Duration::from_secs(60)).await;
+    assert!(world.get("configmaps", "default", "kept").await.is_some());
+}

@@ -5,7 +5,7 @@ use keelstone_client::{DeleteOptions, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
 use serde_json::{json, Value};
 
-async fn start(nodes: &[&str]) -> World {
+pub async fn start(nodes: &[&str]) -> World {
     let world = World::start().await;
     world.controllers(ControllersConfig { root_ca: "CERTIFICATE".into(), ..ControllersConfig::default() });
     world.scheduler();
@@ -16,7 +16,7 @@ async fn start(nodes: &[&str]) -> World {
     world
 }
 
-fn template(labels: &Value) -> Value {
+pub fn template(labels: &Value) -> Value {
     let containers = json!([{"name": "c", "image": "i"}]);
     json!({"metadata": {"labels": labels}, "spec": {"restartPolicy": "Always", "containers": containers}})
 }
@@ -251,4 +251,30 @@ async fn an_attributes_class_stays_while_a_claim_names_it() {
     assert!(world.get(classes, "", "fast").await.is_some());
     world.delete("persistentvolumeclaims", "default", "data", Default::default()).await;
     world.until("the class is gone", || async { world.get(classes, "", "fast").await.is_none() }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_budget_asks_an_operators_kind_for_its_scale_and_passes_over_a_pod_without_a_controller() {
+    let world = start(&["w1"]).await;
+    let scale = json!({"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"});
+    let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"scale": scale},
+        "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}});
+    let definition = json!({"metadata": {"name": "herds.example.com"}, "spec": {"group": "example.com",
+        "scope": "Namespaced", "names": {"plural": "herds", "kind": "Herd"}, "versions": [version]}});
+    world.create("customresourcedefinitions", definition).await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    let herd = json!({"apiVersion": "example.com/v1", "kind": "Herd", "metadata": {"name": "h", "namespace": "default"},
+        "spec": {"replicas": 1}});
+    let uid = world.create("herds", herd).await.unwrap().0["metadata"]["uid"].clone();
+    let owner = json!({"apiVersion": "example.com/v1", "kind": "Herd", "name": "h", "uid": uid, "controller": true});
+    for (name, owners) in [("owned", json!([owner])), ("bare", json!([]))] {
+        let metadata = json!({"name": name, "namespace": "default", "ownerReferences": owners});
+        world.create("pods", json!({"metadata": metadata, "spec": template(&json!({}))["spec"]})).await.unwrap();
+    }
+    let budget =
+        json!({"metadata": {"name": "b", "namespace": "default"}, "spec": {"selector": {}, "maxUnavailable": 1}});
+    world.create("poddisruptionbudgets", budget).await.unwrap();
+    let status = || async { world.get("poddisruptionbudgets", "default", "b").await.unwrap()["status"].clone() };
+    world.until("room for evictions", || async { status().await["disruptionsAllowed"] == 2 }).await;
+    assert_eq!(status().await["expectedPods"], 1);
 }

@@ -11,5 +11,6 @@ mod kinds;
 mod load_balancers;
 mod nodes;
 mod odd_objects;
+mod replaced;
 mod tokens;
 mod workloads;
