@@ -22,6 +22,33 @@ pub fn counts(pod: &Value) -> bool {
     !pod_is_finished(pod) && text(pod, "status.phase") != "Pending" && !has(pod, "metadata.deletionTimestamp")
 }
 
+fn is_ready(pod: &Value) -> bool {
+    let mut conditions = crate::json::items(pod, "status.conditions").iter();
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+/// The pod does not serve now, and may begin to.
+pub fn may_begin(pod: &Value) -> bool {
+    let serves = counts(pod) && is_ready(pod);
+    !serves && !pod_is_finished(pod) && !has(pod, "metadata.deletionTimestamp")
+}
+
+/// Checks that a pod which its budget let go for free, as it was `then`, has not begun to run or to serve since.
+///
+/// # Errors
+/// [`changed`].
+pub fn check_still_free(then: &Value, now: &Value) -> ApiResult<()> {
+    if counts(now) && (!counts(then) || is_ready(now)) {
+        return Err(changed());
+    }
+    Ok(())
+}
+
+/// A 429 after which clients repeat the eviction by themselves.
+pub fn changed() -> ApiStatus {
+    refused("The pod has changed during its eviction.", Some(1))
+}
+
 /// The budget is for this pod.
 pub fn covers(budget: &Value, pod: &Value) -> bool {
     let selector = LabelSelector::from_value(at(budget, "spec.selector")).unwrap_or_else(|_| LabelSelector::nothing());
@@ -36,9 +63,7 @@ pub fn spend(budget: &mut Value, pod: &Value, now_unix_s: i64) -> ApiResult<bool
     let name = meta::name(budget).to_owned();
     let count = |field: &str| int(budget, &format!("status.{field}")).unwrap_or(0);
     let (allowed, healthy, desired) = (count("disruptionsAllowed"), count("currentHealthy"), count("desiredHealthy"));
-    let mut conditions = crate::json::items(pod, "status.conditions").iter();
-    let is_ready = conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-    if !is_ready {
+    if !is_ready(pod) {
         let always = text(budget, "spec.unhealthyPodEvictionPolicy") == "AlwaysAllow";
         if always || desired > 0 && healthy >= desired {
             return Ok(false);
@@ -123,5 +148,20 @@ mod tests {
     fn pods_that_serve_nobody_cost_nothing() {
         assert_eq!(spend(&mut budget(0, 2), &pod("False"), 0), Ok(false));
         assert_eq!(spend(&mut budget(5, 1), &pod("True"), 0).map_err(|e| e.code), Err(429), "not worked out yet");
+    }
+
+    #[test]
+    fn a_pod_that_has_begun_meanwhile_does_not_go_for_free() {
+        let pod = |phase: &str, ready: &str| json!({"status": {"phase": phase, "conditions": [{"type": "Ready", "status": ready}]}});
+        let [pending, starting, serving] = [pod("Pending", "False"), pod("Running", "False"), pod("Running", "True")];
+        assert_eq!([&pending, &starting, &serving].map(may_begin), [true, true, false]);
+        for (then, now, is_free) in [
+            (&pending, &pending, true),
+            (&pending, &starting, false),
+            (&starting, &starting, true),
+            (&starting, &serving, false),
+        ] {
+            assert_eq!(check_still_free(then, now).is_ok(), is_free, "{then} {now}");
+        }
     }
 }

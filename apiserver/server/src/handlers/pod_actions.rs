@@ -2,14 +2,15 @@
 
 use async_trait::async_trait;
 use http::{Response, StatusCode};
+use keelstone_access::Listed;
 use keelstone_machinery::{
     gvk::{GroupResource, GroupVersionKind},
     meta,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_registry::{Operation, WriteHook};
+use keelstone_registry::{DeleteOptions, Operation, WriteHook};
 use keelstone_resources::{binding, budget, eviction};
-use keelstone_storage::{Preconditions, StoredObject, Update, Verdict};
+use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::{json, Value};
 
 use super::{decode, delete::eviction_options, hook::Hook, Call};
@@ -34,6 +35,11 @@ impl<F: Fn(&mut Value) -> ApiResult<bool> + Send> Update for Change<F> {
         }
         Ok(Verdict::Keep)
     }
+}
+
+/// Whether the object meets the client's own precondition.
+fn has_uid(options: &DeleteOptions, object: &StoredObject) -> bool {
+    options.precondition_uid.as_deref().is_none_or(|uid| uid == meta::uid(object.value()))
 }
 
 impl Call<'_> {
@@ -65,18 +71,17 @@ impl Call<'_> {
         self.success()
     }
 
-    /// Takes the pod from the disruption budget that covers it.
-    async fn spend_budget(&self, dry_run: bool) -> ApiResult<()> {
+    /// Takes the pod from the disruption budget that covers it. Returns the pod as it was judged if it goes for free, because it
+    /// does not serve yet.
+    async fn spend_budget(&self, dry_run: bool) -> ApiResult<Option<Listed>> {
         let lister = &self.state.lister;
-        let Some(pod) = lister.get_fresh("", "pods", self.namespace(), self.name()).await? else { return Ok(()) };
-        let Some(store) = self.state.registry.get("policy", "v1", "poddisruptionbudgets") else { return Ok(()) };
-        if !budget::counts(&pod) {
-            return Ok(());
-        }
+        let Some(pod) = lister.get_fresh("", "pods", self.namespace(), self.name()).await? else { return Ok(None) };
+        let Some(store) = self.state.registry.get("policy", "v1", "poddisruptionbudgets") else { return Ok(None) };
         let budgets = lister.list("policy", "poddisruptionbudgets", Some(self.namespace())).into_iter();
         let covering: Vec<_> = budgets.filter(|budget| budget::covers(budget, &pod)).collect();
         let name = match covering.as_slice() {
-            [] => return Ok(()),
+            [] => return Ok(None),
+            _ if !budget::counts(&pod) => return Ok(budget::may_begin(&pod).then_some(pod)),
             [one] => meta::name(one).to_owned(),
             _ => {
                 let message =
@@ -90,8 +95,10 @@ impl Call<'_> {
         let key = format!("{}/{name}", self.namespace());
         match store.storage().update(&key, &Preconditions::default(), &mut change, dry_run).await {
             // The budget went a moment ago.
-            Err(error) if error.is_not_found() => Ok(()),
-            spent => spent.map(drop),
+            Err(error) if error.is_not_found() => Ok(None),
+            Err(error) => Err(error),
+            Ok(Outcome::Updated(_)) => Ok(None),
+            Ok(_) => Ok(budget::may_begin(&pod).then(|| pod.clone())),
         }
     }
 
@@ -103,13 +110,14 @@ impl Call<'_> {
         request.dry_run |= eviction_options(&body["deleteOptions"])?.dry_run;
         let hook = Hook::new(self, request.dry_run);
         hook.mutate(Operation::Create, &mut body, None).await?;
-        let options = eviction_options(eviction::validate(&body, self.name())?)?;
+        let mut options = eviction_options(eviction::validate(&body, self.name())?)?;
         hook.validate(Operation::Create, Some(&body), None).await?;
-        self.spend_budget(request.dry_run).await?;
+        let free = self.spend_budget(request.dry_run).await?;
         let now = self.context.now_unix_s;
         let mut change = Change {
             name: self.name().to_owned(),
             make: |pod: &mut Value| {
+                free.iter().try_for_each(|then| budget::check_still_free(then, pod))?;
                 let mark = eviction::must_mark(pod);
                 if mark {
                     eviction::mark(pod, now);
@@ -118,8 +126,17 @@ impl Call<'_> {
             },
         };
         let storage = self.store.storage();
-        storage.update(&self.pod_key(self.name()), &Preconditions::default(), &mut change, request.dry_run).await?;
-        self.store.delete(&request, self.namespace(), self.name(), &options, &hook).await?;
-        self.success()
+        let key = self.pod_key(self.name());
+        let marked = storage.update(&key, &Preconditions::default(), &mut change, request.dry_run).await?;
+        // A pod that goes for free is deleted only as it was seen last, unless the client has preconditions of its own for that.
+        let is_open = free.is_some() && !request.dry_run && options.precondition_resource_version.is_none();
+        let pinned = marked.into_object().filter(|pod| is_open && has_uid(&options, pod));
+        if let Some(pod) = &pinned {
+            options.precondition_resource_version = Some(pod.revision().to_string());
+        }
+        match self.store.delete(&request, self.namespace(), self.name(), &options, &hook).await {
+            Err(error) if pinned.is_some() && error.is_conflict() => Err(budget::changed()),
+            deleted => deleted.and_then(|_| self.success()),
+        }
     }
 }
