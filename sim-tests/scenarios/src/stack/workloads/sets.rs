@@ -44,8 +44,9 @@ impl Workload for Sets {
             set["status"]["observedGeneration"] == set["metadata"]["generation"]
                 && counts.iter().all(|count| set["status"][count] == *wanted)
         };
+        // With a node's clock that is ahead, a ready pod becomes available only many seconds later.
         let is_whole =
-            |set: &Value| has(set, ["replicas", "readyReplicas", "updatedReplicas"], &set["spec"]["replicas"]);
+            |set: &Value| has(set, ["replicas", "availableReplicas", "updatedReplicas"], &set["spec"]["replicas"]);
         let is_everywhere = |set: &Value| {
             has(
                 set,
