@@ -48,6 +48,13 @@ pub fn volume_of(claim: &PersistentVolumeClaim) -> &str {
     claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default()
 }
 
+/// The built-in provisioner can serve the claim: its folders begin empty and are no devices.
+pub fn fits_a_folder(claim: &PersistentVolumeClaim) -> bool {
+    claim.spec.as_ref().is_none_or(|spec| {
+        spec.data_source.is_none() && spec.data_source_ref.is_none() && spec.volume_mode.as_deref() != Some("Block")
+    })
+}
+
 /// The claim has a volume, and pods can use it.
 pub fn is_bound(claim: &PersistentVolumeClaim) -> bool {
     let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());

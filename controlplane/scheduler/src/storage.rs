@@ -138,7 +138,7 @@ impl Waiting {
                 return Some(Choice::Keep(claim.clone(), volume.clone()));
             }
             let is_room = || rooms.as_ref().is_none_or(|rooms| has_room(rooms, claims::wanted(claim), node));
-            (can_make(class.as_ref()?, node) && is_room()).then(|| Choice::Make(claim.clone()))
+            (can_make(class.as_ref()?, claim, node) && is_room()).then(|| Choice::Make(claim.clone()))
         };
         self.claims.iter().map(choose).collect()
     }
@@ -155,8 +155,8 @@ pub fn reaches(volume: &PersistentVolume, node: &NodeInfo) -> bool {
     required.is_none_or(|required| placement::selector_matches(required, labels_of(node)))
 }
 
-/// The class makes volumes for this node.
-fn can_make(class: &StorageClass, node: &NodeInfo) -> bool {
+/// The class makes such a volume for this node.
+fn can_make(class: &StorageClass, claim: &PersistentVolumeClaim, node: &NodeInfo) -> bool {
     let has_folders = || node.node.as_ref().is_some_and(|node| node.annotation(NODE_FOLDERS).is_some());
     let holds = |term: &TopologySelectorTerm| {
         let mut expressions = term.match_label_expressions.iter().flatten();
@@ -166,7 +166,7 @@ fn can_make(class: &StorageClass, node: &NodeInfo) -> bool {
     (topologies.is_empty() || topologies.iter().any(holds))
         && match class.provisioner.as_str() {
             NO_PROVISIONER => false,
-            FOLDER_PROVISIONER => has_folders(),
+            FOLDER_PROVISIONER => has_folders() && claims::fits_a_folder(claim),
             _ => true,
         }
 }

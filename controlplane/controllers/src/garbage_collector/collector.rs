@@ -141,9 +141,7 @@ impl Collector {
         }
         let live = self.client.dynamic(&resource.gvr).within(namespace).get_opt(&owner.name).await?;
         if live.is_none() && resource.gvr.group.contains('.') {
-            // A version of a custom kind that is no longer served answers 404 too. Then this fails, and nothing is concluded.
-            let one = ListOptions { limit: Some(1), ..ListOptions::default() };
-            self.client.read_as::<Outline>(&resource.gvr).within(namespace).list(&one).await?;
+            self.check_served(&resource.gvr, namespace).await?;
         }
         let Some(live) = live.filter(|live| live.uid() == owner.uid) else {
             let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -154,6 +152,21 @@ impl Collector {
             return Ok(Some(OwnerState::Gone));
         };
         Ok(Some(if plan::waits_for_dependents(&live) { OwnerState::Waiting } else { OwnerState::Solid }))
+    }
+
+    /// Fails if a custom kind lives on in another version: this one answers 404 for all its objects then. With its definition,
+    /// though, they have really gone.
+    async fn check_served(&self, resource: &GroupVersionResource, namespace: &str) -> ClientResult<()> {
+        let one = ListOptions { limit: Some(1), ..ListOptions::default() };
+        let Err(error) = self.client.read_as::<Outline>(resource).within(namespace).list(&one).await else {
+            return Ok(());
+        };
+        let definitions = GroupVersionResource::new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
+        let name = format!("{}.{}", resource.resource, resource.group);
+        if error.is_not_found() && self.client.dynamic(&definitions).get_opt(&name).await?.is_none() {
+            return Ok(());
+        }
+        Err(error)
     }
 
     /// Takes references to owners away from an object that is still as it was seen.

@@ -6,8 +6,8 @@ use k8s_openapi::api::{
 };
 use keelstone_client::Object;
 use keelstone_runtime::claims::{
-    best, capacity, class_of, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted, FOLDER_PROVISIONER,
-    NO_PROVISIONER, OLD_CLASS, SELECTED_NODE,
+    best, capacity, class_of, fits_a_folder, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted,
+    FOLDER_PROVISIONER, NO_PROVISIONER, OLD_CLASS, SELECTED_NODE,
 };
 
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
@@ -60,6 +60,10 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         Some(volume) if !is_schedulers || is_reserved_for(volume, claim) => return Step::Bind(volume.clone()),
         _ => {}
     }
+    if class.is_some_and(|class| class.provisioner == FOLDER_PROVISIONER) && !fits_a_folder(claim) {
+        let message = "a folder is made empty and is no device: it serves no data source and no volumeMode Block";
+        return Step::Wait(Reason::fault("ProvisioningFailed", message));
+    }
     if is_schedulers && node.is_none() {
         let message = "waiting for first consumer to be created before binding";
         return Step::Wait(Reason::normal("WaitForFirstConsumer", message));
@@ -78,10 +82,6 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
             let message = "no persistent volume suits this claim, and its storage class makes none";
             Step::Wait(Reason::normal("FailedBinding", message))
         }
-        (FOLDER_PROVISIONER, _) if !fits_a_folder(claim) => {
-            let message = "a folder is made empty and is no device: it serves no data source and no volumeMode Block";
-            Step::Wait(Reason::fault("ProvisioningFailed", message))
-        }
         (FOLDER_PROVISIONER, Some(node)) => Step::MakeFolder(node.to_owned()),
         (FOLDER_PROVISIONER, None) => {
             let message = "a folder is made on the node of its pod: the storage class needs volumeBindingMode \
@@ -90,12 +90,6 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         }
         (other, _) => Step::Ask(other.to_owned()),
     }
-}
-
-fn fits_a_folder(claim: &PersistentVolumeClaim) -> bool {
-    claim.spec.as_ref().is_none_or(|spec| {
-        spec.data_source.is_none() && spec.data_source_ref.is_none() && spec.volume_mode.as_deref() != Some("Block")
-    })
 }
 
 /// The class for a waiting claim that was made while no class was the default. Of several defaults the newest counts.

@@ -56,7 +56,11 @@ impl VolumeKeeper {
             return Ok(());
         }
         let path = format!("/api/v1/nodes/{node}/proxy/volumes/{}", volume.name());
-        self.client.bytes(self.client.request(Method::DELETE, &path, None)?).await.map(drop)
+        let removed = self.client.bytes(self.client.request(Method::DELETE, &path, None)?).await;
+        if let Err(error) = &removed {
+            self.events.warning(volume, "VolumeFailedDelete", format!("the folder cannot be removed: {error}"));
+        }
+        removed.map(drop)
     }
 }
 
@@ -98,10 +102,7 @@ impl Reconciler for VolumeKeeper {
         }
         let Some(node) = folder::node_of(&volume) else { return Ok(Action::Done) };
         if phase == Some("Released") && volume::is_to_be_deleted(&volume) {
-            if let Err(error) = self.remove_folder(&volume, node).await {
-                self.events.warning(&volume, "VolumeFailedDelete", format!("the folder cannot be removed: {error}"));
-                return Err(error.into());
-            }
+            self.remove_folder(&volume, node).await?;
             match api.delete(key, &DeleteOptions::uid(volume.uid())).await {
                 Err(error) if !error.is_not_found() => return Err(error.into()),
                 _ => {}
