@@ -30,6 +30,9 @@ use crate::{
     constants::REQUESTS_PER_KEY_MAX,
 };
 
+/// The label of a node that says nothing about the health of its zone, such as one on a master's machine.
+const UNCOUNTED: &str = "node.kubernetes.io/exclude-disruption";
+
 /// The namespace of the nodes' leases.
 const LEASES: &str = "kube-node-lease";
 
@@ -237,7 +240,7 @@ impl NodeLifecycle {
     async fn evict(&mut self) {
         let nodes = self.nodes.list();
         let mut counts: BTreeMap<String, Count> = BTreeMap::new();
-        for node in &nodes {
+        for node in nodes.iter().filter(|node| node.label(UNCOUNTED).is_none()) {
             let count = counts.entry(zones::of(node)).or_default();
             match plan::ready(node) {
                 Ready::True => count.ready += 1,
@@ -262,7 +265,7 @@ impl NodeLifecycle {
             let eviction = if suspended {
                 Eviction::Suspended
             } else if wants_eviction(node) {
-                let rate = counts.get(&zone).map_or(0.0, |count| count.rate(&rates));
+                let rate = counts.get(&zone).map_or(rates.normal, |count| count.rate(&rates));
                 match self.limiters.entry(zone).or_default().allow(now, rate) {
                     true => Eviction::Allowed,
                     false => Eviction::Hold,

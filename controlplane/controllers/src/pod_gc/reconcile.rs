@@ -100,12 +100,11 @@ impl PodGc {
 
     async fn remove(&self, pod: &Arc<Pod>, is_orphaned: bool) -> ClientResult<()> {
         let api = self.client.namespaced::<Pod>(pod.namespace());
-        if !pods::node_name(pod).is_empty() {
-            if let Some(failed) = plan::failed(pod, is_orphaned, clock::now(self.client.env())) {
-                match api.update_status(&failed).await {
-                    Err(error) if error.is_not_found() => return Ok(()),
-                    marked => drop(marked?),
-                }
+        // Also a pod without a node: its Job may wait to see it end.
+        if let Some(failed) = plan::failed(pod, is_orphaned, clock::now(self.client.env())) {
+            match api.update_status(&failed).await {
+                Err(error) if error.is_not_found() => return Ok(()),
+                marked => drop(marked?),
             }
         }
         match api.delete(pod.name(), &DeleteOptions::uid(pod.uid()).grace_period_s(0)).await {

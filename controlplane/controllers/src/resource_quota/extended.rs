@@ -15,7 +15,7 @@ use crate::common::pods::BY_CONTROLLER;
 pub(super) struct Extended {
     pub classes: Store<DeviceClass>,
     claims: Store<ResourceClaim>,
-    pods: Store<Pod>,
+    pub pods: Store<Pod>,
 }
 
 impl Extended {

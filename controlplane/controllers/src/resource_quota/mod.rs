@@ -3,6 +3,7 @@
 
 mod charges;
 mod extended;
+mod overdue;
 pub mod plan;
 mod reconcile;
 

@@ -19,10 +19,11 @@ use tokio::time::Instant;
 use super::{
     charges::{Charges, Count},
     extended::Extended,
+    overdue::end_overdue,
     plan::{plan_for_sum, Step},
 };
 use crate::{
-    common::{discovery, outline::Outline},
+    common::{clock, discovery, outline::Outline},
     constants::{QUOTA_RECOUNT_S, QUOTA_SETTLE_MS},
 };
 
@@ -163,12 +164,18 @@ impl Reconciler for ResourceQuotaController {
         let charges = self.charges.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
         let Some(quota) = self.quotas.get(key).filter(|quota| !quota.is_terminating()) else { return Ok(Action::Done) };
         let others = self.count_others(&quota).await?;
-        let settled = match others.is_empty() {
-            true => Action::Done,
-            false => Action::Requeue(Duration::from_secs(QUOTA_RECOUNT_S)),
-        };
+        let mut pods = self.extended.pods.list_in(quota.namespace());
+        let due = end_overdue(&mut pods, clock::now(self.client.env()));
+        let recount = Duration::from_secs(QUOTA_RECOUNT_S);
+        let next = due.map(|due| due.min(recount)).or((!others.is_empty()).then_some(recount));
+        let settled = next.map_or(Action::Done, Action::Requeue);
         let mut count = Count::new(&quota.0, charges);
-        self.counted.iter().for_each(|(kind, store)| store.count(kind, quota.namespace(), &mut count));
+        for (kind, store) in &self.counted {
+            match kind.resource.as_str() {
+                "pods" => count.add(kind, &pods),
+                _ => store.count(kind, quota.namespace(), &mut count),
+            }
+        }
         others.iter().for_each(|(kind, objects)| count.add(kind, objects));
         let (mut sum, mut charges) = count.finish();
         amounts::add(&mut sum, self.extended.count(&quota));

@@ -110,7 +110,9 @@ async fn a_node_that_returns_in_time_keeps_its_pods() {
 
 #[tokio::test(start_paused = true)]
 async fn when_no_node_reports_nothing_is_evicted() {
-    let world = start(&["w1", "w2"]).await;
+    let world = start(&["w1", "w2", "uncounted"]).await;
+    let labels = serde_json::json!({"node.kubernetes.io/exclude-disruption": ""});
+    world.patch("nodes", "", "uncounted", serde_json::json!({"metadata": {"labels": labels}})).await;
     world.create("deployments", deployment("web", 4, "v1")).await.unwrap();
     world.until("pods", || async { !on(&world, "w1").await.is_empty() && !on(&world, "w2").await.is_empty() }).await;
     sleep(Duration::from_secs(15)).await;

@@ -71,3 +71,15 @@ async fn a_volume_that_is_deleted_before_its_claim_is_released() {
     world.delete("persistentvolumeclaims", "default", "data", DeleteOptions::default()).await;
     world.until("a released volume", || async { phase().await == "Released" }).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_gets_over_a_pod_that_was_deleted_without_a_node() {
+    let world = start(&[]).await;
+    let mut spec = json!({"podReplacementPolicy": "Failed", "template": template(&json!({}))});
+    spec["template"]["spec"]["restartPolicy"] = "Never".into();
+    world.create("jobs", json!({"metadata": {"name": "j", "namespace": "default"}, "spec": spec})).await.unwrap();
+    world.until("a pod", || async { world.names("pods", "default").await.len() == 1 }).await;
+    let name = world.names("pods", "default").await.remove(0);
+    world.delete("pods", "default", &name, DeleteOptions::default()).await;
+    world.until("its end", || async { world.get("pods", "default", &name).await.is_none() }).await;
+}
