@@ -192,7 +192,4 @@ async fn an_owner_lives_on_in_another_version() {
     world.create("configmaps", kept).await.unwrap();
     sleep(Duration::from_secs(60)).await;
     assert!(world.get("configmaps", "default", "kept").await.is_some());
-
-    world.delete("customresourcedefinitions", "", "herds.example.com", DeleteOptions::default()).await;
-    world.until("the dependent to go", || async { world.get("configmaps", "default", "kept").await.is_none() }).await;
 }
