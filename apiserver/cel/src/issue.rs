@@ -32,7 +32,7 @@ impl Issues {
     }
 
     /// Line from 1, column from 0, and the text of the line.
-    fn place(&self, offset: Option<u32>) -> Option<(usize, usize, &str)> {
+    fn locate(&self, offset: Option<u32>) -> Option<(usize, usize, &str)> {
         let mut left = offset? as usize;
         for (index, line) in self.source.split('\n').enumerate() {
             let length = line.chars().count();
@@ -53,7 +53,7 @@ impl fmt::Display for Issues {
             if index > 0 {
                 f.write_str("\n")?;
             }
-            let Some((number, column, line)) = self.place(issue.offset) else {
+            let Some((number, column, line)) = self.locate(issue.offset) else {
                 write!(f, "ERROR: <input>:-1:0: {}", issue.message)?;
                 continue;
             };

@@ -189,8 +189,8 @@ impl Schema {
         }
     }
 
-    /// The type of such values. Types of objects are named by their place.
-    pub fn ty(&self, place: &str) -> Type {
+    /// The type of such values. Types of objects are named by their path.
+    pub fn ty(&self, path: &str) -> Type {
         match &self.shape {
             Shape::Bool => Type::Bool,
             Shape::Int => Type::Int,
@@ -200,16 +200,16 @@ impl Schema {
             Shape::Duration => Type::Duration,
             Shape::Date | Shape::Time => Type::Time,
             Shape::Any => Type::Dyn,
-            Shape::Map(values) => Type::map(Type::Text, values.ty(&format!("{place}.@elem"))),
-            Shape::List { items, .. } => Type::list(items.ty(&format!("{place}.@idx"))),
+            Shape::Map(values) => Type::map(Type::Text, values.ty(&format!("{path}.@elem"))),
+            Shape::List { items, .. } => Type::list(items.ty(&format!("{path}.@idx"))),
             Shape::Object { fields } => {
                 let known = fields.iter().filter(|(_, field)| !field.hidden);
                 let typed = known.filter_map(|(name, field)| {
                     let name = escape(name)?;
-                    let ty = field.ty(&format!("{place}.{name}"));
+                    let ty = field.ty(&format!("{path}.{name}"));
                     Some((name, ty))
                 });
-                Type::Struct(Struct::new(place, typed.collect()))
+                Type::Struct(Struct::new(path, typed.collect()))
             }
         }
     }

@@ -136,19 +136,19 @@ fn condition(text: &str) -> Option<Step> {
 impl Step {
     fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         let items = || value.as_array().into_iter().flatten();
-        let place = |list: &[Value], index: i64| {
+        let absolute = |list: &[Value], index: i64| {
             let length = i64::try_from(list.len()).unwrap_or(i64::MAX);
             usize::try_from(if index < 0 { length + index } else { index }).ok()
         };
         match self {
             Step::Field(name) => value.get(name).into_iter().collect(),
             Step::Index(index) => {
-                let found = value.as_array().and_then(|list| list.get(place(list, *index)?));
+                let found = value.as_array().and_then(|list| list.get(absolute(list, *index)?));
                 found.into_iter().collect()
             }
             Step::Slice(from, to) => {
                 let Some(list) = value.as_array() else { return Vec::new() };
-                let bound = |index: &Option<i64>, none| index.map_or(none, |i| place(list, i).unwrap_or(0));
+                let bound = |index: &Option<i64>, none| index.map_or(none, |i| absolute(list, i).unwrap_or(0));
                 let (from, to) = (bound(from, 0), bound(to, list.len()).min(list.len()));
                 list.get(from..to).into_iter().flatten().collect()
             }

@@ -31,8 +31,8 @@ fn add_meta(schema: &mut Value, is_v2: bool) {
     if !schema["properties"].is_object() {
         schema["properties"] = json!({});
     }
-    let place = if is_v2 { "definitions" } else { "components/schemas" };
-    let reference = json!({ "$ref": format!("#/{place}/{METADATA}") });
+    let section = if is_v2 { "definitions" } else { "components/schemas" };
+    let reference = json!({ "$ref": format!("#/{section}/{METADATA}") });
     let mut metadata = if is_v2 { reference } else { json!({ "allOf": [reference] }) };
     metadata["description"] = "Standard object's metadata: its name, labels and the like.".into();
     schema["properties"]["metadata"] = metadata;

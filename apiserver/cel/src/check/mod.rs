@@ -258,7 +258,7 @@ impl Checker<'_> {
             return self.field(id, &operand, name, true);
         }
         let mut types: Vec<Type> = args.iter_mut().map(|arg| self.check(arg)).collect();
-        let places: Vec<Id> = args.iter().map(|arg| arg.id).collect();
+        let ids: Vec<Id> = args.iter().map(|arg| arg.id).collect();
         let qualified = target.as_ref().and_then(|target| target.qualified_name());
         let qualified = qualified.map(|prefix| format!("{prefix}.{function}"));
         if let Some(name) = qualified.filter(|name| self.overloads_of(name.trim_start_matches('.')).next().is_some()) {
@@ -274,9 +274,9 @@ impl Checker<'_> {
         *function = name.as_str().into();
         let member = target.is_some();
         if name == "_&&_" || name == "_||_" {
-            for (place, ty) in places.into_iter().zip(&types) {
+            for (arg_id, ty) in ids.into_iter().zip(&types) {
                 if !self.unifier.assignable(ty, &Type::Bool) {
-                    self.mismatch(place, &Type::Bool, ty);
+                    self.mismatch(arg_id, &Type::Bool, ty);
                 }
             }
             return Type::Bool;

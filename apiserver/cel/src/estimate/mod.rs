@@ -28,7 +28,7 @@ struct Found<'s> {
     cost: Range,
     size: Option<Range>,
     items: Option<Items>,
-    place: Option<Origin<'s>>,
+    origin: Option<Origin<'s>>,
     ty: Type,
     number: Option<i64>,
 }
@@ -65,7 +65,7 @@ impl<'s> Origin<'s> {
         }
     }
 
-    /// The place of the items of a list, or of the values of a map, at this place.
+    /// The origin of the items of a list, or of the values of a map, that comes from here.
     fn inner(self) -> Self {
         match self {
             Self::At(Schema { shape: Shape::List { items, .. }, .. }) => Self::At(items),
@@ -82,7 +82,7 @@ impl<'s> Found<'s> {
 
     /// The size of an item of this list.
     fn item_size(&self) -> Range {
-        self.place.and_then(|place| place.inner().size()).unwrap_or(Range::UNKNOWN)
+        self.origin.and_then(|origin| origin.inner().size()).unwrap_or(Range::UNKNOWN)
     }
 }
 
@@ -106,9 +106,9 @@ struct Estimate<'s> {
 }
 
 impl<'s> Estimate<'s> {
-    /// A place below another one. A value that comes from nowhere in the schema counts as if it was the root.
-    fn below(&self, place: Option<Origin<'s>>, step: impl FnOnce(Origin<'s>) -> Origin<'s>) -> Option<Origin<'s>> {
-        Some(place.map_or(Origin::At(self.schema), step))
+    /// An origin below another one. A value that comes from nowhere in the schema counts as if it was the root.
+    fn below(&self, origin: Option<Origin<'s>>, step: impl FnOnce(Origin<'s>) -> Origin<'s>) -> Option<Origin<'s>> {
+        Some(origin.map_or(Origin::At(self.schema), step))
     }
 
     fn of(&mut self, expr: &Expr) -> Found<'s> {
@@ -116,7 +116,7 @@ impl<'s> Estimate<'s> {
             cost: Range::fixed(0),
             size: None,
             items: None,
-            place: None,
+            origin: None,
             ty: self.checked.ty(expr).clone(),
             number: None,
         };
@@ -130,11 +130,11 @@ impl<'s> Estimate<'s> {
                 found.cost = Range::fixed(1);
                 match self.locals.iter().rev().find(|local| local.name == *name) {
                     Some(local) => {
-                        (found.place, found.items) = (local.found.place, local.found.items);
+                        (found.origin, found.items) = (local.found.origin, local.found.items);
                         found.cost = local.found.cost;
                         found.size = local.found.size;
                     }
-                    None => found.place = Some(Origin::At(self.schema)),
+                    None => found.origin = Some(Origin::At(self.schema)),
                 }
             }
             Kind::Select { operand, field, test } => {
@@ -143,7 +143,7 @@ impl<'s> Estimate<'s> {
                 if !test {
                     let costs = matches!(operand.ty, Type::Map(_) | Type::Struct(_));
                     found.cost = found.cost.add(Range::fixed(u64::from(costs)));
-                    found.place = self.below(operand.place, |place| match place {
+                    found.origin = self.below(operand.origin, |origin| match origin {
                         Origin::At(schema) => {
                             let known = unescape(field).and_then(|name| schema.field(&name));
                             known.map_or(Origin::Lost, Origin::At)
@@ -176,7 +176,7 @@ impl<'s> Estimate<'s> {
         // The size that the schema gives for a place is better than the size that follows from a loop over it.
         let from_loop = if matches!(expr.kind, Kind::Ident(_)) { found.size.take() } else { None };
         let scalar = is_scalar(&found.ty).then(|| Range::fixed(1));
-        found.size = found.size.or(known).or(found.place.and_then(Origin::size)).or(scalar).or(from_loop);
+        found.size = found.size.or(known).or(found.origin.and_then(Origin::size)).or(scalar).or(from_loop);
         found
     }
 
@@ -201,7 +201,7 @@ impl<'s> Estimate<'s> {
                 return;
             }
             ("_+_", [left, right]) => found.items = joined(left.items, right.items),
-            ("_[_]", [operand, _]) => found.place = self.below(operand.place, Origin::inner),
+            ("_[_]", [operand, _]) => found.origin = self.below(operand.origin, Origin::inner),
             _ => {}
         }
         let mut cost: Option<Range> = None;
@@ -244,12 +244,12 @@ impl<'s> Estimate<'s> {
         let is_list = range.items.map_or(matches!(range.ty, Type::List(_)), |items| items.is_list);
         let local = |name: &Arc<str>, is_key: bool| {
             let size = range.items.map(|items| if is_key { items.key } else { items.value });
-            let place = self.below(range.place, |place| match place {
-                place if !is_key => place.inner(),
+            let origin = self.below(range.origin, |origin| match origin {
+                origin if !is_key => origin.inner(),
                 Origin::At(Schema { shape: Shape::Map(_), key_max, .. }) => Origin::Key(*key_max),
                 _ => Origin::Lost,
             });
-            let found = Found { cost: Range::fixed(1), size, items: None, place, ty: Type::Dyn, number: None };
+            let found = Found { cost: Range::fixed(1), size, items: None, origin, ty: Type::Dyn, number: None };
             Local { name: name.clone(), found }
         };
         let locals = match &fold.var2 {

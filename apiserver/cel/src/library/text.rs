@@ -21,8 +21,8 @@ pub(super) fn find(name: &str) -> Option<Function> {
         },
         "charAt" => |args| match args {
             [Value::Text(text), Value::Int(at)] => {
-                let place = place(text, *at)?;
-                Ok(Value::from(text[place..].chars().take(1).collect::<String>()))
+                let offset = byte_offset(text, *at)?;
+                Ok(Value::from(text[offset..].chars().take(1).collect::<String>()))
             }
             _ => Err(Error::no_overload()),
         },
@@ -41,10 +41,10 @@ fn out_of_range(index: i64) -> Error {
 }
 
 /// The byte where a character begins; the end counts as one.
-fn place(text: &str, index: i64) -> Result<usize, Error> {
+fn byte_offset(text: &str, index: i64) -> Result<usize, Error> {
     let wanted = usize::try_from(index).map_err(|_| out_of_range(index))?;
-    let mut places = text.char_indices().map(|(at, _)| at).chain([text.len()]);
-    places.nth(wanted).ok_or_else(|| out_of_range(index))
+    let mut offsets = text.char_indices().map(|(at, _)| at).chain([text.len()]);
+    offsets.nth(wanted).ok_or_else(|| out_of_range(index))
 }
 
 fn substring<'a>(args: &[Value<'a>]) -> Outcome<'a> {
@@ -56,8 +56,8 @@ fn substring<'a>(args: &[Value<'a>]) -> Outcome<'a> {
     if let Some(end) = end.filter(|end| start > *end) {
         return Err(Error::new(format!("invalid substring range. start: {start}, end: {end}")));
     }
-    let from = place(text, start)?;
-    let to = end.map_or(Ok(text.len()), |end| place(text, end))?;
+    let from = byte_offset(text, start)?;
+    let to = end.map_or(Ok(text.len()), |end| byte_offset(text, end))?;
     Ok(Value::from(text[from..to].to_owned()))
 }
 
@@ -75,7 +75,7 @@ fn index_of<'a>(args: &[Value<'a>]) -> Outcome<'a> {
     if from < 0 {
         return Err(out_of_range(from));
     }
-    let Ok(start) = place(text, from) else {
+    let Ok(start) = byte_offset(text, from) else {
         return Ok(Value::Int(if part.is_empty() { count(text) } else { -1 }));
     };
     let found = text[start..].find(&**part);
@@ -100,7 +100,7 @@ fn last_index_of<'a>(args: &[Value<'a>]) -> Outcome<'a> {
         return Ok(Value::Int(if part.is_empty() { from.min(length) } else { -1 }));
     }
     // The part may begin at the last place, and so end behind it.
-    let start = from.map_or(Ok(text.len()), |from| place(text, from))?;
+    let start = from.map_or(Ok(text.len()), |from| byte_offset(text, from))?;
     let mut end = (start + part.len()).min(text.len());
     while !text.is_char_boundary(end) {
         end += 1;

@@ -44,7 +44,7 @@ pub(super) fn check(root: &RuleTree, schema: Option<&Schema>, new: &Json, old: O
     let mut state = State { budget: OBJECT_COST_MAX, found: Found::default() };
     let origin = Origin { own: old.map(|old| Pair { new, old, schema }), parent: None };
     // Stopped or not, all causes are there.
-    let _ = state.place(root, schema, &Path::root(), new, old, origin);
+    let _ = state.walk(root, schema, &Path::root(), new, old, origin);
     state.found
 }
 
@@ -69,9 +69,9 @@ impl<'a> Origin<'a> {
 }
 
 impl State {
-    fn place<'a>(
+    fn walk<'a>(
         &mut self,
-        place: &'a RuleTree,
+        tree: &'a RuleTree,
         schema: Option<&'a Schema>,
         at: &Path,
         new: &'a Json,
@@ -82,18 +82,18 @@ impl State {
             return Ok(());
         }
         let old = old.filter(|old| !old.is_null());
-        if !place.rules.is_empty() {
-            self.rules(place, schema, at, new, old, origin)?;
+        if !tree.rules.is_empty() {
+            self.rules(tree, schema, at, new, old, origin)?;
         }
-        for part in &place.all_of {
-            self.place(part, schema, at, new, old, Origin { own: None, parent: origin.parent })?;
+        for part in &tree.all_of {
+            self.walk(part, schema, at, new, old, Origin { own: None, parent: origin.parent })?;
         }
-        if let (Some(items), Json::Array(list)) = (&place.items, new) {
+        if let (Some(items), Json::Array(list)) = (&tree.items, new) {
             let item_schema = schema.and_then(Schema::items);
             for (index, item) in list.iter().enumerate() {
                 let old = old.and_then(|old| counterpart(schema, item, old));
                 let pair = old.map(|old| Pair { new: item, old, schema: item_schema });
-                self.place(items, item_schema, &at.index(index), item, old, origin.part(pair))?;
+                self.walk(items, item_schema, &at.index(index), item, old, origin.part(pair))?;
             }
         }
         for (name, value) in new.as_object().into_iter().flatten() {
@@ -104,11 +104,11 @@ impl State {
             // failed rule.
             let is_type = origin.parent.is_none() && (name == "apiVersion" || name == "kind");
             let origin = if is_type { Origin::default() } else { origin.part(pair) };
-            if let Some(place) = &place.values {
-                self.place(place, schema, &at.key(name), value, old, origin)?;
+            if let Some(values) = &tree.values {
+                self.walk(values, schema, &at.key(name), value, old, origin)?;
             }
-            if let Some(place) = place.fields.get(name) {
-                self.place(place, schema, &at.child(name), value, old, origin)?;
+            if let Some(field) = tree.fields.get(name) {
+                self.walk(field, schema, &at.child(name), value, old, origin)?;
             }
         }
         Ok(())
@@ -121,15 +121,15 @@ impl State {
 
     fn rules<'a>(
         &mut self,
-        place: &'a RuleTree,
+        tree: &'a RuleTree,
         schema: Option<&'a Schema>,
         at: &Path,
         new: &'a Json,
         old: Option<&'a Json>,
         origin: Origin,
     ) -> Result<(), Stop> {
-        let shown = place.type_name.as_str();
-        for rule in &place.rules {
+        let shown = tree.type_name.as_str();
+        for rule in &tree.rules {
             let program = match &rule.program {
                 Ok(program) => program,
                 Err(error) => {
@@ -155,7 +155,7 @@ impl State {
             }
             match result {
                 Ok(Value::Bool(true)) => {}
-                Ok(_) => self.failed(rule, place, at, new, &inputs, origin)?,
+                Ok(_) => self.failed(rule, tree, at, new, &inputs, origin)?,
                 Err(error) => {
                     let name = &rule.name;
                     let why = match &error {
@@ -181,7 +181,7 @@ impl State {
     fn failed(
         &mut self,
         rule: &Rule,
-        place: &RuleTree,
+        tree: &RuleTree,
         at: &Path,
         new: &Json,
         inputs: &Inputs,
@@ -192,8 +192,8 @@ impl State {
         let message = self.message(rule, inputs);
         let stops = message.is_err();
         match message {
-            Ok(detail) => add(&mut causes, rule, place, &at, new, &detail),
-            Err(why) => causes.invalid(&at, place.type_name.as_str(), &why),
+            Ok(detail) => add(&mut causes, rule, tree, &at, new, &detail),
+            Err(why) => causes.invalid(&at, tree.type_name.as_str(), &why),
         }
         if !rule.is_transition && origin.is_unchanged() {
             self.found.warnings.extend(causes.into_vec().iter().map(shown));
@@ -225,9 +225,9 @@ impl State {
     }
 }
 
-fn add(causes: &mut Causes, rule: &Rule, place: &RuleTree, at: &Path, new: &Json, detail: &str) {
+fn add(causes: &mut Causes, rule: &Rule, tree: &RuleTree, at: &Path, new: &Json, detail: &str) {
     // Whole objects and lists are not repeated.
-    let is_plain = !["object", "array"].contains(&place.type_name.as_str());
+    let is_plain = !["object", "array"].contains(&tree.type_name.as_str());
     match rule.reason.as_deref() {
         Some("FieldValueForbidden") => causes.forbidden(at, detail),
         Some("FieldValueRequired") => causes.required(at, detail),

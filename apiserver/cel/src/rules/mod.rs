@@ -62,8 +62,8 @@ impl Rules {
     /// Compiles the rules of an `openAPIV3Schema`. A rule with an error refuses each object, so nothing is hidden here.
     pub fn compile(schema: &Json) -> Self {
         let root = Schema::read(schema, true);
-        let place = RuleTree::read(schema, schema, root.as_ref());
-        Self { schema: root, root: place }
+        let tree = RuleTree::read(schema, schema, root.as_ref());
+        Self { schema: root, root: tree }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -89,13 +89,13 @@ impl RuleTree {
     /// `validations` has the rules, `node` the schema that they are about: for what stands below `allOf`, the two differ.
     fn read(validations: &Json, node: &Json, schema: Option<&Schema>) -> Option<Self> {
         let rules = validations["x-kubernetes-validations"].as_array().into_iter().flatten();
-        let mut place = Self {
+        let mut tree = Self {
             type_name: node["type"].as_str().unwrap_or_default().to_owned(),
             rules: rules.filter_map(|rule| Rule::read(rule, node, schema)).collect(),
             ..Self::default()
         };
         let all_of = validations["allOf"].as_array().into_iter().flatten();
-        place.all_of = all_of.filter_map(|part| Self::read(part, node, schema)).collect();
+        tree.all_of = all_of.filter_map(|part| Self::read(part, node, schema)).collect();
         let below = |name: &str, schema: Option<&Schema>| {
             let (validations, node) = (&validations[name], &node[name]);
             (validations.is_object() && node.is_object())
@@ -103,16 +103,16 @@ impl RuleTree {
                 .flatten()
                 .map(Box::new)
         };
-        place.items = below("items", schema.and_then(Schema::items));
-        place.values = below("additionalProperties", schema.and_then(|schema| schema.field("")));
+        tree.items = below("items", schema.and_then(Schema::items));
+        tree.values = below("additionalProperties", schema.and_then(|schema| schema.field("")));
         for (name, validations) in validations["properties"].as_object().into_iter().flatten() {
             let node = &node["properties"][name];
             if let Some(field) = schema.and_then(|schema| schema.field(name)).filter(|_| node.is_object()) {
-                place.fields.extend(Self::read(validations, node, Some(field)).map(|place| (name.clone(), place)));
+                tree.fields.extend(Self::read(validations, node, Some(field)).map(|subtree| (name.clone(), subtree)));
             }
         }
-        let is_empty = place.rules.is_empty() && place.all_of.is_empty() && place.fields.is_empty();
-        (!is_empty || place.items.is_some() || place.values.is_some()).then_some(place)
+        let is_empty = tree.rules.is_empty() && tree.all_of.is_empty() && tree.fields.is_empty();
+        (!is_empty || tree.items.is_some() || tree.values.is_some()).then_some(tree)
     }
 }
 

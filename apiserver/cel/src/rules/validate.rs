@@ -22,7 +22,7 @@ pub(super) fn validate(schema: &Json, at: &Path, causes: &mut Causes) {
         return;
     }
     let mut types = Types { causes, costs: Vec::new() };
-    types.place(schema, Schema::read(schema, true).as_ref(), at, Some(1), None);
+    types.walk(schema, Schema::read(schema, true).as_ref(), at, Some(1), None);
     types.total(at);
 }
 
@@ -64,29 +64,29 @@ fn texts(schema: &Json, at: &Path, causes: &mut Causes) {
         if let Some(reason) = rule["reason"].as_str().filter(|reason| !REASONS.contains(reason)) {
             causes.not_supported(&at.child("reason"), reason, &REASONS);
         }
-        let (field, place) = (text("fieldPath"), at.child("fieldPath"));
+        let (field, at_field) = (text("fieldPath"), at.child("fieldPath"));
         if is_blank("fieldPath") {
-            causes.invalid(&place, field, "must be non-empty if specified");
+            causes.invalid(&at_field, field, "must be non-empty if specified");
         }
         if field.contains(['\n', '\r']) {
-            causes.invalid(&place, field, "must not contain line breaks");
+            causes.invalid(&at_field, field, "must not contain line breaks");
         }
         if !field.is_empty() && path::read(field, schema).is_err() {
-            causes.invalid(&place, field, "must be a valid path");
+            causes.invalid(&at_field, field, "must be a valid path");
         }
     }
 }
 
 struct Types<'c> {
     causes: &'c mut Causes,
-    /// Of all expressions, with their places.
+    /// Of all expressions, with their paths.
     costs: Vec<(u64, Path)>,
 }
 
 impl Types<'_> {
     /// `count`: how many values there may be of this place, if the schema has a bound. `loose`: the list above, of which nobody
     /// knows what its items were before an update.
-    fn place(&mut self, node: &Json, schema: Option<&Schema>, at: &Path, count: Option<u64>, loose: Option<&Path>) {
+    fn walk(&mut self, node: &Json, schema: Option<&Schema>, at: &Path, count: Option<u64>, loose: Option<&Path>) {
         for (rule, at) in rules(node, at) {
             self.rule(rule, schema, &at, count, loose);
         }
@@ -96,15 +96,15 @@ impl Types<'_> {
             let keeps_items = node["x-kubernetes-list-type"] == "map";
             let loose = if keeps_items { loose } else { loose.or(Some(at)) };
             let schema = schema.and_then(Schema::items);
-            self.place(&node["items"], schema, &at.child("items"), below(bound("maxItems")), loose);
+            self.walk(&node["items"], schema, &at.child("items"), below(bound("maxItems")), loose);
         }
         if node["additionalProperties"].is_object() {
             let (schema, at) = (schema.and_then(|schema| schema.field("")), at.child("additionalProperties"));
-            self.place(&node["additionalProperties"], schema, &at, below(bound("maxProperties")), loose);
+            self.walk(&node["additionalProperties"], schema, &at, below(bound("maxProperties")), loose);
         }
         for (name, field) in node["properties"].as_object().into_iter().flatten() {
             let schema = schema.and_then(|schema| schema.field(name));
-            self.place(field, schema, &at.child("properties").key(name), count, loose);
+            self.walk(field, schema, &at.child("properties").key(name), count, loose);
         }
     }
 
@@ -148,9 +148,9 @@ impl Types<'_> {
         }
         self.costs.sort_by_key(|(cost, _)| std::cmp::Reverse(*cost));
         let blamed = self.costs.iter().filter(|(cost, _)| *cost >= SCHEMA_ESTIMATE_MAX / 100);
-        for (_, place) in blamed.take(BLAMED_MAX) {
+        for (_, rule_at) in blamed.take(BLAMED_MAX) {
             let why = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema";
-            self.causes.forbidden(place, why);
+            self.causes.forbidden(rule_at, why);
         }
         let name = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema";
         self.causes.forbidden(at, &too_expensive(name, total, SCHEMA_ESTIMATE_MAX));

@@ -123,11 +123,11 @@ pub(super) fn member_call(
             Ok(make.fold(target, vars, init, condition, step))
         }
         ("bind", 3) if make.parser.binds && matches!(&target.kind, Kind::Ident(name) if **name == *"cel") => {
-            let (place, mut args) = (make.parser.offset(&args[0]), args);
+            let (name_offset, mut args) = (make.parser.offset(&args[0]), args);
             let (result, value) = (args.remove(2), args.remove(1));
             match args.remove(0).kind {
                 Kind::Ident(name) => Ok(make.bind(name, value, result)),
-                _ => Err((Some(place), "cel.bind() variable names must be simple identifiers".into())),
+                _ => Err((Some(name_offset), "cel.bind() variable names must be simple identifiers".into())),
             }
         }
         ("optMap" | "optFlatMap", 2) => optional(&mut make, function, target, args),
@@ -151,16 +151,16 @@ fn variables(make: &Maker, mut args: Vec<Expr>, function: &str, not_a_name: &str
     let rest = args.split_off(if two { 2 } else { 1 });
     let mut names: Vec<Arc<str>> = Vec::new();
     for arg in &args {
-        let place = Some(make.parser.offset(arg));
+        let name_offset = Some(make.parser.offset(arg));
         match &arg.kind {
             Kind::Ident(name) if **name == *"__result__" => {
-                return Err((place, "iteration variable overwrites accumulator variable".into()));
+                return Err((name_offset, "iteration variable overwrites accumulator variable".into()));
             }
             Kind::Ident(name) if names.contains(name) => {
-                return Err((place, format!("duplicate variable name: {name}")));
+                return Err((name_offset, format!("duplicate variable name: {name}")));
             }
             Kind::Ident(name) => names.push(name.clone()),
-            _ => return Err((place, not_a_name.into())),
+            _ => return Err((name_offset, not_a_name.into())),
         }
     }
     let second = if two { names.pop() } else { None };

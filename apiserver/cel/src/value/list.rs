@@ -94,10 +94,10 @@ impl<'a> List<'a> {
             list.extend(other.iter());
             return (Self::Own(items), moved);
         }
-        let mut places: BTreeMap<String, usize> =
+        let mut indexes: BTreeMap<String, usize> =
             list.iter().enumerate().map(|(at, item)| (Self::identity(style, item), at)).collect();
         for item in other.iter() {
-            match places.entry(Self::identity(style, &item)) {
+            match indexes.entry(Self::identity(style, &item)) {
                 Entry::Occupied(at) => list[*at.get()] = item,
                 Entry::Vacant(free) => {
                     free.insert(list.len());

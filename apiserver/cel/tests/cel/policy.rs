@@ -107,9 +107,9 @@ fn faults_are_told_with_their_place() {
     });
     let mut causes = Causes::new();
     validate(&spec, &mut causes);
-    let places: Vec<&str> = causes.list().iter().map(|cause| cause.field.as_str()).collect();
+    let fields: Vec<&str> = causes.list().iter().map(|cause| cause.field.as_str()).collect();
     assert_eq!(
-        places,
+        fields,
         ["spec.variables[0].expression", "spec.validations[0].expression", "spec.validations[1].messageExpression"]
     );
     let object = Type::Struct(Struct::new("Pod", [("name".to_owned(), Type::Text)].into()));

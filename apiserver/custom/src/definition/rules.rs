@@ -72,11 +72,11 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     causes.extend(found);
 }
 
-fn check_part(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
+fn check_part(schema: &Value, position: Position, at: &Path, causes: &mut Causes) {
     if !schema.is_object() {
         return;
     }
-    check_words(schema, place, at, causes);
+    check_words(schema, position, at, causes);
     check_lists(schema, at, causes);
     // Rules are compiled for sound schemas alone. A missing one is told of in any case.
     for (index, rule) in items(schema, "x-kubernetes-validations").enumerate() {
@@ -84,11 +84,11 @@ fn check_part(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
             causes.required(&at.child("x-kubernetes-validations").index(index).child("rule"), "rule is not specified");
         }
     }
-    check_below(schema, place, at, causes);
+    check_below(schema, position, at, causes);
 }
 
-/// Refuses keywords that are not supported, or not allowed at this place.
-fn check_words(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
+/// Refuses keywords that are not supported, or not allowed at this position.
+fn check_words(schema: &Value, position: Position, at: &Path, causes: &mut Causes) {
     let kind = text(schema, "type");
     if kind == "null" {
         causes.forbidden(&at.child("type"), "type cannot be set to null, use nullable as an alternative");
@@ -96,7 +96,7 @@ fn check_words(schema: &Value, place: Position, at: &Path, causes: &mut Causes) 
     if !kind.is_empty() && !TYPES.contains(&kind) {
         causes.not_supported(&at.child("type"), kind, &TYPES);
     }
-    if let Some(why) = place.no_defaults.filter(|_| !schema["default"].is_null()) {
+    if let Some(why) = position.no_defaults.filter(|_| !schema["default"].is_null()) {
         causes.forbidden(&at.child("default"), &format!("must not be set {why}"));
     }
     let is_empty = |value: &Value| match value {
@@ -113,7 +113,7 @@ fn check_words(schema: &Value, place: Position, at: &Path, causes: &mut Causes) 
     if schema["items"].as_array().is_some_and(|items| !items.is_empty()) {
         causes.forbidden(&at.child("items"), "items must be a schema object and not an array");
     }
-    if place.in_meta && schema["x-kubernetes-embedded-resource"] == true {
+    if position.in_meta && schema["x-kubernetes-embedded-resource"] == true {
         let at = at.child("x-kubernetes-embedded-resource");
         causes.forbidden(&at, "must not be used inside of resource meta");
     }
@@ -216,9 +216,9 @@ fn check_keys(schema: &Value, keys: &[&str], at: &Path, causes: &mut Causes) {
     }
 }
 
-fn check_below(schema: &Value, place: Position, at: &Path, causes: &mut Causes) {
-    let below = Position { is_root: false, ..place };
-    let entries = match place.in_meta {
+fn check_below(schema: &Value, position: Position, at: &Path, causes: &mut Causes) {
+    let below = Position { is_root: false, ..position };
+    let entries = match position.in_meta {
         true => Position { no_defaults: Some("inside additionalProperties applying to object metadata"), ..below },
         false => below,
     };
@@ -226,9 +226,9 @@ fn check_below(schema: &Value, place: Position, at: &Path, causes: &mut Causes) 
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         let why = format!("in top-level {name}");
         let mut below = below;
-        if META.contains(&name.as_str()) && (place.is_root || schema["x-kubernetes-embedded-resource"] == true) {
+        if META.contains(&name.as_str()) && (position.is_root || schema["x-kubernetes-embedded-resource"] == true) {
             below.in_meta = true;
-            if place.is_root {
+            if position.is_root {
                 below.no_defaults = Some(&why);
             }
         }

@@ -65,12 +65,12 @@ fn invariants(schema: &Value, level: Level, at: &Path, causes: &mut Causes) {
             causes.invalid(&at_kind, kind, detail);
         }
     } else if kind.is_empty() && !any && !keeps {
-        let place = match level {
+        let at_level = match level {
             Level::Root => "at the root",
             Level::Item => "for specified array items",
             Level::Field => "for specified object fields",
         };
-        causes.required(&at_kind, &format!("must not be empty {place}"));
+        causes.required(&at_kind, &format!("must not be empty {at_level}"));
     }
     if embedded && !additional.0.is_null() {
         causes.forbidden(&additional.1, "must not be used if x-kubernetes-embedded-resource is set");
@@ -191,8 +191,8 @@ fn complete_nested(checks: &Value, schema: &Value, at: &Path, from: &Path, cause
         parts.push((&checks["items"], &schema["items"], at.child("items"), from.child("items")));
     }
     for (name, field) in checks["properties"].as_object().into_iter().flatten() {
-        let place = |path: &Path| path.child("properties").key(name);
-        parts.push((field, &schema["properties"][name], place(at), place(from)));
+        let property = |path: &Path| path.child("properties").key(name);
+        parts.push((field, &schema["properties"][name], property(at), property(from)));
     }
     for (checks, schema, at, from) in parts {
         if schema.is_object() {

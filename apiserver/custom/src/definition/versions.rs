@@ -92,7 +92,7 @@ fn check_scale(scale: &Value, at: &Path, causes: &mut Causes) {
     if !scale.is_object() {
         return;
     }
-    for (name, below, place, required) in [
+    for (name, below, expected, required) in [
         ("specReplicasPath", &[".spec."][..], "under .spec", true),
         ("statusReplicasPath", &[".status."], "under .status", true),
         ("labelSelectorPath", &[".spec.", ".status."], "under either .spec or .status", false),
@@ -105,7 +105,7 @@ fn check_scale(scale: &Value, at: &Path, causes: &mut Causes) {
         } else if !path.starts_with('.') {
             causes.invalid(&at, path, "must be a simple json path starting with .");
         } else if !below.iter().any(|below| path.starts_with(below)) {
-            causes.invalid(&at, path, &format!("should be a json path {place}"));
+            causes.invalid(&at, path, &format!("should be a json path {expected}"));
         }
     }
 }

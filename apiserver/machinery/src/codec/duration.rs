@@ -35,13 +35,13 @@ pub fn parse(text: &str) -> Option<i64> {
         }
         let whole = if whole.is_empty() { 0 } else { whole.parse::<i64>().ok()? };
         total = total.checked_add(whole.checked_mul(scale)?)?;
-        let mut place = scale;
+        let mut digit_scale = scale;
         for digit in fraction.bytes() {
             if !digit.is_ascii_digit() {
                 return None;
             }
-            place /= 10;
-            total = total.checked_add(i64::from(digit - b'0') * place)?;
+            digit_scale /= 10;
+            total = total.checked_add(i64::from(digit - b'0') * digit_scale)?;
         }
         rest = tail;
     }

@@ -349,23 +349,28 @@ fn response(json: &Value) -> ResponseValue {
 }
 
 fn parameter(json: &Value) -> ParametersItem {
-    let (name, place, required) = (text(json, "name"), text(json, "in"), flag(json, "required"));
+    let (name, location, required) = (text(json, "name"), text(json, "in"), flag(json, "required"));
     let (kind, description) = (text(json, "type"), text(json, "description"));
-    let parameter = match place.as_str() {
+    let parameter = match location.as_str() {
         "body" => Parameter {
-            body_parameter: Some(BodyParameter { name, r#in: place, required, schema: json.get("schema").map(schema) }),
+            body_parameter: Some(BodyParameter {
+                name,
+                r#in: location,
+                required,
+                schema: json.get("schema").map(schema),
+            }),
             non_body_parameter: None,
         },
         "path" => Parameter {
             body_parameter: None,
             non_body_parameter: Some(NonBodyParameter {
                 query: None,
-                path: Some(PathParameter { required, r#in: place, description, name, r#type: kind }),
+                path: Some(PathParameter { required, r#in: location, description, name, r#type: kind }),
             }),
         },
         _ => {
             let unique_items = flag(json, "uniqueItems");
-            let query = QueryParameter { required, r#in: place, description, name, r#type: kind, unique_items };
+            let query = QueryParameter { required, r#in: location, description, name, r#type: kind, unique_items };
             Parameter {
                 body_parameter: None,
                 non_body_parameter: Some(NonBodyParameter { query: Some(query), path: None }),

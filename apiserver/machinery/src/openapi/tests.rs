@@ -58,10 +58,10 @@ fn every_reference_has_a_definition() {
         (v3_document(&resources[..1]), "/components/schemas"),
         (v3_document(&resources[1..]), "/components/schemas"),
     ];
-    for (document, place) in documents {
+    for (document, section) in documents {
         let mut found = BTreeSet::new();
         references(&document, &mut found);
-        let defined = document.pointer(place).unwrap().as_object().unwrap();
+        let defined = document.pointer(section).unwrap().as_object().unwrap();
         for name in &found {
             assert!(defined.contains_key(name), "{name}");
         }

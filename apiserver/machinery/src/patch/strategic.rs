@@ -126,7 +126,7 @@ impl Merger {
                     Some(order) => element_order(order)?,
                     None => items,
                 };
-                reorder(list, &before, &places(order, field), field);
+                reorder(list, &before, &indexes(order, field), field);
                 Ok(())
             }
             _ => {
@@ -148,8 +148,8 @@ impl Merger {
     ) -> Result<(), String> {
         let field = self.field(schema, name).filter(|field| field.patch_merge);
         if let (Some(Value::Array(list)), Some(field)) = (original.get_mut(name), field) {
-            let before = places(list, field);
-            reorder(list, &before, &places(element_order(order)?, field), field);
+            let before = indexes(list, field);
+            reorder(list, &before, &indexes(element_order(order)?, field), field);
         }
         Ok(())
     }
@@ -167,7 +167,7 @@ impl Merger {
             if items.iter().any(|item| item.is_object() || item.is_array()) {
                 return Err("invalid patch format of primitive list".to_owned());
             }
-            let before = places(list, field);
+            let before = indexes(list, field);
             let mut new = BTreeSet::new();
             let is_new = |item: &&Value| !before.contains_key(&identity(item, field)) && new.insert(item.to_string());
             list.extend(items.iter().filter(is_new).cloned());
@@ -191,7 +191,7 @@ impl Merger {
         }
         list.retain(|other| !gone.contains(&identity(other, field)));
         let schema = self.facts.struct_of(&field.shape).map_or(Schema::Unknown, Schema::Struct);
-        let before = places(list, field);
+        let before = indexes(list, field);
         let mut there = before.clone();
         for (key, item) in kept {
             match there.get(&key).and_then(|at| list.get_mut(*at)) {
@@ -253,7 +253,7 @@ fn identity(item: &Value, field: &FieldFacts) -> String {
 }
 
 /// Where each item stands; of equal ones the first.
-fn places(list: &[Value], field: &FieldFacts) -> BTreeMap<String, usize> {
+fn indexes(list: &[Value], field: &FieldFacts) -> BTreeMap<String, usize> {
     list.iter().enumerate().rev().map(|(at, item)| (identity(item, field), at)).collect()
 }
 

@@ -54,10 +54,10 @@ pub static API_SERVICES: Kind = Kind {
     check,
     ..Kind::new(&INFO, COLUMNS, |object, now| {
         let service = at(object, "spec.service");
-        let place = format!("{}/{}", text(service, "namespace"), text(service, "name"));
+        let service_key = format!("{}/{}", text(service, "namespace"), text(service, "name"));
         vec![
             columns::cell(object, "metadata.name"),
-            if service.is_null() { "Local".into() } else { place.into() },
+            if service.is_null() { "Local".into() } else { service_key.into() },
             available(object).into(),
             columns::age(object, now),
         ]

@@ -71,8 +71,8 @@ fn wrong_anchors(bundle: &str) -> Vec<String> {
     if anchors.is_empty() {
         return vec!["at least one trust anchor must be provided".into()];
     }
-    let twice = anchors.values().filter(|places| places.len() > 1);
-    twice.map(|places| format!("duplicate trust anchor (indices {places:?})")).collect()
+    let twice = anchors.values().filter(|indexes| indexes.len() > 1);
+    twice.map(|indexes| format!("duplicate trust anchor (indices {indexes:?})")).collect()
 }
 
 #[cfg(test)]

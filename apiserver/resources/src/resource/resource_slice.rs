@@ -192,12 +192,12 @@ mod tests {
         assert_eq!(with(|spec| spec["nodeName"] = "".into()), 2);
         assert_eq!(with(|spec| spec["allNodes"] = true.into()), 1);
         assert_eq!(with(|spec| spec["pool"]["resourceSliceCount"] = 0.into()), 1);
-        let own = |place: Value| {
+        let own = |node_name: Value| {
             with(|spec| {
                 spec["nodeName"] = Value::Null;
                 spec["perDeviceNodeSelection"] = true.into();
                 spec["devices"] = json!([{"name": "a"}]);
-                spec["devices"][0]["nodeName"] = place;
+                spec["devices"][0]["nodeName"] = node_name;
             })
         };
         assert_eq!((own(json!("n")), own(Value::Null)), (0, 1));

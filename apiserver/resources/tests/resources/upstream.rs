@@ -123,11 +123,11 @@ fn lean(value: &Value) -> Option<Value> {
 /// One difference: what is wrong in general, which is the same for many cases, and how it shows in this one.
 type Difference = (String, String);
 
-/// A place without the numbers and keys on the way: `spec.containers[].ports`.
-fn general(place: &str) -> String {
+/// A path without the numbers and keys on the way: `spec.containers[].ports`.
+fn general(path: &str) -> String {
     let mut out = String::new();
     let mut depth = 0_u32;
-    for c in place.chars() {
+    for c in path.chars() {
         depth = depth.saturating_sub(u32::from(c == ']'));
         if depth == 0 {
             out.push(c);

@@ -43,8 +43,8 @@ pub fn node_selector(selector: &Value, path: &str, causes: &mut Causes) {
         node_term(term, &format!("{path}[{index}]"), causes);
         // A preference may name values that no label can have, a requirement may not.
         for (number, expression) in items(term, "matchExpressions").iter().enumerate() {
-            for (place, value) in items(expression, "values").iter().enumerate() {
-                let path = format!("{path}[{index}].matchExpressions[{number}].values[{place}]");
+            for (value_index, value) in items(expression, "values").iter().enumerate() {
+                let path = format!("{path}[{index}].matchExpressions[{number}].values[{value_index}]");
                 check::label_value(causes, &path, value.as_str().unwrap_or(""));
             }
         }
