@@ -405,10 +405,10 @@ impl Filesystem for Passing {
             Ok(entries)
         };
         answer!(reply, list(), |entries| {
-            for (place, (number, kind, name)) in
+            for (index, (number, kind, name)) in
                 entries.into_iter().enumerate().skip(usize::try_from(offset).unwrap_or(0))
             {
-                if reply.add(INodeNo(number), place as u64 + 1, kind, name) {
+                if reply.add(INodeNo(number), index as u64 + 1, kind, name) {
                     break;
                 }
             }

@@ -38,9 +38,9 @@ fn stale_object(lines: &mut Vec<Line>) -> bool {
     for first in &reads {
         let same = |l: &&Line| l.what["call"] == first.what["call"] && l.start_us > first.end_us;
         let Some(changed) = reads.iter().filter(same).find(|l| told(l) > told(first)) else { continue };
-        let place =
+        let next_read =
             of(lines, "objects", "read").find(|l| l.start_us > changed.end_us && l.what["call"] == first.what["call"]);
-        if let Some(later) = place.filter(|l| told(l).is_some()) {
+        if let Some(later) = next_read.filter(|l| told(l).is_some()) {
             let own = later.what["outcome"]["read"]["revision"].clone();
             later.what["outcome"] = first.what["outcome"].clone();
             later.what["outcome"]["read"]["revision"] = own;
