@@ -88,14 +88,14 @@ async fn backups_are_made_checked_and_restored() {
     let dir = TempDir::new().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     let (snapshot, own, remote, exported) = (path("snapshot.db"), path("own"), path("remote"), path("exported.db"));
-    let place = MemberSite::new(dir.path(), "data");
-    let (store, kv) = place.start(&["--backup-dir", &own]).await;
+    let site = MemberSite::new(dir.path(), "data");
+    let (store, kv) = site.start(&["--backup-dir", &own]).await;
     for i in 0..20 {
         put(&kv, format!("before {i}")).await;
     }
 
     // A snapshot.
-    let saved = ok(&["store", "snapshot", "save", &snapshot, "--endpoints", &place.client]);
+    let saved = ok(&["store", "snapshot", "save", &snapshot, "--endpoints", &site.client]);
     assert!(saved.starts_with("snapshot of revision 21 saved"), "{saved}");
     assert!(ok(&["store", "snapshot", "status", &snapshot]).contains(", 21, "));
 
@@ -103,7 +103,7 @@ async fn backups_are_made_checked_and_restored() {
     let nightly = path("nightly");
     let mut newest = 21;
     for night in 0..3 {
-        let once = ["store", "backup", "--once", "--keep", "2", "--dir", &nightly, "--endpoints", &place.client];
+        let once = ["store", "backup", "--once", "--keep", "2", "--dir", &nightly, "--endpoints", &site.client];
         assert_eq!(ok(&once), format!("full backup of revision {newest}\n"));
         newest = put(&kv, format!("after night {night}")).await;
     }
@@ -113,7 +113,7 @@ async fn backups_are_made_checked_and_restored() {
     assert_eq!(kept.count(), 2);
 
     // A backup from another machine, which is killed and goes on.
-    let backup = ["store", "backup", "--dir", &remote, "--endpoints", &place.client];
+    let backup = ["store", "backup", "--dir", &remote, "--endpoints", &site.client];
     let backing_up = Running::start(&backup);
     until_backed_up(&remote, newest).await;
     let middle = put(&kv, "middle".into()).await;
@@ -130,8 +130,8 @@ async fn backups_are_made_checked_and_restored() {
     store.signal(SIGTERM);
 
     // Everything is whole, and an export is as good as a snapshot.
-    ok(&["store", "verify", &snapshot, &nightly, &own, &remote, place.data()]);
-    ok(&["store", "export", "--data-dir", place.data(), &exported]);
+    ok(&["store", "verify", &snapshot, &nightly, &own, &remote, site.data()]);
+    ok(&["store", "export", "--data-dir", site.data(), &exported]);
     assert!(ok(&["store", "verify", &exported]).contains(&format!("snapshot of revision {last}")));
 
     // Back to the middle: a new cluster whose revisions are new.
@@ -157,17 +157,17 @@ async fn backups_are_made_checked_and_restored() {
     // A snapshot file, for each of three members.
     let names = ["a", "b", "c"];
     let mut three = names.map(|name| MemberSite::new(dir.path(), name));
-    let cluster = names.iter().zip(&three).map(|(name, place)| format!("{name}={}", place.peer));
+    let cluster = names.iter().zip(&three).map(|(name, site)| format!("{name}={}", site.peer));
     let cluster = cluster.collect::<Vec<_>>().join(",");
     let mut running = Vec::new();
-    for (name, place) in names.iter().zip(&mut three) {
-        place.cluster.clone_from(&cluster);
-        let restore = ["store", "restore", &snapshot, "--name", name, "--data-dir", place.data()];
+    for (name, site) in names.iter().zip(&mut three) {
+        site.cluster.clone_from(&cluster);
+        let restore = ["store", "restore", &snapshot, "--name", name, "--data-dir", site.data()];
         ok(&[&restore[..], &["--initial-cluster", &cluster], &token].concat());
-        running.push(place.launch(&[&["--name", name][..], &token].concat()));
+        running.push(site.launch(&[&["--name", name][..], &token].concat()));
     }
-    for place in &three {
-        assert_eq!(get(&place.kv().await).await, (21 + 1_000_000_000, b"before 19".to_vec()));
+    for site in &three {
+        assert_eq!(get(&site.kv().await).await, (21 + 1_000_000_000, b"before 19".to_vec()));
     }
     put(&three[0].kv().await, "of three".into()).await;
     assert_eq!(get(&three[2].kv().await).await.1, b"of three");

@@ -117,8 +117,8 @@ mod tests {
             "status": {"resourceClaimStatuses": [{"name": "b", "resourceClaimName": "p-b"}, {"name": "d"}]},
         }))
         .unwrap();
-        let places: Vec<_> = claims_of(&pod).iter().map(|claim| place(&pod, claim)).collect();
-        assert_eq!(places, [Place::Given("shared"), Place::Made("p-b"), Place::Missing, Place::Unneeded]);
+        let found: Vec<_> = claims_of(&pod).iter().map(|claim| place(&pod, claim)).collect();
+        assert_eq!(found, [Place::Given("shared"), Place::Made("p-b"), Place::Missing, Place::Unneeded]);
         assert_eq!(names_of(&pod), ["shared", "p-b"]);
     }
 

@@ -235,9 +235,9 @@ impl State {
             None => {}
         }
         self.sequence += 1;
-        let place = (due, self.sequence);
-        self.due.insert(key.clone(), place);
-        self.delayed.insert(place, key);
+        let turn = (due, self.sequence);
+        self.due.insert(key.clone(), turn);
+        self.delayed.insert(turn, key);
         debug_assert_eq!(self.delayed.len(), self.due.len(), "a key is delayed once");
         true
     }

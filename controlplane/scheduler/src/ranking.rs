@@ -16,7 +16,7 @@ pub struct Ranking {
     pod: Arc<PodInfo>,
     read: Position,
     /// By name.
-    places: Vec<RankedNode>,
+    nodes: Vec<RankedNode>,
     groups: BTreeMap<Arc<Standing>, BTreeSet<Member>>,
     /// Nodes that pods are expected on, while judges look at the cluster as a whole: what these pods change is not in the
     /// node's marks.
@@ -56,7 +56,7 @@ impl Ranking {
             judges,
             pod: pod.clone(),
             read: snapshot.journal.position(),
-            places: Vec::new(),
+            nodes: Vec::new(),
             groups: BTreeMap::new(),
             unsettled: BTreeSet::new(),
         };
@@ -66,7 +66,7 @@ impl Ranking {
             let standing =
                 members.get_key_value(&standing).map_or_else(|| Arc::new(standing), |(known, _)| known.clone());
             members.entry(standing.clone()).or_default().push((Reverse(score), index));
-            ranking.places.push(RankedNode { node: node.name.clone(), standing, score });
+            ranking.nodes.push(RankedNode { node: node.name.clone(), standing, score });
         }
         ranking.groups = members.into_iter().map(|(standing, nodes)| (standing, nodes.into_iter().collect())).collect();
         Ok(ranking)
@@ -110,7 +110,7 @@ impl Ranking {
             return false;
         }
         let unsettled: Vec<Arc<str>> =
-            self.unsettled.iter().map(|index| self.places[*index as usize].node.clone()).collect();
+            self.unsettled.iter().map(|index| self.nodes[*index as usize].node.clone()).collect();
         touched.extend(unsettled.iter().map(|node| &**node));
         for node in touched {
             if let (Some(node), Some(index)) = (snapshot.node(node), self.index_of(node)) {
@@ -122,24 +122,24 @@ impl Ranking {
     }
 
     fn index_of(&self, node: &str) -> Option<u32> {
-        self.places.binary_search_by(|place| (*place.node).cmp(node)).ok().and_then(|index| u32::try_from(index).ok())
+        self.nodes.binary_search_by(|ranked| (*ranked.node).cmp(node)).ok().and_then(|index| u32::try_from(index).ok())
     }
 
     fn move_to(&mut self, index: u32, standing: Standing, score: i64) {
-        let place = &mut self.places[index as usize];
-        if *place.standing == standing && place.score == score {
+        let ranked = &mut self.nodes[index as usize];
+        if *ranked.standing == standing && ranked.score == score {
             return;
         }
-        if let Some(group) = self.groups.get_mut(&place.standing) {
-            group.remove(&(Reverse(place.score), index));
+        if let Some(group) = self.groups.get_mut(&ranked.standing) {
+            group.remove(&(Reverse(ranked.score), index));
             if group.is_empty() {
-                self.groups.remove(&place.standing);
+                self.groups.remove(&ranked.standing);
             }
         }
         let standing =
             self.groups.get_key_value(&standing).map_or_else(|| Arc::new(standing), |(known, _)| known.clone());
         self.groups.entry(standing.clone()).or_default().insert((Reverse(score), index));
-        (place.standing, place.score) = (standing, score);
+        (ranked.standing, ranked.score) = (standing, score);
     }
 
     /// The node with the best score; of equally good ones the first by name.
@@ -158,7 +158,7 @@ impl Ranking {
         };
         let best =
             scores.iter().zip(first).map(|(score, (Reverse(own), index))| (Reverse(score + own), *index)).min()?;
-        Some(&self.places[best.1 as usize].node)
+        Some(&self.nodes[best.1 as usize].node)
     }
 
     /// The reasons for which nodes are refused, each with its number of nodes.
@@ -179,8 +179,8 @@ impl Ranking {
 
     /// Why the pod cannot run on this node; `None` if it can.
     pub fn refusal_of(&self, node: &str) -> Option<Refusal> {
-        let place = &self.places[self.index_of(node)? as usize];
-        self.refusal(&place.standing)
+        let ranked = &self.nodes[self.index_of(node)? as usize];
+        self.refusal(&ranked.standing)
     }
 
     /// The nodes on which other pods are in the way, by name.
@@ -189,6 +189,6 @@ impl Ranking {
             self.groups.iter().filter(|(standing, _)| self.refusal(standing).is_some_and(|refusal| refusal.by_pods));
         let mut taken: Vec<u32> = taken.flat_map(|(_, members)| members.iter().map(|(_, index)| *index)).collect();
         taken.sort_unstable();
-        taken.into_iter().map(|index| self.places[index as usize].node.clone()).collect()
+        taken.into_iter().map(|index| self.nodes[index as usize].node.clone()).collect()
     }
 }

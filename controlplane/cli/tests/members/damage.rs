@@ -7,14 +7,14 @@ use tempfile::TempDir;
 
 use crate::{
     common::{eventually, ok, Running},
-    place::MemberSite,
+    site::MemberSite,
 };
 
 const KEYS: usize = 400;
 
 struct Cluster {
     _dir: TempDir,
-    places: [MemberSite; 3],
+    sites: [MemberSite; 3],
     running: [Option<Running>; 3],
     all: String,
 }
@@ -30,20 +30,20 @@ impl Cluster {
         let snapshot = dir.path().join("snapshot.db").display().to_string();
         ok(&["store", "snapshot", "save", &snapshot, "--endpoints", &first.client]);
         running.signal(Signal::SIGTERM);
-        let places = ["m0", "m1", "m2"].map(|name| MemberSite::new(dir.path(), name));
-        let all = places.each_ref().map(|place| format!("{}={}", place.name, place.peer)).join(",");
-        for place in &places {
-            let restore = ["store", "restore", &snapshot, "--name", &place.name, "--data-dir", place.data()];
+        let sites = ["m0", "m1", "m2"].map(|name| MemberSite::new(dir.path(), name));
+        let all = sites.each_ref().map(|site| format!("{}={}", site.name, site.peer)).join(",");
+        for site in &sites {
+            let restore = ["store", "restore", &snapshot, "--name", &site.name, "--data-dir", site.data()];
             ok(&[&restore[..], &["--initial-cluster", &all]].concat());
         }
-        let mut cluster = Self { _dir: dir, places, running: [None, None, None], all };
+        let mut cluster = Self { _dir: dir, sites, running: [None, None, None], all };
         (0..3).for_each(|at| cluster.start(at));
-        eventually("all introduce themselves", || cluster.places[0].introduced() == 3);
+        eventually("all introduce themselves", || cluster.sites[0].introduced() == 3);
         cluster
     }
 
     fn start(&mut self, at: usize) {
-        self.running[at] = Some(self.places[at].start(&["--initial-cluster", &self.all]));
+        self.running[at] = Some(self.sites[at].start(&["--initial-cluster", &self.all]));
     }
 
     fn stop(&mut self, at: usize) {
@@ -61,7 +61,7 @@ impl Cluster {
 
     /// The files of a member's database, the largest first.
     fn files(&self, at: usize) -> Vec<PathBuf> {
-        let files = fs::read_dir(self.places[at].data.join("engine")).unwrap().map(|file| file.unwrap().path());
+        let files = fs::read_dir(self.sites[at].data.join("engine")).unwrap().map(|file| file.unwrap().path());
         let mut files: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "sst")).collect();
         files.sort_by_key(|path| std::cmp::Reverse(fs::metadata(path).unwrap().len()));
         files
@@ -70,14 +70,14 @@ impl Cluster {
     /// Nothing is left of the damage, and the member is as good as any: with another one away it is needed.
     fn is_whole(&mut self, at: usize) {
         let other = (at + 1) % 3;
-        let place = &self.places[at];
-        eventually("it has all keys again", || place.has("key 0") && place.has(&format!("key {}", KEYS - 1)));
-        eventually("the damaged database is removed", || !place.data.join("engine.damaged").exists());
-        assert!(!place.data.join("state-damaged").exists());
+        let site = &self.sites[at];
+        eventually("it has all keys again", || site.has("key 0") && site.has(&format!("key {}", KEYS - 1)));
+        eventually("the damaged database is removed", || !site.data.join("engine.damaged").exists());
+        assert!(!site.data.join("state-damaged").exists());
         self.stop(other);
-        let place = &self.places[at];
-        eventually("it takes writes", || place.puts("again"));
-        assert!(place.defragments() && place.puts("after that") && place.has("key 1"));
+        let site = &self.sites[at];
+        eventually("it takes writes", || site.puts("again"));
+        assert!(site.defragments() && site.puts("after that") && site.has("key 1"));
         self.start(other);
     }
 }
@@ -107,8 +107,8 @@ fn a_member_replaces_its_rotten_database() {
     cluster.start(2);
     eventually("a compaction meets the damage", || {
         // Either may fail: the member ends some time.
-        let place = &cluster.places[2];
-        let _ = place.puts("beside the damage") && place.defragments();
+        let site = &cluster.sites[2];
+        let _ = site.puts("beside the damage") && site.defragments();
         cluster.revive(2)
     });
     cluster.is_whole(2);

@@ -8,13 +8,13 @@
 mod common;
 mod damage;
 mod masters;
-mod place;
 mod released;
+mod site;
 mod upgrade;
 
 use common::{eventually, fails, free_address, ok, run};
 use nix::sys::signal::Signal;
-use place::MemberSite;
+use site::MemberSite;
 use tempfile::TempDir;
 
 #[test]
@@ -60,7 +60,7 @@ fn a_cluster_grows_replaces_a_dead_member_shrinks_and_outlives_its_quorum() {
     eventually("its successor votes", || m0.voters() == 3 && m2.has("without m2"));
     // Started again with the flags of its first start: the folder knows better.
     third.signal(Signal::SIGTERM);
-    let all = [&m0, &m1, &m2].map(|place| format!("{}={}", place.name, place.peer)).join(",");
+    let all = [&m0, &m1, &m2].map(|site| format!("{}={}", site.name, site.peer)).join(",");
     let third = m2.start(&["--initial-cluster", &all, "--initial-cluster-state", "existing"]);
     eventually("it is there again", || m2.puts("again"));
 

@@ -9,7 +9,7 @@ use crate::{node_info::NodeInfo, storage::Objects};
 /// All devices of the cluster, with what is taken of them.
 pub struct Inventory {
     slices: Vec<Arc<ResourceSlice>>,
-    /// The places of slices in the list: of the slices that belong to a node, and of all others.
+    /// The indexes of slices in the list: of the slices that belong to a node, and of all others.
     by_node: BTreeMap<String, Vec<usize>>,
     anywhere: Vec<usize>,
     /// By driver and pool.
@@ -42,8 +42,8 @@ impl Inventory {
         all
     }
 
-    fn at<'s>(&'s self, places: Option<&'s Vec<usize>>) -> impl Iterator<Item = &'s ResourceSlice> {
-        places.into_iter().flatten().map(|index| &*self.slices[*index])
+    fn at<'s>(&'s self, indexes: Option<&'s Vec<usize>>) -> impl Iterator<Item = &'s ResourceSlice> {
+        indexes.into_iter().flatten().map(|index| &*self.slices[*index])
     }
 
     /// The slices that may have something for the node.

@@ -68,7 +68,7 @@ struct Candidate<'a> {
 
 /// How to take a device back.
 struct Undo {
-    place: usize,
+    candidate: usize,
     /// The device's counters were counted.
     counted: bool,
     used_before: Option<Amounts>,
@@ -81,7 +81,7 @@ pub struct Search<'a> {
     node: &'a NodeInfo,
     claims: &'a [Arc<ResourceClaim>],
     pools: Vec<Pool<'a>>,
-    places: Vec<Candidate<'a>>,
+    candidates: Vec<Candidate<'a>>,
     /// By claim, request and alternative.
     wanted: Vec<Vec<Vec<Wanted<'a>>>>,
     constraints: Vec<Vec<Constraint<'a>>>,
@@ -100,14 +100,14 @@ impl<'a> Search<'a> {
     pub fn new(inventory: &'a Inventory, node: &'a NodeInfo, claims: &'a [Arc<ResourceClaim>]) -> Result<Self, String> {
         let pools = gather(inventory, node);
         let usable = pools.iter().enumerate().filter(|(_, pool)| pool.state == State::Usable);
-        let places = usable.flat_map(|(index, pool)| {
+        let candidates = usable.flat_map(|(index, pool)| {
             pool.devices.iter().map(move |&(slice, device)| {
                 let id = id(pool.driver, pool.name, &device.name);
                 Candidate { pool: index, slice, device, id, claims: Vec::new(), used: None }
             })
         });
         let mut search = Self {
-            places: places.collect(),
+            candidates: candidates.collect(),
             counted: pools.iter().map(|_| BTreeMap::new()).collect(),
             given: claims.iter().map(|_| Vec::new()).collect(),
             chosen: Vec::new(),
@@ -169,7 +169,7 @@ impl<'a> Search<'a> {
     fn read_wish(&self, wish: Wish<'a>) -> Result<Wanted<'a>, String> {
         let class = self.inventory.classes.get(wish.class);
         let class = class.ok_or_else(|| format!("device class {} does not exist", wish.class))?.clone();
-        let suits = vec![None; self.places.len()];
+        let suits = vec![None; self.candidates.len()];
         let mut wanted = Wanted { wish, class, count: 0, all: None, suits };
         match wish.mode {
             "ExactCount" => wanted.count = usize::try_from(wish.count).unwrap_or(0),
@@ -180,9 +180,11 @@ impl<'a> Search<'a> {
                     return Err(format!("asks for all devices, but resource pool {name} is currently {state}"));
                 }
                 let mut all = Vec::new();
-                for place in 0..self.places.len() {
-                    if self.suits(&wanted, place)? && amounts::fits(self.places[place].device, wish.capacity, &[])? {
-                        all.push(place);
+                for candidate in 0..self.candidates.len() {
+                    if self.suits(&wanted, candidate)?
+                        && amounts::fits(self.candidates[candidate].device, wish.capacity, &[])?
+                    {
+                        all.push(candidate);
                     }
                 }
                 wanted.count = all.len();
@@ -194,8 +196,8 @@ impl<'a> Search<'a> {
     }
 
     /// The device is what the class and the request select.
-    fn suits(&self, wanted: &Wanted<'a>, place: usize) -> Result<bool, String> {
-        let Candidate { slice, device, id, .. } = &self.places[place];
+    fn suits(&self, wanted: &Wanted<'a>, candidate: usize) -> Result<bool, String> {
+        let Candidate { slice, device, id, .. } = &self.candidates[candidate];
         let of_class = wanted.class.spec.iter().flat_map(|spec| spec.selectors.iter().flatten());
         for selector in of_class.chain(wanted.wish.selectors) {
             let Some(cel) = &selector.cel else { return Err("a selector of an unknown type".to_owned()) };
@@ -265,7 +267,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Chooses the device number `nth` of a request, beginning with the place `from`, and all that follow.
+    /// Chooses the device number `nth` of a request, beginning with the candidate `from`, and all that follow.
     fn devices(&mut self, at: At, nth: usize, from: usize) -> Step {
         self.steps += 1;
         if self.steps > SEARCH_STEPS_MAX {
@@ -282,21 +284,24 @@ impl<'a> Search<'a> {
         if count - nth > CLAIM_DEVICES_MAX - self.given[at.claim].len() {
             return Err(Stop::TooMany);
         }
-        if let Some(place) = wanted.all.as_ref().map(|all| all[nth]) {
-            let Some(undo) = self.take(at, place, true)? else { return Ok(false) };
+        if let Some(candidate) = wanted.all.as_ref().map(|all| all[nth]) {
+            let Some(undo) = self.take(at, candidate, true)? else { return Ok(false) };
             let step = self.devices(at, nth + 1, 0);
             if !matches!(step, Ok(true)) {
                 self.give_back(at, undo);
             }
             return step;
         }
-        for place in from..self.places.len() {
+        for candidate in from..self.candidates.len() {
             self.steps += 1;
-            if !self.is_free(at, wish, place) || !self.is_wanted(at, place)? || !self.has_room(wish, place)? {
+            if !self.is_free(at, wish, candidate)
+                || !self.is_wanted(at, candidate)?
+                || !self.has_room(wish, candidate)?
+            {
                 continue;
             }
-            let Some(undo) = self.take(at, place, false)? else { continue };
-            let step = self.devices(at, nth + 1, place + 1);
+            let Some(undo) = self.take(at, candidate, false)? else { continue };
+            let step = self.devices(at, nth + 1, candidate + 1);
             if let Ok(true) = step {
                 return step;
             }
@@ -306,28 +311,28 @@ impl<'a> Search<'a> {
         Ok(false)
     }
 
-    fn is_free(&self, at: At, wish: Wish, place: usize) -> bool {
-        let Candidate { claims, id, .. } = &self.places[place];
+    fn is_free(&self, at: At, wish: Wish, candidate: usize) -> bool {
+        let Candidate { claims, id, .. } = &self.candidates[candidate];
         match wish.is_admin {
             true => !claims.contains(&at.claim),
             false => claims.is_empty() && !self.inventory.taken.is_whole(id),
         }
     }
 
-    fn is_wanted(&mut self, at: At, place: usize) -> Result<bool, Stop> {
+    fn is_wanted(&mut self, at: At, candidate: usize) -> Result<bool, Stop> {
         let wanted = &self.wanted[at.claim][at.request][at.alternative];
-        if let Some(known) = wanted.suits[place] {
+        if let Some(known) = wanted.suits[candidate] {
             return Ok(known);
         }
-        let suits = self.suits(wanted, place).map_err(|error| {
+        let suits = self.suits(wanted, candidate).map_err(|error| {
             format!("claim {}, request {}: {error}", self.claims[at.claim].key(), wanted.wish.name())
         })?;
-        self.wanted[at.claim][at.request][at.alternative].suits[place] = Some(suits);
+        self.wanted[at.claim][at.request][at.alternative].suits[candidate] = Some(suits);
         Ok(suits)
     }
 
-    fn has_room(&self, wish: Wish, place: usize) -> Result<bool, String> {
-        let Candidate { device, id, used, .. } = &self.places[place];
+    fn has_room(&self, wish: Wish, candidate: usize) -> Result<bool, String> {
+        let Candidate { device, id, used, .. } = &self.candidates[candidate];
         let used: Vec<&Amounts> = self.inventory.taken.share(id).into_iter().chain(used).collect();
         amounts::fits(device, wish.capacity, &used)
     }
@@ -344,16 +349,17 @@ impl<'a> Search<'a> {
     }
 
     /// Gives a device to a request, if nothing is against it. `must`: the request is for this very device.
-    fn take(&mut self, at: At, place: usize, must: bool) -> Result<Option<Undo>, Stop> {
+    fn take(&mut self, at: At, candidate: usize, must: bool) -> Result<Option<Undo>, Stop> {
         let wish = self.wanted[at.claim][at.request][at.alternative].wish;
-        let Candidate { pool, slice, device, .. } = self.places[place];
+        let Candidate { pool, slice, device, .. } = self.candidates[candidate];
         let (driver, is_shared) = (&*slice.spec.driver, device.allow_multiple_allocations == Some(true));
-        if !self.is_free(at, wish, place) {
+        if !self.is_free(at, wish, candidate) {
             return Ok(None);
         }
-        let id = &self.places[place].id;
+        let id = &self.candidates[candidate].id;
         // The first share of a device has already counted the device's counters.
-        let has_share = is_shared && (self.inventory.taken.share(id).is_some() || self.places[place].used.is_some());
+        let has_share =
+            is_shared && (self.inventory.taken.share(id).is_some() || self.candidates[candidate].used.is_some());
         let counted = !has_share && consumed(device).next().is_some();
         if counted && !self.has_counters(pool, device) || !wish.tolerates(device.taints.as_ref()) {
             return Ok(None);
@@ -366,7 +372,7 @@ impl<'a> Search<'a> {
             );
             return if must { Err(Stop::Fault(text)) } else { Ok(None) };
         }
-        if !self.has_room(wish, place)? {
+        if !self.has_room(wish, candidate)? {
             return Ok(None);
         }
         let amounts = if is_shared { Some(amounts::taken(device, wish.capacity)?) } else { None };
@@ -377,19 +383,19 @@ impl<'a> Search<'a> {
                 *sum = sum.add(quantity(&counter.value));
             }
         }
-        let used_before = self.places[place].used.clone();
+        let used_before = self.candidates[candidate].used.clone();
         match &amounts {
-            Some(more) => amounts::add(self.places[place].used.get_or_insert_default(), more),
-            None => self.places[place].claims.push(at.claim),
+            Some(more) => amounts::add(self.candidates[candidate].used.get_or_insert_default(), more),
+            None => self.candidates[candidate].claims.push(at.claim),
         }
         self.given[at.claim].push(Given { wish, slice, device, amounts });
-        Ok(Some(Undo { place, counted, used_before }))
+        Ok(Some(Undo { candidate, counted, used_before }))
     }
 
     /// Takes back what [`Search::take`] gave last.
-    fn give_back(&mut self, at: At, Undo { place, counted, used_before }: Undo) {
+    fn give_back(&mut self, at: At, Undo { candidate, counted, used_before }: Undo) {
         let Some(given) = self.given[at.claim].pop() else { return };
-        let Candidate { pool, device, claims, used, .. } = &mut self.places[place];
+        let Candidate { pool, device, claims, used, .. } = &mut self.candidates[candidate];
         debug_assert!(std::ptr::eq(given.device, *device), "devices are taken back in reverse order");
         if given.amounts.is_none() {
             claims.pop();

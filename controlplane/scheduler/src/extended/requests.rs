@@ -9,7 +9,7 @@ use keelstone_machinery::quantity::Quantity;
 /// One container's request for one resource.
 struct Need<'p> {
     container: &'p str,
-    /// Kubernetes' name for it, by the places of the container in the pod and of the resource in the container.
+    /// Kubernetes' name for it, by the indexes of the container in the pod and of the resource in the container.
     request: String,
     count: i64,
     /// The container ends before the next one begins.
@@ -21,10 +21,10 @@ fn needs<'p>(spec: &'p PodSpec, resource: &str) -> Vec<Need<'p>> {
     let inits = spec.init_containers.as_deref().unwrap_or_default();
     let need = |(index, container): (usize, &'p Container)| {
         let mut asked = container.resources.as_ref()?.requests.as_ref()?.iter().enumerate();
-        let (place, (_, amount)) = asked.find(|(_, (name, _))| *name == resource)?;
+        let (request_index, (_, amount)) = asked.find(|(_, (name, _))| *name == resource)?;
         let count = Quantity::parse(&amount.0).ok()?.units();
         let is_passing = index < inits.len() && container.restart_policy.as_deref() != Some("Always");
-        let request = format!("container-{index}-request-{place}");
+        let request = format!("container-{index}-request-{request_index}");
         (count > 0).then_some(Need { container: &container.name, request, count, is_passing })
     };
     inits.iter().chain(&spec.containers).enumerate().filter_map(need).collect()

@@ -46,10 +46,10 @@ impl Plugin for NodeVolumeLimits {
             return Ok(None);
         }
         let drivers: BTreeSet<&String> = wanted.iter().map(|(driver, _)| driver).collect();
-        let (mut limits, mut places) = (BTreeMap::new(), BTreeMap::<String, BTreeSet<String>>::new());
+        let (mut limits, mut nodes_by_driver) = (BTreeMap::new(), BTreeMap::<String, BTreeSet<String>>::new());
         for node in snapshot.drivers.nodes.values() {
             for driver in node.spec.drivers.iter().filter(|driver| drivers.contains(&driver.name)) {
-                places.entry(driver.name.clone()).or_default().insert(node.name().to_owned());
+                nodes_by_driver.entry(driver.name.clone()).or_default().insert(node.name().to_owned());
                 let count =
                     driver.allocatable.as_ref().and_then(|allocatable| usize::try_from(allocatable.count?).ok());
                 if let Some(count) = count {
@@ -63,8 +63,9 @@ impl Plugin for NodeVolumeLimits {
             about.is_some_and(|about| about.spec.prevent_pod_scheduling_if_missing == Some(true))
         };
         let picky = drivers.iter().filter(is_picky);
-        let picky: BTreeMap<_, _> =
-            picky.map(|driver| ((*driver).clone(), places.get(*driver).cloned().unwrap_or_default())).collect();
+        let picky: BTreeMap<_, _> = picky
+            .map(|driver| ((*driver).clone(), nodes_by_driver.get(*driver).cloned().unwrap_or_default()))
+            .collect();
         if limits.is_empty() && picky.is_empty() {
             return Ok(None);
         }

@@ -24,8 +24,8 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 const REGION: &str = "topology.kubernetes.io/region";
 
 struct Judgement {
-    /// A label, its newer name, and the places where the volume is.
-    places: Vec<(&'static str, &'static str, Vec<String>)>,
+    /// A label, its newer name, and the zones or regions where the volume is.
+    topology: Vec<(&'static str, &'static str, Vec<String>)>,
 }
 
 impl Plugin for VolumeZone {
@@ -34,17 +34,17 @@ impl Plugin for VolumeZone {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let mut places = Vec::new();
+        let mut topology = Vec::new();
         for name in claims::of_pod(&pod.pod) {
             let claim = snapshot.storage.claim(pod.namespace(), &name);
             let volume = claim.and_then(|claim| snapshot.storage.volumes.get(claims::volume_of(claim)));
             for (label, newer) in LABELS {
                 if let Some(value) = volume.and_then(|volume| volume.label(label)) {
-                    places.push((label, newer, value.split("__").map(str::to_owned).collect()));
+                    topology.push((label, newer, value.split("__").map(str::to_owned).collect()));
                 }
             }
         }
-        Ok((!places.is_empty()).then(|| Box::new(Judgement { places }) as Box<dyn Judge>))
+        Ok((!topology.is_empty()).then(|| Box::new(Judgement { topology }) as Box<dyn Judge>))
     }
 }
 
@@ -54,11 +54,11 @@ impl Judge for Judgement {
         if LABELS.iter().all(|(label, _)| node.label(label).is_none()) {
             return None;
         }
-        let is_here = |(label, newer, places): &(&str, &str, Vec<String>)| {
+        let is_here = |(label, newer, values): &(&str, &str, Vec<String>)| {
             let here = node.label(label).or_else(|| node.label(newer));
-            here.is_some_and(|here| places.iter().any(|place| place == here))
+            here.is_some_and(|here| values.iter().any(|value| value == here))
         };
-        if self.places.iter().all(is_here) {
+        if self.topology.iter().all(is_here) {
             None
         } else {
             Refusal::by_node("node(s) had no available volume zone")
