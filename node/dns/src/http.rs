@@ -14,9 +14,9 @@ use crate::{constants::CONNECTIONS_MAX, serve::Server};
 
 /// Serves the connections of a listener. Never ends.
 pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&semaphore).acquire_owned().await else { return };
         let Ok((io, _)) = listener.accept().await else {
             sleep(Duration::from_millis(10)).await;
             continue;
@@ -28,7 +28,7 @@ pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
             if let Err(error) = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(io), service).await {
                 tracing::debug!(%error, "a connection ended");
             }
-            drop(place);
+            drop(permit);
         });
     }
 }

@@ -171,8 +171,8 @@ impl Indexed for Slice {
         index.note(object);
         let mut old = None;
         index.change(object.namespace(), &object.service, |entry| {
-            let place = entry.slices.iter().position(|slice| slice.name() == object.name());
-            old = place.map(|place| entry.slices.swap_remove(place));
+            let position = entry.slices.iter().position(|slice| slice.name() == object.name());
+            old = position.map(|position| entry.slices.swap_remove(position));
         });
         let Some(old) = old else { return };
         for endpoint in &old.endpoints {

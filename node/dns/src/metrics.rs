@@ -108,7 +108,7 @@ fn duration_bound_s(bucket: usize) -> f64 {
     0.000_25 * (1_u64 << bucket) as f64
 }
 
-fn place<T: PartialEq>(table: &[(&str, T)], wanted: &T) -> usize {
+fn index_of<T: PartialEq>(table: &[(&str, T)], wanted: &T) -> usize {
     table.iter().position(|(_, entry)| entry == wanted).unwrap_or(table.len() - 1)
 }
 
@@ -116,8 +116,8 @@ impl Metrics {
     pub fn record(&self, seen: &Exchange) {
         let (protocol, zone) = (seen.protocol as usize, usize::from(seen.in_zone));
         let family = usize::from(seen.peer.is_ipv6());
-        self.requests[zone][protocol][family][place(&TYPES, &seen.rtype)].fetch_add(1, Relaxed);
-        self.responses[zone][place(&RCODES, &seen.rcode)].fetch_add(1, Relaxed);
+        self.requests[zone][protocol][family][index_of(&TYPES, &seen.rtype)].fetch_add(1, Relaxed);
+        self.responses[zone][index_of(&RCODES, &seen.rcode)].fetch_add(1, Relaxed);
         let micros = u64::try_from(seen.took.as_micros()).unwrap_or(u64::MAX);
         // 250 µs, 500 µs, ...: the first bound that is not below.
         let bucket = micros.div_ceil(250).max(1).next_power_of_two().trailing_zeros() as usize;

@@ -25,9 +25,9 @@ use crate::{
 
 /// Accepts connections for ever.
 pub async fn accept(state: Arc<State>, listener: Box<dyn Listener>, is_tls: bool, graceful: &GracefulShutdown) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = semaphore.clone().acquire_owned().await else { return };
         let (io, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -40,7 +40,7 @@ pub async fn accept(state: Arc<State>, listener: Box<dyn Listener>, is_tls: bool
         let address = HeaderValue::from_str(address).unwrap_or_else(|_| HeaderValue::from_static("unknown"));
         let (shared, watcher) = (state.clone(), graceful.watcher());
         state.env.spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let client = Client { address, is_tls };
             if let Err(error) = serve(shared, io, client, watcher).await {
                 tracing::debug!(%peer, %error, "a connection ended");

@@ -71,8 +71,8 @@ fn host(request: &Request<Incoming>) -> Option<HeaderValue> {
 fn to_https(name: &str, path: &PathAndQuery) -> Response<Body> {
     let mut response = Response::new(body::of(Bytes::new()));
     *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
-    if let Ok(place) = HeaderValue::from_str(&format!("https://{name}{path}")) {
-        response.headers_mut().insert(header::LOCATION, place);
+    if let Ok(location) = HeaderValue::from_str(&format!("https://{name}{path}")) {
+        response.headers_mut().insert(header::LOCATION, location);
     }
     response
 }

@@ -68,9 +68,9 @@ fn resource(group: &str, plural: &str) -> GroupVersionResource {
 }
 
 /// Keeps what is said true, for ever.
-pub async fn keep(client: &Client, place: &ProxyAddress) {
+pub async fn keep(client: &Client, proxy: &ProxyAddress) {
     loop {
-        let pause = match publish(client, place).await {
+        let pause = match publish(client, proxy).await {
             Ok(()) => PUBLISH_EVERY,
             Err(error) => {
                 tracing::info!(%error, "the API is not told yet where this proxy is");
@@ -81,7 +81,7 @@ pub async fn keep(client: &Client, place: &ProxyAddress) {
     }
 }
 
-async fn publish(client: &Client, place: &ProxyAddress) -> ClientResult<()> {
+async fn publish(client: &Client, proxy: &ProxyAddress) -> ClientResult<()> {
     let classes = client.dynamic(&resource("networking.k8s.io", "ingressclasses"));
     if classes.get_opt(CLASS).await?.is_none() {
         let others = classes.list_all(&ListOptions::default()).await?.items;
@@ -92,7 +92,7 @@ async fn publish(client: &Client, place: &ProxyAddress) -> ClientResult<()> {
     if services.get_opt(SERVICE).await?.is_none() {
         there(services.create(&service().into()).await)?;
     }
-    set_ready(client, place, true).await
+    set_ready(client, proxy, true).await
 }
 
 /// Others may have been faster.
@@ -107,17 +107,17 @@ fn there(created: ClientResult<DynamicObject>) -> ClientResult<()> {
 ///
 /// # Errors
 /// The API's.
-pub async fn set_ready(client: &Client, place: &ProxyAddress, is_ready: bool) -> ClientResult<()> {
-    let node = client.dynamic(&resource("", "nodes")).get(&place.node).await?;
-    let wanted = place.slice(node.0["metadata"]["uid"].as_str().unwrap_or_default(), is_ready);
+pub async fn set_ready(client: &Client, proxy: &ProxyAddress, is_ready: bool) -> ClientResult<()> {
+    let node = client.dynamic(&resource("", "nodes")).get(&proxy.node).await?;
+    let wanted = proxy.slice(node.0["metadata"]["uid"].as_str().unwrap_or_default(), is_ready);
     let slices = client.dynamic(&resource("discovery.k8s.io", "endpointslices")).within(NAMESPACE);
-    let Some(known) = slices.get_opt(&place.slice_name()).await? else {
+    let Some(known) = slices.get_opt(&proxy.slice_name()).await? else {
         return there(slices.create(&wanted.into()).await);
     };
     let differs = ["endpoints", "ports"].iter().any(|field| known.0[*field] != wanted[*field])
         || known.0["metadata"]["ownerReferences"][0]["uid"] != wanted["metadata"]["ownerReferences"][0]["uid"];
     if differs {
-        slices.patch(&place.slice_name(), &Patch::Merge(wanted), &PatchOptions::default()).await?;
+        slices.patch(&proxy.slice_name(), &Patch::Merge(wanted), &PatchOptions::default()).await?;
     }
     Ok(())
 }
@@ -126,9 +126,9 @@ pub async fn set_ready(client: &Client, place: &ProxyAddress, is_ready: bool) ->
 ///
 /// # Errors
 /// The API's.
-pub async fn withdraw(client: &Client, place: &ProxyAddress) -> ClientResult<()> {
+pub async fn withdraw(client: &Client, proxy: &ProxyAddress) -> ClientResult<()> {
     let slices = client.dynamic(&resource("discovery.k8s.io", "endpointslices")).within(NAMESPACE);
-    match slices.delete(&place.slice_name(), &DeleteOptions::default()).await {
+    match slices.delete(&proxy.slice_name(), &DeleteOptions::default()).await {
         Err(error) if !error.is_not_found() => Err(error),
         _ => Ok(()),
     }

@@ -67,7 +67,7 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
     };
 
     let (http_port, https_port) = (plain.port(), secured.port());
-    let place = ProxyAddress { node: config.node_name, address: config.address, http_port, https_port };
+    let proxy = ProxyAddress { node: config.node_name, address: config.address, http_port, https_port };
     let graceful = GracefulShutdown::new();
     let accepting = async {
         // With half of the rules, clients would be told that there is nothing.
@@ -78,13 +78,13 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
     let serving = async {
         tokio::join!(accepting, cluster.follow(&state), state.pool.tidy(), async {
             cluster.wait_synced().await;
-            tokio::join!(publish::keep(&client, &place), status::keep(&client, &cluster, &place.node));
+            tokio::join!(publish::keep(&client, &proxy), status::keep(&client, &cluster, &proxy.node));
         });
     };
     let stopping = async {
         stop.await;
         // Masters may be gone too: then nobody is told.
-        let told = timeout(HANDOVER, publish::set_ready(&client, &place, false)).await;
+        let told = timeout(HANDOVER, publish::set_ready(&client, &proxy, false)).await;
         if matches!(told, Ok(Ok(()))) {
             sleep(HANDOVER).await;
         }
@@ -94,7 +94,7 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
         () = stopping => {}
     }
     let _ = timeout(DRAIN_MAX, graceful.shutdown()).await;
-    let _ = timeout(HANDOVER, publish::withdraw(&client, &place)).await;
+    let _ = timeout(HANDOVER, publish::withdraw(&client, &proxy)).await;
     Ok(())
 }
 

@@ -155,7 +155,7 @@ impl Flow {
         if find(protocol(original)?, 1)? != [UDP] {
             return None;
         }
-        let place = |tuple, v4, v6, port| {
+        let socket_address = |tuple, v4, v6, port| {
             let addresses = find(tuple, 1)?;
             let address = match (find(addresses, v4), find(addresses, v6)) {
                 (Some(address), _) => IpAddr::from(<[u8; 4]>::try_from(address).ok()?),
@@ -163,7 +163,11 @@ impl Flow {
             };
             Some(SocketAddr::new(address, number(find(protocol(tuple)?, port)?, 0, u16::from_be_bytes)?))
         };
-        Some(Self { to: place(original, 2, 4, 3)?, endpoint: place(reply, 1, 3, 2)?, original: original.to_vec() })
+        Some(Self {
+            to: socket_address(original, 2, 4, 3)?,
+            endpoint: socket_address(reply, 1, 3, 2)?,
+            original: original.to_vec(),
+        })
     }
 }
 

@@ -12,11 +12,11 @@ use crate::{
     objects::{Node, Protocol, Service, Slice},
 };
 
-/// The places of UDP Services, each with the endpoints that serve it. Flows to others of its endpoints are stale. As with
+/// The frontends of UDP Services, each with the endpoints that serve it. Flows to others of its endpoints are stale. As with
 /// TCP, a flow may stay with an endpoint that new ones would not go to.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Flows {
-    places: BTreeMap<SocketAddr, Arc<BTreeSet<SocketAddr>>>,
+    frontends: BTreeMap<SocketAddr, Arc<BTreeSet<SocketAddr>>>,
 }
 
 impl Flows {
@@ -25,19 +25,20 @@ impl Flows {
             let serving = Arc::new(serving(port, slices, family));
             let own = service.cluster_ips.iter().chain(&service.external_ips).chain(&service.balancer_ips);
             let at_port = |number: u16| move |address: &IpAddr| SocketAddr::new(*address, number);
-            let places = own.map(at_port(port.port));
-            let node_places = port.node_port.into_iter().flat_map(|number| here.addresses.iter().map(at_port(number)));
-            for place in places.chain(node_places).filter(|place| family.has(&place.ip())) {
-                self.places.insert(place, serving.clone());
+            let frontends = own.map(at_port(port.port));
+            let node_frontends =
+                port.node_port.into_iter().flat_map(|number| here.addresses.iter().map(at_port(number)));
+            for frontend in frontends.chain(node_frontends).filter(|frontend| family.has(&frontend.ip())) {
+                self.frontends.insert(frontend, serving.clone());
             }
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.frontends.is_empty()
     }
 
     pub fn is_stale(&self, to: &SocketAddr, endpoint: &SocketAddr) -> bool {
-        self.places.get(to).is_some_and(|serving| !serving.contains(endpoint))
+        self.frontends.get(to).is_some_and(|serving| !serving.contains(endpoint))
     }
 }

@@ -21,11 +21,11 @@ const NUMBERED: &[&str] = &["endpoints", "local-endpoints", "nodeport-endpoints"
 /// map that its own transaction adds.
 pub fn numbered(family: Family, map: &str, count: usize) -> (String, String) {
     let ip = family.name();
-    let place = if map.starts_with("nodeport") { String::new() } else { format!("{ip} daddr . ") };
-    let place = format!("{place}meta l4proto . th dport");
+    let address = if map.starts_with("nodeport") { String::new() } else { format!("{ip} daddr . ") };
+    let key = format!("{address}meta l4proto . th dport");
     (
-        format!("typeof {place} . numgen inc mod 2 : {ip} daddr . th dport;"),
-        format!("dnat {ip} addr . port to {place} . numgen random mod {count} map @{map}-{count}"),
+        format!("typeof {key} . numgen inc mod 2 : {ip} daddr . th dport;"),
+        format!("dnat {ip} addr . port to {key} . numgen random mod {count} map @{map}-{count}"),
     )
 }
 
@@ -83,7 +83,7 @@ pub fn rules(family: Family, config: &ProxyConfig, here: &Node) -> Part {
     let without = format!("ct state new {by_address} @no-endpoint-services");
     let node_ports = node_ports(family, config, here);
     let with_node_ports = |state: &str, map: &str| {
-        node_ports.as_ref().map(|places| format!("{state}{places} meta l4proto . th dport vmap @{map}"))
+        node_ports.as_ref().map(|condition| format!("{state}{condition} meta l4proto . th dport vmap @{map}"))
     };
     let mut input: Vec<String> = with_node_ports("ct state new ", "no-endpoint-nodeports").into_iter().collect();
     input.push(without.clone());

@@ -60,16 +60,16 @@ impl Server {
 }
 
 async fn serve(env: Env, listener: Box<dyn Listener>, answer: Arc<dyn Fn(&str) -> Answer + Send + Sync>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = semaphore.clone().acquire_owned().await else { return };
         let Ok((io, _)) = listener.accept().await else {
             tokio::time::sleep(Duration::from_millis(10)).await;
             continue;
         };
         let answer = answer.clone();
         env.spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let service =
                 service_fn(|request: Request<Incoming>| ready(Ok::<_, Infallible>(answer(request.uri().path()))));
             let mut http = http1::Builder::new();

@@ -116,12 +116,12 @@ pub async fn run_on(client: Client, config: ProxyConfig, filter: Arc<dyn PacketF
 /// Where kube-proxy has rules for services, in its mode nftables or iptables.
 async fn rules_of_kube_proxy(filter: &dyn PacketFilter) -> io::Result<Option<String>> {
     for family in Family::ALL.map(Family::name) {
-        for (place, mark) in [
+        for (object, mark) in [
             (format!("table {family} kube-proxy"), "service-ips"),
             (format!("chain {family} nat KUBE-SERVICES"), "KUBE-SERVICES"),
         ] {
-            if filter.list(&place).await?.is_some_and(|rules| rules.contains(mark)) {
-                return Ok(Some(place));
+            if filter.list(&object).await?.is_some_and(|rules| rules.contains(mark)) {
+                return Ok(Some(object));
             }
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A packet for a Service costs two look-ups, however many there are. `service-ips` (`service-nodeports` for node ports)
 //! leads from where it goes to a chain for the number of endpoints; this chain draws one of so many numbers, and its map
-//! (`endpoints-3`) leads from place and number to an endpoint. Services with as many endpoints share chain and map, so
+//! (`endpoints-3`) leads from frontend and number to an endpoint. Services with as many endpoints share chain and map, so
 //! changes of endpoints are changes of a few elements.
 //!
 //! Only a Service whose clients stay with their endpoint (session affinity) has chains of its own, and for each endpoint
@@ -38,7 +38,7 @@ pub fn part(service: &Service, slices: &[Arc<Slice>], family: Family, config: &P
     part
 }
 
-/// The maps that serve one kind of places, and the part of a packet that names such a place.
+/// The maps that serve one kind of frontends, and the part of a packet that names such a frontend.
 struct Kind {
     chains: &'static str,
     services: &'static str,
@@ -95,12 +95,12 @@ impl Port<'_> {
             (own(&self.service.cluster_ips), own(&self.service.external_ips), own(&self.service.balancer_ips));
         for address in cluster {
             self.part.member("cluster-ips", address.to_string());
-            let place = self.at(address);
-            self.internal(&place);
+            let frontend = self.at(address);
+            self.internal(&frontend);
         }
         for address in external.iter().chain(&balancer) {
-            let place = self.at(*address);
-            self.external(&place);
+            let frontend = self.at(*address);
+            self.external(&frontend);
         }
         self.firewall(&balancer);
         if let Some(number) = self.port.node_port.filter(|_| self.is_in_family()) {
@@ -122,19 +122,19 @@ impl Port<'_> {
     }
 
     /// Traffic that is for the cluster's own clients.
-    fn internal(&mut self, place: &Frontend) {
+    fn internal(&mut self, frontend: &Frontend) {
         let reach = if self.service.is_internal_local { Reach::Local } else { Reach::Cluster };
-        match self.spread(place, place.kind.endpoints, reach) {
-            Some(chain) => self.part.lead(place.kind.services, &*place.key, &format!("goto {chain}")),
-            None => self.refuse(place),
+        match self.spread(frontend, frontend.kind.endpoints, reach) {
+            Some(chain) => self.part.lead(frontend.kind.services, &*frontend.key, &format!("goto {chain}")),
+            None => self.refuse(frontend),
         }
     }
 
     /// Traffic from outside, or that would come back from there.
-    fn external(&mut self, place: &Frontend) {
-        let everywhere = self.spread(place, place.kind.endpoints, Reach::Cluster);
+    fn external(&mut self, frontend: &Frontend) {
+        let everywhere = self.spread(frontend, frontend.kind.endpoints, Reach::Cluster);
         let mut rules = Vec::new();
-        let mut name = format!("{}-{}", place.kind.chains, self.endpoints.cluster.len());
+        let mut name = format!("{}-{}", frontend.kind.chains, self.endpoints.cluster.len());
         if let (Some(everywhere), false) = (&everywhere, self.service.is_external_local) {
             // The endpoint may be on another node, and must answer through this one.
             rules = vec![MASQUERADE.to_owned(), format!("goto {everywhere}")];
@@ -142,7 +142,7 @@ impl Port<'_> {
             // Pods and the node itself are treated as if their traffic came back from the load balancer.
             rules.extend(self.config.pods.rule(self.family, "").map(|pods| format!("{pods} goto {everywhere}")));
             rules.push(format!("fib saddr type local {MASQUERADE} goto {everywhere}"));
-            let near = self.spread(place, place.kind.local_endpoints, Reach::Local);
+            let near = self.spread(frontend, frontend.kind.local_endpoints, Reach::Local);
             rules.extend(near.map(|near| format!("goto {near}")));
             name += &format!("-{}", self.endpoints.local.len());
         }
@@ -151,22 +151,22 @@ impl Port<'_> {
                 name = format!("external-{}", self.path());
             }
             self.part.chain(&*name, &rules);
-            self.part.lead(place.kind.services, &*place.key, &format!("goto {name}"));
+            self.part.lead(frontend.kind.services, &*frontend.key, &format!("goto {name}"));
         }
         if everywhere.is_none() || (self.service.is_external_local && self.endpoints.local.is_empty()) {
-            self.refuse(place);
+            self.refuse(frontend);
         }
     }
 
     /// Answers for missing endpoints: with a refusal if there are none at all, by silence if there are some elsewhere, so
     /// that load balancers turn to another node.
-    fn refuse(&mut self, place: &Frontend) {
+    fn refuse(&mut self, frontend: &Frontend) {
         let verdict = if self.endpoints.is_empty() { REFUSE } else { "drop" };
-        self.part.lead(place.kind.without_endpoints, &*place.key, verdict);
+        self.part.lead(frontend.kind.without_endpoints, &*frontend.key, verdict);
     }
 
     /// Makes the chain that sends each connection to one of the endpoints; `None` if there are none.
-    fn spread(&mut self, place: &Frontend, map: &'static str, reach: Reach) -> Option<String> {
+    fn spread(&mut self, frontend: &Frontend, map: &'static str, reach: Reach) -> Option<String> {
         let endpoints = match reach {
             Reach::Cluster => &self.endpoints.cluster,
             Reach::Local => &self.endpoints.local,
@@ -183,7 +183,7 @@ impl Port<'_> {
         let (declaration, rule) = numbered(self.family, map, endpoints.len());
         self.part.map(&*name, &declaration);
         self.part.chain(&*name, &[rule]);
-        self.part.numbered(name.clone(), &*place.key, &targets);
+        self.part.numbered(name.clone(), &*frontend.key, &targets);
         Some(name)
     }
 
@@ -226,8 +226,8 @@ impl Port<'_> {
         let name = format!("firewall-{}", name(self.service));
         self.part.chain(&*name, &[format!("{} saddr != {allowed} drop", self.family.name())]);
         for address in balancer_ips {
-            let place = self.at(*address);
-            self.part.lead("firewall-ips", place.key, &format!("goto {name}"));
+            let frontend = self.at(*address);
+            self.part.lead("firewall-ips", frontend.key, &format!("goto {name}"));
         }
     }
 

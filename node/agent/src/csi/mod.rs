@@ -10,7 +10,7 @@ mod follow;
 mod growth;
 mod node;
 mod order;
-mod places;
+mod paths;
 mod record;
 mod request;
 mod usage;
@@ -35,7 +35,7 @@ use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 pub use order::Trace;
 use order::{Found, Step};
-pub use places::Places;
+pub use paths::Paths;
 use record::{Id, Record};
 use request::Texts;
 use serde_json::json;
@@ -59,7 +59,7 @@ pub struct Csi {
     node: String,
     objects: Arc<Objects>,
     tokens: Tokens,
-    pub places: Places,
+    pub paths: Paths,
     /// The folder of the records.
     records: PathBuf,
     drivers: Mutex<BTreeMap<String, Arc<Driver>>>,
@@ -116,7 +116,7 @@ impl Csi {
             node: config.node_name.clone(),
             objects,
             tokens: Tokens::new(env, client),
-            places: Places::new(&config.settings.plugin_dir),
+            paths: Paths::new(&config.settings.plugin_dir),
             records,
             drivers: Mutex::default(),
             volumes: Mutex::new(volumes.collect()),
@@ -172,7 +172,7 @@ impl Csi {
         wish: &Wish,
         is_gone: &(dyn Fn() -> bool + Sync),
     ) -> Result<PathBuf, MaterialError> {
-        let path = self.places.own(&wish.target(pod.uid()));
+        let path = self.paths.own(&wish.target(pod.uid()));
         match self.try_mount(pod, wish, is_gone, false).await {
             Ok(()) => Ok(path),
             Err(said) => Err(MaterialError::Volume { volume: wish.volume.clone(), said }),
@@ -281,7 +281,7 @@ impl Csi {
         let was_there = record.found.published.get(pod.uid()) != Some(&Trace::No);
         self.act(record, &step, driver.publish(request)).await?;
         if !was_there && request::is_given_to_group(about, wish, driver.can) {
-            let (path, pod, read_only) = (self.places.own(&target), pod.clone(), wish.read_only);
+            let (path, pod, read_only) = (self.paths.own(&target), pod.clone(), wish.read_only);
             let given = self.env.offload(move || ownership::give_to_pod(&path, &pod, read_only)).await;
             given.map_err(|error| {
                 record.found.published.insert(record_key(&step), Trace::Perhaps);
@@ -416,7 +416,7 @@ impl Csi {
     }
 
     async fn make_folder(&self, known: &Path) -> Result<(), String> {
-        let path = self.places.own(known);
+        let path = self.paths.own(known);
         let made = self.env.offload({
             let (env, path) = (self.env.clone(), path.clone());
             move || env.disk().create_dir_all(&path)
@@ -426,8 +426,8 @@ impl Csi {
 
     /// Removes the folder that a driver has mounted on, if it has left it, and those above that are only for this volume.
     async fn remove_folders(&self, known: &Path) {
-        let (path, end) = (self.places.own(known), self.places.dir().to_owned());
-        self.env.offload(move || places::remove_empty(&path, &end)).await;
+        let (path, end) = (self.paths.own(known), self.paths.dir().to_owned());
+        self.env.offload(move || paths::remove_empty(&path, &end)).await;
     }
 
     /// The pod is gone.

@@ -57,7 +57,7 @@ impl Csi {
     /// # Errors
     /// The message that the driver is to be told.
     pub async fn install(&self, name: &str, socket: &Path) -> Result<(), String> {
-        let driver = Driver::meet(&self.places.own(socket)).await.map_err(|error| error.to_string())?;
+        let driver = Driver::meet(&self.paths.own(socket)).await.map_err(|error| error.to_string())?;
         let info = driver.info().await.map_err(|error| error.to_string())?;
         if info.node_id.is_empty() {
             return Err("the driver does not say which node this is to it".into());

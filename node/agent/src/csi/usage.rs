@@ -65,7 +65,7 @@ impl Csi {
         let driver = self.driver(&volume.driver).ok()?;
         match driver.can.counts {
             true => driver.usage(&volume.handle, &volume.target).await.ok().map(|usage| counted(&usage)),
-            false => disk::of(&self.env, &self.places.own(&volume.target)).await.ok(),
+            false => disk::of(&self.env, &self.paths.own(&volume.target)).await.ok(),
         }
     }
 }

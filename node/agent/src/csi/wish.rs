@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{CSIVolumeSource, PersistentVolume, PersistentVo
 use keelstone_client::{object_key, Object};
 use keelstone_machinery::quantity::Quantity;
 
-use super::places;
+use super::paths;
 
 /// Names of the states in which a claim waits for its node to let the file system grow.
 const GROWTH_IS_DUE: [&str; 2] = ["NodeResizePending", "NodeResizeInProgress"];
@@ -77,7 +77,7 @@ impl Wish {
         let secret = source.node_publish_secret_ref.as_ref();
         Self {
             driver: source.driver.clone(),
-            handle: places::inline_handle(pod.uid(), volume),
+            handle: paths::inline_handle(pod.uid(), volume),
             volume: volume.to_owned(),
             is_inline: true,
             read_only: source.read_only.unwrap_or(false),
@@ -92,11 +92,11 @@ impl Wish {
     }
 
     pub fn target(&self, pod: &str) -> PathBuf {
-        places::target(pod, &self.volume, self.is_device)
+        paths::target(pod, &self.volume, self.is_device)
     }
 
     pub fn staging(&self) -> PathBuf {
-        places::staging(&self.driver, &self.handle, self.is_device.then_some(self.volume.as_str()))
+        paths::staging(&self.driver, &self.handle, self.is_device.then_some(self.volume.as_str()))
     }
 }
 

@@ -106,7 +106,7 @@ fn listen(dir: &Path) -> io::Result<UnixListener> {
 }
 
 pub async fn serve_forever(shared: Arc<Shared>) {
-    let dir = shared.csi.places.dir().join(FOLDER);
+    let dir = shared.csi.paths.dir().join(FOLDER);
     loop {
         match listen(&dir) {
             Ok(listener) => {

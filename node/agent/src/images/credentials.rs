@@ -95,15 +95,15 @@ impl Credentials {
             let hash = Sha256::digest(format!("{user}\0{password}"));
             let hash: String = hash.iter().map(|b| format!("{b:02x}")).collect();
             let secret = source.map(|source| SecretSource { hash, ..source.clone() });
-            self.0.entry(place(&registry)).or_default().push(Credential { user, password, secret });
+            self.0.entry(scope_of(&registry)).or_default().push(Credential { user, password, secret });
         }
         Ok(())
     }
 
-    /// The credentials for a repository (`registry.example/team/app`), the most exact place first: any of them may be
+    /// The credentials for a repository (`registry.example/team/app`), the most exact scope first: any of them may be
     /// the right one.
     pub fn of(&self, repository: &str) -> Vec<Credential> {
-        let fitting = self.0.iter().rev().filter(|(place, _)| fits(place, repository));
+        let fitting = self.0.iter().rev().filter(|(scope, _)| fits(scope, repository));
         let found: Vec<Credential> = fitting.flat_map(|(_, credentials)| credentials.clone()).collect();
         match found.is_empty() && repository.starts_with(DOCKER_HUB_IMAGES) {
             true => self.0.get(DOCKER_HUB).cloned().unwrap_or_default(),
@@ -128,7 +128,7 @@ fn decoded(auth: &str) -> Option<(String, String)> {
 }
 
 /// `https://registry.example/v1/team` means `registry.example/team`.
-fn place(registry: &str) -> String {
+fn scope_of(registry: &str) -> String {
     let bare = registry.trim_start_matches("https://").trim_start_matches("http://");
     let (host, path) = bare.split_once('/').unwrap_or((bare, ""));
     let path = path.strip_prefix("v1/").or_else(|| path.strip_prefix("v2/")).unwrap_or(path);
@@ -139,12 +139,12 @@ fn place(registry: &str) -> String {
 }
 
 /// Host names may have `*` in their parts: `*.registry.example`.
-fn fits(place: &str, repository: &str) -> bool {
+fn fits(scope: &str, repository: &str) -> bool {
     let split = |text: &str| -> (String, String) {
         let (host, path) = text.split_once('/').unwrap_or((text, ""));
         (host.to_owned(), path.to_owned())
     };
-    let ((host, path), (image_host, image_path)) = (split(place), split(repository));
+    let ((host, path), (image_host, image_path)) = (split(scope), split(repository));
     let parts = |host: &str| host.split(['.', ':']).map(str::to_owned).collect::<Vec<_>>();
     let (parts, image_parts) = (parts(&host), parts(&image_host));
     image_path.starts_with(&path)
@@ -169,8 +169,8 @@ mod tests {
 
     use super::*;
 
-    fn of(places: &[&str], repository: &str) -> Vec<String> {
-        let entries = places.iter().map(|p| ((*p).to_owned(), json!({"username": p, "password": "x"})));
+    fn of(scopes: &[&str], repository: &str) -> Vec<String> {
+        let entries = scopes.iter().map(|p| ((*p).to_owned(), json!({"username": p, "password": "x"})));
         let file = json!({"auths": entries.collect::<serde_json::Map<_, _>>()});
         let mut credentials = Credentials::default();
         credentials.add_file(file.to_string().as_bytes()).unwrap();
@@ -179,13 +179,13 @@ mod tests {
 
     #[test]
     fn credentials_fit_by_host_port_and_path() {
-        let places = ["r.example", "https://r.example/v1/", "r.example/team", "*.example", "r.example:5000", "other"];
+        let scopes = ["r.example", "https://r.example/v1/", "r.example/team", "*.example", "r.example:5000", "other"];
         assert_eq!(
-            of(&places, "r.example/team/app"),
+            of(&scopes, "r.example/team/app"),
             ["r.example/team", "https://r.example/v1/", "r.example", "*.example"]
         );
-        assert_eq!(of(&places, "r.example:5000/app"), ["r.example:5000"]);
-        assert_eq!(of(&places, "a.r.example/app"), Vec::<String>::new());
+        assert_eq!(of(&scopes, "r.example:5000/app"), ["r.example:5000"]);
+        assert_eq!(of(&scopes, "a.r.example/app"), Vec::<String>::new());
         let hub = "https://index.docker.io/v1/";
         assert_eq!(of(&[hub], "docker.io/library/busybox"), [hub]);
         assert_eq!(of(&[hub, "docker.io"], "docker.io/library/busybox"), ["docker.io"]);

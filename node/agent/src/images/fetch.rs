@@ -89,8 +89,8 @@ impl Images {
         let of_volumes = of_volumes.map(|image| (image.name.as_str(), image.pull_policy.as_str()));
         let own = (spec.image.as_str(), spec.image_pull_policy.as_str());
         for (image, policy) in std::iter::once(own).chain(of_volumes) {
-            let place = Requester { shared, pod, container: &spec.name, sandbox };
-            self.ensure(store, &place, image, policy).await?;
+            let requester = Requester { shared, pod, container: &spec.name, sandbox };
+            self.ensure(store, &requester, image, policy).await?;
         }
         Ok(())
     }
@@ -98,11 +98,11 @@ impl Images {
     async fn ensure(
         &self,
         store: &dyn ImageStore,
-        place: &Requester<'_>,
+        requester: &Requester<'_>,
         image: &str,
         policy: &str,
     ) -> Result<(), RuntimeError> {
-        let Requester { shared, pod, container, sandbox } = *place;
+        let Requester { shared, pod, container, sandbox } = *requester;
         let refused =
             |reason: &'static str, said: String| RuntimeError::Image { image: image.to_owned(), reason, said };
         let Some(name) = ImageName::parse(image) else {
@@ -154,7 +154,7 @@ impl Images {
         credentials: &[Credential],
         sandbox: &SandboxSpec,
     ) -> Result<Image, RuntimeError> {
-        let _place = self.pulls.acquire().await;
+        let _permit = self.pulls.acquire().await;
         let pulling = Pulling::begin(self, &name.tagged);
         self.write().await;
         let tries: Vec<Option<&Credential>> = match credentials {

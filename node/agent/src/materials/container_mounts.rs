@@ -32,10 +32,10 @@ pub async fn mounts(
             let said = format!("volume {} has volumeMode Block, but is specified in volumeMounts", mount.name);
             return Err(MaterialError::Missing(said));
         }
-        let (place, part) = (format!("{}/{index}", container.name), sub_path(mount, env)?);
+        let (mount_key, part) = (format!("{}/{index}", container.name), sub_path(mount, env)?);
         let (host_path, image) = match &root.image {
             Some(source) => (PathBuf::new(), Some(image(source, part))),
-            None => (shared.volumes.sub_path(pod, root, &part, &place).await?, None),
+            None => (shared.volumes.sub_path(pod, root, &part, &mount_key).await?, None),
         };
         if mount.mount_propagation.as_deref().is_some_and(|propagation| propagation != "None") {
             shared.volumes.share(&host_path).await?;

@@ -79,7 +79,7 @@ impl Environment<'_> {
         if let Some(resource) = &source.resource_field_ref {
             return Ok(Some(fields::resource_field(config, pod, self.container, resource)?));
         }
-        let (value, optional, place) = if let Some(r) = &source.config_map_key_ref {
+        let (value, optional, described) = if let Some(r) = &source.config_map_key_ref {
             let map = self.config_map(&r.name, r.optional).await?;
             let value = map.and_then(|m| m.data.as_ref()?.get(&r.key).cloned());
             (value, r.optional, format!("key {} in ConfigMap {}/{}", r.key, pod.namespace(), r.name))
@@ -88,12 +88,12 @@ impl Environment<'_> {
             let value = secret.and_then(|s| text_of(&s).remove(&r.key));
             (value, r.optional, format!("key {} in Secret {}/{}", r.key, pod.namespace(), r.name))
         } else if let Some(r) = &source.file_key_ref {
-            let place = format!("key {} in file {} of volume {}", r.key, r.path, r.volume_name);
-            (self.file_key(r).await?, r.optional, place)
+            let described = format!("key {} in file {} of volume {}", r.key, r.path, r.volume_name);
+            (self.file_key(r).await?, r.optional, described)
         } else {
             return Ok(None);
         };
-        required(value, optional, || format!("couldn't find {place}"))
+        required(value, optional, || format!("couldn't find {described}"))
     }
 
     async fn file_key(&self, reference: &FileKeySelector) -> Result<Option<String>, MaterialError> {

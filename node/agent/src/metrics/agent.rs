@@ -70,7 +70,7 @@ fn process(text: &mut Text) {
         .map(|f| f.parse().unwrap_or(0.0))
         .collect();
     // Counted from the field after the program's name.
-    let at = |place: usize| fields.get(place).copied().unwrap_or(0.0);
+    let at = |index: usize| fields.get(index).copied().unwrap_or(0.0);
     let ticks = nix::unistd::sysconf(nix::unistd::SysconfVar::CLK_TCK).ok().flatten().unwrap_or(100) as f64;
     let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten().unwrap_or(4096) as f64;
     let cpu = (at(11) + at(12)) / ticks;

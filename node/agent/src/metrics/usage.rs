@@ -164,7 +164,7 @@ fn interfaces(table: &str) -> Vec<Interface> {
     let lines = table.lines().filter_map(|line| line.split_once(':'));
     let all = lines.map(|(name, counts)| {
         let counts: Vec<u64> = counts.split_whitespace().filter_map(|n| n.parse().ok()).collect();
-        let at = |place: usize| counts.get(place).copied().unwrap_or(0);
+        let at = |index: usize| counts.get(index).copied().unwrap_or(0);
         Interface {
             name: name.trim().to_owned(),
             received_bytes: at(0),

@@ -42,7 +42,7 @@ struct Registered {
 }
 
 pub async fn follow_forever(shared: Arc<Shared>) {
-    let folder = shared.csi.places.registry();
+    let folder = shared.csi.paths.registry();
     let mut followed: BTreeMap<Socket, Followed> = BTreeMap::new();
     loop {
         let read = shared.env.offload({
@@ -76,7 +76,7 @@ async fn leave(shared: &Shared, driver: Option<Registered>) {
     let Some(Registered { kind, name, endpoint }) = driver else { return };
     tracing::info!(kind, driver = name, "a driver has left the node");
     if kind == DEVICES {
-        shared.claims.uninstall(&name, &shared.csi.places.own(&endpoint));
+        shared.claims.uninstall(&name, &shared.csi.paths.own(&endpoint));
     } else if let Err(error) = shared.csi.uninstall(&name).await {
         tracing::warn!(driver = name, %error, "the API still shows a storage driver that has left the node");
     }
@@ -129,7 +129,7 @@ async fn take_on(shared: &Shared, path: &Path, driver: &Mutex<Option<Registered>
     let taken = match kind.as_str() {
         DEVICES => {
             note();
-            shared.claims.install(&name, &shared.csi.places.own(&endpoint), &versions)
+            shared.claims.install(&name, &shared.csi.paths.own(&endpoint), &versions)
         }
         STORAGE if versions.iter().any(is_one) => {
             note();

@@ -102,39 +102,39 @@ impl Probes {
             }
         }
         let mut tasks = self.tasks.lock().expect("no panic under this lock");
-        tasks.retain(|place, task| {
-            let keep = place.0 != uid || wanted.contains_key(place);
+        tasks.retain(|key, task| {
+            let keep = key.0 != uid || wanted.contains_key(key);
             if !keep {
                 task.abort();
             }
             keep
         });
-        for (place, (target, probe)) in wanted {
-            if tasks.contains_key(&place) {
+        for (key, (target, probe)) in wanted {
+            if tasks.contains_key(&key) {
                 continue;
             }
             let prober = Prober {
                 env: self.env.clone(),
                 runtime: self.runtime.clone(),
                 events: self.events.clone(),
-                kind: place.2,
+                kind: key.2,
                 target,
                 probe,
                 memory: memory.clone(),
                 wake: wake.clone(),
                 since_unix_ns: self.since_unix_ns,
             };
-            tasks.insert(place, self.env.spawn(prober.run()).abort_handle());
+            tasks.insert(key, self.env.spawn(prober.run()).abort_handle());
         }
     }
 
     /// Ends a pod's probes.
     pub fn forget(&self, uid: &str) {
-        self.tasks.lock().expect("no panic under this lock").retain(|place, task| {
-            if place.0 == uid {
+        self.tasks.lock().expect("no panic under this lock").retain(|key, task| {
+            if key.0 == uid {
                 task.abort();
             }
-            place.0 != uid
+            key.0 != uid
         });
     }
 }

@@ -109,13 +109,13 @@ impl Prober {
     fn tell(&self, verdict: ProbeState) {
         let mut memory = lock(&self.memory);
         let remembered = memory.containers.entry(self.target.container.name.clone()).or_default();
-        let place = match self.kind {
+        let state = match self.kind {
             Kind::Startup => &mut remembered.startup,
             Kind::Liveness => &mut remembered.liveness,
             Kind::Readiness => &mut remembered.readiness,
         };
-        if *place != verdict {
-            *place = verdict;
+        if *state != verdict {
+            *state = verdict;
             self.wake.notify_one();
         }
     }

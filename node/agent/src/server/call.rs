@@ -19,11 +19,11 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>, place: &Arc<OwnedSemaphorePermit>) -> Self {
+    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>, permit: &Arc<OwnedSemaphorePermit>) -> Self {
         let upgrade = request
             .headers()
             .contains_key(header::UPGRADE)
-            .then(|| Upgrade { connection: hyper::upgrade::on(&mut request), place: place.clone() });
+            .then(|| Upgrade { connection: hyper::upgrade::on(&mut request), place: permit.clone() });
         let uri = request.uri();
         Self {
             shared,
@@ -36,8 +36,8 @@ impl Call {
     }
 
     /// A part of the path; empty if it is not there.
-    pub fn part(&self, place: usize) -> &str {
-        self.path.get(place).map_or("", String::as_str)
+    pub fn part(&self, index: usize) -> &str {
+        self.path.get(index).map_or("", String::as_str)
     }
 }
 

@@ -25,10 +25,10 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 
 pub async fn serve(shared: Arc<Shared>, listener: Box<dyn Listener>, tls: Option<Arc<dyn TlsAcceptor>>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let reviews = Arc::new(Reviews::default());
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = semaphore.clone().acquire_owned().await else { return };
         match listener.accept().await {
             Err(error) => {
                 tracing::info!(%error, "accepting a connection failed");
@@ -36,7 +36,7 @@ pub async fn serve(shared: Arc<Shared>, listener: Box<dyn Listener>, tls: Option
             }
             Ok((io, _)) => {
                 let (shared, reviews, tls) = (shared.clone(), reviews.clone(), tls.clone());
-                drop(tokio::spawn(connection(shared, reviews, io, tls, Arc::new(place))));
+                drop(tokio::spawn(connection(shared, reviews, io, tls, Arc::new(permit))));
             }
         }
     }
@@ -47,7 +47,7 @@ async fn connection(
     reviews: Arc<Reviews>,
     io: BoxedIo,
     tls: Option<Arc<dyn TlsAcceptor>>,
-    place: Arc<OwnedSemaphorePermit>,
+    permit: Arc<OwnedSemaphorePermit>,
 ) {
     let (io, peer) = match tls {
         None => (io, Peer::Trusted),
@@ -58,7 +58,7 @@ async fn connection(
     };
     let service = service_fn(move |request: Request<Incoming>| {
         let (peer, reviews) = (peer.clone(), reviews.clone());
-        let call = Call::new(shared.clone(), request, &place);
+        let call = Call::new(shared.clone(), request, &permit);
         async move { Ok::<_, Infallible>(routes::answer(&peer, &reviews, call).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();

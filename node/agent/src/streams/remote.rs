@@ -81,12 +81,12 @@ struct Session<R, W> {
 }
 
 fn stream_of(channels: &[Channel], channel: Channel) -> Option<u32> {
-    channels.iter().position(|c| *c == channel).and_then(|place| u32::try_from(2 * place + 1).ok())
+    channels.iter().position(|c| *c == channel).and_then(|index| u32::try_from(2 * index + 1).ok())
 }
 
 fn channel_of(channels: &[Channel], stream: u32) -> Option<Channel> {
-    let place = usize::try_from(stream / 2).ok().filter(|_| stream % 2 == 1)?;
-    channels.get(place).copied()
+    let index = usize::try_from(stream / 2).ok().filter(|_| stream % 2 == 1)?;
+    channels.get(index).copied()
 }
 
 impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Session<R, W> {

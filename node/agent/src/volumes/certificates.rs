@@ -90,13 +90,13 @@ impl Certificates {
         source: usize,
         wanted: &PodCertificateProjection,
     ) -> Result<Credentials, MaterialError> {
-        let place = (pod.uid().to_owned(), volume.to_owned(), source);
-        let known = self.known.lock().expect("no panic under this lock").get(&place).cloned().unwrap_or_default();
+        let source_key = (pod.uid().to_owned(), volume.to_owned(), source);
+        let known = self.known.lock().expect("no panic under this lock").get(&source_key).cloned().unwrap_or_default();
         let now_unix_s = self.env.unix_time_s();
         if let Some(issued) = known.issued.as_ref().filter(|issued| now_unix_s < issued.renew_at_unix_s) {
             return Ok(issued.clone());
         }
-        match self.renew(objects, pod, &place, known.clone(), wanted).await {
+        match self.renew(objects, pod, &source_key, known.clone(), wanted).await {
             Ok(issued) => Ok(issued),
             Err(error) => match known.issued.filter(|issued| now_unix_s < issued.ends_at_unix_s) {
                 Some(issued) => {
@@ -112,12 +112,12 @@ impl Certificates {
         &self,
         objects: &Objects,
         pod: &Pod,
-        place: &SourceKey,
+        source_key: &SourceKey,
         known: Known,
         wanted: &PodCertificateProjection,
     ) -> Result<Credentials, MaterialError> {
         let remember = |known: Known| {
-            self.known.lock().expect("no panic under this lock").insert(place.clone(), known);
+            self.known.lock().expect("no panic under this lock").insert(source_key.clone(), known);
         };
         let asked = match known.asked {
             Some(asked) => asked,

@@ -60,8 +60,8 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     if let Some(path) = files.keys().find(|path| !is_inside(path)) {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{path:?} is no path within a volume")));
     }
-    let place = Ownership { group };
-    place.folder(dir)?;
+    let ownership = Ownership { group };
+    ownership.folder(dir)?;
     let old = fs::read_link(dir.join(DATA)).ok();
     // An interrupted write may have left files behind: they are removed.
     for entry in fs::read_dir(dir)?.flatten() {
@@ -72,16 +72,16 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
             fs::remove_dir_all(entry.path())?;
         }
     }
-    let wanted = place.wanted(files);
-    if old.is_some() && place.read(&dir.join(DATA))? == wanted {
+    let wanted = ownership.wanted(files);
+    if old.is_some() && ownership.read(&dir.join(DATA))? == wanted {
         return link(dir, files);
     }
     let fresh = dir.join(format!("..{moment}"));
-    place.folder(&fresh)?;
+    ownership.folder(&fresh)?;
     for (path, file) in &wanted {
         let to = fresh.join(path);
         let folders: Vec<&Path> = Path::new(path).ancestors().skip(1).collect();
-        folders.iter().rev().try_for_each(|folder| place.folder(&fresh.join(folder)))?;
+        folders.iter().rev().try_for_each(|folder| ownership.folder(&fresh.join(folder)))?;
         fs::write(&to, &file.content)?;
         chown(&to, Some(file.owner).filter(|o| *o != 0), group)?;
         set_mode(&to, file.mode)?;

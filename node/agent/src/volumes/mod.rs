@@ -6,7 +6,7 @@
 //! ```text
 //! <root>/memory/<pod uid>/<volume>/           files from the API
 //! <root>/pods/<pod uid>/volumes/<volume>/     emptyDir; with `medium: Memory` a file system of its own
-//! <root>/pods/<pod uid>/subpaths/<place>      parts of volumes, mounted
+//! <root>/pods/<pod uid>/subpaths/<mount key>  parts of volumes, mounted
 //! <root>/pods/<pod uid>/etc-hosts
 //! ```
 #![allow(clippy::disallowed_methods)] // links, modes, owners and mounts are beyond what Env's disk offers
@@ -206,7 +206,7 @@ impl Volumes {
 
     /// Where a path of the host is: plug-ins share folders with the node, and with their own node alone.
     fn host_path(&self, host: &HostPathVolumeSource) -> PathBuf {
-        self.csi.places.own(Path::new(&host.path))
+        self.csi.paths.own(Path::new(&host.path))
     }
 
     /// Gives the drivers of a running pod's volumes new tokens, and lets those volumes grow that have become larger.
@@ -330,7 +330,7 @@ impl Volumes {
     /// # Errors
     /// If these folders cannot be shared.
     pub async fn share(&self, host_path: &Path) -> Result<(), MaterialError> {
-        let dir = self.csi.places.dir().to_owned();
+        let dir = self.csi.paths.dir().to_owned();
         if !host_path.starts_with(&dir) || !self.has_files {
             return Ok(());
         }
@@ -380,15 +380,21 @@ impl Volumes {
     }
 
     /// A part of a volume, mounted at a place of the agent's own: a container that changes the volume cannot move what
-    /// another one is given. `place` is the same at each start of the container.
+    /// another one is given. `mount_key` is the same at each start of the container.
     ///
     /// # Errors
     /// If the path leads out of the volume, or is missing where it cannot be made.
-    pub async fn sub_path(&self, pod: &Pod, root: &Root, path: &str, place: &str) -> Result<PathBuf, MaterialError> {
+    pub async fn sub_path(
+        &self,
+        pod: &Pod,
+        root: &Root,
+        path: &str,
+        mount_key: &str,
+    ) -> Result<PathBuf, MaterialError> {
         if path.is_empty() || !self.has_files {
             return Ok(root.path.clone());
         }
-        let at = self.pod_dir(pod.uid()).join("subpaths").join(place);
+        let at = self.pod_dir(pod.uid()).join("subpaths").join(mount_key);
         let (root, path) = (root.clone(), path.to_owned());
         let mount = move || match sub_path::mount(&root, &path, &at) {
             Ok(()) => Ok(at),

@@ -42,8 +42,9 @@ impl Share {
 /// # Errors
 /// If it is not mounted in time.
 pub async fn mount(env: &Env, at: &Path, share: &Share) -> io::Result<()> {
-    let place = at.to_owned();
-    let is_due = move || if mounts::has(&place)? { Ok(false) } else { make_folders(&place, 0o750).map(|()| true) };
+    let mount_point = at.to_owned();
+    let is_due =
+        move || if mounts::has(&mount_point)? { Ok(false) } else { make_folders(&mount_point, 0o750).map(|()| true) };
     if !env.offload(is_due).await? {
         return Ok(());
     }

@@ -36,7 +36,7 @@ pub fn mount(root: &Root, path: &str, at: &Path) -> io::Result<()> {
     let part = open(&volume, &parts, !root.read_only)?;
     let is_folder = File::from(part.try_clone()?).metadata()?.is_dir();
     mounts::undo_below(at)?;
-    place(at, is_folder)?;
+    make_mount_point(at, is_folder)?;
     mounts::bind(&PathBuf::from(format!("/proc/self/fd/{}", part.as_raw_fd())), at)
 }
 
@@ -97,7 +97,7 @@ fn open(volume: &File, parts: &[&str], make: bool) -> io::Result<OwnedFd> {
 }
 
 /// A file or folder to mount on.
-fn place(at: &Path, is_folder: bool) -> io::Result<()> {
+fn make_mount_point(at: &Path, is_folder: bool) -> io::Result<()> {
     let found = fs::symlink_metadata(at).ok();
     match (found, is_folder) {
         (Some(m), true) if m.is_dir() => return Ok(()),

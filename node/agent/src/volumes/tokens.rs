@@ -59,15 +59,15 @@ impl Tokens {
         wanted: &ServiceAccountTokenProjection,
     ) -> Result<Token, MaterialError> {
         let audience = wanted.audience.clone().unwrap_or_default();
-        let place = (pod.uid().to_owned(), audience, wanted.path.clone());
-        let known = self.known.lock().expect("no panic under this lock").get(&place).cloned();
+        let key = (pod.uid().to_owned(), audience, wanted.path.clone());
+        let known = self.known.lock().expect("no panic under this lock").get(&key).cloned();
         let now = self.env.now();
         if let Some(token) = known.as_ref().filter(|t| now < t.renew_at) {
             return Ok(token.clone());
         }
         match objects.patiently(|| self.request(pod, wanted)).await {
             Ok(token) => {
-                self.known.lock().expect("no panic under this lock").insert(place, token.clone());
+                self.known.lock().expect("no panic under this lock").insert(key, token.clone());
                 Ok(token)
             }
             Err(error) => match known.filter(|t| now < t.ends_at) {

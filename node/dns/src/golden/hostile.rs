@@ -70,9 +70,9 @@ proptest! {
     ) {
         let name = if name.is_empty() { ".".into() } else { name };
         let mut packet = question(&name, Rtype::from_int(rtype), Class::IN, udp_bytes);
-        for (place, byte) in changes {
-            let place = place.index(packet.len());
-            packet[place] = byte;
+        for (position, byte) in changes {
+            let position = position.index(packet.len());
+            packet[position] = byte;
         }
         if let Some(cut) = cut {
             packet.truncate(cut.index(packet.len()));

@@ -21,9 +21,9 @@ const IDLE_MAX: Duration = Duration::from_millis(CONNECTION_IDLE_MS_MAX);
 
 /// Serves the connections of a listener. Never ends.
 pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&semaphore).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((io, peer)) => {
                 let (task, server) = (server.env.clone(), Arc::clone(&server));
@@ -32,7 +32,7 @@ pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
                     if let Err(error) = connection(&server, io, peer).await {
                         tracing::debug!(%error, "a connection ended");
                     }
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(error) => {

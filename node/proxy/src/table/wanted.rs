@@ -58,8 +58,8 @@ impl Wanted {
     fn claim(&mut self, item: &Arc<Item>, owner: &Arc<str>, value: Option<String>) {
         let claims = self.claims.entry(item.clone()).or_default();
         let before = claims.first().map(|claim| claim.trace.clone());
-        let place = claims.binary_search_by(|claim| claim.owner.cmp(owner));
-        match (place, &value) {
+        let found = claims.binary_search_by(|claim| claim.owner.cmp(owner));
+        match (found, &value) {
             (Ok(at), Some(value)) => claims[at].trace = item.trace(value),
             (Ok(at), None) => drop(claims.remove(at)),
             (Err(at), Some(value)) => claims.insert(at, Claim { owner: owner.clone(), trace: item.trace(value) }),

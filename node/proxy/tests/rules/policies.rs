@@ -55,9 +55,9 @@ fn labels<'a>(words: impl Iterator<Item = &'a str>) -> BTreeMap<String, String> 
 }
 
 /// `name` may have a namespace in front: `other/a`. Its port 8080 is called `http`.
-fn pod(name: &str, place: &str, labels: BTreeMap<String, String>) -> Pod {
+fn pod(name: &str, location: &str, labels: BTreeMap<String, String>) -> Pod {
     let (namespace, name) = name.split_once('/').unwrap_or(("n", name));
-    let (address, node) = place.split_once('@').unwrap();
+    let (address, node) = location.split_once('@').unwrap();
     let ports = json!([{"name": "http", "containerPort": 8080}]);
     serde_json::from_value(json!({"metadata": {"namespace": namespace, "name": name, "labels": labels},
         "spec": {"nodeName": node, "containers": [{"name": "c", "ports": ports}]},
@@ -154,20 +154,20 @@ fn has(selector: &Value, key: &str, value: &str) -> bool {
 
 /// A policy isolates the pod at this end, which is of this node.
 fn is_about(policy: &Value, end: usize, kind: &str) -> bool {
-    let (name, place, labels) = ENDS[end];
+    let (name, location, labels) = ENDS[end];
     let spec = &policy["spec"];
     let has_egress = !spec["egress"].as_array().unwrap().is_empty();
     let kinds = spec["policyTypes"].as_array().cloned();
-    place.ends_with("@here")
+    location.ends_with("@here")
         && name.starts_with(policy["metadata"]["namespace"].as_str().unwrap())
         && has(&spec["podSelector"], "app", &labels[4..])
         && kinds.map_or(kind == "Ingress" || has_egress, |kinds| kinds.contains(&json!(kind)))
 }
 
 fn is_peer(selector: &Value, namespace: &Value, end: usize) -> bool {
-    let (name, place, labels) = ENDS[end];
+    let (name, location, labels) = ENDS[end];
     if selector.get("ipBlock").is_some() {
-        return place == "192.0.2.5@";
+        return location == "192.0.2.5@";
     }
     let Some((own, _)) = name.split_once('/') else { return false };
     let team = TEAMS.iter().find(|(name, _)| *name == own).unwrap().1;
@@ -285,7 +285,7 @@ proptest! {
         });
         let pods = ENDS.iter().filter(|(name, ..)| !name.is_empty());
         let pods: Vec<Arc<Pod>> =
-            pods.map(|(name, place, app)| Arc::new(pod(name, place, labels([*app].into_iter())))).collect();
+            pods.map(|(name, location, app)| Arc::new(pod(name, location, labels([*app].into_iter())))).collect();
         let teams = TEAMS.map(|(name, team)| (name.to_owned(), BTreeMap::from([("team".to_owned(), team.to_owned())])));
         let text = wanted(&named.collect::<Vec<_>>(), &pods, &teams.into(), Family::V4);
         let table = Table::read(&(text + &frame::rules(Family::V4).to_string()));

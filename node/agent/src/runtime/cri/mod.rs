@@ -197,9 +197,9 @@ impl CriRuntime {
             return Ok(Some(details));
         }
         let metadata = listed.metadata.clone().unwrap_or_default();
-        let place: ContainerKey = (listed.pod_sandbox_id.clone(), metadata.name, metadata.attempt);
+        let key: ContainerKey = (listed.pod_sandbox_id.clone(), metadata.name, metadata.attempt);
         // Asked before the status: a start that has ended by now has left the state `created` behind.
-        let starting = self.known.is_starting(&place);
+        let starting = self.known.is_starting(&key);
         let request = pb::ContainerStatusRequest { container_id: listed.id.clone(), verbose: false };
         let status = match call(LOOK, self.runtime().container_status(request)).await {
             Err(RuntimeError::NotFound(_)) => return Ok(None),

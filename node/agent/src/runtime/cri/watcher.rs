@@ -67,25 +67,25 @@ impl Known {
         state.details.retain(|id, _| containers.contains(id.as_str()));
     }
 
-    pub fn is_starting(&self, place: &ContainerKey) -> bool {
-        self.state().starting.contains(place)
+    pub fn is_starting(&self, key: &ContainerKey) -> bool {
+        self.state().starting.contains(key)
     }
 
     /// Marks a container as being started until the guard is dropped.
-    pub fn starting(&self, place: ContainerKey) -> Starting<'_> {
-        self.state().starting.insert(place.clone());
-        Starting { known: self, place }
+    pub fn starting(&self, key: ContainerKey) -> Starting<'_> {
+        self.state().starting.insert(key.clone());
+        Starting { known: self, key }
     }
 }
 
 pub struct Starting<'a> {
     known: &'a Known,
-    place: ContainerKey,
+    key: ContainerKey,
 }
 
 impl Drop for Starting<'_> {
     fn drop(&mut self) {
-        self.known.state().starting.remove(&self.place);
+        self.known.state().starting.remove(&self.key);
     }
 }
 
@@ -183,10 +183,10 @@ mod tests {
     #[test]
     fn a_start_is_marked_while_it_lasts() {
         let known = Known::default();
-        let place: ContainerKey = ("s".into(), "c".into(), 0);
-        let guard = known.starting(place.clone());
-        assert!(known.is_starting(&place));
+        let key: ContainerKey = ("s".into(), "c".into(), 0);
+        let guard = known.starting(key.clone());
+        assert!(known.is_starting(&key));
         drop(guard);
-        assert!(!known.is_starting(&place));
+        assert!(!known.is_starting(&key));
     }
 }

@@ -18,13 +18,13 @@ use sha2::{Digest, Sha256};
 const KNOWN: &str = "/var/lib/kubelet";
 const OF_DRIVERS: &str = "plugins/kubernetes.io/csi";
 
-/// Plug-ins are given the well-known paths; [`Places::own`] says where they are on this machine.
+/// Plug-ins are given the well-known paths; [`Paths::own`] says where they are on this machine.
 #[derive(Clone, Debug)]
-pub struct Places {
+pub struct Paths {
     dir: PathBuf,
 }
 
-impl Places {
+impl Paths {
     pub fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
     }
@@ -98,13 +98,13 @@ mod tests {
 
     #[test]
     fn each_node_sees_its_own_folder_under_the_known_name() {
-        let places = Places::new(Path::new("/data/w1"));
-        let own = |known: &str| places.own(Path::new(known)).display().to_string();
+        let paths = Paths::new(Path::new("/data/w1"));
+        let own = |known: &str| paths.own(Path::new(known)).display().to_string();
         assert_eq!(own("/var/lib/kubelet/plugins/x/csi.sock"), "/data/w1/plugins/x/csi.sock");
         assert_eq!(own("/var/lib/kubelet"), "/data/w1");
         assert_eq!(own("/var/lib/kubelets"), "/var/lib/kubelets");
         assert_eq!(
-            Places::new(Path::new(KNOWN)).own(Path::new("/var/lib/kubelet/pods")),
+            Paths::new(Path::new(KNOWN)).own(Path::new("/var/lib/kubelet/pods")),
             Path::new("/var/lib/kubelet/pods")
         );
     }
@@ -122,15 +122,15 @@ mod tests {
     #[allow(clippy::disallowed_methods)]
     fn folders_that_drivers_have_mounted_stay() {
         let dir = tempfile::tempdir().unwrap();
-        let places = Places::new(dir.path());
+        let paths = Paths::new(dir.path());
         for (path, stays) in [
             (staging("d", "h", None), "plugins/kubernetes.io/csi/d"),
             (staging("d", "h", Some("pv")), "plugins/kubernetes.io/csi/volumeDevices"),
             (target("u", "pv", false), "pods"),
         ] {
-            let own = places.own(&path);
+            let own = paths.own(&path);
             std::fs::create_dir_all(&own).unwrap();
-            remove_empty(&own, places.dir());
+            remove_empty(&own, paths.dir());
             let mut left = std::fs::read_dir(dir.path().join(stays)).unwrap();
             assert!(left.next().is_none(), "{}", path.display());
         }
