@@ -68,12 +68,12 @@ pub fn check(changes: &[Change], attempts: &[Attempt], log: &[Event]) -> Result<
     Ok(())
 }
 
-/// Whether a call may be refused, and whether it may be allowed, somewhere from `first` to `last` on a line where `place`
+/// Whether a call may be refused, and whether it may be allowed, somewhere from `first` to `last` on a line where `span`
 /// says from where to where each change may have come.
-fn possible<T: Ord>(changes: &[&Change], first: T, last: T, place: impl Fn(&Change) -> (T, T)) -> [bool; 2] {
+fn possible<T: Ord>(changes: &[&Change], first: T, last: T, span: impl Fn(&Change) -> (T, T)) -> [bool; 2] {
     let mut possible = [true, false];
     for change in changes {
-        let (from, to) = place(change);
+        let (from, to) = span(change);
         if from > last {
             break;
         }

@@ -115,8 +115,8 @@ pub fn check_log(start: &BTreeMap<String, i64>, operations: &[Operation], log: &
         };
         let told = acknowledged.remove(&changes[0].revision);
         let guessed = unknown.iter().position(&is_this).filter(|_| told.is_none());
-        if let Some(place) = guessed {
-            unknown.remove(place);
+        if let Some(index) = guessed {
+            unknown.remove(index);
         } else if !told.is_some_and(|told| is_this(&told)) {
             return fail(format!("the log has {changes:?}, asked for was {told:?}"));
         }

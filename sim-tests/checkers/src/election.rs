@@ -104,7 +104,7 @@ fn check_terms(terms: &[Term], candidates: &[Candidate<'_>]) -> Result<(), Viola
 
 fn check_observed(observed: &Observed, candidates: &[Candidate<'_>]) -> Result<(), Violation> {
     let Observed { who, words } = observed;
-    let place = |word: &Word| {
+    let locate = |word: &Word| {
         let by =
             candidates.iter().position(|c| c.key == word.key && c.words.contains(&(word.revision, &*word.value)))?;
         let at = candidates[by].words.iter().position(|(revision, _)| *revision == word.revision)?;
@@ -112,7 +112,7 @@ fn check_observed(observed: &Observed, candidates: &[Candidate<'_>]) -> Result<(
     };
     let mut last: Option<(usize, usize)> = None;
     for word in words {
-        let Some((by, at)) = place(word) else { return fail(format!("{who} was told {word:?}, which nobody said")) };
+        let Some((by, at)) = locate(word) else { return fail(format!("{who} was told {word:?}, which nobody said")) };
         let leader = &candidates[by];
         if candidates[..by].iter().any(|before| before.deleted >= leader.deleted) {
             return fail(format!("{who} was told {word:?} of a candidate that never led"));

@@ -167,15 +167,15 @@ impl Search<'_> {
     /// Depth first over all orders that agree with real time; true if one explains all known answers.
     fn run(&mut self, start: State) -> bool {
         let mut stack = vec![Prefix { first: 0, ahead: Vec::new(), state: start }];
-        while let Some(place) = stack.pop() {
-            self.furthest = self.furthest.max(place.first);
-            if self.finished(&place) {
+        while let Some(prefix) = stack.pop() {
+            self.furthest = self.furthest.max(prefix.first);
+            if self.finished(&prefix) {
                 return true;
             }
-            if !self.seen.insert((place.ahead.clone(), place.first, place.state.clone())) {
+            if !self.seen.insert((prefix.ahead.clone(), prefix.first, prefix.state.clone())) {
                 continue;
             }
-            stack.extend(self.successors(&place));
+            stack.extend(self.successors(&prefix));
         }
         false
     }
@@ -185,20 +185,20 @@ impl Search<'_> {
     }
 
     /// All operations with a known answer are placed; the others may never have happened.
-    fn finished(&self, place: &Prefix) -> bool {
-        (place.first..self.operations.len()).all(|i| place.ahead.contains(&i) || self.unknown(i))
+    fn finished(&self, prefix: &Prefix) -> bool {
+        (prefix.first..self.operations.len()).all(|i| prefix.ahead.contains(&i) || self.unknown(i))
     }
 
-    fn successors(&self, place: &Prefix) -> Vec<Prefix> {
+    fn successors(&self, prefix: &Prefix) -> Vec<Prefix> {
         // The next operation must begin before every other unplaced one with a known answer ends.
         let mut deadline_us = u64::MAX;
         let mut next = Vec::new();
-        for i in place.first..self.operations.len() {
+        for i in prefix.first..self.operations.len() {
             let operation = self.operations[i];
             if operation.start_us > deadline_us {
                 break;
             }
-            if place.ahead.contains(&i) {
+            if prefix.ahead.contains(&i) {
                 continue;
             }
             if !self.unknown(i) {
@@ -207,15 +207,15 @@ impl Search<'_> {
             next.push(i);
         }
         next.retain(|&i| self.operations[i].start_us <= deadline_us);
-        next.into_iter().rev().filter_map(|i| self.place(place, i)).collect()
+        next.into_iter().rev().filter_map(|i| self.extended(prefix, i)).collect()
     }
 
-    fn place(&self, place: &Prefix, index: usize) -> Option<Prefix> {
-        let state = step(&place.state, self.operations[index])?;
-        let mut ahead = place.ahead.clone();
+    fn extended(&self, prefix: &Prefix, index: usize) -> Option<Prefix> {
+        let state = step(&prefix.state, self.operations[index])?;
+        let mut ahead = prefix.ahead.clone();
         ahead.push(index);
         ahead.sort_unstable();
-        let mut first = place.first;
+        let mut first = prefix.first;
         while ahead.first() == Some(&first) {
             ahead.remove(0);
             first += 1;

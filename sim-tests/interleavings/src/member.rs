@@ -33,8 +33,8 @@ pub type Job = Box<dyn FnOnce(Life) -> BoxFuture<'static, ()> + Send>;
 
 /// A member of the store: what outlives its process, and the way in to the present one.
 pub struct Member {
-    /// The host's place, from 1.
-    pub place: u64,
+    /// Counted from 1.
+    pub host_number: u64,
     pub name: String,
     pub disk: SimDisk,
     random: Arc<SeededRandom>,
@@ -87,16 +87,16 @@ impl Knobs {
 }
 
 impl Member {
-    /// A host; the hosts in the first places are members from the beginning, under the place as their id.
-    pub fn new(seed: u64, place: u64, knobs: Knobs) -> Arc<Self> {
-        let name = format!("m{place}");
+    /// A host; the first hosts are members from the beginning, with their number as their id.
+    pub fn new(seed: u64, host_number: u64, knobs: Knobs) -> Arc<Self> {
+        let name = format!("m{host_number}");
         let random = Arc::new(SeededRandom::derive(seed, &name));
-        let state = State { id: (place <= MEMBERS).then_some(place), ..State::default() };
-        Arc::new(Self { place, disk: SimDisk::new(seed, &name), name, random, knobs, state: Mutex::new(state) })
+        let state = State { id: (host_number <= MEMBERS).then_some(host_number), ..State::default() };
+        Arc::new(Self { host_number, disk: SimDisk::new(seed, &name), name, random, knobs, state: Mutex::new(state) })
     }
 
-    pub fn ip(place: u64) -> IpAddr {
-        IpAddr::V4(Ipv4Addr::new(10, 0, 0, place as u8))
+    pub fn ip(host_number: u64) -> IpAddr {
+        IpAddr::V4(Ipv4Addr::new(10, 0, 0, host_number as u8))
     }
 
     /// Its id, if it is a member that is not about to leave.
@@ -175,7 +175,7 @@ impl Member {
         let Some(id) = id else { return Ok(()) };
         let env = self.env();
         if joins {
-            make_sure(&env, id, self.place).await?;
+            make_sure(&env, id, self.host_number).await?;
         }
         let options = MemOptions { self_flush_one_in: self.knobs.self_flush_one_in };
         let engine = MemEngine::open(env.clone(), "/data/state", options).map_err(|error| error.to_string())?;
@@ -186,7 +186,7 @@ impl Member {
             ..MvccOptions::default()
         };
         let mvcc = Arc::new(Mvcc::open(Arc::new(engine), options).map_err(|error| error.to_string())?);
-        let address = peer_address(self.place);
+        let address = peer_address(self.host_number);
         let listener = env.net().bind(&address).await.map_err(|error| error.to_string())?;
         let node =
             RaftNode::start(env, self.config(id, joins), Arc::clone(&mvcc)).await.map_err(|error| error.to_string())?;
@@ -213,15 +213,17 @@ impl Member {
     }
 
     fn config(&self, id: u64, joins: bool) -> RaftConfig {
-        let info = |place: u64| MemberInfo {
-            name: format!("m{place}"),
-            peer_address: peer_address(place),
-            peer_urls: vec![format!("http://{}", peer_address(place))],
+        let info = |host_number: u64| MemberInfo {
+            name: format!("m{host_number}"),
+            peer_address: peer_address(host_number),
+            peer_urls: vec![format!("http://{}", peer_address(host_number))],
             ..MemberInfo::default()
         };
-        let mut members: BTreeMap<u64, MemberInfo> =
-            (1..=MEMBERS).filter(|place| *place != self.place).map(|place| (place, info(place))).collect();
-        members.insert(id, info(self.place));
+        let mut members: BTreeMap<u64, MemberInfo> = (1..=MEMBERS)
+            .filter(|host_number| *host_number != self.host_number)
+            .map(|host_number| (host_number, info(host_number)))
+            .collect();
+        members.insert(id, info(self.host_number));
         let mut config = RaftConfig::new(id, 7, STORE_DIR, members);
         (config.bootstrap, config.promote_learners) = (!joins, self.knobs.promote_learners);
         config.limits = Limits {
@@ -253,12 +255,12 @@ impl Member {
 }
 
 /// A joiner without data asks the others whether it may take part, as the store's server does.
-async fn make_sure(env: &Env, id: u64, place: u64) -> Result<(), String> {
+async fn make_sure(env: &Env, id: u64, host_number: u64) -> Result<(), String> {
     if DataOwner::read(env, Path::new(STORE_DIR)).map_err(|error| error.to_string())?.is_some() {
         return Ok(());
     }
-    let others: Vec<String> = (1..=MEMBERS).filter(|other| *other != place).map(peer_address).collect();
-    let urls = [format!("http://{}", peer_address(place))];
+    let others: Vec<String> = (1..=MEMBERS).filter(|other| *other != host_number).map(peer_address).collect();
+    let urls = [format!("http://{}", peer_address(host_number))];
     let found = discover(env, None, &others, &urls, LIVENESS_TIME_MAX).await.map_err(|error| error.to_string())?;
     match found.member_id == id {
         true => Ok(()),
@@ -266,8 +268,8 @@ async fn make_sure(env: &Env, id: u64, place: u64) -> Result<(), String> {
     }
 }
 
-pub fn peer_address(place: u64) -> String {
-    format!("{}:{PEER_PORT}", Member::ip(place))
+pub fn peer_address(host_number: u64) -> String {
+    format!("{}:{PEER_PORT}", Member::ip(host_number))
 }
 
 struct Shared(Arc<SeededRandom>);

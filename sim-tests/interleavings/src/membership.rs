@@ -18,7 +18,7 @@ use crate::{
 };
 
 const KINDS: &[Kind] = &[Kind::ReplaceMember, Kind::LoseDisk, Kind::AddMember];
-/// The place of the member that is not there at first.
+/// The host number of the member that is not there at first.
 const SPARE: usize = MEMBERS as usize;
 
 /// Whether a seed has an operator, and a fourth host for him.

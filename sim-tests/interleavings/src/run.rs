@@ -110,7 +110,7 @@ impl World {
     fn new(seed: u64, hash: EventHash) -> Self {
         let knobs = Knobs::draw(&SeededRandom::derive(seed, "knobs"));
         let hosts = MEMBERS + u64::from(membership::is_drawn(seed));
-        let members: Vec<Arc<Member>> = (1..=hosts).map(|place| Member::new(seed, place, knobs)).collect();
+        let members: Vec<Arc<Member>> = (1..=hosts).map(|host_number| Member::new(seed, host_number, knobs)).collect();
         let load = Load::new(seed, &members, &hash);
         Self {
             seed,
@@ -144,7 +144,7 @@ impl World {
         let handle = Handle::current();
         let nodes = self.members.iter().map(|member| {
             let runs = Arc::clone(member);
-            let node = handle.create_node().name(&member.name).ip(Member::ip(member.place));
+            let node = handle.create_node().name(&member.name).ip(Member::ip(member.host_number));
             (Arc::clone(member), node.init(move || Arc::clone(&runs).run()).build().id())
         });
         self.faults = Faults::new(nodes.collect(), self.load.hash.clone());

@@ -168,8 +168,8 @@ impl Hunt {
                 // A seed that fails without the bug says nothing of it.
                 let is_silent = match silent.entry((options.scenario.name(), seed)) {
                     Entry::Occupied(known) => *known.get(),
-                    Entry::Vacant(place) => {
-                        *place.insert(broken(&Options { plant: None, ..options.clone() })?.is_none())
+                    Entry::Vacant(vacant) => {
+                        *vacant.insert(broken(&Options { plant: None, ..options.clone() })?.is_none())
                     }
                 };
                 if !is_silent {

@@ -63,12 +63,12 @@ impl Load {
     /// Counts an operation and puts it into the event hash.
     fn ended(&self, ending: &Ending, text: &str) {
         self.hash.add(text);
-        let place = match ending {
+        let index = match ending {
             Ending::Ok => 0,
             Ending::Failed => 1,
             Ending::Unknown => 2,
         };
-        self.counts[place].fetch_add(1, Relaxed);
+        self.counts[index].fetch_add(1, Relaxed);
     }
 }
 

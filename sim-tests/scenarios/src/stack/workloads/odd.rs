@@ -233,8 +233,8 @@ async fn bend_stored(
     mut choices: Choices<'_>,
     creation: Option<&str>,
 ) -> Result<bool, KvError> {
-    let place = if resource.namespaced { format!("{NAMESPACE}/{name}") } else { name.to_owned() };
-    let key = format!("{}{place}", StorageConfig::new(resource.gvr.group_resource()).root());
+    let object_key = if resource.namespaced { format!("{NAMESPACE}/{name}") } else { name.to_owned() };
+    let key = format!("{}{object_key}", StorageConfig::new(resource.gvr.group_resource()).root());
     let range = pb::RangeRequest { key: key.clone().into(), ..Default::default() };
     let Some(found) = kv.range(range).await?.kvs.into_iter().next() else { return Ok(false) };
     let (envelope, json) = found.value.split_at(ENVELOPE_BYTES);
