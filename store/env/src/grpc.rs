@@ -215,7 +215,7 @@ async fn accept_all(
 ) {
     loop {
         // A place in the queue is taken first, so that at most HANDSHAKES_MAX connections are in the making.
-        let Ok(place) = sender.clone().reserve_owned().await else { return };
+        let Ok(permit) = sender.clone().reserve_owned().await else { return };
         let accepted = tokio::select! {
             biased;
             () = sender.closed() => return,
@@ -229,11 +229,11 @@ async fn accept_all(
             }
             Ok((io, address)) => {
                 match tls.clone() {
-                    None => drop(place.send(GrpcStream { io, peer: GrpcPeer { address, identity: None } })),
+                    None => drop(permit.send(GrpcStream { io, peer: GrpcPeer { address, identity: None } })),
                     Some(tls) => drop(tokio::spawn(async move {
                         let handshake = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MS_MAX), tls.accept(io));
                         match handshake.await {
-                            Ok(Ok(session)) => drop(place.send(GrpcStream {
+                            Ok(Ok(session)) => drop(permit.send(GrpcStream {
                                 io: session.io,
                                 peer: GrpcPeer { address, identity: session.peer },
                             })),

@@ -58,7 +58,7 @@ pub(crate) struct Queued {
 
 /// An operation for the writer; they are carried out in the order of their arrival.
 pub(crate) enum Operation {
-    Append { entries: Vec<(u64, LogEntry)>, flushed: Flushed, _place: OwnedSemaphorePermit },
+    Append { entries: Vec<(u64, LogEntry)>, flushed: Flushed, _permit: OwnedSemaphorePermit },
     Vote { vote: Bytes, done: Done },
     Truncate { from: u64, done: Done },
     Purge { through: u64, mark: Bytes, done: Done },
@@ -165,7 +165,7 @@ impl Wal {
             return Err(WalError::Misuse(format!("entry {} has {} bytes", entry.index, entry.body.len())));
         }
         let kib = u32::try_from(bytes / 1024 + 1).unwrap_or(u32::MAX).min(constants::QUEUE_KIB_MAX);
-        let place = Arc::clone(&self.queue_kib).acquire_many_owned(kib).await.map_err(|_| WalError::Closed)?;
+        let permit = Arc::clone(&self.queue_kib).acquire_many_owned(kib).await.map_err(|_| WalError::Closed)?;
         let queue = self.operations.reserve().await.map_err(|_| self.failure())?;
         let mut memory = self.shared.memory();
         let mut next = entries.first().map(|entry| entry.index);
@@ -179,7 +179,7 @@ impl Wal {
             next = Some(entry.index + 1);
         }
         let entries = entries.into_iter().map(|entry| (memory.push(&entry, None), entry)).collect();
-        queue.send(queued(&memory, Operation::Append { entries, flushed, _place: place }));
+        queue.send(queued(&memory, Operation::Append { entries, flushed, _permit: permit }));
         drop(memory);
         Ok(())
     }
@@ -259,12 +259,12 @@ impl Wal {
 
     async fn durably(&self, queue: impl FnOnce(&mut Memory, Done) -> Operation) -> Result<(), WalError> {
         let (done, result) = oneshot::channel();
-        let place = self.operations.reserve().await.map_err(|_| self.failure())?;
+        let permit = self.operations.reserve().await.map_err(|_| self.failure())?;
         {
             // Memory and queue change together, so that they agree on the order.
             let mut memory = self.shared.memory();
             let operation = queue(&mut memory, done);
-            place.send(queued(&memory, operation));
+            permit.send(queued(&memory, operation));
         }
         result.await.map_err(|_| self.failure())?
     }

@@ -11,15 +11,15 @@ use crate::{
 };
 
 /// Fills `mvcc` with the state of a planned moment; returns its revision then. Blocks.
-pub fn restore(folder: &Folder, plan: &Plan, mvcc: &Mvcc, place: ImportPlace) -> Result<i64, BackupError> {
+pub fn restore(folder: &Folder, plan: &Plan, mvcc: &Mvcc, start: ImportPlace) -> Result<i64, BackupError> {
     let full = EtcdFile::open(folder.disk(), &plan.full.path, false)?;
     let head = full.head()?;
     if head.revision != plan.full.revision {
         return Err(BackupError::damaged(format!("{} holds revision {}", plan.full.path.display(), head.revision)));
     }
-    let (revision, compacted) = place.epoch.apply(plan.revision, head.compacted)?;
+    let (revision, compacted) = start.epoch.apply(plan.revision, head.compacted)?;
     let hash = effects_hash(&full, plan);
-    let import = mvcc.begin_import(ImportHead { revision, compacted, hash, applied: place.applied })?;
+    let import = mvcc.begin_import(ImportHead { revision, compacted, hash, applied: start.applied })?;
     let mut filling = Filling { import, leases: Leases::default(), auth: head.auth };
     head.leases.iter().for_each(|lease| filling.leases.seen(*lease));
     let mut rows = full.rows();

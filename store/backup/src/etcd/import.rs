@@ -41,13 +41,13 @@ pub struct ImportPlace {
 
 /// Fills `mvcc` from a snapshot file; returns the revision that it has then. Alarms are left out: they are
 /// about members that are no more. Blocks.
-pub fn import(file: &EtcdFile, mvcc: &Mvcc, place: ImportPlace) -> Result<i64, BackupError> {
+pub fn import(file: &EtcdFile, mvcc: &Mvcc, start: ImportPlace) -> Result<i64, BackupError> {
     let head = file.head()?;
-    let (revision, compacted) = place.epoch.apply(head.revision, head.compacted)?;
+    let (revision, compacted) = start.epoch.apply(head.revision, head.compacted)?;
     let mut hash = [0; 8];
     hash.copy_from_slice(&file.digest[..8]);
     let hash = u64::from_be_bytes(hash);
-    let mut import = mvcc.begin_import(ImportHead { revision, compacted, hash, applied: place.applied })?;
+    let mut import = mvcc.begin_import(ImportHead { revision, compacted, hash, applied: start.applied })?;
     let mut rows = file.rows();
     while let Some(row) = rows.next()? {
         import.row(row)?;

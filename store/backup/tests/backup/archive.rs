@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::common::{content, delete, empty, enable, grant, grant_role, place, put, role, user, Content, Store};
+use crate::common::{content, delete, empty, enable, grant, grant_role, put, role, start_in, user, Content, Store};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{stream::BoxStream, StreamExt};
@@ -49,7 +49,7 @@ async fn catch_up(source: Arc<dyn Source>, store: &Store, options: RecorderOptio
 fn restored(dir: &Path, target: Target) -> Result<Content, BackupError> {
     let folder = Folder::new(&Env::os(), dir);
     let mvcc = empty();
-    restore(&folder, &plan(&folder, target)?, &mvcc, place(Epoch::default()))?;
+    restore(&folder, &plan(&folder, target)?, &mvcc, start_in(Epoch::default()))?;
     Ok(content(&mvcc))
 }
 

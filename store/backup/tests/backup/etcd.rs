@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::common::{
-    compact, content, delete, empty, enable, grant, grant_role, place, put, role, user, BytesFile, Store,
+    compact, content, delete, empty, enable, grant, grant_role, put, role, start_in, user, BytesFile, Store,
 };
 use keelstone_backup::etcd::{import, status, About, Epoch, EtcdFile, EtcdSnapshot};
 use keelstone_etcd_api::{mvccpb, pb};
@@ -34,7 +34,7 @@ fn open(bytes: Vec<u8>) -> EtcdFile {
 
 fn restored(bytes: Vec<u8>, epoch: Epoch) -> Mvcc {
     let mvcc = empty();
-    import(&open(bytes), &mvcc, place(epoch)).unwrap();
+    import(&open(bytes), &mvcc, start_in(epoch)).unwrap();
     mvcc
 }
 
@@ -93,7 +93,7 @@ proptest! {
         let Ok(file) = EtcdFile::from_file(Arc::new(BytesFile(bytes.into())), true) else { return Ok(()) };
         let _ = status(&file);
         let mvcc = empty();
-        if import(&file, &mvcc, place(Epoch::default())).is_err() {
+        if import(&file, &mvcc, start_in(Epoch::default())).is_err() {
             prop_assert_eq!(mvcc.revision(), 1);
         }
     }
@@ -128,7 +128,7 @@ fn an_epoch_never_goes_back() {
     assert_eq!(restored(file(&raised), Epoch::default()).revision(), 1_004);
     for bump_revisions in [-1, i64::MAX] {
         let epoch = Epoch { bump_revisions, mark_compacted: true };
-        assert!(import(&open(bytes.clone()), &empty(), place(epoch)).is_err());
+        assert!(import(&open(bytes.clone()), &empty(), start_in(epoch)).is_err());
     }
 }
 
@@ -158,7 +158,7 @@ fn the_secret_of_tokens_stays_behind() {
 fn rows_of_an_import_must_follow_each_other() {
     let mvcc = empty();
     let head =
-        keelstone_mvcc::ImportHead { revision: 9, compacted: -1, hash: 0, applied: place(Epoch::default()).applied };
+        keelstone_mvcc::ImportHead { revision: 9, compacted: -1, hash: 0, applied: start_in(Epoch::default()).applied };
     let mut import = mvcc.begin_import(head).unwrap();
     let kv = mvccpb::KeyValue { key: "a".into(), version: 1, create_revision: 2, ..Default::default() };
     import.row(Row { main: 2, sub: 0, kv: kv.clone() }).unwrap();

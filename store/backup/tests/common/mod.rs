@@ -79,7 +79,7 @@ impl Store {
     }
 }
 
-pub fn place(epoch: Epoch) -> ImportPlace {
+pub fn start_in(epoch: Epoch) -> ImportPlace {
     ImportPlace { applied: Applied { index: 1, log_id: Bytes::from_static(b"y"), membership: Bytes::new() }, epoch }
 }
 

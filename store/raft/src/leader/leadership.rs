@@ -106,8 +106,8 @@ impl Core {
         };
         let first = self.first_witness.load(Ordering::Relaxed);
         others.sort_by_key(|(id, _)| *id != first);
-        let asked = others.into_iter().enumerate().map(|(place, (member, address))| async move {
-            if place >= needed {
+        let asked = others.into_iter().enumerate().map(|(rank, (member, address))| async move {
+            if rank >= needed {
                 tokio::time::sleep(WITNESS_PATIENCE).await;
             }
             let mut client = self.peers.client(member, &address).ok()?;

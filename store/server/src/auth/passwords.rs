@@ -14,7 +14,7 @@ use crate::{
 /// bcrypt, as etcd: slow on purpose, so that it runs where blocking is allowed, and only a few at one time.
 pub(crate) struct Passwords {
     cost: u32,
-    places: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
 }
 
 impl Passwords {
@@ -25,7 +25,7 @@ impl Passwords {
             let text = format!("bcrypt cost {cost} is not between {BCRYPT_COST_MIN} and {BCRYPT_COST_MAX}");
             return Err(StoreError::Config(text));
         }
-        Ok(Self { cost, places: Arc::new(Semaphore::new(PASSWORD_HASHES_AT_ONCE_MAX)) })
+        Ok(Self { cost, semaphore: Arc::new(Semaphore::new(PASSWORD_HASHES_AT_ONCE_MAX)) })
     }
 
     /// The text form of a password's hash under a new salt.
@@ -57,12 +57,12 @@ impl Passwords {
         env: &Env,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let place = Arc::clone(&self.places).acquire_owned().await.map_err(|_| ApiError::Stopped)?;
-        // The place is held until the work is done, also if the caller goes away.
+        let permit = Arc::clone(&self.semaphore).acquire_owned().await.map_err(|_| ApiError::Stopped)?;
+        // The permit is held until the work is done, also if the caller goes away.
         Ok(env
             .offload(move || {
                 let result = work();
-                drop(place);
+                drop(permit);
                 result
             })
             .await)

@@ -22,15 +22,15 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<v3electionpb::CampaignResponse, RaftError> {
         let v3electionpb::CampaignRequest { name, lease, value } = request;
-        let place = self.enter(&name, lease, &value, credentials).await?;
-        let leader = LeaderKey { name, key: place.key.clone(), rev: place.revision, lease: place.lease };
-        if place.found.as_ref().is_some_and(|found| *found != value) {
+        let queued = self.enter(&name, lease, &value, credentials).await?;
+        let leader = LeaderKey { name, key: queued.key.clone(), rev: queued.revision, lease: queued.lease };
+        if queued.found.as_ref().is_some_and(|found| *found != value) {
             self.say(&leader, value, credentials).await?;
         }
         if !Defect::ImpatientCandidate.is_in() {
-            self.wait_for_turn(&leader.name, &place, credentials).await?;
+            self.wait_for_turn(&leader.name, &queued, credentials).await?;
         }
-        Ok(v3electionpb::CampaignResponse { header: place.header, leader: Some(leader) })
+        Ok(v3electionpb::CampaignResponse { header: queued.header, leader: Some(leader) })
     }
 
     /// Replaces what the leader says of itself.

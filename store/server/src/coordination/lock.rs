@@ -15,17 +15,17 @@ impl Member {
         request: v3lockpb::LockRequest,
         credentials: &Credentials,
     ) -> Result<v3lockpb::LockResponse, RaftError> {
-        let place = self.enter(&request.name, request.lease, &Bytes::new(), credentials).await?;
+        let queued = self.enter(&request.name, request.lease, &Bytes::new(), credentials).await?;
         if !Defect::ImpatientLock.is_in() {
-            self.wait_for_turn(&request.name, &place, credentials).await?;
+            self.wait_for_turn(&request.name, &queued, credentials).await?;
         }
         // While it waited its lease may have ended, and its place with it.
-        let own = pb::RangeRequest { key: place.key.clone(), ..Default::default() };
+        let own = pb::RangeRequest { key: queued.key.clone(), ..Default::default() };
         let found = self.range(own, credentials).await?.message;
-        if !found.kvs.iter().any(|kv| kv.create_revision == place.revision) {
+        if !found.kvs.iter().any(|kv| kv.create_revision == queued.revision) {
             return Err(ApiError::LockSessionExpired.into());
         }
-        Ok(v3lockpb::LockResponse { header: found.header, key: place.key })
+        Ok(v3lockpb::LockResponse { header: found.header, key: queued.key })
     }
 
     pub async fn unlock(

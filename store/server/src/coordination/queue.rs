@@ -120,17 +120,17 @@ impl Member {
         })
     }
 
-    /// Waits until every key of the queue that was created before `place` is gone. If it fails, or its caller
+    /// Waits until every key of the queue that was created before `queued` is gone. If it fails, or its caller
     /// goes away, the place is given up.
     pub(super) async fn wait_for_turn(
         self: &Arc<Self>,
         name: &Bytes,
-        place: &Queued,
+        queued: &Queued,
         credentials: &Credentials,
     ) -> Result<(), RaftError> {
         let _waiting = self.waiting.0.try_acquire().map_err(|_| ApiError::TooManyRequests)?;
-        let leaving = Leaving { member: self, place: Some((place.key.clone(), place.revision)) };
-        while let Some((before, revision)) = self.last_before(name, place.revision, credentials).await? {
+        let leaving = Leaving { member: self, entry: Some((queued.key.clone(), queued.revision)) };
+        while let Some((before, revision)) = self.last_before(name, queued.revision, credentials).await? {
             tokio::select! {
                 biased;
                 () = self.stopping.cancelled() => return Err(ApiError::Stopped.into()),
@@ -194,18 +194,18 @@ impl Member {
 /// Gives a place in the queue up when it is dropped: the call that waited for it has ended.
 struct Leaving<'a> {
     member: &'a Arc<Member>,
-    place: Option<(Bytes, i64)>,
+    entry: Option<(Bytes, i64)>,
 }
 
 impl Leaving<'_> {
     fn stay(mut self) {
-        self.place = None;
+        self.entry = None;
     }
 }
 
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
-        let Some((key, revision)) = self.place.take() else { return };
+        let Some((key, revision)) = self.entry.take() else { return };
         let member = Arc::clone(self.member);
         let leave = pb::TxnRequest {
             compare: vec![created_at(&key, revision)],

@@ -10,10 +10,10 @@ use hyper::body::{Body, Frame, SizeHint};
 
 use crate::listeners::admission::Admitted;
 
-/// An answer in JSON with the place that its call has, which is given back once the answer has been sent.
+/// An answer in JSON with the permit that its call has, which is given back once the answer has been sent.
 pub(super) struct HeldJson {
     pub json: Full<Bytes>,
-    pub _place: Option<Arc<Admitted>>,
+    pub _permit: Option<Arc<Admitted>>,
 }
 
 impl Body for HeldJson {

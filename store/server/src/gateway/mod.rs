@@ -99,7 +99,7 @@ impl Gateway {
         if let Some(status) = Status::from_header_map(answer.headers()).filter(|s| s.code() != tonic::Code::Ok) {
             return Err(status);
         }
-        let place = answer.extensions_mut().remove();
+        let permit = answer.extensions_mut().remove();
         let mut frames = Frames::new(answer.into_body());
         // An answer that fails before its first message fails as a whole.
         let first = frames.next().await?;
@@ -109,7 +109,7 @@ impl Gateway {
                 // The status follows the message.
                 while frames.next().await?.is_some() {}
                 let json = Full::new(Bytes::from(json::encode(&shape.output, message)?));
-                Body::new(HeldJson { json, _place: place })
+                Body::new(HeldJson { json, _permit: permit })
             }
             true => Body::new(StreamBody::new(lines(first, frames, shape.clone()))),
         };

@@ -32,12 +32,12 @@ pub fn whole(answer: Held<impl Message>) -> Result<Response<Body>, Status> {
 
 fn at_once(answer: Held<impl Message>, length: usize) -> Result<Response<Body>, Status> {
     let frame = first_frame(length, length, &answer.message)?;
-    let place = answer.place.answered();
+    let permit = answer.permit.answered();
     if length <= ANSWER_FRAME_BYTES {
-        return Ok(respond(frame, None, Some(place)));
+        return Ok(respond(frame, None, Some(permit)));
     }
     // The connection takes the whole frame at once, and keeps it until the client has read it.
-    Ok(respond(Bytes::from_owner(LargeFrame { bytes: frame, _place: place }), None, None))
+    Ok(respond(Bytes::from_owner(LargeFrame { bytes: frame, _permit: permit }), None, None))
 }
 
 /// Answers with a range. A large one is encoded while it is sent, so that it is not in memory twice.
@@ -49,7 +49,7 @@ pub fn range(answer: Held<pb::RangeResponse>) -> Result<Response<Body>, Status> 
     let mut pieces = Pieces::new(answer.message);
     let first = pieces.next().unwrap_or_default();
     let frame = first_frame(length, first.encoded_len(), &first)?;
-    Ok(respond(frame, Some(pieces), Some(answer.place.answered())))
+    Ok(respond(frame, Some(pieces), Some(answer.permit.answered())))
 }
 
 /// The prefix of a message of `length` bytes, and the `bytes` of it that are `piece`.
@@ -63,8 +63,8 @@ fn first_frame(length: usize, bytes: usize, piece: &impl Message) -> Result<Byte
 }
 
 /// The response that says that the call succeeded.
-fn respond(frame: Bytes, rest: Option<Pieces>, place: Option<Admitted>) -> Response<Body> {
-    let mut response = Response::new(Body::new(Answer { frame: Some(frame), rest, ended: false, _place: place }));
+fn respond(frame: Bytes, rest: Option<Pieces>, permit: Option<Admitted>) -> Response<Body> {
+    let mut response = Response::new(Body::new(Answer { frame: Some(frame), rest, ended: false, _permit: permit }));
     response.headers_mut().insert(CONTENT_TYPE, GRPC);
     response
 }
@@ -108,13 +108,13 @@ struct Answer {
     rest: Option<Pieces>,
     ended: bool,
     /// Given back once the last frame is with the connection, or the client is gone.
-    _place: Option<Admitted>,
+    _permit: Option<Admitted>,
 }
 
-/// A frame that gives its place back when it has been written.
+/// A frame that gives its permit back when it has been written.
 struct LargeFrame {
     bytes: Bytes,
-    _place: Admitted,
+    _permit: Admitted,
 }
 
 impl AsRef<[u8]> for LargeFrame {
@@ -165,8 +165,8 @@ mod tests {
 
     /// The frames of a range's answer.
     async fn frames(message: pb::RangeResponse) -> Vec<Bytes> {
-        let place = Admission::default().admit(0).unwrap();
-        let mut body = range(Held { message, place }).unwrap().into_body();
+        let permit = Admission::default().admit(0).unwrap();
+        let mut body = range(Held { message, permit }).unwrap().into_body();
         let mut frames = Vec::new();
         while let Some(frame) = body.frame().await {
             match frame.unwrap().into_data() {
@@ -200,15 +200,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_place_is_kept_until_the_answer_is_sent() {
+    async fn the_permit_is_kept_until_the_answer_is_sent() {
         let admission = Admission::default();
-        let place = admission.admit(IN_FLIGHT_BYTES_MAX).unwrap();
-        let mut body = range(Held { message: response(&[ANSWER_FRAME_BYTES; 3]), place }).unwrap().into_body();
+        let permit = admission.admit(IN_FLIGHT_BYTES_MAX).unwrap();
+        let mut body = range(Held { message: response(&[ANSWER_FRAME_BYTES; 3]), permit }).unwrap().into_body();
         body.frame().await.unwrap().unwrap();
         assert!(admission.admit(1).is_err());
         drop(body);
-        let place = admission.admit(IN_FLIGHT_BYTES_MAX).unwrap();
-        let mut body = whole(Held { message: response(&[ANSWER_FRAME_BYTES; 3]), place }).unwrap().into_body();
+        let permit = admission.admit(IN_FLIGHT_BYTES_MAX).unwrap();
+        let mut body = whole(Held { message: response(&[ANSWER_FRAME_BYTES; 3]), permit }).unwrap().into_body();
         let frame = body.frame().await;
         drop(body);
         assert!(admission.admit(1).is_err(), "the connection has it, but not the client");

@@ -49,17 +49,17 @@ impl Services {
     }
 }
 
-/// For a caller that does not send the answer itself: the place is an extension of the response.
-fn with_place<T>(answer: Held<T>) -> Response<T> {
+/// For a caller that does not send the answer itself: the permit is an extension of the response.
+fn with_permit<T>(answer: Held<T>) -> Response<T> {
     let mut response = Response::new(answer.message);
-    response.extensions_mut().insert(Arc::new(answer.place));
+    response.extensions_mut().insert(Arc::new(answer.permit));
     response
 }
 
 #[tonic::async_trait]
 impl Kv for Services {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        self.held_range(request).await.map(with_place)
+        self.held_range(request).await.map(with_permit)
     }
 
     type RangeStreamStream = Pin<Box<dyn Stream<Item = Result<pb::RangeStreamResponse, Status>> + Send>>;
@@ -113,18 +113,18 @@ impl Kv for Services {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        self.held_put(request).await.map(with_place)
+        self.held_put(request).await.map(with_permit)
     }
 
     async fn delete_range(
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        self.held_delete_range(request).await.map(with_place)
+        self.held_delete_range(request).await.map(with_permit)
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        self.held_txn(request).await.map(with_place)
+        self.held_txn(request).await.map(with_permit)
     }
 
     async fn compact(

@@ -19,7 +19,7 @@ struct Working {
     bytes: AtomicUsize,
 }
 
-/// A place for one request and its answer; given back when dropped.
+/// A permit for one request and its answer; given back when dropped.
 #[derive(Debug)]
 pub(crate) struct Admitted {
     working: Arc<Working>,
@@ -27,15 +27,15 @@ pub(crate) struct Admitted {
     bytes: usize,
 }
 
-/// An answer with its place, to be kept until the answer has been sent.
+/// An answer with its permit, to be kept until the answer has been sent.
 #[derive(Debug)]
 pub(crate) struct Held<T> {
     pub message: T,
-    pub place: Admitted,
+    pub permit: Admitted,
 }
 
 impl Admission {
-    /// Takes a place for a request of `bytes` bytes.
+    /// Takes a permit for a request of `bytes` bytes.
     ///
     /// # Errors
     /// `too many requests` if a bound is reached.

@@ -48,14 +48,14 @@ impl ClientListener {
         // Boxed, to be dropped at the end: a client that connects while calls are drained must be refused, and not
         // wait.
         let mut accepted = Box::pin(incoming(listener, tls));
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let stopping = self.member.stopping.clone();
         loop {
             let next = async {
-                let place = Arc::clone(&places).acquire_owned().await.ok()?;
-                Some((place, accepted.next().await?.ok()?))
+                let permit = Arc::clone(&semaphore).acquire_owned().await.ok()?;
+                Some((permit, accepted.next().await?.ok()?))
             };
-            let (place, stream) = tokio::select! {
+            let (permit, stream) = tokio::select! {
                 biased;
                 () = stopping.cancelled() => break,
                 next = next => match next {
@@ -66,7 +66,7 @@ impl ClientListener {
             let connection = self.clone().serve(stream);
             self.connections.spawn(async move {
                 connection.await;
-                drop(place);
+                drop(permit);
             });
         }
         drop(accepted);

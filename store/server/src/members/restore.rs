@@ -25,6 +25,6 @@ pub async fn restore_member<T: Send + 'static>(
     if !mvcc.applied().log_id.is_empty() {
         return Err(StoreError::Config("the engine's folder already holds a store".into()));
     }
-    let place = keelstone_raft::seed_log(env, &config.data_dir, identity.member_id, identity.members).await?;
-    Ok(env.offload(move || fill(&mvcc, place)).await?)
+    let applied = keelstone_raft::seed_log(env, &config.data_dir, identity.member_id, identity.members).await?;
+    Ok(env.offload(move || fill(&mvcc, applied)).await?)
 }

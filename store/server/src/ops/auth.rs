@@ -17,7 +17,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<Option<pb::ResponseHeader>, RaftError> {
         let command = AuthCommand { change: Some(change) };
-        let _place = self.admit_write(&command)?;
+        let _permit = self.admit_write(&command)?;
         self.propose_for(Op::Auth(command), credentials).await?;
         Ok(Some(self.header(self.mvcc.revision())))
     }
@@ -53,7 +53,7 @@ impl Member {
 
     /// Exchanges a password for a token.
     pub async fn authenticate(&self, request: pb::AuthenticateRequest) -> Result<pb::AuthenticateResponse, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         self.read_index().await?;
         for _ in 0..AUTHENTICATE_TRIES_MAX {
             let users = self.mvcc.auth();
@@ -106,7 +106,7 @@ impl Member {
     }
 
     async fn hashed(&self, password: String) -> Result<String, RaftError> {
-        let _place = self.admit(password.len())?;
+        let _permit = self.admit(password.len())?;
         let hash = async { self.auth.passwords.hash(&self.env, password).await.map_err(RaftError::Api) };
         self.within(hash, || RaftError::Timeout).await
     }
@@ -145,7 +145,7 @@ impl Member {
 
     /// Waits until users and roles are as new as any member's, and returns the caller that wants to read them.
     async fn reader(&self, credentials: &Credentials) -> Result<Option<Caller>, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         self.read_index().await?;
         Ok(self.caller(credentials)?)
     }

@@ -60,7 +60,7 @@ impl Member {
     }
 
     async fn change(&self, change: MemberChange) -> Result<MemberChanged, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         let late = || RaftError::Unknown("the request timed out".into());
         self.within(self.raft.change_members(change), late).await
     }

@@ -25,7 +25,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<Held<pb::RangeResponse>, RaftError> {
         check::range(&request)?;
-        let place = self.admit(request.encoded_len())?;
+        let permit = self.admit(request.encoded_len())?;
         let is_early = Defect::EarlyPermission.is_in();
         if is_early {
             self.mvcc.auth().check_read(self.caller(credentials)?.as_ref(), &request.key, &request.range_end)?;
@@ -37,7 +37,7 @@ impl Member {
         let caller = if is_early { None } else { self.caller(credentials)? };
         let is_long = !request.range_end.is_empty();
         let read = move |mvcc: &Mvcc, admit: Admit<'_>| mvcc.range_for(&request, caller.as_ref(), admit);
-        let mut answer = self.read(place, is_long, read).await?;
+        let mut answer = self.read(permit, is_long, read).await?;
         self.fill_header(&mut answer.message.header);
         Ok(answer)
     }
@@ -48,7 +48,7 @@ impl Member {
         &self,
         request: pb::TxnRequest,
         credentials: &Credentials,
-        place: Admitted,
+        permit: Admitted,
     ) -> Result<Held<pb::TxnResponse>, RaftError> {
         let reads = Reads::of_txn(&request);
         if !reads.are_serializable() {
@@ -57,23 +57,23 @@ impl Member {
         fault::pause(Point::RangeRead).await;
         let caller = self.caller(credentials)?;
         let read = move |mvcc: &Mvcc, admit: Admit<'_>| mvcc.read_txn(request, caller.as_ref(), admit);
-        let mut answer = self.read(place, reads.are_long(), read).await?;
+        let mut answer = self.read(permit, reads.are_long(), read).await?;
         self.fill_header(&mut answer.message.header);
         Ok(answer)
     }
 
     /// Reads from the state; on another thread if that may take long. Single keys are at most a few blocks, less work
-    /// than handing them over. The place goes along: an answer that nobody waits for any longer is still being read.
+    /// than handing them over. The permit goes along: an answer that nobody waits for any longer is still being read.
     async fn read<T: Send + 'static>(
         &self,
-        mut place: Admitted,
+        mut permit: Admitted,
         is_long: bool,
         read: impl FnOnce(&Mvcc, Admit<'_>) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<Held<T>, ApiError> {
         let mvcc = Arc::clone(self.state()?);
         let read = move || {
-            let message = read(&mvcc, &mut |bytes| place.grow(bytes))?;
-            Ok(Held { message, place })
+            let message = read(&mvcc, &mut |bytes| permit.grow(bytes))?;
+            Ok(Held { message, permit })
         };
         if is_long {
             self.env.offload(read).await
@@ -88,12 +88,12 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<Held<pb::PutResponse>, RaftError> {
         check::put(&request)?;
-        let place = self.admit_write(&request)?;
-        let (response, place) = self.write(Op::Put(request), credentials, place).await?;
+        let permit = self.admit_write(&request)?;
+        let (response, permit) = self.write(Op::Put(request), credentials, permit).await?;
         match response {
             Response::Put(mut message) => {
                 self.fill_header(&mut message.header);
-                Ok(Held { message, place })
+                Ok(Held { message, permit })
             }
             other => Err(unexpected(&other)),
         }
@@ -105,12 +105,12 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<Held<pb::DeleteRangeResponse>, RaftError> {
         check::delete_range(&request)?;
-        let place = self.admit_write(&request)?;
-        let (response, place) = self.write(Op::DeleteRange(request), credentials, place).await?;
+        let permit = self.admit_write(&request)?;
+        let (response, permit) = self.write(Op::DeleteRange(request), credentials, permit).await?;
         match response {
             Response::DeleteRange(mut message) => {
                 self.fill_header(&mut message.header);
-                Ok(Held { message, place })
+                Ok(Held { message, permit })
             }
             other => Err(unexpected(&other)),
         }
@@ -123,15 +123,15 @@ impl Member {
     ) -> Result<Held<pb::TxnResponse>, RaftError> {
         check::txn(&request, self.limits.txn_ops_max)?;
         fault::pause(Point::TxnChecked).await;
-        let place = self.admit_write(&request)?;
+        let permit = self.admit_write(&request)?;
         if !txn_writes(&request) {
-            return self.read_txn(request, credentials, place).await;
+            return self.read_txn(request, credentials, permit).await;
         }
-        let (response, place) = self.write(Op::Txn(request), credentials, place).await?;
+        let (response, permit) = self.write(Op::Txn(request), credentials, permit).await?;
         match response {
             Response::Txn(mut message) => {
                 self.fill_header(&mut message.header);
-                Ok(Held { message, place })
+                Ok(Held { message, permit })
             }
             other => Err(unexpected(&other)),
         }
@@ -146,7 +146,7 @@ impl Member {
         &self,
         op: Op,
         credentials: &Credentials,
-        mut place: Admitted,
+        mut permit: Admitted,
     ) -> Result<(Response, Admitted), RaftError> {
         let reads = Reads::of(&op);
         if !reads.ranges.is_empty() {
@@ -158,9 +158,9 @@ impl Member {
                 };
                 mvcc.admit_reads(&reads, &mut admit)
             };
-            place = self.read(place, is_long, weigh).await?.place;
+            permit = self.read(permit, is_long, weigh).await?.permit;
         }
-        Ok((self.propose_for(op, credentials).await?, place))
+        Ok((self.propose_for(op, credentials).await?, permit))
     }
 
     pub async fn compact(
@@ -168,7 +168,7 @@ impl Member {
         request: pb::CompactionRequest,
         credentials: &Credentials,
     ) -> Result<pb::CompactionResponse, RaftError> {
-        let _place = self.admit_write(&request)?;
+        let _permit = self.admit_write(&request)?;
         let physical = request.physical;
         let Some(request) = retention::allowed(self, request).await? else {
             return Ok(pb::CompactionResponse { header: Some(self.header(self.mvcc.revision())) });

@@ -15,7 +15,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<pb::LeaseGrantResponse, RaftError> {
         check::lease_grant(&request)?;
-        let _place = self.admit_write(&request)?;
+        let _permit = self.admit_write(&request)?;
         request.ttl = request.ttl.max(self.limits.lease_ttl_s_min);
         if request.id == 0 {
             // Positive, as etcd's; an id that exists already is refused by the state machine.
@@ -35,7 +35,7 @@ impl Member {
         request: pb::LeaseRevokeRequest,
         credentials: &Credentials,
     ) -> Result<pb::LeaseRevokeResponse, RaftError> {
-        let _place = self.admit_write(&request)?;
+        let _permit = self.admit_write(&request)?;
         match self.propose_for(Op::LeaseRevoke(request), credentials).await? {
             Response::LeaseRevoke(mut response) => {
                 self.fill_header(&mut response.header);
@@ -52,7 +52,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<pb::LeaseKeepAliveResponse, RaftError> {
         self.state()?;
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         if self.mvcc.auth_enabled() {
             let (mvcc, caller) = (Arc::clone(&self.mvcc), self.caller(credentials)?);
             self.env.offload(move || mvcc.auth().check_lease_renew(caller.as_ref(), id)).await?;
@@ -71,7 +71,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<pb::LeaseTimeToLiveResponse, RaftError> {
         self.state()?;
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         self.mvcc.auth().check_known(self.caller(credentials)?.as_ref())?;
         let found = self.within(self.raft.lease_time_to_live(request.id), || RaftError::Timeout).await?;
         let mut response = pb::LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() };
@@ -89,7 +89,7 @@ impl Member {
 
     pub async fn lease_leases(&self, credentials: &Credentials) -> Result<pb::LeaseLeasesResponse, RaftError> {
         self.state()?;
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         self.read_index().await?;
         if self.mvcc.auth_enabled() {
             let (mvcc, caller) = (Arc::clone(&self.mvcc), self.caller(credentials)?);

@@ -44,7 +44,7 @@ impl Member {
         request: pb::AlarmRequest,
         credentials: &Credentials,
     ) -> Result<pb::AlarmResponse, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         if request.action == pb::alarm_request::AlarmAction::Get as i32 {
             self.read_index().await?;
             self.mvcc.auth().check_known(self.caller(credentials)?.as_ref())?;
@@ -67,7 +67,7 @@ impl Member {
     /// Begins to give back the space of what was compacted, beside traffic, and answers at once. A call while that
     /// is going on begins nothing.
     pub async fn defragment(self: &Arc<Self>) -> Result<pb::DefragmentResponse, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         if let Ok(alone) = Arc::clone(&self.reclaiming).try_lock_owned() {
             let member = Arc::clone(self);
             self.env.spawn(async move {
@@ -95,7 +95,7 @@ impl Member {
     }
 
     pub async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, RaftError> {
-        let _place = self.admit(0)?;
+        let _permit = self.admit(0)?;
         let mvcc = Arc::clone(&self.mvcc);
         let (hash, compact_revision, hash_revision) = self.env.offload(move || mvcc.hash_kv(request.revision)).await?;
         let header = Some(self.header(self.mvcc.revision()));

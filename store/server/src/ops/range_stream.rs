@@ -35,7 +35,7 @@ struct Reading {
     member: Arc<Member>,
     chunks: RangeChunks,
     /// Room for the chunk that is on its way.
-    place: Admitted,
+    permit: Admitted,
     chunk_bytes: usize,
 }
 
@@ -57,7 +57,7 @@ impl Member {
         if !RangeChunks::is_supported(&request) {
             return Err(StreamRefused::Unimplemented("revision filters"));
         }
-        let place = self.admit(request.encoded_len())?;
+        let permit = self.admit(request.encoded_len())?;
         if !request.serializable {
             self.read_index().await?;
         }
@@ -65,7 +65,7 @@ impl Member {
         let (mvcc, caller) = (Arc::clone(self.state()?), self.caller(credentials)?);
         let chunks = self.env.offload(move || mvcc.range_chunks_for(request, caller.as_ref())).await?;
         let chunk_bytes = STREAM_CHUNK_BYTES_MIN.min(self.limits.request_bytes_max);
-        let reading = Reading { member: self, chunks, place, chunk_bytes };
+        let reading = Reading { member: self, chunks, permit, chunk_bytes };
         Ok(futures::stream::try_unfold(reading, Reading::next))
     }
 }
@@ -82,7 +82,7 @@ impl Reading {
             self.member.fill_header(&mut chunk.header);
         }
         // A single key may be larger than was asked for. It is in memory now: the next reader waits for its room.
-        let _ = self.place.hold(chunk.encoded_len());
+        let _ = self.permit.hold(chunk.encoded_len());
         self.chunk_bytes = (2 * bytes_max).min(self.member.limits.request_bytes_max);
         Ok(Some((chunk, self)))
     }
@@ -90,9 +90,9 @@ impl Reading {
     /// Waits for room for the next chunk: others give theirs back as they are read.
     async fn take_room(&mut self) -> Result<(), ApiError> {
         let began = self.member.env.now();
-        while let Err(error) = self.place.hold(self.chunk_bytes) {
+        while let Err(error) = self.permit.hold(self.chunk_bytes) {
             // A waiting stream holds no room; a hold of zero bytes cannot really be refused.
-            let _ = self.place.hold(0);
+            let _ = self.permit.hold(0);
             if began.elapsed() > self.member.limits.request_time_max {
                 return Err(error);
             }

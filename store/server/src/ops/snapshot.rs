@@ -22,7 +22,7 @@ pub(crate) struct SnapshotMessages {
     revision: i64,
     remaining_bytes: u64,
     piece: Bytes,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Member {
@@ -32,7 +32,7 @@ impl Member {
     /// `too many requests` if enough are being sent; `corrupt` if the state cannot be read.
     pub async fn snapshot(self: &Arc<Self>) -> Result<SnapshotMessages, ApiError> {
         drop(self.admit(0)?);
-        let place = Arc::clone(&self.snapshots).try_acquire_owned().map_err(|_| ApiError::TooManyRequests)?;
+        let permit = Arc::clone(&self.snapshots).try_acquire_owned().map_err(|_| ApiError::TooManyRequests)?;
         let status = self.status();
         let members = self.members(&status);
         let mvcc = Arc::clone(self.state()?);
@@ -53,7 +53,7 @@ impl Member {
             remaining_bytes: snapshot.file_bytes(),
             snapshot: Some(snapshot),
             piece: Bytes::new(),
-            _place: place,
+            _permit: permit,
         })
     }
 }

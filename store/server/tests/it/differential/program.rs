@@ -140,11 +140,11 @@ fn delete() -> impl Strategy<Value = pb::DeleteRangeRequest> {
 }
 
 fn range() -> impl Strategy<Value = pb::RangeRequest> {
-    let place = (key(), range_end(), -1_i64..4, revision());
+    let selection = (key(), range_end(), -1_i64..4, revision());
     let order = (0_i32..3, 0_i32..5);
     let switches = (any::<bool>(), proptest::bool::weighted(0.2), proptest::bool::weighted(0.2));
     let filters = option::weighted(0.3, (recent(), recent(), recent(), recent()));
-    (place, order, switches, filters).prop_map(|((key, range_end, limit, revision), order, switches, filters)| {
+    (selection, order, switches, filters).prop_map(|((key, range_end, limit, revision), order, switches, filters)| {
         let (min_mod_revision, max_mod_revision, min_create_revision, max_create_revision) =
             filters.unwrap_or_default();
         pb::RangeRequest {
