@@ -142,6 +142,25 @@ pub fn pod_requests(pod: &Pod, defaults: Defaults) -> Resources {
     requests
 }
 
+/// The statuses of both pods agree in all that [`pod_requests`] reads of them. Parses no quantity and allocates nothing.
+pub(crate) fn same_reported_resources(old: &Pod, new: &Pod) -> bool {
+    match (old.status.as_ref().and_then(Resize::of), new.status.as_ref().and_then(Resize::of)) {
+        (Some(before), Some(after)) => {
+            before.is_infeasible == after.is_infeasible
+                && before.status.resources == after.status.resources
+                && before.status.allocated_resources == after.status.allocated_resources
+                && before.containers().map(reported).eq(after.containers().map(reported))
+        }
+        (before, after) => before.is_none() && after.is_none(),
+    }
+}
+
+/// A container's name, the requests that it was promised, and those that it has.
+fn reported(status: &ContainerStatus) -> (&str, Option<&Quantities>, Option<&Quantities>) {
+    let given = status.resources.as_ref().and_then(|resources| resources.requests.as_ref());
+    (status.name.as_str(), status.allocated_resources.as_ref(), given)
+}
+
 /// The resources that a pod without a node takes when nodes are compared for it. The requests of the pod as a whole do
 /// not count here: Kubernetes leaves them out, and places the pod accordingly.
 pub fn requests_for_score(spec: &PodSpec) -> Resources {
@@ -238,9 +257,13 @@ impl<'a> Resize<'a> {
         most
     }
 
+    fn containers(&self) -> impl Iterator<Item = &'a ContainerStatus> {
+        let status: &'a PodStatus = self.status;
+        status.container_statuses.iter().chain(&status.init_container_statuses).flatten()
+    }
+
     fn container(&self, name: &str) -> Option<&ContainerStatus> {
-        let mut all = self.status.container_statuses.iter().chain(&self.status.init_container_statuses).flatten();
-        all.find(|status| status.name == name)
+        self.containers().find(|status| status.name == name)
     }
 
     /// The same for one resource of the pod as a whole.

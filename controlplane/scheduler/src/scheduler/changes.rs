@@ -17,7 +17,7 @@ use crate::{
     drivers::DriverChange,
     node_info::NodeInfo,
     pod_info::{is_terminal, node_of, nominated_node_of, scheduler_of, PodInfo},
-    resources::{pod_requests, Defaults},
+    resources::{pod_requests, same_reported_resources, Defaults},
 };
 
 impl Scheduler {
@@ -204,7 +204,8 @@ fn has_labels(pod: &Pod) -> bool {
 fn shrunk(old: &Pod, new: &Pod) -> bool {
     old.metadata.labels != new.metadata.labels
         || old.spec != new.spec
-        || pod_requests(old, Defaults::NONE) != pod_requests(new, Defaults::NONE)
+        || (!same_reported_resources(old, new)
+            && pod_requests(old, Defaults::NONE) != pod_requests(new, Defaults::NONE))
 }
 
 /// A node's change may let pods in that it kept out.
