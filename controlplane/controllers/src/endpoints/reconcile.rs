@@ -74,9 +74,6 @@ impl Reconciler for EndpointsController {
         let (namespace, name) = split_key(key);
         let Some(service) = self.services.get_in(namespace, name) else { return self.service_gone(key).await };
         let Some(selector) = endpoints::selector_of(&service) else { return Ok(Action::Done) };
-        if service.is_terminating() {
-            return Ok(Action::Done);
-        }
         let api = self.client.namespaced::<Endpoints>(namespace);
         if !self.expectations.caught_up(key, &api, &self.endpoints).await? {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));

@@ -81,7 +81,9 @@ pub fn plan(
         return plan;
     }
     let mut by_group: BTreeMap<Group, Vec<&Arc<EndpointSlice>>> = BTreeMap::new();
-    for slice in existing.iter().filter(|slice| !slice.is_terminating()) {
+    // A deleted Service does not take back the slices that the garbage collector has made orphans.
+    let is_kept = |slice: &EndpointSlice| !service.is_terminating() || slice.controller_uid() == Some(service.uid());
+    for slice in existing.iter().filter(|slice| !slice.is_terminating() && is_kept(slice)) {
         match group_of(slice) {
             Some(group) if wanted.contains_key(&group) => by_group.entry(group).or_default().push(slice),
             _ => plan.delete.push(slice.clone()),
@@ -91,7 +93,20 @@ pub fn plan(
         let slices = by_group.remove(&group).unwrap_or_default();
         plan_group(service, &group, endpoints, &slices, &mut plan);
     }
+    if service.is_terminating() {
+        reuse_slices(&mut plan);
+    }
     plan
+}
+
+/// A deleted Service gets no new slices, because the garbage collector may be waiting for its last one to go. New
+/// content goes into the slices that the plan would delete, as far as there are any.
+fn reuse_slices(plan: &mut Plan) {
+    for mut slice in std::mem::take(&mut plan.create) {
+        let Some(index) = plan.delete.iter().position(|old| old.address_type == slice.address_type) else { continue };
+        slice.metadata = ObjectMeta { labels: slice.metadata.labels, ..plan.delete.remove(index).metadata.clone() };
+        plan.update.push(slice);
+    }
 }
 
 /// One endpoint for each pod that has an address. A family without any still has its (empty) group, so that
@@ -380,6 +395,21 @@ mod tests {
         let two = apply(&empty, plan(&service, &pods, &empty, nowhere));
         assert_eq!(two.len(), 2);
         assert_eq!(uids(&two), ["u0001", "u0002"]);
+    }
+
+    #[test]
+    fn a_deleted_service_reuses_its_slices_and_neither_makes_nor_adopts_any() {
+        let deleted = service(|s| s["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"));
+        let pods = [pod(1, true, 80)];
+        assert!(plan(&deleted, &pods, &[], nowhere).is_empty());
+        let empty = apply(&[], plan(&service(|_| {}), &[], &[], nowhere));
+        let filled = apply(&empty, plan(&deleted, &pods, &empty, nowhere));
+        assert_eq!(uids(&filled), ["u0001"]);
+        assert_eq!(filled[0].name(), empty[0].name());
+        assert!(plan(&deleted, &pods, &filled, nowhere).is_empty());
+        let mut orphan = (*filled[0]).clone();
+        orphan.metadata.owner_references = None;
+        assert!(plan(&deleted, &pods, &[Arc::new(orphan)], nowhere).is_empty());
     }
 
     #[test]

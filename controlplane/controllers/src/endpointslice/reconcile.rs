@@ -114,9 +114,6 @@ impl Reconciler for EndpointSliceController {
             return Ok(Action::Done);
         };
         let Some(selector) = endpoints::selector_of(&service) else { return Ok(Action::Done) };
-        if service.is_terminating() {
-            return Ok(Action::Done);
-        }
         if !self.expectations.caught_up(key, &self.client.resource::<EndpointSlice>(), &self.slices).await? {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }

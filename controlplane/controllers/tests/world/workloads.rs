@@ -164,3 +164,26 @@ async fn the_orphans_of_a_job_can_be_deleted() {
     let is_free = |pod: &Value| ["ownerReferences", "finalizers"].iter().all(|list| pod["metadata"][list][0].is_null());
     world.until("a free orphan", || async { world.list("pods", "default").await.first().is_some_and(is_free) }).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_endpoints_of_a_deleted_service_follow_its_pods_while_a_finalizer_holds_it() {
+    let world = World::start().await;
+    world.controllers(config());
+    world.node("w1").await;
+    world.create("deployments", deployment("web", 1, "v1")).await.unwrap();
+    let service = json!({"metadata": {"name": "web", "namespace": "default", "finalizers": ["example.com/hold"]},
+        "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    world.create("services", service).await.unwrap();
+    let counts = || async {
+        let mut slices = world.list("endpointslices", "default").await;
+        slices.retain(|slice| slice["metadata"]["labels"]["kubernetes.io/service-name"] == "web");
+        let older = world.get("endpoints", "default", "web").await.unwrap_or_default();
+        (endpoints(&slices), older["subsets"][0]["addresses"].as_array().map_or(0, Vec::len))
+    };
+    world.until("one endpoint", || async { counts().await == (1, 1) }).await;
+    world.delete("services", "default", "web", DeleteOptions::default()).await;
+    for replicas in [0, 2] {
+        world.patch("deployments", "default", "web", json!({"spec": {"replicas": replicas}})).await;
+        world.until("an endpoint for each pod", || async { counts().await == (replicas, replicas) }).await;
+    }
+}
