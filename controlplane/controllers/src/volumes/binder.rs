@@ -93,7 +93,7 @@ impl ClaimBinder {
     /// Lets a claim go that no pod uses any more.
     async fn release(&self, claim: &PersistentVolumeClaim) -> ClientResult<()> {
         let Some(change) = protect::change(&claim.metadata, protect::OF_CLAIM, false) else { return Ok(()) };
-        let uses = |pod: &Pod| protect::uses(pod, claim.name());
+        let uses = |pod: &Pod| protect::uses(pod, claim);
         if self.pods.list_in(claim.namespace()).iter().any(|pod| uses(pod)) {
             return Ok(());
         }

@@ -3,7 +3,10 @@
 use keelstone_client::{DeleteOptions, Propagation};
 use serde_json::{json, Value};
 
-use crate::kinds::{start, template};
+use crate::{
+    kinds::{start, template},
+    support::ENDS,
+};
 
 fn stateful_set() -> Value {
     let claim = json!({"metadata": {"name": "data"}, "spec": {
@@ -82,4 +85,23 @@ async fn a_job_gets_over_a_pod_that_was_deleted_without_a_node() {
     let name = world.names("pods", "default").await.remove(0);
     world.delete("pods", "default", &name, DeleteOptions::default()).await;
     world.until("its end", || async { world.get("pods", "default", &name).await.is_none() }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_claim_stays_until_its_finished_pod_is_deleted() {
+    let (world, claims) = (start(&["w1"]).await, "persistentvolumeclaims");
+    let claim = json!({"metadata": {"name": "data", "namespace": "default"}, "spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
+    world.create(claims, claim).await.unwrap();
+    let spec = json!({"nodeName": "w1", "restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}],
+        "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]});
+    let metadata = json!({"name": "p", "namespace": "default", "labels": {ENDS: "Succeeded"}});
+    world.create("pods", json!({"metadata": metadata, "spec": spec})).await.unwrap();
+    let phase = || async { world.get("pods", "default", "p").await.unwrap()["status"]["phase"].clone() };
+    world.until("the pod's end", || async { phase().await == "Succeeded" }).await;
+    world.delete(claims, "default", "data", DeleteOptions::default()).await;
+    tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+    assert!(world.get(claims, "default", "data").await.is_some());
+    world.delete("pods", "default", "p", DeleteOptions::default()).await;
+    world.until("the claim to go", || async { world.get(claims, "default", "data").await.is_none() }).await;
 }
