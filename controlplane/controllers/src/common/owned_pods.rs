@@ -13,7 +13,7 @@ use keelstone_client::{
     parse_version, Client, ClientError, ClientResult, DeleteOptions, EventRecorder, ListOptions, Object, Store,
 };
 use keelstone_env::bug::{self, Bug};
-use keelstone_machinery::selector::LabelSelector;
+use keelstone_machinery::{constants::DNS_SUBDOMAIN_BYTES_MAX, selector::LabelSelector};
 use keelstone_runtime::{Expectations, ReconcileError, SharedInformers};
 
 use super::{
@@ -237,9 +237,11 @@ pub fn owners_of<T: Object + Resource>(
 /// A pod made from an owner's template. It is named by the server, unless the caller names it.
 pub fn from_template<T: Object + Resource>(owner: &T, template: &PodTemplateSpec) -> Pod {
     let metadata = template.metadata.clone().unwrap_or_default();
+    // The API refuses a prefix that is longer than a name may be.
+    let dash = if owner.name().len() < DNS_SUBDOMAIN_BYTES_MAX { "-" } else { "" };
     Pod {
         metadata: ObjectMeta {
-            generate_name: Some(format!("{}-", owner.name())),
+            generate_name: Some(format!("{}{dash}", owner.name())),
             namespace: Some(owner.namespace().to_owned()),
             labels: metadata.labels,
             annotations: metadata.annotations,

@@ -5,6 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::Object;
+use keelstone_machinery::constants::DNS_SUBDOMAIN_BYTES_MAX;
 
 use super::{
     names::{HASH_LABEL, NOT_COPIED, REVISION, REVISION_HISTORY},
@@ -25,7 +26,7 @@ pub fn new_set(deployment: &Deployment) -> ReplicaSet {
     selector.match_labels.get_or_insert_default().insert(HASH_LABEL.to_owned(), hash.clone());
     ReplicaSet {
         metadata: ObjectMeta {
-            name: Some(format!("{}-{hash}", deployment.name())),
+            name: Some(set_name(deployment.name(), &hash)),
             namespace: Some(deployment.namespace().to_owned()),
             labels: Some(labels),
             owner_references: Some(vec![ownership::controller_reference(deployment)]),
@@ -39,6 +40,12 @@ pub fn new_set(deployment: &Deployment) -> ReplicaSet {
         },
         status: None,
     }
+}
+
+/// A long name is cut to leave room for the hash. A dot at the cut goes too, because no part of a name begins with `-`.
+fn set_name(deployment: &str, hash: &str) -> String {
+    let prefix: String = deployment.chars().take(DNS_SUBDOMAIN_BYTES_MAX - 1 - hash.len()).collect();
+    format!("{}-{hash}", prefix.trim_end_matches('.'))
 }
 
 /// Gives the set of the current template its annotations: the Deployment's annotations, and its revision, which it

@@ -187,3 +187,19 @@ async fn the_endpoints_of_a_deleted_service_follow_its_pods_while_a_finalizer_ho
         world.until("an endpoint for each pod", || async { counts().await == (replicas, replicas) }).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deployment_with_a_long_name_gets_its_pods() {
+    let world = World::start().await;
+    world.controllers(config());
+    world.node("w1").await;
+    // The first two names have the same beginning; the third has a dot at the cut.
+    for (app, name) in [("a", "a".repeat(243)), ("b", "a".repeat(253)), ("c", format!("{}.c", "c".repeat(241)))] {
+        let mut long = deployment(app, 1, "v1");
+        long["metadata"]["name"] = json!(name);
+        world.create("deployments", long).await.unwrap();
+        world.until("a replica", || complete(&world, &name, 1)).await;
+    }
+    let lengths: Vec<usize> = world.names("replicasets", "default").await.iter().map(String::len).collect();
+    assert_eq!(lengths, [253, 253, 252]);
+}
