@@ -277,7 +277,7 @@ fn propose(
         });
         ("FailedGetPodsMetric", "failed to get pods metric value".to_owned(), result)
     } else if let Some(source) = &metric.object {
-        let result = of_value(&source.target, measured, scale, tolerance).map(|(replicas, current)| {
+        let result = of_value(&by_type(&source.target), measured, scale, tolerance).map(|(replicas, current)| {
             let described_object = source.described_object.clone();
             let name = format!("{} metric {}", described_object.kind, source.metric.name);
             status.object = Some(ObjectMetricStatus { metric: source.metric.clone(), described_object, current });
@@ -350,6 +350,15 @@ fn of_resource(
     Ok((replicas, current))
 }
 
+/// The API lets only the target of an object's metric have both values, and its type says which of them counts.
+fn by_type(target: &MetricTarget) -> MetricTarget {
+    MetricTarget {
+        value: target.value.clone().filter(|_| target.type_ == "Value"),
+        average_value: target.average_value.clone().filter(|_| target.type_ == "AverageValue"),
+        ..target.clone()
+    }
+}
+
 fn of_value(
     target: &MetricTarget,
     measured: &Result<Measured, String>,
@@ -370,7 +379,7 @@ fn of_value(
             let replicas = demand::by_value(value, milli(wanted), &scale.pods, scale.replicas, tolerance)?;
             Ok((replicas, MetricValueStatus { value: quantity(value), ..MetricValueStatus::default() }))
         }
-        (None, None) => Err("neither a value nor an average value is wanted".into()),
+        (None, None) => Err("the target lacks the value that its type names".into()),
     }
 }
 
