@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 
 use http::Method;
-use keelstone_client::{Client, ClientResult};
+use k8s_openapi::api::autoscaling::v1::Scale;
+use keelstone_client::{Client, ClientResult, DynamicApi};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;
 
@@ -35,6 +36,23 @@ pub async fn resource_of(client: &Client, api_version: &str, kind: &str) -> Resu
     let name = resources.find_map(|r| r["name"].as_str().filter(|name| r["kind"] == kind && !name.contains('/')));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     Ok(GroupVersionResource::new(group, version, name.ok_or_else(unknown)?))
+}
+
+/// The subresource `scale` of an object of any kind, with the API through which it can be written.
+///
+/// # Errors
+/// If the API does not serve the kind, or the scale cannot be read.
+pub async fn scale_of(
+    client: &Client,
+    api_version: &str,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<(DynamicApi, Scale), String> {
+    let resource = resource_of(client, api_version, kind).await?;
+    let api = client.dynamic(&resource).within(namespace);
+    let scale = api.get_subresource(name, "scale").await.map_err(|error| error.to_string())?;
+    Ok((api, scale))
 }
 
 /// The resources that discovery reports.

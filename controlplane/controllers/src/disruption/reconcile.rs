@@ -118,9 +118,8 @@ impl DisruptionController {
 
     /// The subresource `scale` of a controller of any other kind, such as an operator's.
     async fn ask(&self, namespace: &str, owner: &OwnerReference) -> Option<Scale> {
-        let resource = discovery::resource_of(&self.client, &owner.api_version, &owner.kind).await.ok()?;
-        let api = self.client.dynamic(&resource).within(namespace);
-        let scale: Scale = api.get_subresource(&owner.name, "scale").await.ok()?;
+        let OwnerReference { api_version, kind, name, .. } = owner;
+        let (_, scale) = discovery::scale_of(&self.client, api_version, kind, namespace, name).await.ok()?;
         (scale.metadata.uid.as_ref() == Some(&owner.uid)).then_some(scale)
     }
 }

@@ -105,10 +105,7 @@ impl HorizontalPodAutoscalers {
     async fn scale_of(&self, autoscaler: &HorizontalPodAutoscaler) -> Result<(DynamicApi, ApiScale), String> {
         let target = &autoscaler.spec.scale_target_ref;
         let api_version = target.api_version.as_deref().filter(|version| !version.is_empty()).unwrap_or("v1");
-        let resource = discovery::resource_of(&self.client, api_version, &target.kind).await?;
-        let api = self.client.dynamic(&resource).within(autoscaler.namespace());
-        let scale = api.get_subresource(&target.name, "scale").await.map_err(|error| error.to_string())?;
-        Ok((api, scale))
+        discovery::scale_of(&self.client, api_version, &target.kind, autoscaler.namespace(), &target.name).await
     }
 
     async fn decide(&self, key: &str, autoscaler: &HorizontalPodAutoscaler) -> Decision {
