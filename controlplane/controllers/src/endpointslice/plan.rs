@@ -145,6 +145,7 @@ fn endpoint(service: &Service, pod: &Pod, address: String, zone: &impl Fn(&str) 
     let serving = pods::is_ready(pod);
     let terminating = pod.is_terminating();
     let node = pods::node_name(pod);
+    let zone = zone(node);
     Endpoint {
         addresses: vec![address],
         conditions: Some(EndpointConditions {
@@ -155,17 +156,18 @@ fn endpoint(service: &Service, pod: &Pod, address: String, zone: &impl Fn(&str) 
         hostname: endpoints::hostname(pod, service),
         node_name: (!node.is_empty()).then(|| node.to_owned()),
         target_ref: Some(endpoints::reference(pod)),
-        hints: hints(service, node, zone(node)),
-        zone: zone(node),
+        hints: hints(service, node, zone.as_deref()),
+        zone,
         ..Endpoint::default()
     }
 }
 
-/// Tells the proxies to keep traffic in the endpoint's zone or on its node, if the Service's `trafficDistribution` asks for that.
-fn hints(service: &Service, node: &str, zone: Option<String>) -> Option<EndpointHints> {
+/// Tells the proxies to keep traffic in the endpoint's zone or on its node, if the Service's `trafficDistribution` asks
+/// for that.
+fn hints(service: &Service, node: &str, zone: Option<&str>) -> Option<EndpointHints> {
     let wish = service.spec.as_ref()?.traffic_distribution.as_deref()?;
     let hints = EndpointHints {
-        for_zones: zone.filter(|zone| !zone.is_empty()).map(|name| vec![ForZone { name }]),
+        for_zones: zone.filter(|zone| !zone.is_empty()).map(|zone| vec![ForZone { name: zone.to_owned() }]),
         for_nodes: (wish == "PreferSameNode" && !node.is_empty()).then(|| vec![ForNode { name: node.to_owned() }]),
     };
     (hints != EndpointHints::default()).then_some(hints)
