@@ -166,8 +166,8 @@ impl<'a> Draft<'a> {
     }
 
     fn replace(&mut self, set: &ReplicaSet) {
-        let places = self.old.iter_mut().chain(&mut self.new);
-        places.filter(|place| place.name() == set.name()).for_each(|place| *place = set.clone());
+        let all = self.old.iter_mut().chain(&mut self.new);
+        all.filter(|known| known.name() == set.name()).for_each(|known| *known = set.clone());
     }
 
     /// One write for each set: later changes go into an earlier action of this plan.

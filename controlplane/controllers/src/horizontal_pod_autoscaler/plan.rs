@@ -96,8 +96,8 @@ pub fn set_condition(
 ) {
     let conditions = status.conditions.get_or_insert_default();
     let value = if value { "True" } else { "False" };
-    let place = conditions.iter().position(|condition| condition.type_ == name);
-    let unchanged = place.map(|place| &conditions[place]).filter(|old| old.status == value);
+    let index = conditions.iter().position(|condition| condition.type_ == name);
+    let unchanged = index.map(|index| &conditions[index]).filter(|old| old.status == value);
     let since = unchanged.and_then(|old| old.last_transition_time.clone());
     let condition = HorizontalPodAutoscalerCondition {
         type_: name.into(),
@@ -107,8 +107,8 @@ pub fn set_condition(
         last_transition_time: since.or(Some(Time(now))),
         ..HorizontalPodAutoscalerCondition::default()
     };
-    match place {
-        Some(place) => conditions[place] = condition,
+    match index {
+        Some(index) => conditions[index] = condition,
         None => conditions.push(condition),
     }
 }
@@ -178,7 +178,7 @@ fn wish(
                 }
             }
             Err(failure) => {
-                // Each metric's status has the place of the metric.
+                // Each metric's status has the index of the metric.
                 statuses.push(MetricStatus { type_: metric.type_.clone(), ..MetricStatus::default() });
                 decision.events.push((EventType::Warning, failure.reason, failure.why.clone()));
                 failed += 1;
