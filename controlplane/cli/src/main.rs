@@ -147,8 +147,14 @@ fn serve(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failu
     run(command)
 }
 
+fn runtime() -> tokio::runtime::Builder {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.enable_all().max_blocking_threads(64);
+    builder
+}
+
 fn run(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().max_blocking_threads(64).build()?;
+    let runtime = runtime().build()?;
     let ended = runtime.block_on(command);
     // Not waited for: a blocked thread may wait for a container that outlives this process.
     runtime.shutdown_background();

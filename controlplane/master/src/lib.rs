@@ -76,8 +76,16 @@ impl Master {
     /// # Errors
     /// An address, key or folder that cannot be used.
     pub async fn start(env: Env, config: MasterConfig, engine: Arc<dyn Engine>) -> Result<Self, MasterError> {
+        let store = StoreServer::start(env.clone(), config.store.clone(), engine).await?;
+        Self::start_on(env, config, store).await
+    }
+
+    /// The same on a member that the caller has started with `config.store`, for example on threads of its own.
+    ///
+    /// # Errors
+    /// An address or key that cannot be used.
+    pub async fn start_on(env: Env, config: MasterConfig, store: RunningStore) -> Result<Self, MasterError> {
         let name = config.api.name.clone();
-        let store = StoreServer::start(env.clone(), config.store, engine).await?;
         let api = ApiServer::start(env.clone(), config.api, store.kv()).await?;
         let stop = CancellationToken::new();
         let parts = Parts::new(&env);

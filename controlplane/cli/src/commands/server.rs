@@ -7,8 +7,8 @@ use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
-use keelstone_master::{Election, Master, MasterConfig};
-use keelstone_store_server::{InitialMember, PeerTls, StoreConfig};
+use keelstone_master::{Election, Master, MasterConfig, MasterError};
+use keelstone_store_server::{InitialMember, PeerTls, StoreConfig, StoreServer};
 
 use super::{
     access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, duration, encryption,
@@ -117,7 +117,8 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let masters = config.masters.clone();
-    let master = Master::start(env.clone(), config, engine).await?;
+    let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
+    let master = Master::start_on(env.clone(), config, store.map_err(MasterError::Store)?).await?;
     if let Some(tls) = nodes {
         let client = Client::tcp(&env, TcpOptions::new(masters).tls(tls))?.named("keelstone-routes");
         let own = master.api().address().and_then(|address| address.parse::<SocketAddr>().ok());
@@ -132,6 +133,13 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     };
     stop_within(master.shutdown()).await;
     ended
+}
+
+/// The member's tasks get threads of their own, for as long as the process lives. Behind the thousands of tasks of an
+/// overloaded API server, Raft would miss its heartbeats, and the overload would become a loss of the quorum.
+fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
+    let runtime = crate::runtime().thread_name("store").build()?;
+    Ok(Box::leak(Box::new(runtime)))
 }
 
 fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
