@@ -1,8 +1,12 @@
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
-use keelstone_client::{split_key, Client, DeleteOptions, Object, Store};
+use keelstone_client::{split_key, Client, ClientResult, DeleteOptions, Object, Store};
 use keelstone_runtime::{
     constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
 };
@@ -20,6 +24,8 @@ pub struct EndpointsController {
     pods: Store<Pod>,
     endpoints: Store<Endpoints>,
     expectations: Expectations,
+    /// By key, the uid of Endpoints that were written by hand and are known to have had a Service.
+    by_hand: Mutex<BTreeMap<String, String>>,
 }
 
 impl EndpointsController {
@@ -33,6 +39,7 @@ impl EndpointsController {
             pods: pods.clone(),
             endpoints: all.clone(),
             expectations: Expectations::new(&env),
+            by_hand: Mutex::default(),
             client,
         };
         let of_pod = {
@@ -46,21 +53,50 @@ impl EndpointsController {
             .watch(&all)
     }
 
-    /// A Service is gone, and its Endpoints go too, unless they belong to another object.
+    fn by_hand(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        self.by_hand.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn had_service(&self, found: &Endpoints) -> bool {
+        found.label("endpoints.kubernetes.io/managed-by") == Some("endpoint-controller")
+            || self.by_hand().get(&found.key()).is_some_and(|uid| uid == found.uid())
+    }
+
+    /// Reads past the cache.
+    async fn service_exists(&self, key: &str) -> ClientResult<bool> {
+        let (namespace, name) = split_key(key);
+        Ok(self.client.namespaced::<Service>(namespace).get_opt(name).await?.is_some())
+    }
+
+    /// Notes the Endpoints of a Service without a selector, so that they go with it.
+    async fn note_by_hand(&self, key: &str) -> Result<Action, ReconcileError> {
+        let Some(found) = self.endpoints.get(key) else {
+            self.by_hand().remove(key);
+            return Ok(Action::Done);
+        };
+        // The cache may show a Service that was deleted before these Endpoints were written for the next one.
+        if !self.had_service(&found) && self.service_exists(key).await? {
+            self.by_hand().insert(key.to_owned(), found.uid().to_owned());
+        }
+        Ok(Action::Done)
+    }
+
+    /// A Service is gone, and its Endpoints go too. Endpoints that are not known to have had a Service stay: they may
+    /// be the record of an election, or wait for their Service.
     async fn service_gone(&self, key: &str) -> Result<Action, ReconcileError> {
         self.expectations.forget(key);
-        let Some(left) = self.endpoints.get(key) else { return Ok(Action::Done) };
-        if left.label("endpoints.kubernetes.io/managed-by") != Some("endpoint-controller") {
-            return Ok(Action::Done);
+        if let Some(left) = self.endpoints.get(key).filter(|left| self.had_service(left)) {
+            if self.service_exists(key).await? {
+                return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
+            }
+            let (namespace, name) = split_key(key);
+            match self.client.namespaced::<Endpoints>(namespace).delete(name, &DeleteOptions::uid(left.uid())).await {
+                Err(error) if !error.is_not_found() => return Err(error.into()),
+                _ => {}
+            }
         }
-        let (namespace, name) = split_key(key);
-        if self.client.namespaced::<Service>(namespace).get_opt(name).await?.is_some() {
-            return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
-        }
-        match self.client.namespaced::<Endpoints>(namespace).delete(name, &DeleteOptions::uid(left.uid())).await {
-            Err(error) if !error.is_not_found() => Err(error.into()),
-            _ => Ok(Action::Done),
-        }
+        self.by_hand().remove(key);
+        Ok(Action::Done)
     }
 }
 
@@ -73,7 +109,7 @@ impl Reconciler for EndpointsController {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let (namespace, name) = split_key(key);
         let Some(service) = self.services.get_in(namespace, name) else { return self.service_gone(key).await };
-        let Some(selector) = endpoints::selector_of(&service) else { return Ok(Action::Done) };
+        let Some(selector) = endpoints::selector_of(&service) else { return self.note_by_hand(key).await };
         let api = self.client.namespaced::<Endpoints>(namespace);
         if !self.expectations.caught_up(key, &api, &self.endpoints).await? {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));

@@ -1,6 +1,12 @@
 //! Deployments, Services and their parts, from creation to deletion.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc,
+    },
+    time::Duration,
+};
 
 use crate::support::{deployment, World};
 use keelstone_client::{DeleteOptions, Propagation};
@@ -202,4 +208,60 @@ async fn a_deployment_with_a_long_name_gets_its_pods() {
     }
     let lengths: Vec<usize> = world.names("replicasets", "default").await.iter().map(String::len).collect();
     assert_eq!(lengths, [253, 253, 252]);
+}
+
+async fn create_by_hand(world: &World, resource: &str, name: &str) {
+    let mut object = json!({"metadata": {"name": name, "namespace": "default"}});
+    if resource == "services" {
+        object["spec"] = json!({"ports": [{"port": 80}]});
+    }
+    world.create(resource, object).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn endpoints_written_by_hand_go_with_their_service_and_stay_without_one() {
+    let world = World::start().await;
+    let stop = world.controllers(config());
+    for (resource, name) in [("endpoints", "election"), ("endpoints", "db"), ("services", "db")] {
+        create_by_hand(&world, resource, name).await;
+        sleep(Duration::from_secs(10)).await;
+    }
+    stop.cancel();
+    sleep(Duration::from_secs(3)).await;
+    world.controllers(config());
+    sleep(Duration::from_secs(60)).await;
+    let exists = |name: &'static str| {
+        let world = &world;
+        async move { world.get("endpoints", "default", name).await.is_some() }
+    };
+    assert!(exists("db").await);
+    world.delete("services", "default", "db", DeleteOptions::default()).await;
+    world.until("the Endpoints to go", || async { !exists("db").await }).await;
+    create_by_hand(&world, "endpoints", "db").await;
+    sleep(Duration::from_secs(10)).await;
+    assert!(exists("db").await && exists("election").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn endpoints_stay_if_only_a_stale_cache_showed_their_service() {
+    let world = World::start().await;
+    create_by_hand(&world, "services", "db").await;
+    let is_stale = Arc::new(AtomicBool::new(true));
+    let flag = is_stale.clone();
+    let hangs = move |path: &str| {
+        flag.load(Ordering::Relaxed) && path.starts_with("/api/v1/services?") && path.contains("watch=true")
+    };
+    world.controllers_through("one", config(), Arc::new(hangs));
+    sleep(Duration::from_secs(10)).await;
+    world.delete("services", "default", "db", DeleteOptions::default()).await;
+    create_by_hand(&world, "endpoints", "db").await;
+    sleep(Duration::from_secs(5)).await;
+    is_stale.store(false, Ordering::Relaxed);
+    // The Endpoints of a later Service show that the cache has caught up.
+    let later = json!({"metadata": {"name": "later", "namespace": "default"},
+        "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    world.create("services", later).await.unwrap();
+    world.until("a fresh cache", || async { world.get("endpoints", "default", "later").await.is_some() }).await;
+    sleep(Duration::from_secs(5)).await;
+    assert!(world.get("endpoints", "default", "db").await.is_some());
 }
