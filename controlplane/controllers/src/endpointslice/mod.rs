@@ -2,6 +2,7 @@
 
 pub mod plan;
 mod reconcile;
+mod topology;
 
 pub(crate) use reconcile::write_slices;
 pub use reconcile::EndpointSliceController;

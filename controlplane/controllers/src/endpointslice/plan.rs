@@ -13,6 +13,7 @@ use k8s_openapi::{
 use keelstone_client::{Object, Store};
 use keelstone_runtime::Defect;
 
+use super::topology::{self, CpuByZone};
 use crate::{
     common::{
         endpoints::{self, Port},
@@ -24,7 +25,7 @@ use crate::{
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 pub const MANAGER: &str = "endpointslice-controller.k8s.io";
-const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+pub(super) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// The slices to write for one Service.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -75,7 +76,24 @@ pub fn plan(
     existing: &[Arc<EndpointSlice>],
     zone: impl Fn(&str) -> Option<String>,
 ) -> Plan {
+    plan_with_topology(service, selected, existing, zone, None)
+}
+
+/// The same as [`plan`]. With `cpu`, the hints go by the zones' processors, whatever `trafficDistribution` says.
+pub(super) fn plan_with_topology(
+    service: &Service,
+    selected: &[Arc<Pod>],
+    existing: &[Arc<EndpointSlice>],
+    zone: impl Fn(&str) -> Option<String>,
+    cpu: Option<&CpuByZone>,
+) -> Plan {
     let mut wanted = wanted(service, selected, zone);
+    if let Some(cpu) = cpu {
+        for address_type in address_types(service) {
+            let groups = wanted.iter_mut().filter(|(group, _)| group.address_type == address_type);
+            topology::set_hints(groups.flat_map(|(_, endpoints)| endpoints.values_mut()).collect(), cpu);
+        }
+    }
     let mut plan = Plan::default();
     if Defect::LingeringEndpoint.is_in() && existing.iter().any(|slice| slice.endpoints.iter().flatten().count() > 2) {
         return plan;

@@ -11,13 +11,18 @@ use keelstone_runtime::{
     constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
 };
 
-use super::plan::{self, Plan, MANAGED_BY_LABEL, MANAGER, SERVICE_LABEL};
+use super::{
+    plan::{self, Plan, MANAGED_BY_LABEL, MANAGER, SERVICE_LABEL},
+    topology,
+};
 use crate::{
     common::{endpoints, selector},
     constants::CONTROLLER_WORKERS,
 };
 
 const BY_SERVICE: &str = "service";
+/// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
+const TOPOLOGY_RECHECK_S: u64 = 30;
 
 /// Keeps the EndpointSlices of Services.
 pub struct EndpointSliceController {
@@ -45,7 +50,7 @@ impl EndpointSliceController {
             pods: pods.clone(),
             slices: slices.clone(),
             expectations: Expectations::new(&env),
-            nodes,
+            nodes: nodes.clone(),
             client,
         };
         let of_pod = {
@@ -56,6 +61,8 @@ impl EndpointSliceController {
             .workers(CONTROLLER_WORKERS)
             .watch(&services)
             .watch_gathered(&pods, of_pod)
+            // A new leader waits for the nodes, because without them it would take zones and hints away.
+            .watch_mapped(&nodes, |_| Vec::new())
             .watch_mapped(&slices, |slice: &EndpointSlice| service_of(slice).into_iter().collect())
     }
 }
@@ -120,9 +127,12 @@ impl Reconciler for EndpointSliceController {
         let mut selected = self.pods.list_in(namespace);
         selected.retain(|pod| selector::matches(&selector, pod.metadata.labels.as_ref()));
         let existing = self.slices.by_index(BY_SERVICE, key);
-        let plan = plan::plan(&service, &selected, &existing, |node| plan::zone_of(&self.nodes, node));
+        let cpu = topology::is_auto(&service).then(|| topology::cpu_by_zone(&self.nodes.list()).unwrap_or_default());
+        let zone = |node: &str| plan::zone_of(&self.nodes, node);
+        let plan = plan::plan_with_topology(&service, &selected, &existing, zone, cpu.as_ref());
         let api = self.client.namespaced::<EndpointSlice>(namespace);
         match write_slices(&api, &self.expectations, key, plan).await {
+            Ok(()) if cpu.is_some() => Ok(Action::Requeue(Duration::from_secs(TOPOLOGY_RECHECK_S))),
             Ok(()) => Ok(Action::Done),
             Err(error) if error.is_namespace_terminating() => Ok(Action::Done),
             Err(error) => {

@@ -265,3 +265,33 @@ async fn endpoints_stay_if_only_a_stale_cache_showed_their_service() {
     sleep(Duration::from_secs(5)).await;
     assert!(world.get("endpoints", "default", "db").await.is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_hints_of_topology_mode_follow_the_nodes_and_then_rest() {
+    let world = World::start().await;
+    world.controllers(config());
+    let in_zone = |zone: &str| json!({"metadata": {"labels": {"topology.kubernetes.io/zone": zone}}});
+    world.node("w1").await;
+    world.patch("nodes", "", "w1", in_zone("a")).await;
+    world.create("deployments", deployment("web", 2, "v1")).await.unwrap();
+    let annotations = json!({"service.kubernetes.io/topology-mode": "Auto"});
+    let service = json!({"metadata": {"name": "web", "namespace": "default", "annotations": annotations},
+        "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    world.create("services", service).await.unwrap();
+    let hints = || async {
+        let mut slices = world.list("endpointslices", "default").await;
+        slices.retain(|slice| slice["metadata"]["labels"]["kubernetes.io/service-name"] == "web");
+        let all = slices.iter().flat_map(|slice| slice["endpoints"].as_array().into_iter().flatten());
+        let zones = all.map(|endpoint| endpoint["hints"]["forZones"][0]["name"].as_str().unwrap_or("-").to_owned());
+        let mut zones: Vec<String> = zones.collect();
+        zones.sort();
+        zones
+    };
+    world.until("endpoints in one zone", || async { hints().await == ["-", "-"] }).await;
+    world.node("w2").await;
+    world.patch("nodes", "", "w2", in_zone("b")).await;
+    world.until("an endpoint for each zone", || async { hints().await == ["a", "b"] }).await;
+    let before = world.list("endpointslices", "default").await;
+    sleep(Duration::from_secs(90)).await;
+    assert_eq!(world.list("endpointslices", "default").await, before);
+}
