@@ -121,8 +121,8 @@ mod tests {
                     a.is_in_use = a.is_listed && wanted.contains(&a.node);
                 }
             };
-            for (place, rounds) in turns {
-                wanted = place.map(|place| nodes[place].to_owned()).into_iter().collect();
+            for (index, rounds) in turns {
+                wanted = index.map(|index| nodes[index].to_owned()).into_iter().collect();
                 for _ in 0..rounds {
                     act(&mut attachments, &wanted);
                     prop_assert!(attachments.len() <= 1, "{attachments:?}");

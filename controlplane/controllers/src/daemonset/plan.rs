@@ -49,33 +49,33 @@ pub fn plan(
     now: Timestamp,
 ) -> Plan {
     let mut plan = Plan::default();
-    let places = places(set, all_nodes, all_pods, &mut plan);
+    let by_node = pods_by_node(set, all_nodes, all_pods, &mut plan);
     let min_ready = clock::seconds(set.spec.min_ready_seconds.unwrap_or(0));
     let is_new = |pod: &Pod| pod.label(REVISION_LABEL) == Some(hash);
     let mut waits = Vec::new();
-    for place in &places {
-        let (failed, running): (Vec<_>, Vec<_>) = place.pods.iter().cloned().partition(|pod| pods::is_finished(pod));
-        if place.wanted == Wanted::Remove {
-            plan.delete.extend(place.pods.iter().cloned());
+    for on_node in &by_node {
+        let (failed, running): (Vec<_>, Vec<_>) = on_node.pods.iter().cloned().partition(|pod| pods::is_finished(pod));
+        if on_node.wanted == Wanted::Remove {
+            plan.delete.extend(on_node.pods.iter().cloned());
             continue;
         }
         if !failed.is_empty() {
-            let wait = replace_in(&place.node);
+            let wait = replace_in(&on_node.node);
             match wait.is_zero() {
                 true => plan.delete.extend(failed),
                 false => waits.push(wait),
             }
-        } else if place.wanted == Wanted::Run && place.pods.is_empty() && !place.has_leaving {
-            plan.create.push(place.node.clone());
+        } else if on_node.wanted == Wanted::Run && on_node.pods.is_empty() && !on_node.has_leaving {
+            plan.create.push(on_node.node.clone());
         }
         // Of several pods of one template the oldest stays.
         for same in [true, false] {
             plan.delete.extend(running.iter().filter(|pod| is_new(pod) == same).skip(1).cloned());
         }
     }
-    rolling::plan(set, &places, &is_new, min_ready, now, &mut plan);
-    plan.status = status(set, &places, &is_new, min_ready, now);
-    let pods = places.iter().flat_map(|place| &place.pods);
+    rolling::plan(set, &by_node, &is_new, min_ready, now, &mut plan);
+    plan.status = status(set, &by_node, &is_new, min_ready, now);
+    let pods = by_node.iter().flat_map(|on_node| &on_node.pods);
     waits.extend(pods.filter_map(|pod| pods::available_in(pod, min_ready, now)));
     plan.next = waits.into_iter().filter(|wait| !wait.is_zero()).min();
     plan.create.truncate(REPLICA_BURST_MAX);
@@ -84,8 +84,8 @@ pub fn plan(
 }
 
 /// The set's pods by node. Pods of nodes that are gone are deleted.
-fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan: &mut Plan) -> Vec<NodePods> {
-    let mut places: BTreeMap<&str, NodePods> = all_nodes
+fn pods_by_node(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan: &mut Plan) -> Vec<NodePods> {
+    let mut by_node: BTreeMap<&str, NodePods> = all_nodes
         .iter()
         .map(|node| {
             let wanted = nodes::wanted(set, node);
@@ -93,23 +93,23 @@ fn places(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>], plan:
         })
         .collect();
     for pod in all_pods {
-        match nodes::node_of(pod).and_then(|node| places.get_mut(node)) {
-            Some(place) if pod.is_terminating() => place.has_leaving = true,
-            Some(place) => place.pods.push(pod.clone()),
+        match nodes::node_of(pod).and_then(|node| by_node.get_mut(node)) {
+            Some(on_node) if pod.is_terminating() => on_node.has_leaving = true,
+            Some(on_node) => on_node.pods.push(pod.clone()),
             None if pod.is_terminating() => {}
             None => plan.delete.push(pod.clone()),
         }
     }
-    let mut places: Vec<NodePods> = places.into_values().collect();
-    for place in &mut places {
-        place.pods.sort_by_key(|pod| (pod.metadata.creation_timestamp.clone(), pod.name().to_owned()));
+    let mut by_node: Vec<NodePods> = by_node.into_values().collect();
+    for on_node in &mut by_node {
+        on_node.pods.sort_by_key(|pod| (pod.metadata.creation_timestamp.clone(), pod.name().to_owned()));
     }
-    places
+    by_node
 }
 
 fn status(
     set: &DaemonSet,
-    places: &[NodePods],
+    by_node: &[NodePods],
     is_new: &dyn Fn(&Pod) -> bool,
     min_ready: Duration,
     now: Timestamp,
@@ -122,14 +122,16 @@ fn status(
         ..DaemonSetStatus::default()
     };
     let (mut updated, mut available) = (0, 0);
-    for place in places {
-        if place.wanted != Wanted::Run {
-            status.number_misscheduled += i32::from(!place.pods.is_empty());
+    for on_node in by_node {
+        if on_node.wanted != Wanted::Run {
+            status.number_misscheduled += i32::from(!on_node.pods.is_empty());
             continue;
         }
         status.desired_number_scheduled += 1;
         // The newest one is what the node comes to.
-        let Some(pod) = place.pods.iter().rev().max_by_key(|pod| (pods::is_ready(pod), is_new(pod))) else { continue };
+        let Some(pod) = on_node.pods.iter().rev().max_by_key(|pod| (pods::is_ready(pod), is_new(pod))) else {
+            continue;
+        };
         status.current_number_scheduled += 1;
         status.number_ready += i32::from(pods::is_ready(pod));
         available += i32::from(pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero()));

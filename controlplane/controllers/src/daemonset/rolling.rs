@@ -16,7 +16,7 @@ use crate::common::{pods, share::share};
 
 pub fn plan(
     set: &DaemonSet,
-    places: &[NodePods],
+    by_node: &[NodePods],
     is_new: &dyn Fn(&Pod) -> bool,
     min_ready: Duration,
     now: Timestamp,
@@ -26,9 +26,9 @@ pub fn plan(
     if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
         return;
     }
-    let places: Vec<&NodePods> = places.iter().filter(|place| place.wanted == Wanted::Run).collect();
+    let by_node: Vec<&NodePods> = by_node.iter().filter(|on_node| on_node.wanted == Wanted::Run).collect();
     let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
-    let desired = i32::try_from(places.len()).unwrap_or(i32::MAX);
+    let desired = i32::try_from(by_node.len()).unwrap_or(i32::MAX);
     let bound = |value: Option<&IntOrString>, default: i32| {
         let share = share(value.unwrap_or(&IntOrString::Int(default)), desired, true);
         usize::try_from(share).unwrap_or(0)
@@ -36,32 +36,34 @@ pub fn plan(
     let surge = bound(rolling.and_then(|rolling| rolling.max_surge.as_ref()), 0);
     let unavailable = bound(rolling.and_then(|rolling| rolling.max_unavailable.as_ref()), 1);
     let is_available = |pod: &Arc<Pod>| pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero());
-    let old = |place: &NodePods| place.pods.iter().find(|pod| !is_new(pod) && !pods::is_finished(pod)).cloned();
-    let new = |place: &NodePods| place.pods.iter().find(|pod| is_new(pod) && !pods::is_finished(pod)).cloned();
+    let old = |on_node: &NodePods| on_node.pods.iter().find(|pod| !is_new(pod) && !pods::is_finished(pod)).cloned();
+    let new = |on_node: &NodePods| on_node.pods.iter().find(|pod| is_new(pod) && !pods::is_finished(pod)).cloned();
     if surge == 0 {
-        let missing = places.iter().filter(|place| !place.pods.iter().any(is_available)).count();
+        let missing = by_node.iter().filter(|on_node| !on_node.pods.iter().any(is_available)).count();
         // Replacing a pod that serves nobody costs nothing.
-        let (useful, useless): (Vec<_>, Vec<_>) = places.iter().filter_map(|place| old(place)).partition(is_available);
+        let (useful, useless): (Vec<_>, Vec<_>) =
+            by_node.iter().filter_map(|on_node| old(on_node)).partition(is_available);
         plan.delete.extend(useless);
         plan.delete.extend(useful.into_iter().take(unavailable.saturating_sub(missing)));
         return;
     }
     // A new pod that has failed keeps its node's turn until its pause is over and it is deleted.
-    let is_taken =
-        |place: &NodePods| place.has_leaving || place.pods.iter().any(|pod| is_new(pod) && pods::is_finished(pod));
+    let is_taken = |on_node: &NodePods| {
+        on_node.has_leaving || on_node.pods.iter().any(|pod| is_new(pod) && pods::is_finished(pod))
+    };
     // Where the new pod serves already, the old one goes now and makes room for the next.
-    let waits = |place: &NodePods| is_taken(place) || new(place).is_some_and(|new| !is_available(&new));
-    let beside = places.iter().filter(|place| old(place).is_some() && waits(place)).count();
+    let waits = |on_node: &NodePods| is_taken(on_node) || new(on_node).is_some_and(|new| !is_available(&new));
+    let beside = by_node.iter().filter(|on_node| old(on_node).is_some() && waits(on_node)).count();
     let mut room = surge.saturating_sub(beside);
-    for place in places {
-        let Some(old) = old(place) else { continue };
-        match new(place) {
+    for on_node in by_node {
+        let Some(old) = old(on_node) else { continue };
+        match new(on_node) {
             Some(new) if is_available(&new) => plan.delete.push(old),
             Some(_) => {}
             None if !is_available(&old) => plan.delete.push(old),
-            None if room > 0 && !is_taken(place) => {
+            None if room > 0 && !is_taken(on_node) => {
                 room -= 1;
-                plan.create.push(place.node.clone());
+                plan.create.push(on_node.node.clone());
             }
             None => {}
         }
