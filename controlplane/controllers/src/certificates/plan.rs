@@ -24,8 +24,8 @@ pub enum Step {
     Wait(Duration),
     /// It is too old to be of use.
     Delete,
-    /// Approve it if its user may create one of these subresources; else wait.
-    Approve(Vec<&'static str>, Duration),
+    /// Approve it if its user may create one of these subresources.
+    Approve(Vec<&'static str>),
     /// Sign it, and then wait.
     Sign(Request),
     /// Say why it is not signed.
@@ -53,7 +53,7 @@ pub fn plan(request: &CertificateSigningRequest, now: Timestamp, signs: bool) ->
         (Some(Ok(())), false) if request.spec.signer_name == rules::NODE_CLIENT => {
             let is_own = request.spec.username.as_deref() == Some(asked.common_name.as_str());
             let rights = if is_own { vec![FOR_ITSELF, FOR_ANY_NODE] } else { vec![FOR_ANY_NODE] };
-            Step::Approve(rights, rest)
+            Step::Approve(rights)
         }
         _ => wait,
     }
@@ -72,7 +72,9 @@ fn rest(
         let longest = if condition.type_ == "Approved" && certificate.is_none() { open } else { decided };
         left(condition.last_update_time.as_ref(), longest)
     };
-    let shortest = conditions.iter().map(of_condition).min();
+    // Other programs add conditions of their own, which do not end a request.
+    let decisions = conditions.iter().filter(|c| matches!(c.type_.as_str(), "Approved" | "Denied" | "Failed"));
+    let shortest = decisions.map(of_condition).min();
     let left = shortest.unwrap_or_else(|| left(request.metadata.creation_timestamp.as_ref(), open));
     let issued = certificate.and_then(|text| certificates(text).into_iter().next()?.ok());
     match issued {
@@ -128,9 +130,8 @@ mod tests {
 
     #[test]
     fn a_node_is_approved_and_then_signed() {
-        let open = Duration::from_secs(REQUEST_OPEN_S - 60);
-        assert_eq!(step(&asked("system:node:w1", &[], None)), Step::Approve(vec![FOR_ITSELF, FOR_ANY_NODE], open));
-        assert_eq!(step(&asked("bootstrap", &[], None)), Step::Approve(vec![FOR_ANY_NODE], open));
+        assert_eq!(step(&asked("system:node:w1", &[], None)), Step::Approve(vec![FOR_ITSELF, FOR_ANY_NODE]));
+        assert_eq!(step(&asked("bootstrap", &[], None)), Step::Approve(vec![FOR_ANY_NODE]));
         let approved = asked("bootstrap", &[("Approved", 0)], None);
         assert!(matches!(step(&approved), Step::Sign(_)));
         assert!(matches!(plan(&approved, time(NOW), false), Step::Wait(_)));
@@ -142,6 +143,13 @@ mod tests {
         let mut wrong = approved;
         wrong.spec.usages = Some(vec!["server auth".to_owned()]);
         assert!(matches!(step(&wrong), Step::Fail(_)));
+    }
+
+    #[test]
+    fn a_condition_of_another_program_ends_no_request() {
+        let age = i64::try_from(REQUEST_DECIDED_S).unwrap();
+        assert!(matches!(step(&asked("a", &[("InReview", age)], None)), Step::Approve(_)));
+        assert!(matches!(step(&asked("a", &[("InReview", age), ("Approved", 0)], None)), Step::Sign(_)));
     }
 
     #[test]

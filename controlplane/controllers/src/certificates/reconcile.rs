@@ -125,7 +125,7 @@ impl Reconciler for CertificateController {
                 let api = self.client.resource::<CertificateSigningRequest>();
                 settled(api.delete(key, &DeleteOptions::uid(request.uid())).await.map(drop))?;
             }
-            Step::Approve(rights, rest) => {
+            Step::Approve(rights) => {
                 for right in rights {
                     if self.may(&request, right).await? {
                         let text = "Auto approving kubelet client certificate after SubjectAccessReview.";
@@ -137,7 +137,8 @@ impl Reconciler for CertificateController {
                         return Ok(Action::Done);
                     }
                 }
-                return Ok(Action::Requeue(rest));
+                // The user may get the right later, and no event tells the controller of that.
+                return Err(ReconcileError::Other("the request's user has no right to a node's certificate".into()));
             }
             Step::Sign(asked) => self.sign(request, &asked).await?,
             Step::Fail(why) => {

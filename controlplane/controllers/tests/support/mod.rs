@@ -90,7 +90,11 @@ pub fn gvr(text: &str) -> GroupVersionResource {
         "storageversionmigrations" => GroupVersionResource::new("storagemigration.k8s.io", "v1", text),
         "tokenreviews" => GroupVersionResource::new("authentication.k8s.io", "v1", text),
         "volumeattributesclasses" => GroupVersionResource::new("storage.k8s.io", "v1", text),
-        "clusterroles" => GroupVersionResource::new("rbac.authorization.k8s.io", "v1", text),
+        "clusterroles" | "clusterrolebindings" => GroupVersionResource::new("rbac.authorization.k8s.io", "v1", text),
+        "certificatesigningrequests" => GroupVersionResource::new("certificates.k8s.io", "v1", text),
+        "validatingadmissionpolicies" | "validatingadmissionpolicybindings" => {
+            GroupVersionResource::new("admissionregistration.k8s.io", "v1", text)
+        }
         _ => GroupVersionResource::new("", "v1", text),
     }
 }
@@ -108,6 +112,11 @@ impl World {
         let world = Self { server, client, alive: Arc::default(), is_scheduled: Arc::default(), days_ahead };
         tokio::spawn(kubelets(world.client.clone(), world.alive.clone(), world.is_scheduled.clone()));
         world
+    }
+
+    /// A client of a user who has only the rights that a test grants.
+    pub fn user(&self, name: &str) -> Client {
+        client_of(self.client.env(), &self.server, name, &["system:authenticated"])
     }
 
     /// Starts the scheduler with the identity and the rights that it has in a cluster.
