@@ -48,15 +48,19 @@ impl StorageMigration {
         let (all, gvr) = (self.client.dynamic(&resource.gvr), &resource.gvr);
         let kind = GroupVersionKind::new(&gvr.group, &gvr.version, &resource.kind);
         let mut page = ListOptions { limit: Some(MIGRATION_PAGE_OBJECTS), ..ListOptions::default() };
+        let is_resumed = migration.status.as_ref().is_some_and(|status| status.resource_version.is_some());
         let mut done = 0;
         loop {
             let list = all.list(&page).await?;
             let left = usize::try_from(list.remaining_items.unwrap_or(0)).unwrap_or(0);
             let count = done + list.items.len() + left;
-            if done == 0 {
-                migration.status.get_or_insert_default().resource_version = Some(list.resource_version.clone());
+            // The API server refuses a second version in the status. A later attempt also reports no progress, because
+            // each report wakes the controller, which would then repeat a failing attempt without a pause.
+            if !is_resumed {
+                let status = migration.status.get_or_insert_default();
+                status.resource_version.get_or_insert_with(|| list.resource_version.clone());
+                self.tell(migration, Stage::Running(done, count)).await?;
             }
-            self.tell(migration, Stage::Running(done, count)).await?;
             for object in &list.items {
                 let same = Patch::Merge(json!({
                     "apiVersion": kind.api_version(), "kind": kind.kind,
@@ -113,8 +117,8 @@ impl Reconciler for StorageMigration {
         }
         match self.migrate(&mut migration, &resource).await {
             Ok(()) => Ok(Action::Done),
-            // An object that is refused is refused again; all else is tried again.
-            Err(error) if error.is_invalid() || error.is_forbidden() => {
+            // An object that is refused is refused again; all else is tried again. A webhook's default code is 400.
+            Err(error) if matches!(error.code(), 400 | 403 | 413 | 422) => {
                 self.tell(&mut migration, Stage::Failed(&error.to_string())).await?;
                 Ok(Action::Done)
             }
