@@ -46,10 +46,10 @@ impl ClaimKeeper {
         if user.resource != "pods" || user.api_group.as_deref().is_some_and(|group| !group.is_empty()) {
             return Ok(true);
         }
-        if let Some(pod) = self.pods.get_in(claim.namespace(), &user.name) {
-            return Ok(pod.uid() == user.uid && !plan::is_over(&pod));
+        if let Some(pod) = self.pods.get_in(claim.namespace(), &user.name).filter(|pod| pod.uid() == user.uid) {
+            return Ok(!plan::is_over(&pod));
         }
-        // The cache may lack a pod that the scheduler knows already.
+        // The cache may lack a pod that the scheduler knows already, or show an earlier pod of the same name.
         let pod = self.client.namespaced::<Pod>(claim.namespace()).get_opt(&user.name).await?;
         Ok(pod.is_some_and(|pod| pod.uid() == user.uid))
     }
@@ -59,7 +59,7 @@ impl ClaimKeeper {
         let owner = controller_of(&claim.metadata).filter(|owner| owner.kind == "Pod" && owner.api_version == "v1");
         owner.is_some_and(|owner| {
             let pod = self.pods.get_in(claim.namespace(), &owner.name);
-            pod.is_some_and(|pod| pod.uid() != owner.uid || plan::is_over(&pod))
+            pod.is_some_and(|pod| pod.uid() == owner.uid && plan::is_over(&pod))
         })
     }
 }

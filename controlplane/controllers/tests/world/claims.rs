@@ -1,5 +1,7 @@
 //! Claims that are made for pods: of volumes and of devices.
 
+use std::{sync::Arc, time::Duration};
+
 use crate::support::World;
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
@@ -79,7 +81,7 @@ async fn claims_of_devices_are_made_for_pods_and_freed_after_them() {
         move || async move { world.get("pods", "default", "web").await.unwrap()["status"]["phase"] == phase }
     };
     world.until("the pod runs", phase("Running")).await;
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     let shared = world.get("resourceclaims", "default", "shared").await.unwrap();
     assert!(shared["status"]["allocation"].is_object(), "a running pod keeps its devices");
 
@@ -150,4 +152,26 @@ async fn the_only_device_goes_from_one_pod_to_the_next() {
         rule["status"]["conditions"][0]["reason"].as_str().unwrap_or_default().to_owned()
     };
     world.until("the rule says that it is done", || async { told().await == "Completed" }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_keeps_its_devices_while_the_cache_shows_an_earlier_pod_of_its_name() {
+    let world = World::start().await;
+    let first = world.controllers(ControllersConfig::default());
+    world.until("an account", || async { world.get("serviceaccounts", "default", "default").await.is_some() }).await;
+    let web = pod("web", json!({"resourceClaims": [{"name": "all", "resourceClaimName": "shared"}]}));
+    world.create("pods", web.clone()).await.unwrap();
+    first.cancel();
+    let stuck = |path: &str| path.starts_with("/api/v1/pods?") && path.contains("watch=true");
+    world.controllers_through("two", ControllersConfig::default(), Arc::new(stuck));
+    tokio::time::sleep(Duration::from_secs(30)).await;
+
+    world.delete("pods", "default", "web", DeleteOptions::default().grace_period_s(0)).await;
+    world.create("pods", web).await.unwrap();
+    let devices = json!({"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "gpu"}}]}});
+    let claim = json!({"metadata": {"name": "shared", "namespace": "default"}, "spec": devices});
+    world.create("resourceclaims", claim).await.unwrap();
+    give(&world, "shared", "web").await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(world.get("resourceclaims", "default", "shared").await.unwrap()["status"]["allocation"].is_object());
 }
