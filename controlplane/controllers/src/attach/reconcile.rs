@@ -68,10 +68,18 @@ fn volume_named(attachment: &VolumeAttachment) -> &str {
 
 /// The pod may still read or write its volumes.
 fn uses_volumes(pod: &Pod) -> bool {
-    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
-    let mut states = statuses.map(|status| status.state.clone().unwrap_or_default());
+    let statuses = pod.status.iter().flat_map(|status| {
+        [&status.init_container_statuses, &status.container_statuses, &status.ephemeral_container_statuses]
+    });
+    let mut states = statuses.flatten().flatten().map(|status| status.state.clone().unwrap_or_default());
     let mut runs = || states.any(|state| state.terminated.is_none() && state.waiting.is_none());
     !pods::node_name(pod).is_empty() && !pods::is_finished(pod) && (!pod.is_terminating() || runs())
+}
+
+/// The names of the volumes that the pod's claims have.
+fn volumes_of(pod: &Pod, claims: &Store<PersistentVolumeClaim>) -> Vec<String> {
+    let found = of_pod(pod).into_iter().filter_map(|claim| claims.get_in(pod.namespace(), &claim));
+    found.map(|claim| volume_of(&claim).to_owned()).filter(|volume| !volume.is_empty()).collect()
 }
 
 fn lists(node: &Node, name: &str) -> bool {
@@ -106,30 +114,33 @@ impl AttachController {
             memory: Mutex::default(),
             client,
         });
+        pods::add_indexes(&this.pods);
         this.pods.add_index(Index::new(BY_CLAIM, |pod: &Pod| {
             of_pod(pod).into_iter().map(|claim| object_key(pod.namespace(), &claim)).collect()
         }));
         this.attachments
             .add_index(Index::new(BY_VOLUME, |found: &VolumeAttachment| vec![volume_named(found).to_owned()]));
         this.attachments.add_index(Index::new(BY_NODE, |found: &VolumeAttachment| vec![found.spec.node_name.clone()]));
-        let (claims, of_node, of_driver) = (this.claims.clone(), this.attachments.clone(), this.volumes.clone());
+        let (claims, of_node, of_driver) = (this.claims.clone(), this.clone(), this.volumes.clone());
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch(&this.volumes)
             .watch_mapped(&this.attachments, |attachment| vec![volume_named(attachment).to_owned()])
             .watch_mapped(&this.claims, |claim| vec![volume_of(claim).to_owned()])
-            .watch_mapped(&this.pods, move |pod| {
-                let found = of_pod(pod).into_iter().filter_map(|claim| claims.get_in(pod.namespace(), &claim));
-                found.map(|claim| volume_of(&claim).to_owned()).filter(|volume| !volume.is_empty()).collect()
-            })
-            .watch_mapped(&this.nodes, move |node| {
-                of_node.by_index(BY_NODE, node.name()).iter().map(|found| volume_named(found).to_owned()).collect()
-            })
+            .watch_mapped(&this.pods, move |pod| volumes_of(pod, &claims))
+            .watch_mapped(&this.nodes, move |node| of_node.volumes_on(node.name()))
             .watch_mapped(&this.drivers, move |driver| {
                 let is_its =
                     |volume: &Arc<PersistentVolume>| source(volume).is_some_and(|csi| csi.driver == driver.name());
                 of_driver.list().iter().filter(|volume| is_its(volume)).map(|volume| volume.name().to_owned()).collect()
             })
+    }
+
+    /// The volumes that a node has, and those that its pods need: a pod may be there before its node has registered.
+    fn volumes_on(&self, node: &str) -> Vec<String> {
+        let (attachments, pods) = (self.attachments.by_index(BY_NODE, node), self.pods.by_index(pods::BY_NODE, node));
+        let needed = pods.iter().flat_map(|pod| volumes_of(pod, &self.claims));
+        attachments.iter().map(|found| volume_named(found).to_owned()).chain(needed).collect()
     }
 
     fn memory(&self) -> MutexGuard<'_, BTreeMap<String, Memory>> {
@@ -363,5 +374,23 @@ impl Reconciler for AttachController {
             }
         }
         Ok(again.map_or(Action::Done, Action::Requeue))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deleted_pod_keeps_its_volumes_while_any_container_runs() {
+        for list in ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"] {
+            for (state, is_user) in [("running", true), ("waiting", false)] {
+                let container = json!({"name": "c", "image": "i", "imageID": "", "ready": false, "restartCount": 0,
+                    "state": {state: {}}});
+                let pod = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
+                    "spec": {"nodeName": "n1", "containers": []}, "status": {list: [container]}});
+                assert_eq!(uses_volumes(&serde_json::from_value(pod).unwrap()), is_user, "{list} {state}");
+            }
+        }
     }
 }

@@ -48,16 +48,12 @@ async fn listed(world: &World, node: &str) -> bool {
     node["status"]["volumesAttached"] == json!([{"name": UNIQUE, "devicePath": ""}])
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_volume_is_on_one_node_and_follows_its_pod() {
-    let world = World::start().await;
-    world.controllers(ControllersConfig::default());
-    tokio::spawn(attacher(world.client.clone()));
-    for node in ["n1", "n2"] {
-        world.node(node).await;
-        let annotations = json!({"volumes.kubernetes.io/controller-managed-attach-detach": "true"});
-        world.patch("nodes", "", node, json!({"metadata": {"annotations": annotations}})).await;
-    }
+async fn leave_attaching_to_controllers(world: &World, node: &str) {
+    let annotations = json!({"volumes.kubernetes.io/controller-managed-attach-detach": "true"});
+    world.patch("nodes", "", node, json!({"metadata": {"annotations": annotations}})).await;
+}
+
+async fn bound_claim(world: &World) {
     let size = json!({"storage": "1Gi"});
     world
         .create(
@@ -77,6 +73,33 @@ async fn a_volume_is_on_one_node_and_follows_its_pod() {
         )
         .await
         .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_was_there_before_its_node_was_managed_gets_its_volume() {
+    let world = World::start().await;
+    world.controllers(ControllersConfig::default());
+    tokio::spawn(attacher(world.client.clone()));
+    world.node("n1").await;
+    bound_claim(&world).await;
+    sleep(Duration::from_secs(5)).await;
+    world.create("pods", pod("a", "n1")).await.unwrap();
+    sleep(Duration::from_secs(30)).await;
+    assert!(holders(&world).await.is_empty());
+    leave_attaching_to_controllers(&world, "n1").await;
+    world.until("n1 has the volume", || listed(&world, "n1")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_is_on_one_node_and_follows_its_pod() {
+    let world = World::start().await;
+    world.controllers(ControllersConfig::default());
+    tokio::spawn(attacher(world.client.clone()));
+    for node in ["n1", "n2"] {
+        world.node(node).await;
+        leave_attaching_to_controllers(&world, node).await;
+    }
+    bound_claim(&world).await;
     world.create("pods", pod("a", "n1")).await.unwrap();
     world.until("n1 has the volume", || listed(&world, "n1")).await;
 
