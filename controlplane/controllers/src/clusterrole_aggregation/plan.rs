@@ -1,6 +1,6 @@
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
+use k8s_openapi::api::rbac::v1::{AggregationRule, ClusterRole, PolicyRule};
 use keelstone_client::Object;
 use keelstone_machinery::selector::LabelSelector;
 
@@ -9,23 +9,39 @@ use crate::common::selector;
 /// The rules that an aggregated role is to have: the rules of the matching roles in the order of their names, each
 /// once. `None` if the role has them, or is not aggregated.
 pub fn plan(role: &ClusterRole, all: &[Arc<ClusterRole>]) -> Option<Vec<PolicyRule>> {
-    let rule = role.aggregation_rule.as_ref()?;
+    let mut rules = Vec::new();
+    gather(role.aggregation_rule.as_ref()?, all, &mut BTreeSet::from([role.name()]), &mut rules);
+    (role.rules.as_deref().unwrap_or_default() != rules).then_some(rules)
+}
+
+/// Adds the rules of the roles that `wanted` selects. An aggregated role among them counts with its own parts, as in
+/// the authorizer: roles that select each other would otherwise keep handing each other a rule whose source is gone.
+fn gather<'a>(
+    wanted: &AggregationRule,
+    all: &'a [Arc<ClusterRole>],
+    seen: &mut BTreeSet<&'a str>,
+    rules: &mut Vec<PolicyRule>,
+) {
     let read = |selector| {
         let value = serde_json::to_value(selector).unwrap_or_default();
         LabelSelector::from_value(&value).unwrap_or_else(|_| LabelSelector::nothing())
     };
-    let selectors: Vec<LabelSelector> = rule.cluster_role_selectors.iter().flatten().map(read).collect();
-    let mut rules: Vec<PolicyRule> = Vec::new();
-    for other in all.iter().filter(|other| other.name() != role.name()) {
-        if selectors.iter().any(|s| selector::matches(s, other.metadata.labels.as_ref())) {
-            for rule in other.rules.iter().flatten() {
-                if !rules.contains(rule) {
-                    rules.push(rule.clone());
-                }
+    let selectors: Vec<LabelSelector> = wanted.cluster_role_selectors.iter().flatten().map(read).collect();
+    for other in all {
+        let is_selected = selectors.iter().any(|s| selector::matches(s, other.metadata.labels.as_ref()));
+        if !is_selected || !seen.insert(other.name()) {
+            continue;
+        }
+        if let Some(inner) = &other.aggregation_rule {
+            gather(inner, all, seen, rules);
+            continue;
+        }
+        for rule in other.rules.iter().flatten() {
+            if !rules.contains(rule) {
+                rules.push(rule.clone());
             }
         }
     }
-    (role.rules.as_deref().unwrap_or_default() != rules).then_some(rules)
 }
 
 #[cfg(test)]
@@ -52,6 +68,17 @@ mod tests {
         edit.rules = Some(rules);
         assert_eq!(plan(&edit, &all), None);
         assert_eq!(plan(&all[2], &all), None);
+    }
+
+    #[test]
+    fn roles_that_select_each_other_lose_a_rule_whose_source_is_gone() {
+        let role = |name: &str| -> Arc<ClusterRole> {
+            let role = json!({"metadata": {"name": name, "labels": {"part": "true"}}, "rules": [{"verbs": ["get"]}],
+                "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"part": "true"}}]}});
+            Arc::new(serde_json::from_value(role).unwrap())
+        };
+        let all = [role("a"), role("b")];
+        assert_eq!(plan(&all[0], &all), Some(Vec::new()));
     }
 
     fn any_role(number: usize) -> impl Strategy<Value = Arc<ClusterRole>> {
