@@ -16,6 +16,8 @@ pub const CONTROLLER_WORKERS: usize = 5;
 pub const REQUESTS_PER_KEY_MAX: usize = 16;
 /// How often a namespace that is not yet empty is looked at.
 pub const NAMESPACE_RECHECK_MS: u64 = 1_000;
+/// A deleted namespace stays for at least this time: an API server whose cache is behind still creates objects in it.
+pub const NAMESPACE_STAYS_S: u64 = 5;
 /// How often the garbage collector asks which resources there are.
 pub const DISCOVERY_S: u64 = 30;
 /// The garbage collector begins after this long even if a resource cannot be listed.

@@ -1,4 +1,8 @@
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Namespace;
@@ -7,6 +11,7 @@ use keelstone_client::{
 };
 use keelstone_env::fault::{self, Point};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
+use tokio::time::Instant;
 
 use super::plan::{self, Outcome};
 use crate::{
@@ -14,13 +19,15 @@ use crate::{
         clock,
         discovery::{self, Served, ServedResource},
     },
-    constants::{CONTROLLER_WORKERS, NAMESPACE_RECHECK_MS},
+    constants::{CONTROLLER_WORKERS, NAMESPACE_RECHECK_MS, NAMESPACE_STAYS_S},
 };
 
 /// Empties namespaces that are being deleted.
 pub struct NamespaceController {
     client: Client,
     namespaces: Store<Namespace>,
+    /// The uid of each deleted namespace and the moment from which it may go, by name.
+    due: Mutex<BTreeMap<String, (String, Instant)>>,
 }
 
 impl NamespaceController {
@@ -28,8 +35,25 @@ impl NamespaceController {
         let client = client.named("namespace-controller");
         let namespaces = informers.store::<Namespace>();
         let env = client.env().clone();
-        let this = Self { client, namespaces: namespaces.clone() };
+        let this = Self { client, namespaces: namespaces.clone(), due: Mutex::default() };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&namespaces)
+    }
+
+    fn due(&self) -> MutexGuard<'_, BTreeMap<String, (String, Instant)>> {
+        self.due.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The time for which objects may still arrive in a deleted namespace. It counts from this leader's first look, so
+    /// that the clock of another master does not matter.
+    fn stays_for(&self, namespace: &Namespace) -> Duration {
+        let now = self.client.env().now();
+        let mut due = self.due();
+        if let Some((_, moment)) = due.get(namespace.name()).filter(|(uid, _)| uid == namespace.uid()) {
+            return moment.saturating_duration_since(now);
+        }
+        let whole = Duration::from_secs(NAMESPACE_STAYS_S);
+        due.insert(namespace.name().to_owned(), (namespace.uid().to_owned(), now + whole));
+        whole
     }
 
     /// Deletes everything that may be deleted by now, and says what is left.
@@ -103,6 +127,7 @@ impl Reconciler for NamespaceController {
 
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         if !self.namespaces.get(key).is_some_and(|namespace| plan::needs_emptying(&namespace)) {
+            self.due().remove(key);
             return Ok(Action::Done);
         }
         let api = self.client.resource::<Namespace>();
@@ -115,19 +140,25 @@ impl Reconciler for NamespaceController {
             namespace.status.get_or_insert_default().phase = Some("Terminating".to_owned());
             namespace = api.update_status(&namespace).await?;
         }
+        // Only a pass that begins after the wait has seen all objects.
+        let wait = self.stays_for(&namespace);
         let served = discovery::served(&self.client).await?;
         let outcome = self.empty(key, &served).await?;
         let status = plan::status(namespace.status.as_ref(), &outcome, clock::now(self.client.env()));
-        if outcome.is_empty() {
-            match api.update_subresource::<Namespace>(key, "finalize", &plan::emptied(&namespace)).await {
-                Err(error) if !error.is_not_found() => return Err(error.into()),
-                _ => return Ok(Action::Done),
-            }
-        }
+        // An empty namespace gets its status too, because the finalizers of others may keep it.
         if namespace.status.as_ref() != Some(&status) {
             namespace.status = Some(status);
-            api.update_status(&namespace).await?;
+            namespace = api.update_status(&namespace).await?;
         }
-        Ok(Action::Requeue(Duration::from_millis(NAMESPACE_RECHECK_MS)))
+        if !outcome.is_empty() {
+            return Ok(Action::Requeue(Duration::from_millis(NAMESPACE_RECHECK_MS)));
+        }
+        if !wait.is_zero() {
+            return Ok(Action::Requeue(wait));
+        }
+        match api.update_subresource::<Namespace>(key, "finalize", &plan::emptied(&namespace)).await {
+            Err(error) if !error.is_not_found() => Err(error.into()),
+            _ => Ok(Action::Done),
+        }
     }
 }

@@ -4,11 +4,14 @@
 mod support;
 
 mod attach;
+mod certificates;
 mod claims;
 mod extended;
 mod invariants;
 mod kinds;
 mod load_balancers;
+mod migrations;
+mod namespaces;
 mod nodes;
 mod odd_objects;
 mod replaced;
