@@ -2,8 +2,8 @@ use std::sync::{Mutex, PoisonError};
 
 use indexmap::IndexSet;
 use keelstone_client::{
-    Client, ClientResult, DeleteOptions, DynamicApi, DynamicObject, EventRecorder, EventType, ListOptions, Object,
-    ObjectRef, Patch, PatchOptions,
+    Client, ClientError, ClientResult, DeleteOptions, DynamicApi, DynamicObject, EventRecorder, EventType, ListOptions,
+    Object, ObjectRef, Patch, PatchOptions,
 };
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::gvk::GroupVersionResource;
@@ -11,6 +11,7 @@ use keelstone_runtime::{ReconcileError, WorkQueue};
 use serde_json::{json, Value};
 
 use super::{
+    definitions::DeletedKinds,
     graph::{Graph, Kind},
     plan::{self, Decision, Owner, OwnerState, FOREGROUND, ORPHAN},
 };
@@ -23,6 +24,7 @@ use crate::{
 pub(super) struct Collector {
     pub client: Client,
     pub graph: Graph,
+    pub deleted: DeletedKinds,
     pub queue: WorkQueue,
     /// Owners, with where they were looked for, that are certainly gone. A uid never comes back.
     pub absent: Mutex<IndexSet<(String, Owner)>>,
@@ -41,6 +43,16 @@ fn parse_key(key: &str) -> Option<(GroupVersionResource, &str)> {
     let mut parts = resource.splitn(3, '/');
     let gvr = GroupVersionResource::new(parts.next()?, parts.next()?, parts.next()?);
     Some((gvr, object))
+}
+
+/// A 404 may also mean that the kind is not served in this version, and then the Status names no object.
+fn is_about(error: &ClientError, name: &str) -> bool {
+    error.status().and_then(|status| status.details.as_ref()).is_some_and(|details| details.name == name)
+}
+
+/// The kind may be served again soon. As long as nothing is known of the owner, nothing is deleted.
+fn not_served(owner: &Owner) -> ReconcileError {
+    ReconcileError::Other(format!("no resource is known for the owner {} {}/{}", owner.group(), owner.kind, owner.name))
 }
 
 impl Collector {
@@ -122,30 +134,27 @@ impl Collector {
 
     /// Asks the API, past all caches, for an owner. `None`: the object is in no namespace, and its owner would be.
     async fn owner_state(&self, object: &DynamicObject, owner: &Owner) -> Result<Option<OwnerState>, ReconcileError> {
-        let Some(resource) = self.graph.named(owner.group(), &owner.kind) else {
-            // Perhaps it is served soon (again). As long as nothing is known of it, nothing is deleted.
-            let text = format!("no resource is known for the owner {} {}/{}", owner.group(), owner.kind, owner.name);
-            return Err(ReconcileError::Other(text));
+        let resource = self.graph.named(owner.group(), &owner.kind);
+        let namespaced = match &resource {
+            Some(resource) => resource.namespaced,
+            None => self.deleted.was_namespaced(owner.group(), &owner.kind).ok_or_else(|| not_served(owner))?,
         };
-        if resource.namespaced && object.namespace().is_empty() {
+        if namespaced && object.namespace().is_empty() {
             tracing::debug!(object = object.key(), owner = owner.name, "an owner in a namespace cannot own it");
             return Ok(None);
         }
         if bug::planted(Bug::CollectorColdCache) && self.graph.find(&owner.uid).is_none() {
             return Ok(Some(OwnerState::Gone));
         }
-        let namespace = if resource.namespaced { object.namespace() } else { "" };
-        let place = (namespace.to_owned(), owner.clone());
-        if self.absent.lock().unwrap_or_else(PoisonError::into_inner).contains(&place) {
+        let namespace = if namespaced { object.namespace() } else { "" };
+        let sought = (namespace.to_owned(), owner.clone());
+        if self.absent.lock().unwrap_or_else(PoisonError::into_inner).contains(&sought) {
             return Ok(Some(OwnerState::Gone));
         }
-        let live = self.client.dynamic(&resource.gvr).within(namespace).get_opt(&owner.name).await?;
-        if live.is_none() && resource.gvr.group.contains('.') {
-            self.check_served(&resource.gvr, namespace).await?;
-        }
+        let live = self.read_owner(resource.as_ref(), namespace, owner).await?;
         let Some(live) = live.filter(|live| live.uid() == owner.uid) else {
             let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
-            absent.insert(place);
+            absent.insert(sought);
             if absent.len() > ABSENT_OWNERS_MAX {
                 absent.shift_remove_index(0);
             }
@@ -154,19 +163,26 @@ impl Collector {
         Ok(Some(if plan::waits_for_dependents(&live) { OwnerState::Waiting } else { OwnerState::Solid }))
     }
 
-    /// Fails if a custom kind lives on in another version: this one answers 404 for all its objects then. With its definition,
-    /// though, they have really gone.
-    async fn check_served(&self, resource: &GroupVersionResource, namespace: &str) -> ClientResult<()> {
-        let one = ListOptions { limit: Some(1), ..ListOptions::default() };
-        let Err(error) = self.client.read_as::<Outline>(resource).within(namespace).list(&one).await else {
-            return Ok(());
-        };
-        let definitions = GroupVersionResource::new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
-        let name = format!("{}.{}", resource.resource, resource.group);
-        if error.is_not_found() && self.client.dynamic(&definitions).get_opt(&name).await?.is_none() {
-            return Ok(());
+    /// The object that has the owner's name; `None` if there certainly is none.
+    async fn read_owner(
+        &self,
+        resource: Option<&ServedResource>,
+        namespace: &str,
+        owner: &Owner,
+    ) -> Result<Option<DynamicObject>, ReconcileError> {
+        if let Some(resource) = resource {
+            match self.client.dynamic(&resource.gvr).within(namespace).get(&owner.name).await {
+                Ok(live) => return Ok(Some(live)),
+                Err(error) if !error.is_not_found() => return Err(error.into()),
+                // A group without a dot is built in, so it is always served.
+                Err(error) if is_about(&error, &owner.name) || !resource.gvr.group.contains('.') => return Ok(None),
+                Err(_) => {}
+            }
         }
-        Err(error)
+        if self.deleted.took_along(&self.client, &self.graph, owner).await? {
+            return Ok(None);
+        }
+        Err(not_served(owner))
     }
 
     /// Takes references to owners away from an object that is still as it was seen.

@@ -39,8 +39,8 @@ impl Graph {
         kind
     }
 
-    pub fn remove(&self, resource: &GroupVersionResource) {
-        self.lock().remove(resource);
+    pub fn remove(&self, resource: &GroupVersionResource) -> Option<Kind> {
+        self.lock().remove(resource)
     }
 
     pub fn kinds(&self) -> Vec<Kind> {

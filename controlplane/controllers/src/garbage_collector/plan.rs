@@ -157,7 +157,7 @@ mod tests {
         assert_eq!((all[1].group(), all[1].blocks), ("", false));
     }
 
-    /// One object of a small world; owners are places in it.
+    /// One object of a small world; owners are indexes into it.
     #[derive(Clone, Debug, Default, PartialEq)]
     struct Thing {
         owners: Vec<usize>,
@@ -168,14 +168,14 @@ mod tests {
     }
 
     /// Does the controller's work for one object, on the state that live reads would show.
-    fn work(world: &mut [Thing], place: usize) {
+    fn work(world: &mut [Thing], index: usize) {
         let dependents = |of: usize| world.iter().filter(move |thing| !thing.gone && thing.owners.contains(&of));
-        let (thing, has_dependents) = (world[place].clone(), dependents(place).next().is_some());
+        let (thing, has_dependents) = (world[index].clone(), dependents(index).next().is_some());
         if thing.gone {
             return;
         }
         if thing.waits {
-            world[place].gone = !dependents(place).any(|dependent| dependent.blocks);
+            world[index].gone = !dependents(index).any(|dependent| dependent.blocks);
             return;
         }
         let state = |owner: &usize| match &world[*owner] {
@@ -184,16 +184,16 @@ mod tests {
             _ => OwnerState::Solid,
         };
         let mut owners = owned(&thing.owners.iter().map(state).collect::<Vec<_>>());
-        owners.iter_mut().zip(&thing.owners).for_each(|((owner, _), place)| owner.uid = place.to_string());
-        let dependent_waits = dependents(place).any(|dependent| dependent.waits);
+        owners.iter_mut().zip(&thing.owners).for_each(|((owner, _), index)| owner.uid = index.to_string());
+        let dependent_waits = dependents(index).any(|dependent| dependent.waits);
         match decide(&object(&[]), &owners, has_dependents, dependent_waits) {
             Decision::Keep => {}
-            Decision::Disown(uids) => world[place].owners.retain(|owner| !uids.contains(&owner.to_string())),
+            Decision::Disown(uids) => world[index].owners.retain(|owner| !uids.contains(&owner.to_string())),
             Decision::Delete { propagation: Propagation::Foreground, unblock } => {
-                world[place].waits = true;
-                world[place].blocks &= !unblock;
+                world[index].waits = true;
+                world[index].blocks &= !unblock;
             }
-            Decision::Delete { .. } => world[place].gone = true,
+            Decision::Delete { .. } => world[index].gone = true,
         }
     }
 
@@ -207,34 +207,34 @@ mod tests {
         fn the_work_ends(owners in proptest::collection::vec(proptest::collection::btree_set(0..THINGS, 0..3), THINGS),
             blocks in proptest::collection::vec(any::<bool>(), THINGS),
             gone in proptest::collection::vec(proptest::bool::weighted(0.25), THINGS), waits in 0..2 * THINGS) {
-            let thing = |place: usize| Thing {
-                owners: owners[place].iter().copied().filter(|owner| *owner != place).collect(),
-                blocks: blocks[place],
-                gone: gone[place] && place != waits,
-                waits: place == waits,
+            let thing = |index: usize| Thing {
+                owners: owners[index].iter().copied().filter(|owner| *owner != index).collect(),
+                blocks: blocks[index],
+                gone: gone[index] && index != waits,
+                waits: index == waits,
             };
             let mut world: Vec<Thing> = (0..THINGS).map(thing).collect();
             let mut held: Vec<bool> = world.iter().map(|t| t.owners.is_empty() && !t.gone && !t.waits).collect();
             for _ in 0..THINGS {
-                for place in 0..THINGS {
-                    let thing = &world[place];
-                    held[place] |= !thing.gone && !thing.waits && thing.owners.iter().any(|owner| held[*owner]);
+                for index in 0..THINGS {
+                    let thing = &world[index];
+                    held[index] |= !thing.gone && !thing.waits && thing.owners.iter().any(|owner| held[*owner]);
                 }
             }
             let mut rounds = 0;
             loop {
                 let before = world.clone();
-                (0..THINGS).for_each(|place| work(&mut world, place));
+                (0..THINGS).for_each(|index| work(&mut world, index));
                 if world == before {
                     break;
                 }
                 rounds += 1;
                 prop_assert!(rounds <= 4 * THINGS, "it goes on: {world:?}");
             }
-            for (place, thing) in world.iter().enumerate() {
-                prop_assert!(thing.gone || !thing.waits, "{place} waits for ever: {world:?}");
-                prop_assert!(thing.gone || thing.owners.iter().all(|owner| !world[*owner].gone), "{place}: {world:?}");
-                prop_assert!(!(held[place] && thing.gone), "{place} was held: {world:?}");
+            for (index, thing) in world.iter().enumerate() {
+                prop_assert!(thing.gone || !thing.waits, "{index} waits for ever: {world:?}");
+                prop_assert!(thing.gone || thing.owners.iter().all(|owner| !world[*owner].gone), "{index}: {world:?}");
+                prop_assert!(!(held[index] && thing.gone), "{index} was held: {world:?}");
             }
         }
 

@@ -10,18 +10,19 @@ use futures::{
     FutureExt, StreamExt,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use keelstone_client::{CancellationToken, Client, EventRecorder, Object, StoreEvent};
+use keelstone_client::{CancellationToken, Client, EventRecorder, Informer, InformerOptions, Object, StoreEvent};
 use keelstone_env::{
     bug::{self, Bug},
     contained,
     fault::{self, Point},
 };
-use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
+use keelstone_machinery::gvk::{parse_api_version, GroupKind, GroupVersionResource};
 use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue};
 use tokio::time::{sleep, timeout};
 
 use super::{
     collector::Collector,
+    definitions::{group_kind, is_of_kind, Definition, DeletedKinds},
     graph::{Graph, Kind},
     plan,
 };
@@ -46,6 +47,7 @@ impl GarbageCollector {
         let collector = Collector {
             events: EventRecorder::new(&client, "garbage-collector-controller", ""),
             graph: Graph::default(),
+            deleted: DeletedKinds::default(),
             queue,
             absent: Mutex::default(),
             reported: Mutex::default(),
@@ -65,7 +67,25 @@ impl GarbageCollector {
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
+            () = self.follow_definitions() => {}
             () = self.work() => {}
+        }
+    }
+
+    /// The watch of a custom kind may end before it has told of the last deletions, and a kind may come and go between
+    /// two discoveries. So the deletion of a definition stands for the deletions of all its objects.
+    async fn follow_definitions(&self) {
+        let informer = Informer::spawn(Definition::api(self.informers.client()), InformerOptions::default());
+        let mut changes = informer.store().subscribe();
+        loop {
+            match changes.next().await {
+                StoreEvent::Added(new) | StoreEvent::Updated { new, .. } => self.collector.deleted.remove(&new),
+                StoreEvent::Deleted(old) => {
+                    self.collector.deleted.insert(&old);
+                    self.enqueue_dependents(&old.group_kind());
+                }
+                StoreEvent::Resync => {}
+            }
         }
     }
 
@@ -111,19 +131,20 @@ impl GarbageCollector {
     ) -> Result<(), ReconcileError> {
         let served = discovery::served(&self.collector.client).await?;
         let wanted: Vec<ServedResource> = served.resources.into_iter().filter(is_collectable).collect();
-        // Of groups that did not answer nothing is known: what was followed stays.
-        if served.failed.is_empty() {
-            let names: BTreeSet<_> = wanted.iter().map(|resource| resource.gvr.clone()).collect();
-            followed.retain(|resource, stop| {
-                let stays = names.contains(resource);
-                if !stays {
-                    stop.cancel();
-                    self.collector.graph.remove(resource);
-                    self.informers.stop::<Outline>(resource);
-                }
-                stays
-            });
+        let deleted = &self.collector.deleted;
+        if wanted.iter().any(|resource| deleted.was_namespaced(&resource.gvr.group, &resource.kind).is_some()) {
+            deleted.forget_foreign(&self.collector.client).await?;
         }
+        let names: BTreeSet<_> = wanted.iter().map(|resource| resource.gvr.clone()).collect();
+        followed.retain(|resource, stop| {
+            // Nothing is known of a group that did not answer, so its kinds stay.
+            let stays = names.contains(resource) || served.failed.iter().any(|(path, _)| is_of_group(path, resource));
+            if !stays {
+                stop.cancel();
+                self.unfollow(resource);
+            }
+            stays
+        });
         for resource in wanted {
             if !followed.contains_key(&resource.gvr) {
                 let stop = CancellationToken::new();
@@ -134,6 +155,25 @@ impl GarbageCollector {
             }
         }
         Ok(())
+    }
+
+    /// The informer has missed what happened since its version was last served, so any of its objects may be gone.
+    fn unfollow(&self, resource: &GroupVersionResource) {
+        self.informers.stop::<Outline>(resource);
+        let Some(kind) = self.collector.graph.remove(resource) else { return };
+        self.enqueue_dependents(&group_kind(&resource.group, &kind.resource.kind));
+        kind.store.list().iter().for_each(|object| self.wake_owners(object));
+    }
+
+    /// Queues all objects that have an owner of this kind.
+    fn enqueue_dependents(&self, of: &GroupKind) {
+        for kind in self.collector.graph.kinds() {
+            for object in kind.store.list() {
+                if object.owners().iter().any(|owner| is_of_kind(owner, of)) {
+                    self.collector.enqueue(&kind, &object);
+                }
+            }
+        }
     }
 
     async fn worker(&self) {
@@ -233,6 +273,12 @@ fn is_meant(owner: &OwnerReference, resource: &ServedResource, found: &Outline, 
         && owner.kind == resource.kind
         && parse_api_version(&owner.api_version).0 == resource.gvr.group
         && plan::reaches(found.namespace(), object.namespace())
+}
+
+/// Whether a path of discovery is that of a version of the resource's group.
+fn is_of_group(path: &str, resource: &GroupVersionResource) -> bool {
+    let group = path.strip_prefix("/apis/").and_then(|rest| rest.split('/').next());
+    group.unwrap_or_default() == resource.group
 }
 
 /// Events own nothing, are many, and go by themselves.

@@ -12,6 +12,7 @@ use std::{
 use crate::support::{deployment, World};
 use keelstone_client::{DeleteOptions, Propagation};
 use keelstone_controllers::ControllersConfig;
+use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::constants::EXPECTATION_S_MAX;
 use serde_json::{json, Value};
 use tokio::time::sleep;
@@ -132,9 +133,9 @@ async fn an_owner_in_another_namespace_is_none() {
         let events = world.list("events", namespace).await;
         let about = events.iter().filter(|event| event["involvedObject"]["name"] == object);
         let said: Vec<_> = about.map(|e| (e["reason"].as_str().unwrap(), e["message"].as_str().unwrap())).collect();
-        let place = if namespace == "b" { "b" } else { "" };
+        let shown = if namespace == "b" { "b" } else { "" };
         let text = format!(
-            "ownerRef [v1/ConfigMap, namespace: {place}, name: owner, uid: {uid}] does not exist in namespace {place:?}"
+            "ownerRef [v1/ConfigMap, namespace: {shown}, name: owner, uid: {uid}] does not exist in namespace {shown:?}"
         );
         assert_eq!(said, [("OwnerRefInvalidNamespace", text.as_str())]);
     }
@@ -166,24 +167,48 @@ async fn a_frozen_leader_is_replaced_and_does_no_harm_when_it_wakes() {
     assert_eq!(lease["spec"]["holderIdentity"], "two");
 }
 
+const HERDS: &str = "herds.example.com";
+
+/// Both versions of herds, of which at most one is served.
+fn versions(served: &str) -> Value {
+    let schema = json!({"openAPIV3Schema": {"type": "object"}});
+    json!([{"name": "v1alpha1", "served": served == "v1alpha1", "storage": served == "v1alpha1", "schema": schema},
+        {"name": "v1", "served": served == "v1", "storage": served != "v1alpha1", "schema": schema}])
+}
+
+async fn define_herds(world: &World, served: &str) {
+    let definition = json!({"metadata": {"name": HERDS}, "spec": {"group": "example.com",
+        "scope": "Cluster", "names": {"plural": "herds", "kind": "Herd"}, "versions": versions(served)}});
+    world.create("customresourcedefinitions", definition).await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+}
+
+async fn serve_herds(world: &World, served: &str) {
+    world.patch("customresourcedefinitions", "", HERDS, json!({"spec": {"versions": versions(served)}})).await;
+    sleep(Duration::from_secs(2)).await;
+}
+
+/// Makes the herd `h`, which owns the config map `kept`.
+async fn herd_with_dependent(world: &World, version: &str) {
+    let herd = json!({"apiVersion": format!("example.com/{version}"), "kind": "Herd", "metadata": {"name": "h"}});
+    let herds = world.client.dynamic(&GroupVersionResource::new("example.com", version, "herds"));
+    let herd = herds.create(&herd.into()).await.unwrap().0;
+    let owner = json!({"apiVersion": herd["apiVersion"], "kind": "Herd", "name": "h", "uid": herd["metadata"]["uid"]});
+    let kept = json!({"metadata": {"name": "kept", "namespace": "default", "ownerReferences": [owner]}});
+    world.create("configmaps", kept).await.unwrap();
+}
+
+async fn until_collected(world: &World) {
+    world.until("the dependent to go", || async { world.get("configmaps", "default", "kept").await.is_none() }).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_owner_lives_on_in_another_version() {
     let world = World::start().await;
-    let versions = |old: bool| {
-        let schema = json!({"openAPIV3Schema": {"type": "object"}});
-        json!([{"name": "v1alpha1", "served": old, "storage": old, "schema": schema},
-            {"name": "v1", "served": !old, "storage": !old, "schema": schema}])
-    };
-    let definition = json!({"metadata": {"name": "herds.example.com"}, "spec": {"group": "example.com",
-        "scope": "Cluster", "names": {"plural": "herds", "kind": "Herd"}, "versions": versions(true)}});
-    world.create("customresourcedefinitions", definition).await.unwrap();
-    sleep(Duration::from_secs(2)).await;
+    define_herds(&world, "v1alpha1").await;
     world.controllers(ControllersConfig::default());
     sleep(Duration::from_secs(5)).await;
-    world
-        .patch("customresourcedefinitions", "", "herds.example.com", json!({"spec": {"versions": versions(false)}}))
-        .await;
-    sleep(Duration::from_secs(2)).await;
+    serve_herds(&world, "v1").await;
     let herd = json!({"apiVersion": "example.com/v1", "kind": "Herd", "metadata": {"name": "h"}});
     let uid = world.create("herds", herd).await.unwrap().0["metadata"]["uid"].clone();
     let owners = json!([{"apiVersion": "example.com/v1", "kind": "Herd", "name": "h", "uid": uid},
@@ -192,4 +217,50 @@ async fn an_owner_lives_on_in_another_version() {
     world.create("configmaps", kept).await.unwrap();
     sleep(Duration::from_secs(60)).await;
     assert!(world.get("configmaps", "default", "kept").await.is_some());
+
+    world.delete("customresourcedefinitions", "", HERDS, DeleteOptions::default()).await;
+    until_collected(&world).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn dependents_go_with_a_kind_that_was_never_discovered() {
+    let world = World::start().await;
+    world.controllers(ControllersConfig::default());
+    sleep(Duration::from_secs(5)).await;
+    define_herds(&world, "v1").await;
+    herd_with_dependent(&world, "v1").await;
+    world.delete("customresourcedefinitions", "", HERDS, DeleteOptions::default()).await;
+    until_collected(&world).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_is_not_served_lives_as_long_as_its_definition() {
+    let world = World::start().await;
+    world.controllers(ControllersConfig::default());
+    sleep(Duration::from_secs(5)).await;
+    // The deletion of an earlier definition says nothing of this owner.
+    define_herds(&world, "v1").await;
+    world.delete("customresourcedefinitions", "", HERDS, DeleteOptions::default()).await;
+    sleep(Duration::from_secs(5)).await;
+    define_herds(&world, "v1").await;
+    herd_with_dependent(&world, "v1").await;
+    sleep(Duration::from_secs(60)).await;
+    serve_herds(&world, "none").await;
+    sleep(Duration::from_secs(120)).await;
+    assert!(world.get("configmaps", "default", "kept").await.is_some());
+
+    world.delete("customresourcedefinitions", "", HERDS, DeleteOptions::default()).await;
+    until_collected(&world).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_is_deleted_between_two_versions_takes_its_dependents_along() {
+    let world = World::start().await;
+    define_herds(&world, "v1alpha1").await;
+    herd_with_dependent(&world, "v1alpha1").await;
+    world.controllers(ControllersConfig::default());
+    sleep(Duration::from_secs(5)).await;
+    serve_herds(&world, "v1").await;
+    world.delete("herds", "", "h", DeleteOptions::default()).await;
+    until_collected(&world).await;
 }
