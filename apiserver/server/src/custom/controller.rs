@@ -10,16 +10,12 @@ use keelstone_custom::{
     definition::{self, FINALIZER},
     Version,
 };
-use keelstone_machinery::{
-    gvk::GroupResource,
-    meta,
-    status::{ApiResult, ApiStatus},
-};
+use keelstone_machinery::{gvk::GroupResource, meta, status::ApiResult};
 use keelstone_registry::{DeleteOptions, ListParams, NoHook, ResourceStore, SharedResource, WriteRequest};
 use keelstone_resources::CustomResource;
 use keelstone_storage::StoredObject;
 use serde_json::Value;
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinHandle};
 
 use super::{GROUP, PLURAL};
 use crate::{
@@ -38,13 +34,41 @@ struct Settled {
     is_waiting: bool,
 }
 
+/// A task for each deleted definition, by its uid. One that has many objects, or whose webhook hangs, delays no other.
+#[derive(Default)]
+struct Finishing(BTreeMap<String, JoinHandle<()>>);
+
+impl Finishing {
+    /// Makes another attempt, unless the last one is still under way.
+    fn attempt(&mut self, state: &Arc<State>, store: &Arc<ResourceStore>, object: StoredObject) {
+        let uid = meta::uid(object.value()).to_owned();
+        let (own_state, store) = (state.clone(), store.clone());
+        let work = async move {
+            match finish(&own_state, &store, object.value()).await {
+                Err(error) if !error.is_not_found() => {
+                    tracing::info!(definition = object.key(), %error, "a deleted definition cannot go yet");
+                }
+                _ => {}
+            }
+        };
+        self.0.entry(uid).or_insert_with(|| state.env.spawn(work));
+    }
+}
+
+impl Drop for Finishing {
+    fn drop(&mut self) {
+        self.0.values().for_each(JoinHandle::abort);
+    }
+}
+
 /// Looks after definitions until `stop` says true.
 pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     let work = async {
-        let mut settled = BTreeMap::new();
+        let (mut settled, mut finishing) = (BTreeMap::new(), Finishing::default());
         loop {
             state.definitions.settle(&state).await;
-            let pause = match look(&state, &mut settled).await {
+            finishing.0.retain(|_, task| !task.is_finished());
+            let pause = match look(&state, &mut settled, &mut finishing).await {
                 Ok(true) => DEFINITIONS_INTERVAL,
                 Ok(false) => DEFINITIONS_RETRY,
                 Err(error) => {
@@ -74,8 +98,12 @@ fn request() -> WriteRequest {
     }
 }
 
-/// False if a deletion has to be looked at again soon.
-async fn look(state: &Arc<State>, settled: &mut BTreeMap<String, Settled>) -> ApiResult<bool> {
+/// False if a definition has to be looked at again soon.
+async fn look(
+    state: &Arc<State>,
+    settled: &mut BTreeMap<String, Settled>,
+    finishing: &mut Finishing,
+) -> ApiResult<bool> {
     let Some(store) = state.registry.get(GROUP, "v1", PLURAL) else { return Ok(true) };
     // The list is the newest one: of two definitions that want a name the older gets it, so it must be seen.
     let mut all = store.list("", &ListParams::default()).await?.objects;
@@ -94,7 +122,10 @@ async fn look(state: &Arc<State>, settled: &mut BTreeMap<String, Settled>) -> Ap
     for object in all {
         let name = object.key().to_owned();
         if meta::deletion_timestamp(object.value()).is_some() {
-            is_done &= finish(state, &store, object.value()).await?;
+            if meta::finalizers(object.value()).contains(&FINALIZER) {
+                finishing.attempt(state, &store, object);
+                is_done = false;
+            }
             continue;
         }
         let group = group_of(object.value());
@@ -104,9 +135,19 @@ async fn look(state: &Arc<State>, settled: &mut BTreeMap<String, Settled>) -> Ap
             taken.1.extend(known.names.1.iter().cloned());
         }
         let now = meta::now_rfc3339(state.env.wall_now());
-        let object = match settle(&store, object, &taken, &now).await {
+        let object = match settle(&store, object.clone(), &taken, &now).await {
+            Ok(object) => object,
             Err(error) if error.is_not_found() => continue,
-            object => object?,
+            Err(error) => {
+                tracing::info!(definition = name, %error, "a definition cannot be given its names now");
+                // The write may have taken effect, so no younger definition gets these names in this round.
+                let mut wanted = object.into_value();
+                definition::settle(&mut wanted, &taken, &now);
+                let names = definition::names_in_use(&wanted);
+                settled.insert(name, Settled { revision: 0, group, names, is_waiting: true });
+                is_done = false;
+                continue;
+            }
         };
         let names = definition::condition(object.value(), "NamesAccepted");
         let is_waiting = names.is_none_or(|names| names["status"] != "True");
@@ -148,19 +189,34 @@ fn objects_of(state: &State, definition: &Value) -> Option<Arc<ResourceStore>> {
     Some(state.registry.unserved(Arc::new(CustomResource::new(Version::read(definition, stored), true))))
 }
 
-/// Deletes the objects of a definition that is to go, then lets it go. False if there are objects left.
-async fn finish(state: &Arc<State>, store: &ResourceStore, object: &Value) -> ApiResult<bool> {
-    if !meta::finalizers(object).contains(&FINALIZER) {
-        return Ok(true);
+/// Deletes the objects of a definition. False if there are objects left.
+async fn delete_objects(store: &ResourceStore, definition: &Value, objects: &ResourceStore) -> ApiResult<bool> {
+    let listed = objects.list("", &ListParams::default()).await?.objects;
+    // Another master may have finished already, and the objects of a new definition of this name must stay.
+    let current = store.get("", meta::name(definition), "").await?;
+    if meta::uid(current.value()) != meta::uid(definition) {
+        return Ok(false);
     }
+    let request = WriteRequest { subresource: String::new(), ..request() };
+    for object in listed {
+        let object = object.value();
+        let uid = meta::uid(object).to_owned();
+        let options = DeleteOptions { precondition_uid: Some(uid), ..DeleteOptions::default() };
+        match objects.delete(&request, meta::namespace(object), meta::name(object), &options, &NoHook).await {
+            Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(objects.list("", &ListParams::default()).await?.objects.is_empty())
+}
+
+/// Deletes the objects of a definition that is to go, and lets it go if none is left.
+async fn finish(state: &State, store: &ResourceStore, object: &Value) -> ApiResult<()> {
     let (reason, message) = match objects_of(state, object) {
         None => ("NeverEstablished", "resource was never established"),
         Some(objects) => {
-            let request = WriteRequest { subresource: String::new(), ..request() };
-            let (params, options) = (ListParams::default(), DeleteOptions::default());
-            objects.delete_collection(&request, "", &params, &options, &NoHook).await?;
-            if !objects.list("", &params).await?.objects.is_empty() {
-                return Ok(false);
+            if !delete_objects(store, object, &objects).await? {
+                return Ok(());
             }
             ("InstanceDeletionCompleted", "removed all instances")
         }
@@ -168,13 +224,13 @@ async fn finish(state: &Arc<State>, store: &ResourceStore, object: &Value) -> Ap
     let now = meta::now_rfc3339(state.env.wall_now());
     let release = |current: &Value| {
         let mut new = current.clone();
+        if meta::uid(current) != meta::uid(object) {
+            return Ok(new);
+        }
         definition::set_condition(&mut new, "Terminating", "False", reason, message, &now);
         let finalizers = meta::finalizers(current).into_iter().filter(|finalizer| *finalizer != FINALIZER);
         meta::set_finalizers(&mut new, &finalizers.collect::<Vec<_>>());
         Ok(new)
     };
-    match store.modify(&request(), "", meta::name(object), &release, &NoHook).await {
-        Err(error) if !ApiStatus::is_not_found(&error) => Err(error),
-        _ => Ok(true),
-    }
+    store.modify(&request(), "", meta::name(object), &release, &NoHook).await.map(drop)
 }

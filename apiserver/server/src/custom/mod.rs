@@ -96,6 +96,18 @@ impl Definitions {
         let Some(store) = state.registry.get(GROUP, "v1", PLURAL) else { return };
         let options = ListOptions { freshness: Freshness::Any, ..ListOptions::default() };
         let Ok(page) = store.storage().list("", options).await else { return };
+        let mut newer = Vec::new();
+        for object in &page.objects {
+            let known = served.get(object.key());
+            if known.is_some_and(|known| known.revision == object.revision()) {
+                continue;
+            }
+            let digest = known.map(|known| known.digest);
+            let Some((new, kind)) = read(state, object.clone(), digest).await else { continue };
+            newer.push((object.key().to_owned(), Served { revision: object.revision(), ..new }, kind));
+        }
+        // Nothing is awaited from here on. A request may be dropped at any await, and discovery would then miss the
+        // changes that were made before it.
         let mut changed = false;
         served.retain(|name, known| {
             let stays = page.objects.iter().any(|object| object.key() == name);
@@ -104,18 +116,11 @@ impl Definitions {
             }
             stays
         });
-        for object in page.objects {
-            let known = served.get(object.key());
-            if known.is_some_and(|known| known.revision == object.revision()) {
-                continue;
-            }
-            let (name, revision, digest) =
-                (object.key().to_owned(), object.revision(), known.map(|known| known.digest));
-            let Some((new, kind)) = read(state, object, digest).await else { continue };
-            if digest != Some(new.digest) {
+        for (name, new, kind) in newer {
+            if served.get(&name).is_none_or(|known| known.digest != new.digest) {
                 changed |= serve(state, &new.resource, kind);
             }
-            served.insert(name, Served { revision, ..new });
+            served.insert(name, new);
         }
         if changed {
             state.served.renew(&state.registry);

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::support::{admin, start_on};
+use crate::support::{admin, slow::SlowKv, start_on};
 use bytes::Bytes;
+use futures::FutureExt;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use keelstone_apiserver::RunningApiServer;
@@ -12,10 +13,12 @@ use keelstone_etcd_api::pb;
 use keelstone_storage::testing::MemoryKv;
 use keelstone_store_client::EtcdKv;
 use serde_json::{json, Value};
+use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const WIDGETS: &str = "/apis/example.com/v1/namespaces/default/widgets";
+const WIDGET_KEYS: &str = "/registry/example.com/widgets/";
 
 fn definition() -> Value {
     let spec = json!({"type": "object", "properties": {"size": {"type": "integer"}}});
@@ -41,7 +44,7 @@ async fn until_established(server: &RunningApiServer, name: &str) {
         if conditions.iter().any(|condition| condition["type"] == "Established" && condition["status"] == "True") {
             return;
         }
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        sleep(Duration::from_millis(1)).await;
     }
 }
 
@@ -49,7 +52,7 @@ async fn delete(server: &RunningApiServer, name: &str) {
     let path = format!("{DEFINITIONS}/{name}");
     assert_eq!(call(server, "DELETE", &path, &Value::Null).await.0, 200);
     while call(server, "GET", &path, &Value::Null).await.0 != 404 {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        sleep(Duration::from_millis(100)).await;
     }
 }
 
@@ -142,4 +145,98 @@ async fn events_expire_and_objects_of_a_custom_kind_of_that_name_do_not() {
         let stored = stored.iter().find(|stored| stored.key.ends_with(format!("/default/{name}").as_bytes())).unwrap();
         assert_eq!(stored.lease != 0, expires, "{name}");
     }
+}
+
+/// A definition that comes after that of widgets, by its age and by its name.
+fn yaks() -> Value {
+    let mut yaks = definition();
+    yaks["metadata"]["name"] = "yaks.example.com".into();
+    yaks["spec"]["names"] = json!({"plural": "yaks", "kind": "Yak"});
+    yaks
+}
+
+/// Defines widgets, and makes some with these numbers in their names.
+async fn make_widgets(server: &RunningApiServer, numbers: impl IntoIterator<Item = u32>) {
+    assert_eq!(call(server, "POST", DEFINITIONS, &definition()).await.0, 201);
+    until_established(server, "widgets.example.com").await;
+    for number in numbers {
+        assert_eq!(call(server, "POST", WIDGETS, &json!({"metadata": {"name": format!("w{number}")}})).await.0, 201);
+    }
+}
+
+/// Deletes the definition of widgets, which takes long. Another definition comes and goes meanwhile.
+async fn yaks_pass_widgets(server: &RunningApiServer) {
+    let widgets = format!("{DEFINITIONS}/widgets.example.com");
+    assert_eq!(call(server, "DELETE", &widgets, &Value::Null).await.0, 200);
+    let come_and_go = async {
+        assert_eq!(call(server, "POST", DEFINITIONS, &yaks()).await.0, 201);
+        until_established(server, "yaks.example.com").await;
+        delete(server, "yaks.example.com").await;
+    };
+    timeout(Duration::from_secs(5), come_and_go).await.expect("yaks do not wait for widgets");
+    assert_eq!(call(server, "GET", &widgets, &Value::Null).await.0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_definition_that_goes_slowly_delays_no_other() {
+    let kv = SlowKv::new(MemoryKv::new(), WIDGET_KEYS, Duration::from_secs(1));
+    let server = start_on(Env::os(), kv, |_| {}).await;
+    make_widgets(&server, 0..10).await;
+    yaks_pass_widgets(&server).await;
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(call(&server, "GET", &format!("{DEFINITIONS}/widgets.example.com"), &Value::Null).await.0, 404);
+    server.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_definition_that_cannot_go_delays_no_other() {
+    let server = start_on(Env::os(), MemoryKv::new(), |_| {}).await;
+    make_widgets(&server, [0]).await;
+    // The widget cannot be read any more, because the Service of the webhook does not exist.
+    let mut old = definition()["spec"]["versions"][0].clone();
+    let mut new = old.clone();
+    new["name"] = "v2".into();
+    (old["served"], old["storage"]) = (false.into(), false.into());
+    let conversion = json!({"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "default", "name": "none"}}}});
+    let patch = json!({"spec": {"versions": [old, new], "conversion": conversion}});
+    let (code, answer) = call(&server, "PATCH", &format!("{DEFINITIONS}/widgets.example.com"), &patch).await;
+    assert_eq!(code, 200, "{answer}");
+    yaks_pass_widgets(&server).await;
+    server.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_master_leaves_the_objects_of_the_next_definition_alone() {
+    let kv = MemoryKv::new();
+    let quick = start_on(Env::os(), SlowKv::new(kv.clone(), WIDGET_KEYS, Duration::from_millis(10)), |_| {}).await;
+    let slow_kv = SlowKv::new(kv, WIDGET_KEYS, Duration::from_secs(3));
+    let slow = start_on(Env::os(), slow_kv, |config| config.name = "m2".into()).await;
+    make_widgets(&quick, 0..5).await;
+    delete(&quick, "widgets.example.com").await;
+    make_widgets(&quick, [4]).await;
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(call(&quick, "GET", &format!("{WIDGETS}/w4"), &Value::Null).await.0, 200);
+    quick.shutdown().await;
+    slow.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_request_leaves_no_deleted_kind_in_discovery() {
+    const KEYS: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/";
+    let kv = MemoryKv::new();
+    let server = start_on(Env::os(), SlowKv::new(kv.clone(), KEYS, Duration::from_secs(2)), |_| {}).await;
+    make_widgets(&server, []).await;
+    assert_eq!(call(&server, "POST", DEFINITIONS, &yaks()).await.0, 201);
+    // The controller is busy with the names of yaks, so a request is the first to meet the next two changes.
+    sleep(Duration::from_millis(100)).await;
+    let key = |name: &str| Bytes::from(format!("{KEYS}{name}.example.com"));
+    kv.delete_range(pb::DeleteRangeRequest { key: key("widgets"), ..Default::default() }).await.unwrap();
+    let stored = kv.range(pb::RangeRequest { key: key("yaks"), ..Default::default() }).await.unwrap().kvs.remove(0);
+    kv.put(pb::PutRequest { key: stored.key, value: stored.value, ..Default::default() }).await.unwrap();
+    sleep(Duration::from_millis(100)).await;
+    drop(call(&server, "GET", WIDGETS, &Value::Null).now_or_never());
+    let (code, found) = call(&server, "GET", "/apis/example.com/v1", &Value::Null).await;
+    assert_eq!(code, 404, "{found}");
+    server.shutdown().await;
 }

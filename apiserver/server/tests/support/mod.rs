@@ -4,6 +4,7 @@
 pub mod hook;
 pub mod net;
 pub mod pki;
+pub mod slow;
 
 use std::{sync::Arc, time::Duration};
 

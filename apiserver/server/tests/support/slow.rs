@@ -1,0 +1,71 @@
+//! A store that takes its time for every write of some keys.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use keelstone_etcd_api::pb;
+use keelstone_storage::testing::MemoryKv;
+use keelstone_store_client::{EtcdKv, KvError, WatchStream};
+use tokio::{sync::mpsc, time::sleep};
+
+pub struct SlowKv {
+    kv: Arc<MemoryKv>,
+    prefix: &'static str,
+    write_time: Duration,
+}
+
+impl SlowKv {
+    pub fn new(kv: Arc<MemoryKv>, prefix: &'static str, write_time: Duration) -> Arc<Self> {
+        Arc::new(Self { kv, prefix, write_time })
+    }
+}
+
+#[async_trait]
+impl EtcdKv for SlowKv {
+    async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, KvError> {
+        if request.compare.iter().any(|compare| compare.key.starts_with(self.prefix.as_bytes())) {
+            sleep(self.write_time).await;
+        }
+        self.kv.txn(request).await
+    }
+
+    async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, KvError> {
+        self.kv.range(request).await
+    }
+
+    async fn put(&self, request: pb::PutRequest) -> Result<pb::PutResponse, KvError> {
+        self.kv.put(request).await
+    }
+
+    async fn delete_range(&self, request: pb::DeleteRangeRequest) -> Result<pb::DeleteRangeResponse, KvError> {
+        self.kv.delete_range(request).await
+    }
+
+    async fn compact(&self, request: pb::CompactionRequest) -> Result<pb::CompactionResponse, KvError> {
+        self.kv.compact(request).await
+    }
+
+    async fn lease_grant(&self, request: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, KvError> {
+        self.kv.lease_grant(request).await
+    }
+
+    async fn lease_revoke(&self, request: pb::LeaseRevokeRequest) -> Result<pb::LeaseRevokeResponse, KvError> {
+        self.kv.lease_revoke(request).await
+    }
+
+    async fn lease_keep_alive_once(&self, lease_id: i64) -> Result<pb::LeaseKeepAliveResponse, KvError> {
+        self.kv.lease_keep_alive_once(lease_id).await
+    }
+
+    async fn status(&self) -> Result<pb::StatusResponse, KvError> {
+        self.kv.status().await
+    }
+
+    async fn watch_with_progress(
+        &self,
+        request: pb::WatchCreateRequest,
+        progress_requests: mpsc::Receiver<()>,
+    ) -> Result<WatchStream, KvError> {
+        self.kv.watch_with_progress(request, progress_requests).await
+    }
+}
