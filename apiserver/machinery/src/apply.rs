@@ -82,6 +82,9 @@ pub fn apply(
     let difference = typed::compare(node, &before, &after);
     let mut touched = difference.modified;
     touched.union(difference.added);
+    // Fields that the write does not reach are put back, so they change no owner.
+    let touched = owned_by_writes(schema, subresource, touched);
+    let removed = owned_by_writes(schema, subresource, difference.removed);
     let conflicts: Vec<(usize, FieldSet)> =
         entries.iter().enumerate().map(|(at, entry)| (at, entry.fields.intersection(&touched))).collect();
     let conflicts: Vec<(usize, FieldSet)> = conflicts.into_iter().filter(|(_, set)| !set.is_empty()).collect();
@@ -92,7 +95,7 @@ pub fn apply(
         entries[*at].fields.subtract(set);
     }
     for entry in &mut entries {
-        entry.fields.subtract(&difference.removed);
+        entry.fields.subtract(&removed);
     }
     keep_time(&mut mine, previous.as_ref());
     entries.push(mine);
@@ -195,7 +198,10 @@ fn owned_by_writes(schema: &Schema, subresource: &str, mut set: FieldSet) -> Fie
     for name in out_of_reach(schema, subresource) {
         set.children.remove(&Element::Field((*name).to_owned()));
     }
-    if subresource == "status" && schema.gvk().kind == "Deployment" {
+    if subresource == "status" && schema.is_custom() {
+        // `out_of_reach` does not name it, because a configuration must keep the preconditions in its metadata.
+        set.children.remove(&Element::Field("metadata".into()));
+    } else if subresource == "status" && schema.gvk().kind == "Deployment" {
         set.field("metadata").children.remove(&Element::Field("labels".into()));
     }
     set

@@ -29,7 +29,9 @@ fn definition() -> Value {
 
 async fn call(server: &RunningApiServer, method: &str, path: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { Bytes::new() } else { Bytes::from(body.to_string()) };
-    let request = Request::builder().method(method).uri(path).header("content-type", "application/merge-patch+json");
+    // Only an apply needs to name its manager.
+    let patch = if path.contains("fieldManager=") { "apply-patch+yaml" } else { "merge-patch+json" };
+    let request = Request::builder().method(method).uri(path).header("content-type", format!("application/{patch}"));
     let request = if method == "PATCH" { request } else { Request::builder().method(method).uri(path) };
     let response = server.local_service(admin()).oneshot(request.body(Full::new(body)).unwrap()).await.unwrap();
     let code = response.status().as_u16();
@@ -238,5 +240,31 @@ async fn a_dropped_request_leaves_no_deleted_kind_in_discovery() {
     drop(call(&server, "GET", WIDGETS, &Value::Null).now_or_never());
     let (code, found) = call(&server, "GET", "/apis/example.com/v1", &Value::Null).await;
     assert_eq!(code, 404, "{found}");
+    server.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_of_the_status_owns_no_metadata() {
+    let server = start_on(Env::os(), MemoryKv::new(), |_| {}).await;
+    let mut definition = definition();
+    let version = &mut definition["spec"]["versions"][0];
+    version["subresources"] = json!({"status": {}});
+    version["schema"]["openAPIV3Schema"]["properties"]["status"] =
+        json!({"type": "object", "properties": {"size": {"type": "integer"}}});
+    assert_eq!(call(&server, "POST", DEFINITIONS, &definition).await.0, 201);
+    until_established(&server, "widgets.example.com").await;
+    let widget = |colour: &str, size: u32| {
+        json!({"apiVersion": "example.com/v1", "kind": "Widget",
+            "metadata": {"name": "a", "labels": {"colour": colour}}, "status": {"size": size}})
+    };
+    assert_eq!(call(&server, "POST", WIDGETS, &widget("red", 0)).await.0, 201);
+    for (query, size) in [("", 1), ("?fieldManager=other&force=true", 2)] {
+        let (code, found) = call(&server, "PATCH", &format!("{WIDGETS}/a/status{query}"), &widget("blue", size)).await;
+        assert_eq!((code, &found["status"]["size"]), (200, &json!(size)), "{found}");
+        let entries = found["metadata"]["managedFields"].as_array().unwrap().iter();
+        let owners: Vec<_> = entries.filter(|entry| entry["fieldsV1"].get("f:metadata").is_some()).collect();
+        assert!(owners.len() == 1 && owners[0].get("subresource").is_none(), "{found}");
+        assert!(owners[0]["fieldsV1"]["f:metadata"]["f:labels"].get("f:colour").is_some(), "{found}");
+    }
     server.shutdown().await;
 }
