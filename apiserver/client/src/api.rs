@@ -160,7 +160,8 @@ impl<T: Object> Api<T> {
     pub async fn delete(&self, name: &str, options: &DeleteOptions) -> ClientResult<Option<T>> {
         let answer: Value =
             self.call(Method::DELETE, &self.path(name, ""), Some((JSON, encode(&options.body())?))).await?;
-        if answer["kind"] == "Status" {
+        // A custom kind may have this name too, but it has a group.
+        if meta::kind(&answer) == "Status" && meta::gvk(&answer).group.is_empty() {
             return Ok(None);
         }
         self.client.decoder().answer(answer.to_string().as_bytes()).map(Some)

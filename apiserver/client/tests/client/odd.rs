@@ -7,7 +7,7 @@ use crate::fake::FakeApi;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Request, Response};
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use k8s_openapi::{
     api::{
@@ -18,10 +18,11 @@ use k8s_openapi::{
     Resource,
 };
 use keelstone_client::{
-    constants::RESPONSE_BYTES_MAX, Body, BoxError, Client, Informer, InformerOptions, Object, Patch, PatchOptions,
-    StoreEvent, Transport, TransportError,
+    constants::RESPONSE_BYTES_MAX, Body, BoxError, Client, DeleteOptions, Informer, InformerOptions, Object, Patch,
+    PatchOptions, StoreEvent, Transport, TransportError,
 };
 use keelstone_env::Env;
+use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::{json, Value};
 
 const SOON: Duration = Duration::from_secs(10);
@@ -164,4 +165,24 @@ async fn writers_put_back_what_they_could_not_read() {
     let stored = api.get("nodes", "", "w").unwrap();
     let wanted = json!([{"key": "a", "effect": "NoSchedule", "timeAdded": far}, {"key": "b", "effect": "NoExecute"}]);
     assert_eq!(stored["spec"]["taints"], wanted);
+}
+
+/// An API that gives every request the same answer.
+struct Always(Value);
+
+#[async_trait]
+impl Transport for Always {
+    async fn send(&self, _: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        Ok(Response::new(Full::new(Bytes::from(self.0.to_string())).map_err(BoxError::from).boxed_unsync()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_of_a_custom_kind_named_status_is_no_status() {
+    let statuses = GroupVersionResource::new("example.com", "v1", "statuses");
+    for (api_version, is_object) in [("example.com/v1", true), ("v1", false)] {
+        let answer = json!({"apiVersion": api_version, "kind": "Status", "metadata": {}});
+        let api = Client::new(Env::os(), Always(answer)).dynamic(&statuses);
+        assert_eq!(api.delete("a", &DeleteOptions::default()).await.unwrap().is_some(), is_object, "{api_version}");
+    }
 }

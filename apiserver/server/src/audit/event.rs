@@ -162,7 +162,8 @@ impl Event {
 pub fn response_status(code: u16, answer: Option<&RawValue>) -> Value {
     let answer: Option<Value> = answer.and_then(|answer| serde_json::from_str(answer.get()).ok());
     let mut status = json!({"metadata": {}});
-    if let Some(answer) = answer.filter(|answer| meta::kind(answer) == "Status") {
+    // A custom kind may have this name too, but it has a group.
+    if let Some(answer) = answer.filter(|answer| meta::kind(answer) == "Status" && meta::gvk(answer).group.is_empty()) {
         for field in ["status", "message", "reason", "details"] {
             if let Some(said) = answer.get(field) {
                 status[field] = said.clone();
@@ -262,6 +263,13 @@ mod tests {
             "annotations": {"authorization.k8s.io/decision": "forbid"},
         });
         assert_eq!(serde_json::from_slice::<Value>(&line).unwrap(), wanted);
+    }
+
+    #[test]
+    fn an_object_of_a_custom_kind_named_status_is_no_status() {
+        let answer = r#"{"apiVersion":"example.com/v1","kind":"Status","status":{"secret":1},"message":"private"}"#;
+        let status = response_status(200, Some(&RawValue::from_string(answer.into()).unwrap()));
+        assert_eq!(status, json!({"metadata": {}, "code": 200}));
     }
 
     #[test]
