@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 use keelstone_machinery::status::ApiResult;
 use serde_json::{json, Map, Value};
 
-use crate::{bootstrap::ApiCaller, config::ApiServerConfig, state::State};
+use crate::{
+    bootstrap::{ApiCaller, SYSTEM_MAPS},
+    config::ApiServerConfig,
+    state::State,
+};
 
 const NAMESPACE: &str = "kube-system";
 const NAME: &str = "extension-apiserver-authentication";
-const MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 const END: &str = "-----END CERTIFICATE-----";
 
 /// Writes what this master adds to it.
@@ -22,7 +25,7 @@ pub async fn publish(state: &State, caller: &ApiCaller) -> ApiResult<()> {
         let map = json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME, "namespace": NAMESPACE}, "data": own,
         });
-        return match caller.create(MAPS, &map).await {
+        return match caller.create(SYSTEM_MAPS, &map).await {
             Err(error) if !error.is_already_exists() => Err(error),
             _ => Ok(()),
         };
@@ -35,7 +38,7 @@ pub async fn publish(state: &State, caller: &ApiCaller) -> ApiResult<()> {
     }
     let mut map = (**known).clone();
     map["data"] = merged.into();
-    match caller.update(&format!("{MAPS}/{NAME}"), &map).await {
+    match caller.update(&format!("{SYSTEM_MAPS}/{NAME}"), &map).await {
         Err(error) if !error.is_conflict() => Err(error),
         _ => Ok(()),
     }

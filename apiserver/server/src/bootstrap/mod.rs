@@ -27,6 +27,9 @@ use crate::{
     state::State,
 };
 
+/// The path of the config maps in kube-system.
+pub const SYSTEM_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
+
 /// Creates what must exist, then keeps it so until `stop` says true.
 pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     let caller = ApiCaller::new(LocalService::new(state.clone(), User::api_server()));

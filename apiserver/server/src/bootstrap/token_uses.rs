@@ -4,20 +4,18 @@ use keelstone_access::authn::token_use::{is_recorded, Day, LAST_USED, TRACKING};
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::json;
 
-use super::{objects::create, ApiCaller};
+use super::{objects::create, ApiCaller, SYSTEM_MAPS};
 use crate::{constants::BOOTSTRAP_RETRY, state::State};
-
-const MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 
 /// Says since when uses are recorded, unless that is said already: nothing is known of a token's use before that day.
 pub async fn announce(state: &State, caller: &ApiCaller) -> ApiResult<()> {
-    if caller.read(&format!("{MAPS}/{TRACKING}")).await?.is_some() {
+    if caller.read(&format!("{SYSTEM_MAPS}/{TRACKING}")).await?.is_some() {
         return Ok(());
     }
     let since = Day::of(state.env.unix_time_s()).to_string();
     let map =
         json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": TRACKING}, "data": {"since": since}});
-    create(caller, MAPS, &map).await
+    create(caller, SYSTEM_MAPS, &map).await
 }
 
 /// A use that cannot be recorded is dropped: the token's next use is noted again.
