@@ -35,8 +35,8 @@ impl Publisher for Fetcher {
     async fn fetch(&self, url: &str, authority: &str) -> Result<Value, String> {
         let mut target = Target::read(&serde_json::json!({"url": url}))?;
         authority.trim().clone_into(&mut target.ca);
-        let place = url.split_once("://").map_or(url, |(_, rest)| rest);
-        let path = place.find('/').map_or("/", |begin| &place[begin..]);
+        let host_and_path = url.split_once("://").map_or(url, |(_, rest)| rest);
+        let path = host_and_path.find('/').map_or("/", |begin| &host_and_path[begin..]);
         self.0.get(&target, path, ISSUER_TIMEOUT).await
     }
 }

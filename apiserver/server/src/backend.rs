@@ -55,7 +55,7 @@ pub struct Backend {
 pub struct Upgrade {
     pub connection: OnUpgrade,
     /// The connection's place among those of the server.
-    pub place: Option<Arc<Connection>>,
+    pub permit: Option<Arc<Connection>>,
     /// Ends with the connection.
     pub trail: Option<Arc<Trail>>,
 }
@@ -134,7 +134,7 @@ impl Backend {
                 () = join(TokioIo::new(connection), TokioIo::new(backend)) => {}
                 () = stopped(&state) => {}
             }
-            drop((client.place, client.trail));
+            drop((client.permit, client.trail));
         });
         Ok(response)
     }

@@ -54,12 +54,12 @@ pub async fn run(
             Ok((io, peer, room)) => {
                 let (state, tls, graceful) = (state.clone(), tls.clone(), graceful.clone());
                 let env = state.env.clone();
-                let (place, closed) = connections.arrive(room, &peer, env.now());
+                let (permit, closed) = connections.arrive(room, &peer, env.now());
                 env.spawn(async move {
                     tokio::select! {
                         biased;
                         () = closed => tracing::debug!(%peer, "a connection without a request is closed"),
-                        () = connection(state, io, tls, &graceful, place) => {}
+                        () = connection(state, io, tls, &graceful, permit) => {}
                     }
                 });
             }
@@ -88,7 +88,7 @@ async fn connection(
     io: BoxedIo,
     tls: Option<Arc<dyn TlsAcceptor>>,
     graceful: &std::sync::Mutex<Option<GracefulShutdown>>,
-    place: Connection,
+    permit: Connection,
 ) {
     let stream = match tls {
         None => TlsStream { io, peer: None, alpn: None },
@@ -102,16 +102,16 @@ async fn connection(
     let late = Arc::new(Notify::new());
     let reader_is_late = late.clone();
     // It is free once the connection has ended, also where that speaks another protocol by then.
-    let place = Arc::new(place);
+    let permit = Arc::new(permit);
     let service = service_fn(move |mut request: Request<Incoming>| {
         // A question for this server's health is always answered, or a balancer would take it for dead.
-        let has_place = place.settle(certificate.as_ref()) || PROBES.contains(&request.uri().path());
-        request.extensions_mut().insert(place.clone());
+        let is_admitted = permit.settle(certificate.as_ref()) || PROBES.contains(&request.uri().path());
+        request.extensions_mut().insert(permit.clone());
         let (state, late) = (state.clone(), late.clone());
         let caller = Caller::Connection { certificate: certificate.clone() };
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
-            if !has_place {
+            if !is_admitted {
                 return Ok(full_up());
             }
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());

@@ -43,8 +43,8 @@ pub async fn agent_of_pod(state: &State, node_name: &str) -> ApiResult<(Backend,
 
 /// 500 with the reason why an agent has not answered.
 pub fn unreachable(node: &Value, agent: &Backend, why: &str) -> ApiStatus {
-    let (name, place) = (meta::name(node), agent.authority());
-    ApiStatus::internal(format!("error dialing backend: node {name:?} at {place} cannot be reached: {why}"))
+    let (name, address) = (meta::name(node), agent.authority());
+    ApiStatus::internal(format!("error dialing backend: node {name:?} at {address} cannot be reached: {why}"))
 }
 
 /// Sends a GET to the agent of the node on which a pod is.

@@ -67,7 +67,7 @@ pub async fn serve(state: Arc<State>, caller: Caller, request: Request<Body>) ->
         headers: head.headers,
         upgrade: upgrade.map(|upgraded| Upgrade {
             connection: upgraded,
-            place: connection.clone(),
+            permit: connection.clone(),
             trail: trail.clone(),
         }),
         connection,

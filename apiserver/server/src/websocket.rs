@@ -98,7 +98,7 @@ pub fn carry(state: &Arc<State>, context: &Context, answer: Response<Body>) -> A
             () = say(TokioIo::new(connection), answer.into_body(), form) => {}
             () = stopped(&state) => {}
         }
-        drop((client.place, client.trail));
+        drop((client.permit, client.trail));
     });
     Ok(response)
 }

@@ -31,10 +31,10 @@ pub enum EnvelopeError {
     Damaged,
 }
 
-/// [`encode`], sealed if there are keys for it. `place` is the object's key in the store.
-pub fn seal(keys: Option<&Keys>, random: &dyn Random, place: &str, object: &Value) -> Bytes {
+/// [`encode`], sealed if there are keys for it. `store_key` is the object's key in the store.
+pub fn seal(keys: Option<&Keys>, random: &dyn Random, store_key: &str, object: &Value) -> Bytes {
     let plain = encode(object);
-    match keys.and_then(|keys| keys.seal(random, place, &plain)) {
+    match keys.and_then(|keys| keys.seal(random, store_key, &plain)) {
         Some(sealed) => [MAGIC, &[VERSION_SEALED], &sealed].concat().into(),
         None => plain,
     }
@@ -54,13 +54,13 @@ pub fn mark(stored: Bytes, random: &dyn Random) -> Bytes {
 
 /// [`decode`] of what [`seal`] has made, also with other keys that are still known. The second value tells whether it would
 /// be sealed otherwise now.
-pub fn open(keys: Option<&Keys>, place: &str, bytes: &[u8]) -> Result<(Value, bool), EnvelopeError> {
+pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value, bool), EnvelopeError> {
     let sealed = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION_SEALED]));
     let name = sealed.map(|sealed| key_name(sealed).ok_or(EnvelopeError::Damaged)).transpose()?.map(|(name, _)| name);
     let is_stale = keys.is_some_and(|keys| !keys.are_current(name));
     let object = match (sealed, keys) {
         (None, _) => decode(bytes)?,
-        (Some(sealed), Some(keys)) => decode(&keys.open(place, sealed)?)?,
+        (Some(sealed), Some(keys)) => decode(&keys.open(store_key, sealed)?)?,
         (Some(_), None) => return Err(EnvelopeError::Key(name.unwrap_or_default().to_owned())),
     };
     Ok((object, is_stale))

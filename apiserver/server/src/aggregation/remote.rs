@@ -55,7 +55,7 @@ impl Remote {
             server_name: Some(target.server_name.clone()),
             common_name: None,
         };
-        Ok(target.places(&state.env, &state.lister).await?.into_iter().map(backend).collect())
+        Ok(target.addresses(&state.env, &state.lister).await?.into_iter().map(backend).collect())
     }
 
     /// This server shows its certificate: by that the other one believes whose requests these are.

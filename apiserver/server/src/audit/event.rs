@@ -145,14 +145,14 @@ impl Event {
         let (Some(reference), Ok(Head { metadata })) = (&mut self.object_ref, serde_json::from_str(body.get())) else {
             return;
         };
-        for (place, said) in [
+        for (field, said) in [
             (&mut reference.namespace, metadata.namespace),
             (&mut reference.name, metadata.name),
             (&mut reference.uid, metadata.uid),
             (&mut reference.resource_version, metadata.resource_version),
         ] {
-            if place.is_empty() {
-                *place = said.unwrap_or_default();
+            if field.is_empty() {
+                *field = said.unwrap_or_default();
             }
         }
     }

@@ -229,7 +229,8 @@ impl Trail {
         };
         event.user = event::user(user);
         event.user_agent = event::user_agent(context.header(header::USER_AGENT));
-        event.source_ips = source_ips(&context.headers, context.connection.as_ref().map(|place| place.address()));
+        event.source_ips =
+            source_ips(&context.headers, context.connection.as_ref().map(|connection| connection.address()));
         event.object_ref = attributes.is_resource.then(|| Reference {
             resource: attributes.resource,
             subresource: attributes.subresource,

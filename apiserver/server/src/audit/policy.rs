@@ -172,7 +172,7 @@ impl Rule {
                 let why = "non-resource URL rules must begin with a '/' character";
                 causes.invalid(&urls.index(index), url.as_str(), why);
             }
-            if url.find('*').is_some_and(|place| place + 1 < url.len()) {
+            if url.find('*').is_some_and(|position| position + 1 < url.len()) {
                 let why = "non-resource URL wildcards '*' must be the final character of the rule";
                 causes.invalid(&urls.index(index), url.as_str(), why);
             }

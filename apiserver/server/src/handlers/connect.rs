@@ -35,12 +35,12 @@ impl Call<'_> {
         self.admit_connection(&mut options).await?;
         let pod = self.store.get(self.namespace(), self.name(), "").await?;
         let pod = pod.value();
-        let place = format!("{}/{}", self.namespace(), self.name());
+        let pod_path = format!("{}/{}", self.namespace(), self.name());
         let path = if info.subresource == "portforward" {
-            format!("/portForward/{place}?{}", agent_query(&options))
+            format!("/portForward/{pod_path}?{}", agent_query(&options))
         } else {
             let container = container_of(pod, options["container"].as_str().unwrap_or_default())?;
-            format!("/{}/{place}/{container}?{}", info.subresource, agent_query(&options))
+            format!("/{}/{pod_path}/{container}?{}", info.subresource, agent_query(&options))
         };
         let Some(node) = node_of(pod) else {
             return Err(ApiStatus::bad_request(format!("pod {} does not have a host assigned", self.name())));

@@ -27,8 +27,8 @@ pub async fn answer(state: &State, context: &Context) -> ApiResult<Response<Body
     let info = &context.info;
     let is_of_pods = info.resource == POD_METRICS.plural;
     let is_list = info.verb == "list";
-    let in_place = if is_of_pods { is_list || !info.namespace.is_empty() } else { info.namespace.is_empty() };
-    if !info.subresource.is_empty() || !in_place {
+    let fits_scope = if is_of_pods { is_list || !info.namespace.is_empty() } else { info.namespace.is_empty() };
+    if !info.subresource.is_empty() || !fits_scope {
         return Err(ApiStatus::no_such_path());
     }
     if !["get", "list"].contains(&info.verb.as_str()) {

@@ -115,9 +115,9 @@ impl Client {
     async fn answer(&self, target: &Target, path: &str, body: Option<&Bytes>) -> Result<(StatusCode, Bytes), String> {
         // It is never closed.
         let _call = self.calls.acquire().await.map_err(|error| error.to_string())?;
-        let places = target.places(&self.env, &self.lister).await?;
+        let addresses = target.addresses(&self.env, &self.lister).await?;
         let mut last = String::new();
-        for (host, port) in places.into_iter().take(WEBHOOK_ENDPOINTS_TRIED_MAX) {
+        for (host, port) in addresses.into_iter().take(WEBHOOK_ENDPOINTS_TRIED_MAX) {
             let trust = (!target.is_plain).then(|| (target.ca.clone(), target.identity.clone()));
             let key = Key { host, port, server_name: target.server_name.clone(), trust };
             let link = match self.rested(&key) {

@@ -41,20 +41,20 @@ fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
             return Err(format!("{field} of the {kind} is not supported"));
         }
     }
-    let place = ConfigFile { env, file };
+    let source = ConfigFile { env, file };
     let server = cluster["server"].as_str().ok_or("the current context names no cluster with a server")?;
     let mut target = Target::at(server)?;
     if let Some(name) = cluster["tls-server-name"].as_str() {
         name.clone_into(&mut target.server_name);
     }
-    target.ca = place.text(cluster, "certificate-authority")?.trim().to_owned();
-    let (certificate, key) = (place.text(user, "client-certificate")?, place.text(user, "client-key")?);
+    target.ca = source.text(cluster, "certificate-authority")?.trim().to_owned();
+    let (certificate, key) = (source.text(user, "client-certificate")?, source.text(user, "client-key")?);
     if certificate.is_empty() != key.is_empty() {
         return Err("client-certificate and client-key go together".into());
     }
     target.identity = (!key.is_empty()).then_some((certificate, key));
     let token = match (user["token"].as_str(), user["tokenFile"].as_str()) {
-        (_, Some(token)) => place.read(token)?,
+        (_, Some(token)) => source.read(token)?,
         (token, None) => token.unwrap_or_default().to_owned(),
     };
     target.authorization = match (token.trim(), user["username"].as_str()) {

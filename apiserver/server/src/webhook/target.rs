@@ -30,7 +30,7 @@ pub struct Target {
     pub authorization: String,
     /// Without TLS.
     pub is_plain: bool,
-    place: Destination,
+    destination: Destination,
 }
 
 impl Default for Destination {
@@ -69,8 +69,8 @@ impl Target {
             Some(path) => format!("/{path}"),
         };
         let authority = format!("{server_name}:{port}");
-        let place = Destination::Service { namespace, name, port };
-        Ok(Self { authority, server_name, path, ca, place, ..Self::default() })
+        let destination = Destination::Service { namespace, name, port };
+        Ok(Self { authority, server_name, path, ca, destination, ..Self::default() })
     }
 
     /// The target that a URL leads to.
@@ -83,8 +83,8 @@ impl Target {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         let port = url.port_u16().unwrap_or(if is_plain { HTTP_PORT } else { HTTPS_PORT });
         let authority = url.authority().map(ToString::to_string).unwrap_or_default();
-        let place = Destination::Host(host.clone(), port);
-        Ok(Self { authority, server_name: host, path: url.path().to_owned(), is_plain, place, ..Self::default() })
+        let destination = Destination::Host(host.clone(), port);
+        Ok(Self { authority, server_name: host, path: url.path().to_owned(), is_plain, destination, ..Self::default() })
     }
 
     /// The URL of a path there.
@@ -109,8 +109,8 @@ impl Target {
     ///
     /// # Errors
     /// Why there are none.
-    pub async fn places(&self, env: &Env, lister: &Arc<dyn Lister>) -> Result<Vec<(String, u16)>, String> {
-        let (namespace, name, port) = match &self.place {
+    pub async fn addresses(&self, env: &Env, lister: &Arc<dyn Lister>) -> Result<Vec<(String, u16)>, String> {
+        let (namespace, name, port) = match &self.destination {
             Destination::Host(host, port) => return Ok(vec![(host.clone(), *port)]),
             Destination::Service { namespace, name, port } => (namespace, name, *port),
         };
@@ -154,9 +154,9 @@ mod tests {
     fn a_url_names_host_port_and_path() {
         let read = |url: &str| Target::read(&json!({"url": url})).unwrap();
         let target = read("https://[::1]:8443/a/b");
-        assert_eq!(target.place, Destination::Host("::1".into(), 8443));
+        assert_eq!(target.destination, Destination::Host("::1".into(), 8443));
         assert_eq!((target.authority.as_str(), target.path.as_str()), ("[::1]:8443", "/a/b"));
-        assert_eq!(read("https://hooks.example").place, Destination::Host("hooks.example".into(), 443));
+        assert_eq!(read("https://hooks.example").destination, Destination::Host("hooks.example".into(), 443));
         assert!(Target::read(&json!({})).is_err());
         assert!(Target::read(&json!({"url": "https://a", "caBundle": "?"})).unwrap_err().starts_with("caBundle: "));
     }
@@ -168,13 +168,13 @@ mod tests {
         fixed.add("", "services", service("s", json!({"ports": [{"port": 443}]})));
         fixed.add("", "services", service("far", json!({"type": "ExternalName", "externalName": "a.example"})));
         let (env, lister) = (Env::os(), Arc::new(fixed) as Arc<dyn Lister>);
-        let places = |name: &str| {
+        let addresses = |name: &str| {
             let target = Target::read(&json!({"service": {"namespace": "n", "name": name}})).unwrap();
             let (env, lister) = (env.clone(), lister.clone());
-            async move { target.places(&env, &lister).await }
+            async move { target.addresses(&env, &lister).await }
         };
-        assert_eq!(places("s").await.unwrap_err(), "no endpoints available for service \"s\"");
-        assert_eq!(places("gone").await.unwrap_err(), "service \"gone\" not found");
-        assert_eq!(places("far").await, Ok(vec![("a.example".to_owned(), 443)]));
+        assert_eq!(addresses("s").await.unwrap_err(), "no endpoints available for service \"s\"");
+        assert_eq!(addresses("gone").await.unwrap_err(), "service \"gone\" not found");
+        assert_eq!(addresses("far").await, Ok(vec![("a.example".to_owned(), 443)]));
     }
 }

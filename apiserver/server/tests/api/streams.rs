@@ -59,9 +59,9 @@ async fn serve(io: &mut (impl Io + ?Sized), head: &str) {
     }
     let page = format!("<a href=\"/next\">{path}</a>");
     let kind = if path.contains("page") { "text/html" } else { "text/plain" };
-    let place = if path.contains("moved") { "location: /there\r\n" } else { "" };
+    let location = if path.contains("moved") { "location: /there\r\n" } else { "" };
     let answer =
-        format!("HTTP/1.1 200 OK\r\ncontent-type: {kind}\r\n{place}content-length: {}\r\n\r\n{page}", page.len());
+        format!("HTTP/1.1 200 OK\r\ncontent-type: {kind}\r\n{location}content-length: {}\r\n\r\n{page}", page.len());
     io.write_all(answer.as_bytes()).await.unwrap();
 }
 

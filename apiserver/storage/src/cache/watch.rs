@@ -50,7 +50,7 @@ struct Piece {
     /// Where the next one begins; `None`: this is the last one.
     next: Option<String>,
     /// Given back when the client has read this one.
-    _place: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Cursor {
@@ -92,10 +92,10 @@ impl Cursor {
 
     /// The objects from the key `start` on as they were when the watch began. `None` if the watcher was too slow.
     fn piece(&self, start: &str) -> Option<Piece> {
-        let place = self.shared.pieces.clone().try_acquire_owned().ok();
-        let bytes_max = if place.is_some() { WATCH_PIECE_BYTES_MAX } else { 0 };
+        let permit = self.shared.pieces.clone().try_acquire_owned().ok();
+        let bytes_max = if permit.is_some() { WATCH_PIECE_BYTES_MAX } else { 0 };
         let state = self.cache.read();
-        let mut piece = Piece { objects: Vec::new(), next: None, _place: place };
+        let mut piece = Piece { objects: Vec::new(), next: None, _permit: permit };
         let mut bytes = 0;
         let objects = state.objects_before(self.sequence, &self.prefix, start)?;
         // The state of a watch of one key begins with it.

@@ -103,15 +103,15 @@ impl Keys {
     }
 
     /// Name of the key, salt and sealed text, each as long as [`open`](Self::open) expects; `None` if values are plain.
-    pub fn seal(&self, random: &dyn Random, place: &str, plain: &[u8]) -> Option<Vec<u8>> {
+    pub fn seal(&self, random: &dyn Random, store_key: &str, plain: &[u8]) -> Option<Vec<u8>> {
         let key = self.for_writes()?;
         let mut salt = [0; SALT_BYTES];
         random.fill(&mut salt);
         let mut text = plain.to_vec();
         // It fails for texts of many GiB alone.
-        let sealed = key
-            .of_value(&salt)
-            .and_then(|of_value| of_value.seal_in_place_append_tag(nonce(), Aad::from(place.as_bytes()), &mut text));
+        let sealed = key.of_value(&salt).and_then(|of_value| {
+            of_value.seal_in_place_append_tag(nonce(), Aad::from(store_key.as_bytes()), &mut text)
+        });
         debug_assert!(sealed.is_ok(), "values are short");
         sealed.ok()?;
         let length = u8::try_from(key.name.len()).ok()?;
@@ -122,13 +122,13 @@ impl Keys {
     ///
     /// # Errors
     /// If its key is not among these, or it was changed.
-    pub fn open(&self, place: &str, sealed: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
+    pub fn open(&self, store_key: &str, sealed: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
         let (name, rest) = key_name(sealed).ok_or(EnvelopeError::Damaged)?;
         let key = self.iter().find(|key| &*key.name == name).ok_or_else(|| EnvelopeError::Key(name.to_owned()))?;
         let (salt, text) = rest.split_at_checked(SALT_BYTES).ok_or(EnvelopeError::Damaged)?;
         let mut text = text.to_vec();
         let of_value = key.of_value(salt).map_err(|_| EnvelopeError::Damaged)?;
-        let opened = of_value.open_in_place(nonce(), Aad::from(place.as_bytes()), &mut text);
+        let opened = of_value.open_in_place(nonce(), Aad::from(store_key.as_bytes()), &mut text);
         let length = opened.map_err(|_| EnvelopeError::Damaged)?.len();
         text.truncate(length);
         Ok(text)

@@ -76,11 +76,11 @@ impl Call<'_> {
     }
 }
 
-fn moved(place: &str) -> ApiResult<Response<Body>> {
-    let place = HeaderValue::from_str(place).map_err(|error| ApiStatus::bad_request(error.to_string()))?;
+fn moved(location: &str) -> ApiResult<Response<Body>> {
+    let location = HeaderValue::from_str(location).map_err(|error| ApiStatus::bad_request(error.to_string()))?;
     let mut response = Response::new(body::empty());
     *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
-    response.headers_mut().insert(header::LOCATION, place);
+    response.headers_mut().insert(header::LOCATION, location);
     Ok(response)
 }
 
@@ -88,9 +88,9 @@ fn moved(place: &str) -> ApiResult<Response<Body>> {
 async fn rewritten(mut answer: Response<Body>, prefix: &Prefix<'_>) -> ApiResult<Response<Body>> {
     let headers = answer.headers_mut();
     OF_THIS_SERVER.iter().for_each(|name| drop(headers.remove(name)));
-    let place = headers.get(header::LOCATION).and_then(|v| v.to_str().ok()).map(|place| prefix.lead(place));
-    if let Some(place) = place.and_then(|place| HeaderValue::from_str(&place).ok()) {
-        headers.insert(header::LOCATION, place);
+    let location = headers.get(header::LOCATION).and_then(|v| v.to_str().ok()).map(|location| prefix.lead(location));
+    if let Some(location) = location.and_then(|location| HeaderValue::from_str(&location).ok()) {
+        headers.insert(header::LOCATION, location);
         return Ok(answer);
     }
     let kind = headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
