@@ -21,12 +21,12 @@ use crate::{
 
 const ALLOWED: &str = "DisruptionAllowed";
 
-/// The status that a budget is to have. `pods` are the pods that it selects; `expected` is how many there are to
-/// be (see [`needs_scale`]), or why that is not known.
+/// The status that a budget is to have. `pods` are the pods that it selects; `scale` is how many their controllers
+/// want, or why that is not known.
 pub fn status(
     budget: &PodDisruptionBudget,
     pods: &[Arc<Pod>],
-    expected: Result<i32, String>,
+    scale: Result<i32, String>,
     now: Timestamp,
 ) -> PodDisruptionBudgetStatus {
     let old = budget.status.clone().unwrap_or_default();
@@ -46,8 +46,8 @@ pub fn status(
         Some(others.chain([condition]).collect())
     };
     let going = going(&old, pods, now);
-    let expected = match expected {
-        Ok(expected) => expected,
+    let (expected, desired) = match bounds(budget, pods, scale) {
+        Ok(bounds) => bounds,
         Err(error) => {
             let conditions = condition("SyncFailed", false, &error);
             return PodDisruptionBudgetStatus {
@@ -59,7 +59,6 @@ pub fn status(
             };
         }
     };
-    let desired = desired_healthy(budget, expected);
     let is_healthy = |pod: &&Arc<Pod>| pods::is_ready(pod) && !pod.is_terminating() && !going.contains_key(pod.name());
     let healthy = i32::try_from(pods.iter().filter(is_healthy).count()).unwrap_or(i32::MAX);
     let allowed = if expected > 0 { healthy.saturating_sub(desired).max(0) } else { 0 };
@@ -95,19 +94,26 @@ pub fn next(status: &PodDisruptionBudgetStatus, now: Timestamp) -> Option<Durati
     status.disrupted_pods.iter().flatten().filter_map(|(_, since)| left(since, now)).min()
 }
 
-/// Whether the budget goes by the number of pods that their controllers want, rather than by the pods that are there.
+/// Whether the budget goes by the number of pods that their controllers want.
 pub fn needs_scale(budget: &PodDisruptionBudget) -> bool {
     let is_share = |least: &Option<IntOrString>| matches!(least, Some(IntOrString::String(_)));
     budget.spec.as_ref().is_some_and(|spec| spec.max_unavailable.is_some() || is_share(&spec.min_available))
 }
 
-/// How many of the expected pods have to be healthy.
-fn desired_healthy(budget: &PodDisruptionBudget, expected: i32) -> i32 {
-    let Some(spec) = &budget.spec else { return 0 };
-    match (&spec.max_unavailable, &spec.min_available) {
-        (Some(most), _) => expected.saturating_sub(share(most, expected, true)).max(0),
-        (None, Some(least)) => share(least, expected, true),
-        (None, None) => 0,
+/// How many pods there are to be, and how many of them healthy.
+fn bounds(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], scale: Result<i32, String>) -> Result<(i32, i32), String> {
+    let spec = budget.spec.clone().unwrap_or_default();
+    match (spec.max_unavailable, spec.min_available) {
+        (Some(most), _) => {
+            let expected = scale?;
+            Ok((expected, expected.saturating_sub(share(&most, expected, true)).max(0)))
+        }
+        (None, Some(IntOrString::Int(least))) => Ok((i32::try_from(pods.len()).unwrap_or(i32::MAX), least)),
+        (None, Some(least)) => {
+            let expected = scale?;
+            Ok((expected, share(&least, expected, true)))
+        }
+        (None, None) => Ok((i32::try_from(pods.len()).unwrap_or(i32::MAX), 0)),
     }
 }
 

@@ -137,14 +137,10 @@ impl Reconciler for DisruptionController {
         let selects =
             |pod: &Arc<Pod>| !pods::is_finished(pod) && selector::matches(&selector, pod.metadata.labels.as_ref());
         let pods: Vec<Arc<Pod>> = self.pods.list_in(namespace).into_iter().filter(selects).collect();
-        let expected = if plan::needs_scale(&budget) {
-            self.scale(namespace, &pods).await
-        } else {
-            Ok(i32::try_from(pods.len()).unwrap_or(i32::MAX))
-        };
-        let retry = expected.is_err().then_some(Duration::from_secs(BUDGET_RETRY_S));
+        let scale = if plan::needs_scale(&budget) { self.scale(namespace, &pods).await } else { Ok(0) };
+        let retry = scale.is_err().then_some(Duration::from_secs(BUDGET_RETRY_S));
         let now = clock::now(self.client.env());
-        let status = plan::status(&budget, &pods, expected, now);
+        let status = plan::status(&budget, &pods, scale, now);
         if budget.status.as_ref() != Some(&status) {
             // The version that was seen goes along: an eviction that was granted meanwhile is not forgotten.
             let changed = PodDisruptionBudget { status: Some(status.clone()), ..(*budget).clone() };
