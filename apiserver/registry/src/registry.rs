@@ -9,7 +9,7 @@ use keelstone_machinery::{
     gvk::{GroupResource, GroupVersionResource},
     meta,
 };
-use keelstone_storage::{Cacher, Convert, ConvertedStorage, Storage, StorageConfig};
+use keelstone_storage::{CachedStorage, Cacher, Convert, ConvertedStorage, Storage, StorageConfig};
 
 use crate::{constants::READY_POLL, Resource, ResourceStore, SharedResource};
 
@@ -69,6 +69,16 @@ impl Registry {
 
     /// Serves a kind that clients defined, in place of what was served of its resource before. Its watches begin again.
     pub fn serve(&self, kind: CustomKind) {
+        self.serve_from(kind, Cacher::replace);
+    }
+
+    /// As [`Registry::serve`], for a kind that reads its objects exactly as the one before it did. The cache stays, so
+    /// its watches go on.
+    pub fn serve_keeping_watches(&self, kind: CustomKind) {
+        self.serve_from(kind, Cacher::storage);
+    }
+
+    fn serve_from(&self, kind: CustomKind, storage_of: fn(&Cacher, StorageConfig) -> Arc<CachedStorage>) {
         let stored = SharedResource::from(kind.stored);
         let (resource, stored_version) = (stored.info().group_resource(), stored.info().gvk().api_version());
         let mut config_of_stored = config(&stored);
@@ -80,7 +90,7 @@ impl Registry {
                 restored.restore(object);
             });
         }
-        let storage = self.cacher.replace(config_of_stored.optional());
+        let storage = storage_of(&self.cacher, config_of_stored.optional());
         let versions: Vec<GroupVersionResource> = kind.served.iter().map(|served| served.info().gvr()).collect();
         for served in kind.served {
             let served = SharedResource::from(served);

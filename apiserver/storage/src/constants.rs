@@ -27,6 +27,10 @@ pub const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long before the end of a watch its last bookmark comes.
 pub const BOOKMARK_BEFORE_END: Duration = Duration::from_secs(2);
 
+/// How long the watchers of a removed cache have to read its last changes. These no longer count towards
+/// [`CHANGES_BYTES_MAX`], so a client that does not read must not keep them for ever.
+pub const WATCH_DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// How many keys one range call to the store returns at most.
 pub const RANGE_PAGE_KEYS_MAX: i64 = 2_000;
 

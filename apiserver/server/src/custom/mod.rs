@@ -62,9 +62,16 @@ struct Changes {
 /// A definition as it is served.
 struct Served {
     revision: i64,
-    /// Of all that makes a difference to requests.
-    digest: [u8; 32],
+    meaning: Meaning,
     resource: GroupResource,
+}
+
+/// All that makes a difference to requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Meaning {
+    /// Of all that makes a difference to how objects are read.
+    digest: [u8; 32],
+    is_terminating: bool,
 }
 
 impl Definitions {
@@ -102,8 +109,8 @@ impl Definitions {
             if known.is_some_and(|known| known.revision == object.revision()) {
                 continue;
             }
-            let digest = known.map(|known| known.digest);
-            let Some((new, kind)) = read(state, object.clone(), digest).await else { continue };
+            let before = known.map(|known| known.meaning);
+            let Some((new, kind)) = read(state, object.clone(), before).await else { continue };
             newer.push((object.key().to_owned(), Served { revision: object.revision(), ..new }, kind));
         }
         // Nothing is awaited from here on. A request may be dropped at any await, and discovery would then miss the
@@ -112,13 +119,17 @@ impl Definitions {
         served.retain(|name, known| {
             let stays = page.objects.iter().any(|object| object.key() == name);
             if !stays {
-                changed |= serve(state, &known.resource, None);
+                changed |= serve(state, &known.resource, None, false);
             }
             stays
         });
         for (name, new, kind) in newer {
-            if served.get(&name).is_none_or(|known| known.digest != new.digest) {
-                changed |= serve(state, &new.resource, kind);
+            let before = served.get(&name).map(|known| known.meaning);
+            if before != Some(new.meaning) {
+                // Watches must outlive the start of a deletion: a client that comes back may find the kind gone, and
+                // would never learn that its objects are.
+                let keeps_watches = before.is_some_and(|before| before.digest == new.meaning.digest);
+                changed |= serve(state, &new.resource, kind, keeps_watches);
             }
             served.insert(name, new);
         }
@@ -182,7 +193,7 @@ impl Definitions {
 async fn read(
     state: &Arc<State>,
     object: StoredObject,
-    before: Option<[u8; 32]>,
+    before: Option<Meaning>,
 ) -> Option<(Served, Option<CustomKind>)> {
     let converting = Arc::downgrade(state);
     let work = move || {
@@ -191,16 +202,16 @@ async fn read(
         let versions = custom::served(&definition);
         let is_terminating = custom::is_terminating(&definition);
         let uid = &definition["metadata"]["uid"];
-        let meaning = json!([uid, spec, status["acceptedNames"], versions.is_empty(), is_terminating]).to_string();
+        let reading = json!([uid, spec, status["acceptedNames"], versions.is_empty()]).to_string();
         let served = Served {
             revision: 0,
-            digest: Sha256::digest(meaning.as_bytes()).into(),
+            meaning: Meaning { digest: Sha256::digest(reading.as_bytes()).into(), is_terminating },
             resource: GroupResource {
                 group: spec["group"].as_str()?.to_owned(),
                 resource: spec["names"]["plural"].as_str()?.to_owned(),
             },
         };
-        if versions.is_empty() || before == Some(served.digest) {
+        if versions.is_empty() || before == Some(served.meaning) {
             return Some((served, None));
         }
         let make = |version: &Value| -> Arc<dyn Resource> {
@@ -218,7 +229,7 @@ async fn read(
 }
 
 /// True if something changed.
-fn serve(state: &State, resource: &GroupResource, kind: Option<CustomKind>) -> bool {
+fn serve(state: &State, resource: &GroupResource, kind: Option<CustomKind>, keeps_watches: bool) -> bool {
     let known = state.registry.by_resource(resource);
     if known.as_ref().is_some_and(|store| matches!(store.resource(), SharedResource::BuiltIn(_))) {
         // A definition of a kind that is built in changes nothing.
@@ -226,6 +237,7 @@ fn serve(state: &State, resource: &GroupResource, kind: Option<CustomKind>) -> b
     }
     let is_new = kind.is_some();
     match kind {
+        Some(kind) if keeps_watches => state.registry.serve_keeping_watches(kind),
         Some(kind) => state.registry.serve(kind),
         None if known.is_some() => state.registry.remove_all(resource),
         None => {}

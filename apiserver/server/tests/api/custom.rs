@@ -166,6 +166,44 @@ async fn make_widgets(server: &RunningApiServer, numbers: impl IntoIterator<Item
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_watch_sees_every_object_go_with_its_definition_and_then_ends() {
+    let kv = MemoryKv::new();
+    let quick = start_on(Env::os(), SlowKv::new(kv.clone(), WIDGET_KEYS, Duration::from_millis(10)), |_| {}).await;
+    let lagging_kv = SlowKv::new(kv, WIDGET_KEYS, Duration::ZERO);
+    let lagging = start_on(Env::os(), lagging_kv.clone(), |config| config.name = "m2".into()).await;
+    make_widgets(&quick, 0..5).await;
+    // The store itself would serve a watch that came before the cache is filled.
+    sleep(Duration::from_secs(1)).await;
+    let mut watches = Vec::new();
+    for (master, server) in [("quick", &quick), ("lagging", &lagging)] {
+        let (_, list) = call(server, "GET", WIDGETS, &Value::Null).await;
+        let version = list["metadata"]["resourceVersion"].as_str().unwrap();
+        let request = Request::builder().uri(format!("{WIDGETS}?watch=true&resourceVersion={version}"));
+        let request = request.body(Full::new(Bytes::new())).unwrap();
+        let response = server.local_service(admin()).oneshot(request).await.unwrap();
+        assert_eq!(response.status().as_u16(), 200, "{master}");
+        watches.push((master, response.into_body()));
+    }
+
+    // One master sees the deletion step by step, the other all at once.
+    lagging_kv.hold_watches(true);
+    delete(&quick, "widgets.example.com").await;
+    lagging_kv.hold_watches(false);
+    // The clients are slow too: they read only when no master serves the kind any more.
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(call(&lagging, "GET", WIDGETS, &Value::Null).await.0, 404);
+    let expected: Vec<Value> = (0..5).map(|number| json!(["DELETED", format!("w{number}")])).collect();
+    for (master, body) in watches {
+        let body = timeout(Duration::from_secs(5), body.collect()).await.expect("the watch ends").unwrap().to_bytes();
+        let events = serde_json::Deserializer::from_slice(&body).into_iter::<Value>().map(Result::unwrap);
+        let seen = events.map(|event| json!([event["type"], event["object"]["metadata"]["name"]]));
+        assert_eq!(seen.collect::<Vec<_>>(), expected, "{master}");
+    }
+    quick.shutdown().await;
+    lagging.shutdown().await;
+}
+
 /// Deletes the definition of widgets, which takes long. Another definition comes and goes meanwhile.
 async fn yaks_pass_widgets(server: &RunningApiServer) {
     let widgets = format!("{DEFINITIONS}/widgets.example.com");

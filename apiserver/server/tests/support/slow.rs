@@ -1,22 +1,32 @@
-//! A store that takes its time for every write of some keys.
+//! A store that takes its time for every write of some keys, and whose watches can be held up.
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use futures::StreamExt;
 use keelstone_etcd_api::pb;
 use keelstone_storage::testing::MemoryKv;
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::{mpsc, watch},
+    time::sleep,
+};
 
 pub struct SlowKv {
     kv: Arc<MemoryKv>,
     prefix: &'static str,
     write_time: Duration,
+    is_held: watch::Sender<bool>,
 }
 
 impl SlowKv {
     pub fn new(kv: Arc<MemoryKv>, prefix: &'static str, write_time: Duration) -> Arc<Self> {
-        Arc::new(Self { kv, prefix, write_time })
+        Arc::new(Self { kv, prefix, write_time, is_held: watch::Sender::new(false) })
+    }
+
+    /// While they are held, watches deliver nothing and lose nothing.
+    pub fn hold_watches(&self, is_held: bool) {
+        self.is_held.send_replace(is_held);
     }
 }
 
@@ -66,6 +76,15 @@ impl EtcdKv for SlowKv {
         request: pb::WatchCreateRequest,
         progress_requests: mpsc::Receiver<()>,
     ) -> Result<WatchStream, KvError> {
-        self.kv.watch_with_progress(request, progress_requests).await
+        let responses = self.kv.watch_with_progress(request, progress_requests).await?;
+        let is_held = self.is_held.subscribe();
+        Ok(Box::pin(responses.then(move |response| {
+            let mut is_held = is_held.clone();
+            async move {
+                // An error means that the store is gone, and nobody holds the watch then.
+                let _ = is_held.wait_for(|is_held| !*is_held).await;
+                response
+            }
+        })))
     }
 }

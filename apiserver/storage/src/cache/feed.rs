@@ -26,7 +26,7 @@ use crate::{
     access::{revision_of, Deadline, StoreAccess},
     constants::{
         CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN, ROOT,
-        WATCH_PIECES_MAX,
+        WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
     },
     etcd::EtcdStorage,
     Encryption, StorageConfig,
@@ -113,12 +113,25 @@ impl Cacher {
         self.storage(config)
     }
 
-    /// Forgets a resource that is not served any more, and ends its watches.
+    /// Forgets a resource that is not served any more, and ends its watches. They first deliver the changes that the
+    /// cache has, if their clients read them within [`WATCH_DRAIN_TIMEOUT`].
+    ///
+    /// One feed serves all caches in the order of revisions. So a caller that saw a definition go in its cache need not
+    /// wait for the earlier deletions of the objects, however far the feed is behind the store.
     pub fn remove(&self, resource: &GroupResource) {
         let root = StorageConfig::new(resource.clone()).root();
+        // The feed holds this lock for a whole batch, so no batch has reached only some of the caches.
         let removed = self.shared.resources().remove(&root);
         if let Some(cache) = removed {
             cache.close(self.revision());
+            // The memory is free as soon as the last watcher has ended.
+            let cache = Arc::downgrade(&cache);
+            self.shared.access.env().spawn(async move {
+                tokio::time::sleep(WATCH_DRAIN_TIMEOUT).await;
+                if let Some(cache) = cache.upgrade() {
+                    cache.end_drain();
+                }
+            });
         }
     }
 

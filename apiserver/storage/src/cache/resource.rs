@@ -141,6 +141,11 @@ impl State {
         self.filled
     }
 
+    /// No more changes will come.
+    pub fn closed(&self) -> bool {
+        self.closed
+    }
+
     /// The objects follow the feed, so that they are as fresh as it is.
     pub fn current(&self) -> bool {
         self.filled && self.pending.is_none()
@@ -258,16 +263,22 @@ impl ResourceCache {
         state.objects.values().for_each(|object| state.tell(object.key(), Some(object)));
     }
 
-    /// Ends all watchers. A storage that still has this cache asks the store from now on; a read that is under way
-    /// finds the state at `feed`, up to which all changes were passed on.
+    /// Ends each watcher when it has read its changes. A storage that still has this cache asks the store from now on;
+    /// a read that is under way finds the state at `feed`, up to which all changes were passed on.
     pub fn close(&self, feed: i64) {
         let mut state = self.write();
         state.revision = state.revision(feed);
-        state.forget_changes(i64::MAX);
+        state.paged.clear();
+        state.watchers.wake_all_at(state.changes.next());
         state.filled = false;
         // A fill that is under way ends without effect.
         state.fill_generation += 1;
         state.closed = true;
+    }
+
+    /// Ends the watchers of a closed cache that have not read their changes yet, and gives these up.
+    pub fn end_drain(&self) {
+        self.write().forget_changes(i64::MAX);
     }
 
     pub fn is_closed(&self) -> bool {

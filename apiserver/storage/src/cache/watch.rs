@@ -40,6 +40,8 @@ enum Step {
     Nothing,
     /// Everything up to this revision was passed on.
     CaughtUp(i64),
+    /// Everything was passed on, and the cache is closed.
+    Drained,
     /// The watcher was too slow.
     Lost,
 }
@@ -85,6 +87,9 @@ impl Cursor {
         }
         if self.sequence < state.changes().next() {
             return Step::Nothing;
+        }
+        if state.closed() {
+            return Step::Drained;
         }
         self.watcher.caught_up();
         Step::CaughtUp(state.revision(feed).max(self.after))
@@ -181,6 +186,7 @@ fn events(
             match cursor.step() {
                 Step::Event(event) => yield event,
                 Step::Nothing => tokio::task::yield_now().await,
+                Step::Drained => return,
                 Step::Lost => return lost(&cursor),
                 Step::CaughtUp(revision) => {
                     if std::mem::take(&mut bookmark_due) {

@@ -83,7 +83,13 @@ impl Watchers {
 
     /// Has every watcher go on from its last change, so that it notices when the changes are forgotten.
     pub fn wake_all(&self) {
-        self.0.values().flat_map(BTreeMap::values).flatten().for_each(|watcher| watcher.wake(0));
+        self.wake_all_at(0);
+    }
+
+    /// Wakes every watcher as if the change `sequence` concerned it. It still passes over the earlier changes that did
+    /// not, because these may be gone.
+    pub fn wake_all_at(&self, sequence: u64) {
+        self.0.values().flat_map(BTreeMap::values).flatten().for_each(|watcher| watcher.wake(sequence));
     }
 }
 
