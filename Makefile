@@ -14,7 +14,8 @@ CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
 
 # Builds RocksDB's library if it is not there, and tells cargo where it is.
-ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
+ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb dev)" ROCKSDB_STATIC=1
+ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
 .PHONY: real-short nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
@@ -29,6 +30,7 @@ build: install ## builds everything, tests too
 
 # A target builds the programs that it runs and no more; `--workspace` keeps the features, so that nothing is built twice.
 programs = $(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1))
+release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addprefix --bin ,$(1))
 
 build-sim: install
 	@$(call programs,keelstone-sim)
@@ -37,7 +39,7 @@ build-chaos: install
 	@$(call programs,keelstone keelstone-chaos)
 
 release: install ## builds the optimised program for machines of your own, and prints its path
-	@$(ROCKS) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
+	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
 
 up: install ## starts three masters and three workers on this machine
 	@$(call programs,keelstone)
@@ -179,30 +181,30 @@ record: install ## records a kube-apiserver's answers to apiserver/server/tests/
 		.ci/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
 bench: install ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
-	@$(call programs,keelstone keelstone-store-bench) --release
+	@$(call release-programs,keelstone keelstone-store-bench)
 	@$(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
 		--etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-api: install ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
-	@$(call programs,keelstone keelstone-api-bench) --release
+	@$(call release-programs,keelstone keelstone-api-bench)
 	@programs="$$(.ci/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-controllers: install ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
-	@$(call programs,keelstone keelstone-api-bench) --release
+	@$(call release-programs,keelstone keelstone-api-bench)
 	@programs="$$(.ci/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$(.ci/etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-scheduler: install ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
-	@$(call programs,keelstone keelstone-api-bench) --release
+	@$(call release-programs,keelstone keelstone-api-bench)
 	@programs="$$(.ci/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--kube-scheduler "$$programs/kube-scheduler" --etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-node: install ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
-	@$(call programs,keelstone keelstone-api-bench) --release
+	@$(call release-programs,keelstone keelstone-api-bench)
 	@programs="$$(.ci/conformance kube-proxy kubelet)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
 		--kubelet "$$programs/kubelet" --coredns "$$(.ci/go-program coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
