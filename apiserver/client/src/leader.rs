@@ -230,10 +230,12 @@ impl LeaderElector {
 
     /// Renews until no renewal has succeeded within the renew deadline, or another candidate has the lease.
     pub async fn hold(&mut self, leadership: &Leadership) {
+        let mut began = leadership.renewal().began;
         loop {
-            sleep_until(leadership.deadline().min(self.client.env().now() + self.config.retry_period)).await;
+            // The period counts from the start of the last try, as the deadline does: a slow renewal has used it up.
+            sleep_until(leadership.deadline().min(began + self.config.retry_period)).await;
             fault::pause(Point::LeaderRenew).await;
-            let began = self.client.env().now();
+            began = self.client.env().now();
             if began >= leadership.deadline() {
                 break;
             }
@@ -325,7 +327,17 @@ impl LeaderElector {
 
     /// One try to renew the lease. `None`: another candidate has it by now.
     async fn try_renew(&mut self, epoch: u64) -> ClientResult<Option<Lease>> {
+        // The write is a compare-and-set, so the lease as last seen will do. A read takes seconds on a busy master.
+        if let Some(seen) = self.observed.lease.clone() {
+            if let Ok(Some(renewed)) = self.renew(seen, epoch).await {
+                return Ok(Some(renewed));
+            }
+        }
         let Some(lease) = self.api().get_opt(&self.config.name).await? else { return Ok(None) };
+        self.renew(lease, epoch).await
+    }
+
+    async fn renew(&mut self, lease: Lease, epoch: u64) -> ClientResult<Option<Lease>> {
         let now = self.client.env().now();
         self.observe(&lease, now);
         let old = lease.spec.clone().unwrap_or_default();

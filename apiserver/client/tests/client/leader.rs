@@ -46,7 +46,7 @@ async fn a_cut_off_leader_stops_before_the_next_begins() {
     let api = FakeApi::new();
     let (log, stop) = (Log::default(), CancellationToken::new());
     // The first candidate reaches the API through a link that will be cut.
-    let link = Link { api: api.clone(), cut: Arc::default() };
+    let link = Link { api: api.clone(), cut: Arc::default(), delay: Duration::ZERO };
     candidate(Client::new(keelstone_env::Env::os(), link.clone()), "one", &log, &stop);
     sleep(Duration::from_secs(5)).await;
     candidate(api.client(), "two", &log, &stop);
@@ -58,6 +58,15 @@ async fn a_cut_off_leader_stops_before_the_next_begins() {
     let log = log.lock().unwrap();
     let gap = log[2].1 - log[1].1;
     assert!(gap >= Duration::from_secs(3), "{gap:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_keeps_its_lease_while_each_request_takes_three_seconds() {
+    let (log, stop) = (Log::default(), CancellationToken::new());
+    let link = Link { api: FakeApi::new(), cut: Arc::default(), delay: Duration::from_secs(3) };
+    candidate(Client::new(keelstone_env::Env::os(), link), "one", &log, &stop);
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(texts(&log), ["one leads 0"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -151,6 +160,7 @@ async fn repeated_events_are_counted() {
 struct Link {
     api: FakeApi,
     cut: Arc<Mutex<bool>>,
+    delay: Duration,
 }
 
 #[async_trait::async_trait]
@@ -162,6 +172,7 @@ impl keelstone_client::Transport for Link {
         if *self.cut.lock().unwrap() {
             std::future::pending::<()>().await;
         }
+        sleep(self.delay).await;
         self.api.send(request).await
     }
 }
