@@ -85,9 +85,9 @@ async fn checks(state: &State, endpoint: &str) -> Vec<Outcome> {
 
 /// The store member answers and knows a leader.
 pub(crate) async fn store(state: &State) -> Result<(), String> {
-    match timeout(READY_CHECK_TIMEOUT, state.kv.status()).await {
-        Ok(Ok(status)) if status.leader != 0 => Ok(()),
-        Ok(Ok(_)) => Err("the store has no leader".into()),
+    match timeout(READY_CHECK_TIMEOUT, state.kv.has_leader()).await {
+        Ok(Ok(true)) => Ok(()),
+        Ok(Ok(false)) => Err("the store has no leader".into()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the store does not answer".into()),
     }

@@ -59,6 +59,10 @@ pub trait EtcdKv: Send + Sync + 'static {
     async fn lease_revoke(&self, request: pb::LeaseRevokeRequest) -> Result<pb::LeaseRevokeResponse, KvError>;
     async fn lease_keep_alive_once(&self, lease_id: i64) -> Result<pb::LeaseKeepAliveResponse, KvError>;
     async fn status(&self) -> Result<pb::StatusResponse, KvError>;
+    /// Whether the member knows a leader. Readiness probes ask often, and a whole status measures the state.
+    async fn has_leader(&self) -> Result<bool, KvError> {
+        Ok(self.status().await?.leader != 0)
+    }
     /// Opens a watch. The first response has `created`; with `progress_notify` a response without events
     /// says how far the watch is complete. Never resumes by itself; [`crate::resume`] does.
     async fn watch(&self, request: pb::WatchCreateRequest) -> Result<WatchStream, KvError> {

@@ -75,6 +75,10 @@ impl EtcdKv for LocalKv {
         Ok(self.member.status_response())
     }
 
+    async fn has_leader(&self) -> Result<bool, KvError> {
+        Ok(self.member.status().leader.is_some())
+    }
+
     async fn watch_with_progress(
         &self,
         request: pb::WatchCreateRequest,
