@@ -1,17 +1,30 @@
 //! A small TCP balancer for one machine: hands each connection to a master whose `/readyz` answers 200; if no master
 //! is ready (quorum is lost), to a master that answers at all and so can serve from memory. A master that refuses, or
-//! does not answer in time (frozen), counts as dead. Connections to a dead master, or to one that is not ready while
-//! another is, are cut, so that clients come back through a better one.
+//! sends nothing while it is asked (frozen), counts as dead. Connections to a dead master, or to one that is not ready
+//! while another is, are cut, so that clients come back through a better one.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc,
+    },
+    time::Duration,
+};
 
 use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
 use tokio::{sync::watch, time::timeout};
+use tokio_util::io::InspectReader;
 
 use crate::probe::{self, split};
 
 const CHECK_EVERY_MS: u64 = 200;
-const CHECK_TIMEOUT_MS: u64 = 600;
+/// A check fails when the master has sent nothing for so long, on any connection.
+const SILENCE_MS_MAX: u64 = 600;
+/// The time for a check of a master that still sends to clients. It is busy, and cutting its connections would only
+/// make all their clients list again.
+const CHECK_MS_MAX: u64 = 5_000;
 /// The number of failed checks in a row that make a master dead; one good check makes it alive.
 const CHECK_FAILURES_MAX: u32 = 2;
 const CONNECT_TIMEOUT_MS: u64 = 500;
@@ -29,12 +42,13 @@ pub struct BalancerConfig {
 ///
 /// # Errors
 /// If the address cannot be listened on, or the authority cannot be read.
-pub async fn run(env: Env, config: BalancerConfig) -> std::io::Result<()> {
+pub async fn run(env: Env, config: BalancerConfig) -> io::Result<()> {
     let tls = env.tls().client(&ClientTls { ca: config.ca, identity: None, alpn: vec!["http/1.1".into()] })?;
     let listener = env.net().bind(&config.listen).await?;
     let (sender, all) = watch::channel(config.masters.iter().map(|master| (master.clone(), Health::Dead)).collect());
+    let heard: Arc<Heard> = Arc::new(config.masters.iter().map(|master| (master.clone(), false.into())).collect());
     for master in &config.masters {
-        env.spawn(check_forever(env.clone(), tls.clone(), master.clone(), sender.clone()));
+        env.spawn(check_forever(env.clone(), tls.clone(), master.clone(), sender.clone(), heard.clone()));
     }
     let mut turn = 0_usize;
     loop {
@@ -47,7 +61,7 @@ pub async fn run(env: Env, config: BalancerConfig) -> std::io::Result<()> {
             }
         };
         turn = turn.wrapping_add(1);
-        env.spawn(forward(env.clone(), io, all.clone(), turn));
+        env.spawn(forward(env.clone(), io, all.clone(), heard.clone(), turn));
     }
 }
 
@@ -61,11 +75,23 @@ enum Health {
 }
 
 type Healths = BTreeMap<String, Health>;
+/// For each master, whether it has sent a client something since its check last looked.
+type Heard = BTreeMap<String, AtomicBool>;
 
-async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, all: watch::Sender<Healths>) {
+async fn check_forever(
+    env: Env,
+    tls: Arc<dyn TlsConnector>,
+    master: String,
+    all: watch::Sender<Healths>,
+    heard: Arc<Heard>,
+) {
     let mut failures = CHECK_FAILURES_MAX;
     loop {
-        let check = probe::get(&env, &*tls, &master, "/readyz", Duration::from_millis(CHECK_TIMEOUT_MS)).await;
+        let check = tokio::select! {
+            biased;
+            answer = probe::get(&env, &*tls, &master, "/readyz", Duration::from_millis(CHECK_MS_MAX)) => answer,
+            () = silence(&heard[&master]) => Err(io::ErrorKind::TimedOut.into()),
+        };
         failures = if matches!(check, Ok((200, _))) { 0 } else { failures.saturating_add(1) };
         let now = match (failures < CHECK_FAILURES_MAX, check) {
             (true, _) => Health::Ready,
@@ -80,6 +106,17 @@ async fn check_forever(env: Env, tls: Arc<dyn TlsConnector>, master: String, all
             changed
         });
         tokio::time::sleep(Duration::from_millis(CHECK_EVERY_MS)).await;
+    }
+}
+
+/// Resolves once the master has sent nothing for [`SILENCE_MS_MAX`].
+async fn silence(heard: &AtomicBool) {
+    heard.store(false, Ordering::Relaxed);
+    loop {
+        tokio::time::sleep(Duration::from_millis(SILENCE_MS_MAX)).await;
+        if !heard.swap(false, Ordering::Relaxed) {
+            return;
+        }
     }
 }
 
@@ -105,12 +142,13 @@ async fn outlived(mut all: watch::Receiver<Healths>, master: &str) {
     }
 }
 
-async fn forward(env: Env, mut client: BoxedIo, all: watch::Receiver<Healths>, turn: usize) {
+async fn forward(env: Env, mut client: BoxedIo, all: watch::Receiver<Healths>, heard: Arc<Heard>, turn: usize) {
     let masters = order(&all.borrow(), turn);
     for master in masters {
         let Ok((host, port)) = split(&master) else { continue };
         let connect = timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), env.net().connect(host, port)).await;
-        let Ok(Ok(mut server)) = connect else { continue };
+        let Ok(Ok(server)) = connect else { continue };
+        let mut server = InspectReader::new(server, |_| heard[&master].store(true, Ordering::Relaxed));
         tokio::select! {
             biased;
             _ = tokio::io::copy_bidirectional(&mut client, &mut server) => {}
@@ -136,6 +174,17 @@ mod tests {
             sender.send_replace(healths(&[Health::Dead, other]));
             assert_eq!(timeout(Duration::from_secs(1), &mut cut).await.is_ok(), is_cut);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_master_is_not_silent() {
+        let heard = AtomicBool::new(false);
+        let mut silent = std::pin::pin!(silence(&heard));
+        for _ in 0..10 {
+            assert!(timeout(Duration::from_millis(SILENCE_MS_MAX - 100), &mut silent).await.is_err());
+            heard.store(true, Ordering::Relaxed);
+        }
+        assert!(timeout(Duration::from_millis(2 * SILENCE_MS_MAX), silent).await.is_ok());
     }
 
     #[test]
