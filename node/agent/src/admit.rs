@@ -166,7 +166,7 @@ fn unsafe_sysctl(spec: &PodSpec, allowed: &[String]) -> Option<String> {
         // Some write them with slashes.
         let name = sysctl.name.replace('/', ".");
         let of_host = name.starts_with("net.") && spec.host_network == Some(true);
-        let of_ipc = name.starts_with("kernel.") && spec.host_ipc == Some(true);
+        let of_ipc = (name.starts_with("kernel.") || name.starts_with("fs.mqueue.")) && spec.host_ipc == Some(true);
         if !fits(&name) || of_host || of_ipc {
             return Some(name);
         }

@@ -86,6 +86,9 @@ pub struct AgentArguments {
     /// The resources that pods are not given: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
     #[arg(long, visible_alias = "kube-reserved")]
     system_reserved: Vec<Reserved>,
+    /// Kernel parameters that pods may set beside the safe ones: net.core.somaxconn,kernel.msg*
+    #[arg(long, value_delimiter = ',', value_parser = sysctl_of_a_pod)]
+    allowed_unsafe_sysctls: Vec<String>,
     /// The time that pods get to end before the machine shuts down, in seconds (with systemd); 0: none.
     #[arg(long, default_value_t = 0)]
     shutdown_grace_period_s: u64,
@@ -179,6 +182,7 @@ fn config(arguments: &AgentArguments, credentials: &Credentials, parts: &Parts) 
             image_disk_percent_high: arguments.image_gc_high_threshold,
             image_disk_percent_low: arguments.image_gc_low_threshold,
             reserved: arguments.system_reserved.clone(),
+            allowed_sysctls: arguments.allowed_unsafe_sysctls.clone(),
             shutdown: (arguments.shutdown_grace_period_s > 0).then(|| ShutdownSettings {
                 power: Arc::new(Logind::default()),
                 grace: Duration::from_secs(arguments.shutdown_grace_period_s),
@@ -187,6 +191,16 @@ fn config(arguments: &AgentArguments, credentials: &Credentials, parts: &Parts) 
             ..Settings::default()
         },
     })
+}
+
+/// Reads a name or a pattern of kernel parameters. Those outside a pod's namespaces would change the whole machine.
+fn sysctl_of_a_pod(text: &str) -> Result<String, String> {
+    const OF_A_POD: [&str; 5] = ["net.", "kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue."];
+    let name = text.replace('/', ".");
+    match OF_A_POD.iter().any(|start| name.starts_with(start)) {
+        true => Ok(name),
+        false => Err(format!("a pod has only parameters of its own that begin with {}", OF_A_POD.join(", "))),
+    }
 }
 
 fn machine() -> Capacity {

@@ -36,6 +36,9 @@ pub struct ApiserverArguments {
     /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
+    /// The ports that Services may have on every node, both ends included.
+    #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
+    service_node_port_range: (u16, u16),
     /// The configuration of admission plug-ins, as for kube-apiserver (docs/operating.md).
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
@@ -61,6 +64,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     config.tls = Some(pki.server(&arguments.name, "ca", false)?);
     config.node_client = Some(pki.client("kubelet-client", "ca")?);
     config.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
+    config.node_port_range = arguments.service_node_port_range;
     admission(&mut config.admission, arguments.admission_control_config_file.as_deref())?;
     arguments.access.apply(&mut config)?;
     config.encryption = encryption(arguments.encryption_provider_config.as_deref())?;

@@ -33,6 +33,12 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "not a duration like 1h30m".to_owned())
 }
 
+/// Reads a range of ports, `first-last`.
+pub fn port_range(text: &str) -> Result<(u16, u16), String> {
+    let ends = text.split_once('-').and_then(|(first, last)| Some((first.parse().ok()?, last.parse().ok()?)));
+    ends.filter(|(first, last)| (1..=*last).contains(first)).ok_or_else(|| "not a range like 30000-32767".to_owned())
+}
+
 /// Reads a file that a flag names.
 pub fn read(path: &Path) -> Result<String, Failure> {
     std::fs::read_to_string(path).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
@@ -137,4 +143,18 @@ pub async fn asked_to_stop() -> Result<(), Failure> {
         _ = interrupt.recv() => {}
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_of_ports_has_two_ends_in_order() {
+        assert_eq!(port_range("80-65535"), Ok((80, 65_535)));
+        assert_eq!(port_range("80-80"), Ok((80, 80)));
+        for wrong in ["", "80", "0-80", "81-80", "80-65536", "80-90-100"] {
+            assert!(port_range(wrong).is_err(), "{wrong}");
+        }
+    }
 }

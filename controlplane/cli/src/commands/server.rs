@@ -62,6 +62,9 @@ pub struct ServerArguments {
     /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
+    /// The ports that Services may have on every node, both ends included.
+    #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
+    service_node_port_range: (u16, u16),
     #[command(flatten)]
     load_balancer: LoadBalancerArguments,
     #[command(flatten)]
@@ -151,6 +154,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     api.tls = Some(pki.server(&arguments.name, "ca", false)?);
     api.node_client = Some(pki.client("kubelet-client", "ca")?);
     api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
+    api.node_port_range = arguments.service_node_port_range;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
     api.admission.not_ready_toleration_s = toleration_s;
     api.admission.unreachable_toleration_s = toleration_s;
