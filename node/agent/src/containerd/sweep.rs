@@ -44,17 +44,20 @@ pub fn end_containers(cluster_dir: &Path, runtime: &str, worker: &str, pod_cidr:
     let shims = processes_with(&mark);
     let inside: Vec<i32> = shims.iter().flat_map(|shim| descendants(*shim)).collect();
     // The supervisors last: they note how their containers ended.
-    for pid in &inside {
+    end(&inside);
+    end(&processes_with(&mark));
+}
+
+/// Kills the processes and waits for their end: a killed process holds its mounts and cgroups until it next runs.
+fn end(pids: &[i32]) {
+    for pid in pids {
         let _ = kill(Pid::from_raw(*pid), Signal::SIGKILL);
     }
     for _ in 0..GONE_WAIT.as_millis() / POLL.as_millis() {
-        if !inside.iter().any(|pid| runs(*pid)) {
+        if !pids.iter().any(|pid| runs(*pid)) {
             break;
         }
         std::thread::sleep(POLL);
-    }
-    for shim in processes_with(&mark) {
-        let _ = kill(Pid::from_raw(shim), Signal::SIGKILL);
     }
 }
 

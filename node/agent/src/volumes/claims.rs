@@ -48,6 +48,9 @@ pub async fn foreign(
     let claims = client.namespaced::<PersistentVolumeClaim>(pod.namespace());
     let claim = objects.patiently(|| claims.get_opt(&name)).await?;
     let claim = claim.ok_or_else(|| MaterialError::Missing(format!("persistentvolumeclaim \"{name}\" not found")))?;
+    if claim.is_terminating() && !has_started(pod) {
+        return Err(MaterialError::Missing(format!("persistentvolumeclaim {name} is being deleted")));
+    }
     let bound = bound(&claim, volume.ephemeral.is_some().then(|| pod.uid()))?;
     let volumes = client.resource::<PersistentVolume>();
     let found = objects.patiently(|| volumes.get_opt(bound)).await?;
@@ -60,6 +63,13 @@ pub async fn foreign(
         return Ok(Some((Foreign::Csi(Box::new(wish)), read_only)));
     }
     Ok(Some((source(bound, &spec)?, read_only)))
+}
+
+/// Whether a container of the pod was ever started. Only such a pod keeps a deleted claim for certain: the controller
+/// may have let the claim go before it saw the pod.
+fn has_started(pod: &Pod) -> bool {
+    let lists = pod.status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
+    lists.flatten().flatten().any(|container| container.container_id.is_some() || container.restart_count > 0)
 }
 
 /// The volume that a claim is bound to. `owner`: the pod for which it was made.
@@ -125,6 +135,17 @@ mod tests {
         let said = |claim, owner| bound(&claim, owner).unwrap_err().to_string();
         assert_eq!(said(claim("Pending", "u"), None), "persistentvolumeclaim c is not bound");
         assert!(said(claim("Bound", "other"), Some("u")).ends_with("was not made for this pod"));
+    }
+
+    #[test]
+    fn a_pod_has_started_once_any_container_has() {
+        for list in ["initContainerStatuses", "containerStatuses"] {
+            for (id, restarts, expected) in [(None, 0, false), (Some("c://1"), 0, true), (None, 1, true)] {
+                let container = json!({"name": "c", "containerID": id, "restartCount": restarts});
+                let pod = serde_json::from_value(json!({"status": {list: [container]}})).unwrap();
+                assert_eq!(has_started(&pod), expected, "{container}");
+            }
+        }
     }
 
     #[test]
