@@ -89,3 +89,5 @@ pub const UNUSED_TOKEN_DAYS: i64 = 365;
 pub const UNUSED_TOKEN_LOOK_S: u64 = 24 * 60 * 60;
 /// A budget for whose pods' controller the number of replicas is not known is looked at again after this time.
 pub const BUDGET_RETRY_S: u64 = 30;
+/// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
+pub const TOPOLOGY_RECHECK_S: u64 = 30;

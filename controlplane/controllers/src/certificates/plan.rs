@@ -27,7 +27,7 @@ pub enum Step {
     /// Approve it if its user may create one of these subresources.
     Approve(Vec<&'static str>),
     /// Sign it, and then wait.
-    Sign(Request),
+    Sign(Box<Request>),
     /// Say why it is not signed.
     Fail(String),
 }
@@ -48,7 +48,7 @@ pub fn plan(request: &CertificateSigningRequest, now: Timestamp, signs: bool) ->
     let Ok(asked) = Request::from_pem(&request.spec.request.0) else { return wait };
     let usages: BTreeSet<&str> = request.spec.usages.iter().flatten().map(String::as_str).collect();
     match (rules::check(&request.spec.signer_name, &asked, &usages), is("Approved")) {
-        (Some(Ok(())), true) if signs => Step::Sign(asked),
+        (Some(Ok(())), true) if signs => Step::Sign(Box::new(asked)),
         (Some(Err(why)), true) if signs => Step::Fail(why),
         (Some(Ok(())), false) if request.spec.signer_name == rules::NODE_CLIENT => {
             let is_own = request.spec.username.as_deref() == Some(asked.common_name.as_str());

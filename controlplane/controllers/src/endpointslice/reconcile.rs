@@ -17,12 +17,10 @@ use super::{
 };
 use crate::{
     common::{endpoints, selector},
-    constants::CONTROLLER_WORKERS,
+    constants::{CONTROLLER_WORKERS, TOPOLOGY_RECHECK_S},
 };
 
 const BY_SERVICE: &str = "service";
-/// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
-const TOPOLOGY_RECHECK_S: u64 = 30;
 
 /// Keeps the EndpointSlices of Services.
 pub struct EndpointSliceController {
