@@ -307,7 +307,9 @@ impl LeaderElector {
             // If the lease was removed, its successor must not repeat an epoch in which work was done.
             let transitions = self.led.map_or(0, |led| i32::try_from(led + 1).unwrap_or(i32::MAX));
             let spec = Some(self.spec(self.wall(), transitions));
-            return self.api().create(&Lease { metadata, spec }).await.map(Some);
+            let created = self.api().create(&Lease { metadata, spec }).await?;
+            self.observe(&created, self.client.env().now());
+            return Ok(Some(created));
         };
         let now = self.client.env().now();
         self.observe(&lease, now);

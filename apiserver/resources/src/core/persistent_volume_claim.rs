@@ -55,7 +55,9 @@ pub static PERSISTENT_VOLUME_CLAIMS: Kind = Kind {
         }
     },
     prepare_update: |context, new, old| {
-        if let Some(spec) = get_mut(new, "spec").filter(|_| context.subresource.is_empty()) {
+        // Sources that stay as they were stored are left alone: filling one in would count as a change of the spec.
+        let is_changed = ["spec.dataSource", "spec.dataSourceRef"].iter().any(|path| at(new, path) != at(old, path));
+        if let Some(spec) = get_mut(new, "spec").filter(|_| is_changed && context.subresource.is_empty()) {
             if !has(old, "spec.dataSource") && !has(old, "spec.dataSourceRef") {
                 drop_data_sources(spec);
             }
@@ -291,6 +293,13 @@ mod tests {
         assert_eq!(update(bound("3Gi"), bound("4Gi")), [""; 0], "a growth that has not happened is taken back");
         assert_eq!(update(claim("3Gi"), claim("2Gi")).len(), 1, "it has no volume yet");
         assert_eq!(update(bound("2Gi"), claim("2Gi")), [""; 0], "a volume is given to it once");
+    }
+
+    #[test]
+    fn a_claim_that_was_stored_with_one_form_of_its_source_can_change() {
+        let mut old = bound("2Gi");
+        old["spec"]["dataSourceRef"] = json!({"kind": "PersistentVolumeClaim", "name": "other"});
+        assert_eq!(update_errors_of(&PERSISTENT_VOLUME_CLAIMS, "", old.clone(), old), [""; 0]);
     }
 
     #[test]

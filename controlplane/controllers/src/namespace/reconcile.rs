@@ -147,8 +147,12 @@ impl Reconciler for NamespaceController {
         let status = plan::status(namespace.status.as_ref(), &outcome, clock::now(self.client.env()));
         // An empty namespace gets its status too, because the finalizers of others may keep it.
         if namespace.status.as_ref() != Some(&status) {
-            namespace.status = Some(status);
-            namespace = api.update_status(&namespace).await?;
+            match api.update_status(&Namespace { status: Some(status), ..namespace.clone() }).await {
+                Ok(written) => namespace = written,
+                // A status that the API refuses must not keep an empty namespace.
+                Err(error) if outcome.is_empty() && matches!(error.code(), 400 | 403 | 422) => {}
+                Err(error) => return Err(error.into()),
+            }
         }
         if !outcome.is_empty() {
             return Ok(Action::Requeue(Duration::from_millis(NAMESPACE_RECHECK_MS)));

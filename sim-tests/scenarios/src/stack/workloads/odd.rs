@@ -316,7 +316,7 @@ async fn remove_once(client: &Client) -> ClientResult<BTreeMap<String, String>> 
 }
 
 async fn remove_object(api: &DynamicApi, object: &DynamicObject) -> ClientResult<()> {
-    if object.0["metadata"]["finalizers"].is_array() {
+    if ["metadata", "spec"].iter().any(|part| object.0[part]["finalizers"].is_array()) {
         // As in Kubernetes, nothing is changed while any of these is wrong.
         let mended = json!({"finalizers": null, "ownerReferences": null, "labels": null, "annotations": null});
         let patch = Patch::Merge(json!({"metadata": mended}));
