@@ -56,7 +56,8 @@ pub static PERSISTENT_VOLUME_CLAIMS: Kind = Kind {
     },
     prepare_update: |context, new, old| {
         // Sources that stay as they were stored are left alone: filling one in would count as a change of the spec.
-        let is_changed = ["spec.dataSource", "spec.dataSourceRef"].iter().any(|path| at(new, path) != at(old, path));
+        let is_changed =
+            ["spec.dataSource", "spec.dataSourceRef"].iter().any(|path| equal::changed(&INFO, path, new, old));
         if let Some(spec) = get_mut(new, "spec").filter(|_| is_changed && context.subresource.is_empty()) {
             if !has(old, "spec.dataSource") && !has(old, "spec.dataSourceRef") {
                 drop_data_sources(spec);
