@@ -155,10 +155,14 @@ fn scheduler_and_controllers_by_themselves_serve_health_and_metrics() {
     let cluster = Cluster::up_in(TempDir::new().unwrap());
     let kubeconfig = cluster.path("kubeconfig");
     for command in ["scheduler", "controller-manager"] {
+        // Masters are ready before they have taken the lease, and the candidate could take it first.
+        let lease = format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-{command}");
+        eventually("a master has the lease", || {
+            cluster.get(0, &lease).is_some_and(|lease| lease["spec"]["holderIdentity"].is_string())
+        });
         let address = free_address();
         let arguments = [command, "--kubeconfig", kubeconfig.to_str().unwrap(), "--listen-status", &address];
         let candidate = Running::start(&arguments);
-        // A master has the lease.
         let waits = format!("leader_election_master_status{{name=\"kube-{command}\"}} 0");
         eventually("the candidate says that it does not lead", || page(&address, "/metrics").contains(&waits));
         assert!(
