@@ -17,7 +17,7 @@ BIN := $(CARGO_TARGET_DIR)/debug
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb dev)" ROCKSDB_STATIC=1
 ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: real-short nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
+.PHONY: real-short nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -67,9 +67,9 @@ test: build lint unit ## all that CI runs (COMPLETE=1: nothing may be left out)
 	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
 
 real-short:
-	@$(MAKE) --no-print-directory --jobs=1 e2e chaos-short
+	@$(MAKE) --no-print-directory --jobs=1 e2e-short chaos-short
 
-nightly: sim madsim differential bugs chaos e2e-long ## what takes longer than make test
+nightly: sim madsim differential bugs chaos e2e e2e-long ## what takes longer than make test
 	@echo "all of it passed"
 
 lint: install ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
@@ -113,6 +113,9 @@ with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set
 
 e2e: build-chaos ## every kubectl that is found against a real cluster
 	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone)
+
+e2e-short: build-chaos ## the oldest and the newest of them, as in `make test`
+	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone --oldest-and-newest)
 
 TABLES ?= kinds workloads dual-stack helm database
 

@@ -83,6 +83,9 @@ struct E2eArguments {
     /// Such as 1.27,1.33; all that are found if it is not given.
     #[arg(long, value_delimiter = ',')]
     versions: Vec<String>,
+    /// Only the oldest and the newest of these versions.
+    #[arg(long)]
+    oldest_and_newest: bool,
     /// Only cases whose title contains this.
     #[arg(long)]
     only: Option<String>,
@@ -189,6 +192,7 @@ fn run(command: Command) -> Outcome<()> {
             let options = e2e::Options {
                 runtime: arguments.runtime,
                 versions: arguments.versions,
+                oldest_and_newest: arguments.oldest_and_newest,
                 only: arguments.only,
                 table: arguments.table,
                 dual_stack: arguments.dual_stack,

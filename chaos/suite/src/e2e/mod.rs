@@ -24,6 +24,7 @@ const PARALLEL: usize = 3;
 pub struct Options {
     pub runtime: String,
     pub versions: Vec<String>,
+    pub oldest_and_newest: bool,
     pub only: Option<String>,
     /// A table in place of the usual ones.
     pub table: Option<PathBuf>,
@@ -38,6 +39,9 @@ pub async fn run(keelstone: &Path, options: &Options) -> Outcome<()> {
         if programs.is_empty() {
             return Err(Failure::impossible(format!("no kubectl of version {} is found", options.versions.join(", "))));
         }
+    }
+    if options.oldest_and_newest && programs.len() > 2 {
+        programs.drain(1..programs.len() - 1);
     }
     let given = options.table.as_ref().map(std::fs::read_to_string).transpose()?;
     if given.is_some() {
