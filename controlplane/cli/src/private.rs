@@ -2,6 +2,7 @@
 
 use std::{fs, io, os::unix::fs::PermissionsExt, path::Path};
 
+use keelstone_env::Env;
 use nix::sys::stat::{umask, Mode};
 
 /// From now on, what this process makes is closed to everybody else.
@@ -9,12 +10,12 @@ pub fn begin() {
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
 }
 
-/// Makes the folder if it is missing, and closes it: earlier versions left theirs open.
+/// Makes the folder durably if it is missing, and closes it: earlier versions left theirs open.
 ///
 /// # Errors
 /// If it cannot be made or read.
 pub fn folder(path: &Path) -> io::Result<()> {
-    fs::create_dir_all(path)?;
+    Env::os().disk().create_dir_durably(path)?;
     if fs::metadata(path)?.permissions().mode() & 0o077 == 0 {
         return Ok(());
     }

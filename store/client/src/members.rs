@@ -129,10 +129,11 @@ impl Members {
             let again = silent && !member.is_down() && member.probe(self.login.as_ref()).await.is_none();
             member.set_down(silent && (again || member.is_down()));
         }
-        let leaders = answers.iter().flatten().map(|status| status.leader).find(|leader| *leader != 0);
-        let leads = |status: &pb::StatusResponse| {
-            status.header.as_ref().is_some_and(|header| Some(header.member_id) == leaders)
-        };
+        // A deposed leader with a full disk cannot record the new term, and goes on saying that it leads.
+        let newest = answers.iter().flatten().filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
+        let leader = newest.map(|status| status.leader);
+        let leads =
+            |status: &pb::StatusResponse| status.header.as_ref().is_some_and(|header| Some(header.member_id) == leader);
         let index = answers.iter().position(|answer| answer.as_ref().is_some_and(leads));
         self.leader.store(index.unwrap_or(usize::MAX), Relaxed);
     }

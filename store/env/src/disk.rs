@@ -40,6 +40,21 @@ pub trait Disk: Send + Sync + 'static {
         Ok(content)
     }
 
+    /// As [`Disk::create_dir_all`], and a power cut does not take the new folders away.
+    fn create_dir_durably(&self, path: &Path) -> io::Result<()> {
+        use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+        let missing = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !self.exists(dir)).count();
+        self.create_dir_all(path)?;
+        for parent in path.ancestors().skip(1).take(missing) {
+            match self.sync_dir(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
+                // This user may not read the parent, or its file system syncs no folders: the new folder still serves.
+                Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => {}
+                synced => synced?,
+            }
+        }
+        Ok(())
+    }
+
     /// Replaces a file's content so that a crash leaves the old or the new content, never a mixture.
     fn write_atomically(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let temporary = path.with_extension("tmp");

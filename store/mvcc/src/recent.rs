@@ -118,11 +118,13 @@ impl Recent {
 
     /// Remembers what is being written, and no longer what is being deleted.
     pub fn note(&self, note: &Note<'_>) {
+        debug_assert!(!note.row.is_empty(), "no row is empty");
         self.pairs.get_or_init(|| (0..RECENT_ROWS_MAX / 2).map(|_| Mutex::default()).collect());
         let Some(mut pair) = self.pair(note.row) else { return };
         if !pair[0].is(note.row) {
             pair.swap(0, 1);
         }
+        debug_assert!(!pair[1].is(note.row), "a row has one slot at most");
         let slot = &mut pair[0];
         let others = self.bytes.load(Relaxed).saturating_sub(slot.bytes.capacity());
         match note.version {
@@ -146,7 +148,7 @@ impl Recent {
 }
 
 fn lock(pair: &Mutex<Pair>) -> MutexGuard<'_, Pair> {
-    // Nothing that is done under the lock panics.
+    // Only a failed assertion panics under the lock, and it leaves the slots whole.
     pair.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

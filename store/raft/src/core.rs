@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use crate::{
-    leader::lease_clocks::LeaseClocks,
+    leader::{lease_clocks::LeaseClocks, silence::Silence},
     log::{gate::Gate, outcome::Outcome},
     state::{state_machine::Progress, transfer::Transfers},
     transport::{client::Client, peers::Peers},
@@ -38,6 +38,7 @@ pub(crate) struct Core {
     pub wal: Wal,
     pub peers: Peers,
     pub transfers: Transfers,
+    pub silence: Silence,
     pub gate: Gate,
     pub progress: Arc<Progress>,
     pub clocks: Arc<LeaseClocks>,

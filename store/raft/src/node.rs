@@ -11,7 +11,7 @@ use std::{
 use keelstone_env::fault::{self, Point};
 use keelstone_env::Env;
 use keelstone_etcd_api::ApiError;
-use keelstone_mvcc::{Caller, Command, Defect, LeaseInfo, Mvcc, Op, Response};
+use keelstone_mvcc::{Caller, Command, LeaseInfo, Mvcc, Op, Response};
 use keelstone_wal::{Wal, WalOptions};
 use openraft::{ChangeMembers, Config, SnapshotPolicy};
 use prost::Message;
@@ -24,7 +24,7 @@ use tokio::{
 use crate::{
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
     core::{Core, Leader},
-    leader::{asked::Asked, follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads},
+    leader::{asked::Asked, follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, silence::Silence},
     log::{
         gate::Gate,
         log_store::LogStore,
@@ -41,7 +41,7 @@ use crate::{
     peer,
     state::{
         refill, repair, snapshot, state_check,
-        state_machine::{applied_in, Progress, StateMachine},
+        state_machine::{Progress, StateMachine},
         transfer::Transfers,
     },
     transport::{
@@ -55,9 +55,6 @@ use crate::{
 
 /// How long a transfer of leadership may take at shutdown before the member goes without.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(1);
-
-/// Up to this number of voters, a leader and one member that hears it are a quorum.
-const VOTERS_MAX_HEARD: usize = 3;
 
 /// One member of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -83,8 +80,7 @@ impl RaftNode {
     /// # Errors
     /// If the log or the state cannot be read, do not belong together, or the configuration is invalid.
     pub async fn start(env: Env, config: RaftConfig, mvcc: Arc<Mvcc>) -> Result<Self, RaftError> {
-        let voters = applied_in(mvcc.applied())?.1.voter_ids().count().max(config.members.len());
-        let options = openraft_config(&config, voters)?;
+        let options = openraft_config(&config)?;
         let data_lock = lock_data_dir(&env, &config.data_dir).await?;
         let owner = DataOwner::new(config.cluster_id, config.id).among(&config.members);
         let (disk, dir) = (env.clone(), config.data_dir.clone());
@@ -107,12 +103,14 @@ impl RaftNode {
         mvcc.observe_leases(Arc::new(move |event| observer.observe(event)));
 
         let transfers = Transfers::new(env.clone());
+        let silence = Silence::new(env.clone(), config.timing);
         let network = Network {
             env: env.clone(),
             id: config.id,
             mvcc: Arc::clone(&mvcc),
             peers: peers.clone(),
             transfers: transfers.clone(),
+            silence: silence.clone(),
         };
         let raft = Raft::new(config.id, Arc::new(options), network, log, machine).await?;
         let status = watch::Sender::new(RaftStatus { id: config.id, ..RaftStatus::default() });
@@ -124,6 +122,7 @@ impl RaftNode {
             wal,
             peers,
             transfers,
+            silence,
             gate: Gate::default(),
             progress,
             clocks,
@@ -441,7 +440,7 @@ async fn replay(log: &LogStore, machine: &mut StateMachine) -> io::Result<()> {
     Ok(())
 }
 
-fn openraft_config(config: &RaftConfig, voters: usize) -> Result<Config, RaftError> {
+fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: format!("{:x}", config.cluster_id),
@@ -453,11 +452,6 @@ fn openraft_config(config: &RaftConfig, voters: usize) -> Result<Config, RaftErr
         // The log is purged when the state is durable, not when a snapshot was taken.
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A leader that has lost its quorum falls silent, so that a member that still hears it can vote for another: of five
-        // members, three that reach each other may need that one's vote. With three members a leader that is heard has its
-        // quorum; there this would only replace leaders whenever all are slow for a moment.
-        quorum_loss_probe_interval: (voters > VOTERS_MAX_HEARD && !Defect::DeafMajority.is_in())
-            .then(|| ms(config.timing.election_timeout())),
         // A leader sends entries before its own log has them on disk. After a crash it would take up its old term
         // again and give other entries the ids of the entries that it lost and the others have committed.
         enable_leader_restore: Some(false),

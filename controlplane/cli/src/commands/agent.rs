@@ -245,3 +245,15 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
         other => Err(Failure::Usage(format!("--runtime {other}: it is cri, process or hollow"))),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_sysctls_of_a_pods_own_namespaces_may_be_allowed() {
+        assert_eq!(sysctl_of_a_pod("net/core/somaxconn").as_deref(), Ok("net.core.somaxconn"));
+        assert_eq!(sysctl_of_a_pod("kernel.msg*").as_deref(), Ok("kernel.msg*"));
+        assert!(sysctl_of_a_pod("vm.swappiness").is_err() && sysctl_of_a_pod("kernel.*").is_err());
+    }
+}

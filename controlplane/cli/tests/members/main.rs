@@ -10,6 +10,7 @@ mod damage;
 mod masters;
 mod released;
 mod site;
+mod space;
 mod upgrade;
 
 use common::{eventually, fails, free_address, ok, run};

@@ -77,7 +77,12 @@ impl MemberSite {
 
     /// Puts through the JSON gateway; true once it was acknowledged.
     pub fn puts(&self, key: &str) -> bool {
-        self.post("kv/put", &format!(r#"{{"key":"{}","value":"eA=="}}"#, base64(key))).contains("revision")
+        self.put(key).contains("revision")
+    }
+
+    /// The answer to a put.
+    pub fn put(&self, key: &str) -> String {
+        self.post("kv/put", &format!(r#"{{"key":"{}","value":"eA=="}}"#, base64(key)))
     }
 
     /// Gives space back: the database is written anew.
@@ -87,6 +92,12 @@ impl MemberSite {
 
     pub fn has(&self, key: &str) -> bool {
         self.post("kv/range", &format!(r#"{{"key":"{}"}}"#, base64(key))).contains(r#""count":"1""#)
+    }
+
+    /// As [`MemberSite::has`], by a serializable read.
+    pub fn has_itself(&self, key: &str) -> bool {
+        let request = format!(r#"{{"key":"{}","serializable":true}}"#, base64(key));
+        self.post("kv/range", &request).contains(r#""count":"1""#)
     }
 
     fn post(&self, method: &str, body: &str) -> String {

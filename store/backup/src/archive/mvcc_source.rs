@@ -12,7 +12,7 @@ use crate::{
     etcd::{About, EtcdSnapshot},
 };
 
-/// The store in this process: what this member has applied.
+/// A backup source that reads the applied state of the member in this process.
 pub struct MvccSource {
     env: Env,
     mvcc: Arc<Mvcc>,
@@ -21,7 +21,7 @@ pub struct MvccSource {
 }
 
 impl MvccSource {
-    /// `about` is what full backups say beside the state.
+    /// `about` holds the metadata that each full backup stores beside the state.
     pub fn new(env: Env, mvcc: Arc<Mvcc>, cluster_id: u64, about: About) -> Self {
         Self { env, mvcc, cluster_id, about }
     }

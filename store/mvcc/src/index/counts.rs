@@ -138,6 +138,10 @@ impl KeyCounts {
 
 /// The last one whose fence is not after `key`. The first one's never is.
 fn position<T>(slots: &[T], key: &[u8], fence: impl Fn(&T) -> &Bytes) -> usize {
+    debug_assert!(
+        slots.first().is_some_and(|first| fence(first)[..] <= *key),
+        "a key lies behind its node's first fence"
+    );
     slots.partition_point(|slot| fence(slot)[..] <= *key).saturating_sub(1)
 }
 
@@ -172,6 +176,7 @@ fn change<T>(node: &mut Arc<Node>, key: &[u8], edit: impl FnOnce(&mut Vec<Bucket
 }
 
 fn cut<T>(slots: &mut Vec<T>) -> Option<Vec<T>> {
+    debug_assert!(slots.len() <= COUNT_NODE_SLOTS_MAX + 1, "a node is cut as soon as it has one slot too many");
     (slots.len() > COUNT_NODE_SLOTS_MAX).then(|| slots.split_off(slots.len() / 2))
 }
 

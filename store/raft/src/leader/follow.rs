@@ -1,4 +1,5 @@
-//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks who leads.
+//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks and the leader's
+//! silence who leads.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,6 +18,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut metrics = core.raft.metrics();
     let mut membership = None;
     loop {
+        core.silence.note(&metrics.borrow_watched());
         if update(&metrics.borrow_watched(), &core.status, &core.clocks, &mut membership) {
             core.use_formats();
         }

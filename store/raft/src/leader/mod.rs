@@ -6,4 +6,5 @@ pub(crate) mod leadership;
 pub(crate) mod lease_clocks;
 pub(crate) mod lease_expiry;
 pub(crate) mod reads;
+pub(crate) mod silence;
 pub(crate) mod status;

@@ -33,7 +33,7 @@ impl LogStore {
         Self { wal }
     }
 
-    /// The entries of `start..end` that exist; with `bytes_max`, possibly only the first ones.
+    /// Returns the entries of `start..end` that the log holds. With `bytes_max` the result may end early.
     pub(crate) async fn entries(&self, start: u64, end: u64, bytes_max: Option<u64>) -> io::Result<Vec<Entry>> {
         fault::pause(Point::LogRead).await;
         let entries = self.wal.read(start, end, bytes_max).await?;
@@ -44,7 +44,7 @@ impl LogStore {
         self.wal.state().purged.map(|(_, mark)| decode_log_id(mark)).transpose()
     }
 
-    /// The committed mark, as far as the log reaches.
+    /// Returns the committed mark, or the id of the last entry if the log ends before the mark.
     pub(crate) fn committed(&self) -> io::Result<Option<LogId>> {
         let state = self.wal.state();
         let Some(committed) = state.committed.map(decode_log_id).transpose()? else { return Ok(None) };
@@ -53,8 +53,8 @@ impl LogStore {
     }
 }
 
-/// A log id on disk: a version byte (1), the term and the index, big endian. Never empty, also for the very
-/// first entry, which has term 0 and index 0.
+/// A stored log id consists of a version byte (1), the term and the index, big endian. The encoding is never empty,
+/// even for the first entry, which has term 0 and index 0.
 const LOG_ID_VERSION: u8 = 1;
 const LOG_ID_BYTES: usize = 17;
 
@@ -117,7 +117,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.entries(start, end, Some(APPEND_BYTES_MAX)).await
     }
 
-    /// Reads page by page: what is committed at once may be far larger than what should be in memory.
+    /// Reads the entries page by page, because one commit may cover more entries than should be in memory at once.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,

@@ -137,7 +137,7 @@ impl DataOwner {
 /// If another holder does not let go within [`DATA_LOCK_TIME_MAX`].
 pub async fn lock_data_dir(env: &Env, data_dir: &Path) -> Result<DiskLock, RaftError> {
     let (disk, dir) = (env.clone(), data_dir.to_owned());
-    env.offload(move || disk.disk().create_dir_all(&dir)).await?;
+    env.offload(move || disk.disk().create_dir_durably(&dir)).await?;
     let path: PathBuf = data_dir.join(LOCK);
     let deadline = env.now() + DATA_LOCK_TIME_MAX;
     loop {

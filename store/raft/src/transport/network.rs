@@ -22,6 +22,7 @@ use tonic::{Response, Status};
 
 use crate::{
     constants::{APPENDS_IN_FLIGHT_MAX, REPEATED_LATE, STREAM_ERROR_PAUSE},
+    leader::silence::Silence,
     peer,
     state::{
         snapshot::SnapshotHandle,
@@ -47,6 +48,7 @@ pub(crate) struct Network {
     pub mvcc: Arc<Mvcc>,
     pub peers: Peers,
     pub transfers: Transfers,
+    pub silence: Silence,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -60,6 +62,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             mvcc: Arc::clone(&self.mvcc),
             target,
             transfers: self.transfers.clone(),
+            silence: self.silence.clone(),
             client: client.map_err(|error| error.to_string()),
         }
     }
@@ -72,6 +75,7 @@ pub(crate) struct Link {
     mvcc: Arc<Mvcc>,
     target: u64,
     transfers: Transfers,
+    silence: Silence,
     /// Or why there is no connection.
     client: Result<Client, String>,
 }
@@ -159,6 +163,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
             if input.size_hint() == (1, Some(1)) {
                 // A heartbeat, also one that confirms reads: opening a stream for it would cost more than a call.
                 let Some(request) = input.next().await else { return Ok(futures::stream::empty().boxed()) };
+                if self.silence.lasts() {
+                    return Err(unreachable("this leader has lost its quorum and is silent"));
+                }
                 fault::pause(Point::PeerAppend).await;
                 let answer = self.append_once(request, option.hard_ttl()).await?;
                 return Ok(futures::stream::iter([Ok(answer)]).boxed());

@@ -1,12 +1,12 @@
-//! Whether the other members answer: for callers that monitor the network between them.
+//! Checks that another member answers. Callers use it to monitor the network between the members.
 
 use crate::{constants::DESCRIBE_TIME_MAX, peer, RaftError, RaftNode};
 
 impl RaftNode {
-    /// Asks `member` something that it answers at once, from memory.
+    /// Sends `member` a `Describe` request, which the member answers at once from memory.
     ///
     /// # Errors
-    /// If there is no such member, or it does not answer within [`DESCRIBE_TIME_MAX`].
+    /// The call fails if the member is unknown or does not answer within [`DESCRIBE_TIME_MAX`].
     pub async fn ping(&self, member: u64) -> Result<(), RaftError> {
         let members = self.core().members();
         let address = members.get(&member).map(|info| info.peer_address.as_str()).unwrap_or_default();

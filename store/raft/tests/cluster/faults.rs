@@ -29,6 +29,7 @@ struct State {
     pauses: BTreeMap<Point, Duration>,
     reached: BTreeSet<Point>,
     sync_delay: Duration,
+    synced_folders: Vec<PathBuf>,
     damaged: BTreeSet<Bytes>,
     state_is_full: bool,
     unreachable_ports: BTreeSet<u16>,
@@ -58,6 +59,11 @@ impl Faults {
     /// Makes each sync of a file take longer.
     pub fn slow_disk(&self, sync_delay: Duration) {
         self.state().sync_delay = sync_delay;
+    }
+
+    /// The folders that were synced, in order.
+    pub fn synced_folders(&self) -> Vec<PathBuf> {
+        self.state().synced_folders.clone()
     }
 
     /// The state's disk has no space, until it has some again; the log's does.
@@ -154,6 +160,7 @@ impl Disk for FaultyDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.faults.state().synced_folders.push(dir.to_owned());
         self.disk.sync_dir(dir)
     }
 

@@ -156,6 +156,11 @@ impl Cluster {
 
     /// Members of a release that can do `level`.
     pub fn start_at(size: u64, limits: Limits, level: u32) -> Self {
+        Self::start_with(size, |config| (config.limits, config.level) = (limits, level))
+    }
+
+    /// Members whose settings `adjust` has changed.
+    pub fn start_with(size: u64, adjust: impl Fn(&mut RaftConfig)) -> Self {
         // Only the first of the process counts; RUST_LOG chooses.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
@@ -172,9 +177,8 @@ impl Cluster {
             .collect();
         let members = members.keys().map(|id| {
             let mut config = RaftConfig::new(*id, 7, dir.path().join(format!("m{id}")), members.clone());
-            config.limits = limits;
-            config.level = level;
             config.timing.request_max = Duration::from_secs(3);
+            adjust(&mut config);
             Member::new(config)
         });
         let mut cluster = Self { members: members.collect(), runtime, dir };

@@ -1,9 +1,11 @@
 //! Whole members against each other: elections, forwarding, crashes, snapshots, leases.
 
+mod disks;
 mod faults;
 mod harness;
 mod load;
 mod membership;
+mod partitions;
 mod state;
 
 use std::time::Duration;
@@ -256,39 +258,6 @@ fn a_leader_that_was_held_up_is_confirmed_again_before_it_renews_a_lease() {
 }
 
 #[test]
-fn a_leader_whose_disk_is_slow_hands_over() {
-    let mut cluster = Cluster::start(3, Limits::default());
-    let slow = cluster.leader();
-    let other = cluster.follower();
-    cluster.put_surely(other, "before", "x");
-    cluster.member(slow).faults.slow_disk(Duration::from_millis(1_500));
-    let node = cluster.member(other).node();
-    eventually("another leads", || {
-        // Whether it succeeds or not: there must be something to write.
-        let _ = cluster.put(other, "meanwhile", "x");
-        node.status().leader.is_some_and(|leader| leader != slow)
-    });
-    for at in 0..50 {
-        cluster.put_surely(other, &format!("after {at}"), "x");
-    }
-    assert_ne!(node.status().leader, Some(slow), "its disk is still slow");
-    cluster.member(slow).faults.slow_disk(Duration::ZERO);
-    cluster.converge();
-}
-
-/// A vote counts only once it is on the voter's disk, which then has to be soon enough.
-#[test]
-fn members_whose_disks_are_slow_elect_a_leader() {
-    let mut cluster = Cluster::start(3, Limits::default());
-    let (leader, other) = (cluster.leader(), cluster.follower());
-    cluster.members.iter().for_each(|member| member.faults.slow_disk(Duration::from_millis(165)));
-    cluster.member(leader).crash();
-    let node = cluster.member(other).node();
-    eventually("another leads", || node.status().leader.is_some_and(|now| now != leader));
-    cluster.put_surely(other, "key", "x");
-}
-
-#[test]
 fn a_member_can_be_added_and_removed() {
     let mut cluster = Cluster::start(3, Limits::default());
     let leader = cluster.leader();
@@ -358,33 +327,4 @@ fn a_refused_transaction_changes_nothing_on_any_member() {
         assert_eq!(cluster.member(id).mvcc().revision(), revision);
     }
     cluster.converge();
-}
-
-#[test]
-fn a_leader_whose_state_has_no_space_hands_over() {
-    let mut cluster = Cluster::start(3, Limits::default());
-    let first = cluster.leader();
-    cluster.put_surely(first, "before", "x");
-    let faults = cluster.member(first).faults.clone();
-    faults.fill_state(true);
-    let other = cluster.up().map(harness::Member::id).find(|id| *id != first).unwrap();
-    cluster.put_surely(other, "meanwhile", "y");
-    assert_eq!(cluster.get(other, "meanwhile").unwrap().as_deref(), Some("y"));
-    faults.fill_state(false);
-    cluster.converge();
-}
-
-#[test]
-fn a_leader_that_reaches_one_of_five_keeps_no_majority_from_electing_another() {
-    let cluster = Cluster::start(5, Limits::default());
-    let leader = cluster.leader();
-    let others: Vec<_> = cluster.up().filter(|member| member.id() != leader).collect();
-    let [with_leader, one, two, alone] = others[..] else { panic!("there are five members") };
-    let old = cluster.up().find(|member| member.id() == leader).unwrap();
-    for (member, cut) in [(one, old), (two, old), (alone, old), (alone, with_leader), (alone, one), (alone, two)] {
-        member.faults.cut_off([cut.port()]);
-        cut.faults.cut_off([member.port()]);
-    }
-    cluster.put_surely(one.id(), "key", "value");
-    assert_eq!(cluster.get(two.id(), "key").unwrap().as_deref(), Some("value"));
 }

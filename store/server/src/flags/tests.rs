@@ -29,7 +29,7 @@ fn refused(line: &str) -> String {
     }
 }
 
-/// Why a member without data does not start.
+/// Returns the error with which a member without data refuses to start.
 fn unformed(line: &str) -> String {
     run(line).unwrap().initial_cluster_error.unwrap().to_string()
 }
@@ -230,7 +230,7 @@ fn help_and_version_come_from_the_table() {
 }
 
 proptest::proptest! {
-    /// Whatever the arguments, variables and file are, they are read or refused.
+    /// The parser accepts or refuses any arguments, variables and configuration file; it never panics.
     #[test]
     fn nothing_panics(arguments in proptest::collection::vec("(-{0,3}[a-z-]{0,20}=?.{0,12}|--name|--config-file)", 0..6),
                       value in ".{0,16}", text in "[a-z:\\- \\n\\[\\]{}\"0-9]{0,200}") {

@@ -122,10 +122,10 @@ impl Method {
 
     /// Cluster and maintenance are root's, and so is history. The list of members, the status and the alarms are for
     /// every user (the caller that changes an alarm is checked when that is applied); keys, leases, users and roles are
-    /// checked one by one.
+    /// checked one by one. A lease without keys would pass that check, so revoking asks for a user here.
     pub fn need(self) -> Need {
         match (self, self.names().0) {
-            (Self::MemberList | Self::Status | Self::Alarm, _) => Need::Known,
+            (Self::MemberList | Self::Status | Self::Alarm | Self::LeaseRevoke, _) => Need::Known,
             (Self::Compact, _) => Need::Root,
             (_, "etcdserverpb.Cluster" | "etcdserverpb.Maintenance") => Need::Root,
             _ => Need::Nothing,

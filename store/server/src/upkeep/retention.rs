@@ -1,5 +1,5 @@
-//! History by time: the leader notes now and then which revision is the newest, and compactions that would take
-//! what is younger than the retention are held back to what is older.
+//! Keeps history for a fixed time. The leader notes the newest revision and the time at intervals. A compaction then
+//! removes only the revisions that are older than the retention.
 
 use std::{sync::Arc, time::Duration};
 

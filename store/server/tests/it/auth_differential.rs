@@ -1,5 +1,5 @@
-//! Users, roles and keys under several users, on a real etcd and on this store: answers, codes and texts must be
-//! equal. Where this store is stricter than the etcd of Debian on purpose (docs/guarantees.md), nothing is asked.
+//! Users, roles and keys under several users, on the newest etcd and on this store: answers, codes and texts must be
+//! equal. The tests leave out the calls in which this store differs on purpose (docs/guarantees.md).
 
 use std::collections::BTreeMap;
 
@@ -67,6 +67,9 @@ enum Act {
     LeaseRevoke(i64),
     LeaseKeys(i64),
     HashKv,
+    Compact(i64),
+    Status,
+    AuthStatus,
 }
 
 /// An act and its actor: a user that was authenticated before, or nobody.
@@ -115,6 +118,9 @@ impl Target {
         match act {
             Act::Enable => said!(self, user, auth.auth_enable(pb::AuthEnableRequest {})),
             Act::Disable => said!(self, user, auth.auth_disable(pb::AuthDisableRequest {})),
+            Act::AuthStatus => {
+                said!(self, user, auth.auth_status(pb::AuthStatusRequest {}), |r: pb::AuthStatusResponse| r.enabled)
+            }
             Act::Authenticate(name, password) => {
                 let request = pb::AuthenticateRequest { name: string(name), password: string(password) };
                 let answer = auth.authenticate(Request::new(request)).await;
@@ -223,13 +229,17 @@ impl Target {
                 said!(self, user, lease.lease_time_to_live(request), keys)
             }
             Act::HashKv => said!(self, user, maintenance.hash_kv(pb::HashKvRequest { revision: 0 })),
+            Act::Compact(revision) => {
+                said!(self, user, kv.compact(pb::CompactionRequest { revision, physical: false }))
+            }
+            Act::Status => said!(self, user, maintenance.status(pb::StatusRequest {})),
             other => unreachable!("{other:?} is not about keys"),
         }
     }
 }
 
 async fn targets() -> Option<(Etcd, Cluster, Target, Target)> {
-    let real = Etcd::start(1).await?;
+    let real = Etcd::start_newest(1).await?;
     let ours = Cluster::start_with(1, |config| config.bcrypt_cost = 4).await;
     let (theirs, own) = (Target::new(&real.endpoints[0]), Target::new(&ours.endpoints()[0]));
     Some((real, ours, theirs, own))
@@ -305,7 +315,19 @@ fn table() -> Vec<Step> {
         alice(Act::UserAdd("eve", "pw")),
         alice(Act::UserPassword("alice", "other")),
         alice(Act::Disable),
+        nobody(Act::AuthStatus),
+        nobody(Act::Status),
+        alice(Act::Status),
+        alice(Act::HashKv),
         root(Act::HashKv),
+        nobody(Act::Compact(2)),
+        alice(Act::Compact(2)),
+        root(Act::Compact(2)),
+        nobody(Act::LeaseGrant(76)),
+        alice(Act::LeaseGrant(76)),
+        nobody(Act::LeaseKeys(76)),
+        nobody(Act::LeaseRevoke(76)),
+        alice(Act::LeaseRevoke(76)),
         root(Act::UserAdd("", "pw")),
         root(Act::UserAdd("alice", "pw")),
         root(Act::UserGet("nobody")),
@@ -322,9 +344,12 @@ fn table() -> Vec<Step> {
         root(Act::RoleAdd("readers")),
         root(Act::RoleGet("nothing")),
         root(Act::RoleAdd("root")),
+        root(Act::RoleGet("root")),
         root(Act::RoleDelete("nothing")),
         root(Act::RoleDelete("root")),
         root(Act::RoleGrant("nothing", 0, "a", "")),
+        root(Act::RoleGrant("readers", 0, "", "")),
+        root(Act::RoleGrant("readers", 0, "c", "a")),
         root(Act::RoleRevoke("nothing", "a", "")),
         root(Act::RoleRevoke("readers", "z", "")),
         root(Act::RoleGrant("readers", 1, "a", "")),
@@ -391,8 +416,8 @@ fn random_step(numbers: &mut Numbers) -> Step {
     let roles = ["readers", "writers", "others", "root"];
     let keys = ["a", "aa", "b", "bb", "c", "d"];
     let ends = ["", "", "b", "c", "d", "e", "\0"];
-    // No range ends before it begins: to newer releases it is no permission, and whether one may be read depends
-    // on the shape that the grants gave etcd's interval tree (docs/guarantees.md).
+    // No range ends before it begins: whether such a range may be read depends on the shape that the grants gave
+    // etcd's interval tree (docs/guarantees.md).
     let (key, end) = (pick(numbers, &keys), pick(numbers, &ends));
     let end = if end.is_empty() || end == "\0" || key < end { end } else { "" };
     let (name, role) = (pick(numbers, &["alice", "bob", "eve"]), pick(numbers, &roles));
@@ -404,8 +429,7 @@ fn random_step(numbers: &mut Numbers) -> Step {
         5 => (ROOT, Act::RoleRevoke(role, key, end)),
         6..=7 => (ROOT, Act::UserGrant(name, role)),
         8 => (ROOT, Act::UserRevoke(name, role)),
-        // Newer releases show what root may do, not what was granted to it.
-        9 => (actor, Act::RoleGet(if role == "root" { "readers" } else { role })),
+        9 => (actor, Act::RoleGet(role)),
         10 => (actor, Act::UserGet(name)),
         11 => (actor, if numbers.below(2) == 0 { Act::UserList } else { Act::RoleList }),
         12 => (ROOT, Act::LeaseGrant(pick(numbers, &[1, 2]))),

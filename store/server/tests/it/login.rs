@@ -58,7 +58,7 @@ async fn a_user_calls_three_members_and_an_etcd() {
     let cluster = Cluster::start_with(3, quick).await;
     a_user_calls(&cluster.endpoints()).await;
     cluster.stop_all().await;
-    if let Some(real) = Etcd::start(1).await {
+    if let Some(real) = Etcd::start_newest(1).await {
         a_user_calls(&real.endpoints).await;
     }
 }

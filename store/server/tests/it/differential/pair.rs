@@ -1,4 +1,4 @@
-//! A real etcd and this store, driven in step.
+//! Sends the same calls to a real etcd and to this store, and compares their answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +10,23 @@ use crate::{
     requests::{delete, Call},
 };
 
-/// Where the two may differ, and why.
+/// A real etcd and this store. The comparison allows these differences:
 ///
-/// | what | why |
+/// | difference | reason |
 /// |---|---|
-/// | lease of a key in a range of keys alone | etcd leaves it out |
-/// | events a response carries | only their order counts, and that a revision's events come together |
-/// | previous value of an event whose revision was compacted | etcd leaves it out; here the watch still has it, or ends |
-/// | previous value of a key's second event in one revision | the value before the revision in etcd; before the event here, as the API says |
-/// | a transaction that deletes a key and puts it with `ignore_value` or `ignore_lease` | etcd ends with a panic, at each start again; here there is no value or lease to keep |
-/// | reason of a watch that a compaction ended | etcd gives the compact revision alone |
-/// | remaining seconds of a lease | time passes |
+/// | the lease of a key in a keys-only range | etcd leaves the lease out |
+/// | the grouping of events into responses | the test checks only the order of events, and that one revision's events come together |
+/// | the previous value of an event whose revision was compacted | etcd leaves the value out; this store sends the value or ends the watch |
+/// | the previous value of a key's second event in one revision | etcd sends the value before the revision; this store sends the value before the event, as the API says |
+/// | a transaction that deletes a key and puts it with `ignore_value` or `ignore_lease` | etcd panics, and again at each start; this store writes an empty value or no lease |
+/// | the cancel reason of a watch that a compaction ended | etcd sends only the compact revision |
+/// | the remaining seconds of a lease | the two stores answer at different times |
 pub struct Pair {
     etcd: Etcd,
     ours: Option<Cluster>,
     pub theirs: Target,
     pub own: Target,
-    /// Revisions at which programs asked for a compaction.
+    /// The revisions at which programs asked for a compaction.
     compacted: BTreeSet<i64>,
 }
 
@@ -35,12 +35,12 @@ struct Watches {
     theirs: Watching,
     own: Watching,
     requests: BTreeMap<i64, pb::WatchCreateRequest>,
-    /// Up to which revision each watch has said all, unless it has ended.
+    /// For each watch, the revision up to which it has sent all events, unless the watch has ended.
     settled: BTreeMap<i64, i64>,
 }
 
 impl Pair {
-    /// `None` if there is no etcd.
+    /// Starts both stores. Returns `None` if the etcd binary is missing.
     pub async fn start() -> Option<Self> {
         let etcd = Etcd::start_newest(1).await?;
         let ours = Cluster::start(1).await;
@@ -54,12 +54,12 @@ impl Pair {
         }
     }
 
-    /// Whether etcd has ended by itself.
+    /// Returns whether the etcd process has ended by itself.
     pub fn etcd_has_ended(&mut self) -> bool {
         self.etcd.has_ended()
     }
 
-    /// Makes a call on both.
+    /// Sends a call to both stores and compares the answers.
     pub async fn compare(&mut self, call: &Call) -> Result<(), String> {
         let (expected, found) = tokio::join!(self.theirs.run(call), self.own.run(call));
         if expected == found {
@@ -70,7 +70,7 @@ impl Pair {
         Err(format!("{call}\n  etcd: {}\n  ours: {}\n", short(&expected), short(&found)))
     }
 
-    /// Runs a program on both and leaves both empty.
+    /// Runs a program on both stores, then removes all keys and leases from them.
     pub async fn run(&mut self, program: &[Step]) -> Result<(), String> {
         let mut watches = Watches {
             theirs: Watching::new(self.theirs.channel.clone()),
@@ -80,8 +80,8 @@ impl Pair {
         };
         for step in program {
             match step.at(self.own.revision) {
-                // Events that a lagging watch has not sent yet may be compacted away: the stores' speed is not
-                // compared.
+                // A compaction may remove events that a lagging watch has not sent yet. The watches catch up first, so
+                // that the speed of a store makes no difference.
                 Step::Call(call @ Call::Compact(_)) => {
                     self.settle(&mut watches).await?;
                     if let Call::Compact(request) = &call {
@@ -96,7 +96,8 @@ impl Pair {
         }
         self.settle(&mut watches).await?;
         watches.compare()?;
-        // Behind all compactions: of their own revisions etcd keeps the hash that it had then.
+        // The test hashes a new revision, because for the revision of a compaction etcd returns the hash that it
+        // computed during that compaction.
         self.compare(&Call::Put(put("a", "last"))).await?;
         self.compare(&Call::HashKv(self.own.revision)).await?;
         for lease in [7, 8, 99] {
@@ -105,7 +106,7 @@ impl Pair {
         self.compare(&Call::DeleteRange(delete("\0", "\0"))).await
     }
 
-    /// Lets every watch say all that has happened.
+    /// Waits until every watch has sent all its events.
     async fn settle(&mut self, watches: &mut Watches) -> Result<(), String> {
         for id in watches.requests.keys().copied().collect::<Vec<_>>() {
             self.settle_one(watches, id).await?;
@@ -113,10 +114,10 @@ impl Pair {
         Ok(())
     }
 
-    /// Makes a last event for a watch and waits for it on both. What the watch says of later ones is not compared.
+    /// Writes a last event for a watch and waits until both stores have sent it. Later events are not compared.
     async fn settle_one(&mut self, watches: &mut Watches, id: i64) -> Result<(), String> {
         if !watches.are_live(id) {
-            // One has ended: the other must end as well.
+            // The watch has ended on one store, so it must end on the other store too.
             return watches.reach(id, i64::MAX).await;
         }
         let request = watches.requests[&id].clone();
@@ -133,11 +134,11 @@ impl Pair {
         }
     }
 
-    /// Cancels one of the live watches, counted around.
+    /// Cancels the live watch at `index`, modulo the number of live watches.
     async fn cancel(&mut self, watches: &mut Watches, index: usize) -> Result<(), String> {
         let live: Vec<i64> = watches.requests.keys().copied().filter(|id| watches.are_live(*id)).collect();
         let Some(id) = live.get(index % live.len().max(1)).copied() else { return Ok(()) };
-        // Events that the watch has not sent yet would be lost on one of the stores or on both.
+        // The watch catches up first, because a cancellation drops the events that a store has not sent yet.
         self.settle_one(watches, id).await?;
         match watches.are_live(id) {
             true => tokio::try_join!(watches.theirs.cancel(id), watches.own.cancel(id)).map(drop),
@@ -150,17 +151,17 @@ impl Watches {
     async fn create(&mut self, mut request: pb::WatchCreateRequest, compacted: &BTreeSet<i64>) -> Result<(), String> {
         let empty = !request.range_end.is_empty() && request.range_end[..] != [0] && request.key >= request.range_end;
         if empty {
-            // Both refuse such a one with the id -1; the table of requests has it.
+            // Both stores refuse a watch of an empty range with the id -1. The table of requests tests that case.
             return Ok(());
         }
-        // A previous value before the compacted revision: etcd leaves it out, here the watch may end.
+        // If a previous value lies before the compacted revision, etcd leaves it out and this store may end the watch.
         request.prev_kv &= compacted.last().is_none_or(|compacted| request.start_revision > *compacted);
         request.watch_id = i64::try_from(self.requests.len()).unwrap() + 1;
         self.requests.insert(request.watch_id, request.clone());
         tokio::try_join!(self.theirs.create(request.clone()), self.own.create(request)).map(drop)
     }
 
-    /// On both, as far as they have said.
+    /// Returns whether neither store has reported the end of the watch.
     fn are_live(&self, id: i64) -> bool {
         self.theirs.live().contains(&id) && self.own.live().contains(&id)
     }

@@ -1,0 +1,101 @@
+//! Members whose disks are slow or full, and the folder that a member makes on its disk.
+
+use std::{sync::Arc, time::Duration};
+
+use keelstone_env::Env;
+use keelstone_etcd_api::ApiError;
+use keelstone_raft::{lock_data_dir, Limits, RaftError, Timing};
+
+use crate::{
+    faults::{Faults, FaultyDisk},
+    harness::{eventually, local_get, Cluster, Member},
+};
+
+#[test]
+fn a_leader_whose_disk_is_slow_hands_over() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let slow = cluster.leader();
+    let other = cluster.follower();
+    cluster.put_surely(other, "before", "x");
+    cluster.member(slow).faults.slow_disk(Duration::from_millis(1_500));
+    let node = cluster.member(other).node();
+    eventually("another leads", || {
+        // Whether it succeeds or not: there must be something to write.
+        let _ = cluster.put(other, "meanwhile", "x");
+        node.status().leader.is_some_and(|leader| leader != slow)
+    });
+    for at in 0..50 {
+        cluster.put_surely(other, &format!("after {at}"), "x");
+    }
+    assert_ne!(node.status().leader, Some(slow), "its disk is still slow");
+    cluster.member(slow).faults.slow_disk(Duration::ZERO);
+    cluster.converge();
+}
+
+/// A vote counts only once it is on the voter's disk, which then has to be soon enough.
+#[test]
+fn members_whose_disks_are_slow_elect_a_leader() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let (leader, other) = (cluster.leader(), cluster.follower());
+    cluster.members.iter().for_each(|member| member.faults.slow_disk(Duration::from_millis(165)));
+    cluster.member(leader).crash();
+    let node = cluster.member(other).node();
+    eventually("another leads", || node.status().leader.is_some_and(|now| now != leader));
+    cluster.put_surely(other, "key", "x");
+}
+
+/// docs/operating.md advises an election time-out of six times the slowest sync.
+#[test]
+fn members_whose_syncs_take_500_ms_elect_a_leader_with_a_time_out_of_3_s() {
+    let sync = Duration::from_millis(500);
+    let timing = Timing::new(6 * sync, Timing::default().heartbeat);
+    let mut cluster = Cluster::start_with(3, |config| config.timing = timing);
+    let (leader, other) = (cluster.leader(), cluster.follower());
+    cluster.put_surely(other, "before", "x");
+    cluster.members.iter().for_each(|member| member.faults.slow_disk(sync));
+    cluster.member(leader).crash();
+    // No write succeeds before the two others have elected a leader.
+    cluster.put_surely(other, "after", "y");
+    let mvcc = cluster.member(other).mvcc();
+    eventually("it has both writes", || ["before", "after"].iter().all(|key| local_get(&mvcc, key).is_some()));
+}
+
+#[test]
+fn a_leader_whose_state_has_no_space_hands_over() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let first = cluster.leader();
+    cluster.put_surely(first, "before", "x");
+    let faults = cluster.member(first).faults.clone();
+    faults.fill_state(true);
+    let other = cluster.up().map(Member::id).find(|id| *id != first).unwrap();
+    cluster.put_surely(other, "meanwhile", "y");
+    assert_eq!(cluster.get(other, "meanwhile").unwrap().as_deref(), Some("y"));
+    faults.fill_state(false);
+    cluster.converge();
+}
+
+#[test]
+fn a_single_member_whose_state_has_no_space_refuses_writes_until_it_has_some() {
+    let mut cluster = Cluster::start(1, Limits::default());
+    assert_eq!(cluster.leader(), 1);
+    cluster.put_surely(1, "before", "x");
+    let faults = cluster.member(1).faults.clone();
+    faults.fill_state(true);
+    let refused = cluster.put(1, "refused", "y");
+    faults.fill_state(false);
+    assert!(matches!(refused, Err(RaftError::Api(ApiError::NoSpace))), "{refused:?}");
+    cluster.put_surely(1, "after", "z");
+    assert_eq!(cluster.get(1, "before").unwrap().as_deref(), Some("x"));
+    assert_eq!(cluster.get(1, "refused").unwrap(), None);
+}
+
+#[tokio::test]
+async fn the_names_of_new_data_folders_are_made_durable() {
+    let (os, dir, faults) = (Env::os(), tempfile::tempdir().unwrap(), Faults::default());
+    let env = Env::os().with_disk(Arc::new(FaultyDisk { disk: Arc::clone(os.disk()), faults: faults.clone() }));
+    // The second time the folder is there, and nothing is synced.
+    for _ in 0..2 {
+        drop(lock_data_dir(&env, &dir.path().join("new/data")).await.unwrap());
+        assert_eq!(faults.synced_folders(), [dir.path().join("new"), dir.path().to_owned()]);
+    }
+}

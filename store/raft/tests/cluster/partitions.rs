@@ -1,0 +1,53 @@
+//! Members that reach only some of the others.
+
+use keelstone_raft::Limits;
+
+use crate::harness::{eventually, Cluster, Member};
+
+/// Leaves the leader one of five members and cuts another member off. The three others are a quorum, but only with the
+/// vote of the member that still hears the leader.
+fn three_write_without(cluster: &Cluster, leader: u64) {
+    let others: Vec<_> = cluster.up().filter(|member| member.id() != leader).collect();
+    let [with_leader, one, two, alone] = others[..] else { panic!("there are five members") };
+    let old = cluster.up().find(|member| member.id() == leader).unwrap();
+    for (member, cut) in [(one, old), (two, old), (alone, old), (alone, with_leader), (alone, one), (alone, two)] {
+        member.faults.cut_off([cut.port()]);
+        cut.faults.cut_off([member.port()]);
+    }
+    cluster.put_surely(one.id(), "key", "value");
+    assert_eq!(cluster.get(two.id(), "key").unwrap().as_deref(), Some("value"));
+}
+
+#[test]
+fn a_leader_that_reaches_one_of_five_keeps_no_majority_from_electing_another() {
+    let cluster = Cluster::start(5, Limits::default());
+    three_write_without(&cluster, cluster.leader());
+}
+
+#[test]
+fn a_leader_that_started_as_one_of_three_keeps_no_majority_of_five_from_electing_another() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    for _ in 0..2 {
+        let joining = cluster.add_member();
+        let info = cluster.info(joining);
+        eventually("the new member votes", || {
+            // On a busy machine the leader may change in between, so both steps are repeated. The first may be done already.
+            let leader = cluster.up().find(|member| member.node().status().is_leader());
+            let Some(node) = leader.map(Member::node) else { return false };
+            let _ = cluster.run(node.add_learner(joining, info.clone()));
+            cluster.run(node.change_voters(1..=joining)).is_ok()
+        });
+    }
+    cluster.converge();
+    let mut leader = 0;
+    eventually("one of the first three members leads", || {
+        leader = cluster.leader();
+        if leader > 3 {
+            let node = cluster.member(leader).node();
+            // The next round shows whether it worked.
+            let _ = cluster.run(node.transfer_leader(1));
+        }
+        leader <= 3
+    });
+    three_write_without(&cluster, leader);
+}
