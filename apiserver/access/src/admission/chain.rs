@@ -8,8 +8,8 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{
-    account, default_class, devices, in_use, limit_range, namespace, node, pod_defaults, pod_security::PodSecurity,
-    policy::Policies, rbac, runtime_class, signers, AdmissionConfig, Notes,
+    account, claim_resize, default_class, devices, in_use, limit_range, namespace, node, pod_defaults,
+    pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, AdmissionConfig, Notes,
 };
 use crate::{
     authz::{Authorizer, Rbac, Rights},
@@ -80,8 +80,9 @@ impl Request {
 }
 
 /// The plugins that are on: NamespaceLifecycle, LimitRanger, ServiceAccount, DefaultTolerationSeconds, Priority,
-/// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection, PodSecurity, NodeRestriction (writes),
-/// the plugins for signers and for device claims, and the escalation checks of RBAC.
+/// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection,
+/// PersistentVolumeClaimResize, PodSecurity, NodeRestriction (writes), the plugins for signers and for device claims, and
+/// the escalation checks of RBAC.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,
@@ -156,6 +157,7 @@ impl Admission {
             Operation::Update | Operation::Connect => {}
         }
         limit_range::check(request, object, &self.lister)?;
+        claim_resize::check(request, object, old, &self.lister)?;
         let pod_security = PodSecurity { config: &self.config.pod_security, lister: &self.lister, env: &self.env };
         pod_security.check(request, object, old, notes).await?;
         node::check_node_writes(request, object, old, &self.lister, &self.authorizer).await?;

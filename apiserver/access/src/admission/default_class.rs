@@ -11,7 +11,7 @@ use crate::{lister::Listed, Lister};
 const STORAGE_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 const OLD_STORAGE_CLASS: &str = "storageclass.beta.kubernetes.io/is-default-class";
 const INGRESS_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
-const OLD_CLASS_OF_CLAIM: &str = "volume.beta.kubernetes.io/storage-class";
+pub(super) const OLD_CLASS_OF_CLAIM: &str = "volume.beta.kubernetes.io/storage-class";
 const OLD_CLASS_OF_INGRESS: &str = "kubernetes.io/ingress.class";
 
 /// `request` is a creation. Of several default classes the newest counts, then the first by name.

@@ -2,6 +2,7 @@
 
 mod account;
 mod chain;
+mod claim_resize;
 mod config;
 mod default_class;
 mod devices;
