@@ -115,8 +115,7 @@ impl Host {
     /// # Errors
     /// It does not go.
     pub async fn kill(&self) -> Outcome<()> {
-        self.signal(Signal::SIGKILL)?;
-        self.gone().await
+        self.end(Signal::SIGKILL).await
     }
 
     /// Asks the process to end, and kills it if it does not.
@@ -124,16 +123,17 @@ impl Host {
     /// # Errors
     /// As [`Host::kill`].
     pub async fn stop(&self) -> Outcome<()> {
-        self.signal(Signal::SIGTERM)?;
-        match self.gone().await {
+        match self.end(Signal::SIGTERM).await {
             Ok(()) => Ok(()),
             Err(_) => self.kill().await,
         }
     }
 
-    async fn gone(&self) -> Outcome<()> {
-        let begun = Instant::now();
-        while self.pid().is_some() {
+    /// Waits for the signalled process alone: a fault of another lane may start the next one at once.
+    async fn end(&self, signal: Signal) -> Outcome<()> {
+        let (begun, signalled) = (Instant::now(), self.pid());
+        self.signal(signal)?;
+        while signalled.is_some() && self.pid() == signalled {
             if begun.elapsed() > STOP_TIME_MAX {
                 return Err(Failure::impossible(format!("{}: its process does not end", self.name)));
             }

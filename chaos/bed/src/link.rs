@@ -99,7 +99,10 @@ fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay) -> [Joi
     });
     let write = tokio::spawn(async move {
         while let Some((due, frame)) = receiver.recv().await {
-            sleep_until(due).await;
+            // A timer takes a millisecond and a wake-up, even for a time that has come.
+            if due > Instant::now() {
+                sleep_until(due).await;
+            }
             let _ = to.get_ref().write(&frame);
         }
     });

@@ -97,6 +97,7 @@ impl Nemesis for OfWorkers {
         let all = workers(cluster);
         let name = all[dice(fault).random_range(0..all.len())].clone();
         let host = cluster.host(&name)?;
+        let missed = self.kind == Kind::Agent && host.pid().is_none();
         let told = match (self.kind, &self.target) {
             (Kind::Loss, Some(target)) => {
                 target.lose(host).await?;
@@ -121,7 +122,7 @@ impl Nemesis for OfWorkers {
                 format!("SIGKILL to the agent of {name}")
             }
         };
-        Ok(Harm::new(vec![name], told))
+        Ok(Harm::new(vec![name], told).missed_if(missed))
     }
 
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()> {

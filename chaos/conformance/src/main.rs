@@ -99,7 +99,7 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     };
     let chosen = results.choose(&arguments.gate, arguments.focus.as_deref(), which);
     if chosen.is_empty() {
-        return Err(Failure::impossible("no test of that kind that nothing is in the way of; the gates are A to E"));
+        return Err(Failure::impossible("no such test, or all have a known obstacle; the gates are A to E"));
     }
     // In a network of its own nothing that a test calls can be outside of this machine.
     let work = isolation::enter()?;

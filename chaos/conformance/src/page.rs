@@ -24,7 +24,7 @@ fn tables(results: &Results) -> String {
     let by_area = table("area", tests().map(|t| (t.area(), t)));
     let by_gate = table("gate", tests().map(|t| (t.gate.as_str(), t)));
     let missed = tests().filter(|t| t.result != PASSED);
-    let why = table("in the way", missed.flat_map(|t| t.why_not().map(move |why| (why, t))));
+    let why = table("known obstacle", missed.flat_map(|t| t.why_not().map(move |why| (why, t))));
     let judged = table("revision", tests().filter(|t| t.result != NOT_TRIED).map(|t| (t.revision.as_str(), t)));
     let filled: Vec<String> = [by_area, by_gate, why, judged].into_iter().flatten().collect();
     filled.join("\n")

@@ -2,7 +2,7 @@
 
 use keelstone_chaos_store::{
     figures::{FaultFigures, Summary},
-    record::Line,
+    record::{Line, SUITE},
     Verdict,
 };
 
@@ -24,9 +24,9 @@ pub fn checks(verdict: &Verdict) -> String {
     section("Checks", &format!("<table><tr><th>check</th><th></th>{head}</tr>{rows}</table>"))
 }
 
-/// The suite's own notes: faults that cannot strike here, members that ended by themselves.
+/// The suite's own notes: faults that cannot strike here or harmed nothing, members that ended by themselves.
 pub fn notes(lines: &[Line]) -> String {
-    let notes = lines.iter().filter(|l| l.source == "suite").filter_map(|l| l.what.as_str());
+    let notes = lines.iter().filter(|l| l.source == SUITE).filter_map(|l| l.what.as_str());
     let items: String = notes.map(|n| format!("<li>{}</li>", escape(n))).collect();
     if items.is_empty() {
         return String::new();

@@ -1,6 +1,7 @@
 //! A bed with members of a target on its hosts.
 
 use std::{
+    collections::BTreeSet,
     net::Ipv4Addr,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
@@ -25,11 +26,13 @@ pub struct Cluster {
     pub bed: Bed,
     /// The build that members are started with; a rolling upgrade changes it.
     target: Mutex<Arc<dyn Target>>,
+    /// The members that joined the running cluster. It stays locked during a start, so that two lanes start one process.
+    joined: Mutex<BTreeSet<String>>,
 }
 
 impl Cluster {
     pub fn new(bed: Bed, target: Arc<dyn Target>) -> Self {
-        Self { bed, target: Mutex::new(target) }
+        Self { bed, target: Mutex::new(target), joined: Mutex::default() }
     }
 
     pub fn target(&self) -> Arc<dyn Target> {
@@ -74,10 +77,26 @@ impl Cluster {
     /// The program cannot be started.
     pub fn start(&self, name: &str) -> Outcome<()> {
         let host = self.host(name)?;
+        let joined = self.joined.lock().unwrap_or_else(PoisonError::into_inner);
         if host.pid().is_some() {
             return Ok(());
         }
-        host.start(&self.target().launch(host, &self.bed.hosts, true))
+        host.start(&self.target().launch(host, &self.bed.hosts, !joined.contains(name)))
+    }
+
+    /// Starts a member that was added to the running cluster. Later starts keep its flags: a fault may end it before it
+    /// has stored who it is.
+    ///
+    /// # Errors
+    /// The program cannot be started.
+    pub fn join(&self, name: &str) -> Outcome<()> {
+        self.joined.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned());
+        self.start(name)
+    }
+
+    /// Whether a process runs, or is frozen, on any of these hosts.
+    pub fn any_runs(&self, names: &[String]) -> bool {
+        names.iter().filter_map(|name| self.bed.host(name)).any(|host| host.pid().is_some())
     }
 
     /// A client of one member that comes from the address of client number `number`.
@@ -131,9 +150,15 @@ impl Cluster {
     /// # Errors
     /// [`Failure::Broken`] with the member and its last answer.
     pub async fn wait_ready(&self, limit: Duration) -> Outcome<Duration> {
+        self.wait_for(&self.names(), limit).await
+    }
+
+    /// As [`Cluster::wait_ready`], for these members only.
+    pub(crate) async fn wait_for(&self, names: &[String], limit: Duration) -> Outcome<Duration> {
         let begun = Instant::now();
-        for host in self.members() {
-            let mut client = self.observer(&host);
+        for name in names {
+            let host = self.host(name)?;
+            let mut client = self.observer(host);
             let mut last = String::new();
             loop {
                 if begun.elapsed() > limit {

@@ -12,8 +12,12 @@ pub const CONNECT_TIME_MAX: Duration = Duration::from_secs(2);
 pub const READY_TIME_MAX: Duration = Duration::from_secs(90);
 /// After the last fault, every member must serve within this time.
 pub const HEAL_TIME_MAX: Duration = Duration::from_secs(120);
+/// A client with pings sends one after so much silence. etcd hangs up on a client that pings more often than each 5 s.
+pub const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// A connection is given up if a ping is not answered by then. With the interval, far less than [`HEAL_TIME_MAX`].
+pub const PING_TIME_MAX: Duration = Duration::from_secs(20);
 pub const POLL: Duration = Duration::from_millis(100);
-/// A client's pause after each turn, by default: low rates, because the machine is shared.
+/// A client's mean pause after each turn, by default: low rates, because the machine is shared.
 pub const PAUSE: Duration = Duration::from_millis(150);
 /// Fewer acknowledged operations of a workload say nothing.
 pub const ACKNOWLEDGED_MIN: usize = 50;

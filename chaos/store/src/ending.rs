@@ -1,7 +1,5 @@
 //! The data that is read from every member at the end: the log of all changes, and the hash of its state.
 
-use std::time::Duration;
-
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::Event;
 use keelstone_etcd_api::pb;
@@ -12,7 +10,8 @@ use serde_json::json;
 use crate::{
     cluster::Cluster,
     constants::HEAL_TIME_MAX,
-    etcd_client::Reply,
+    etcd_client::{EtcdClient, Reply},
+    patience::Patience,
     record::{Class, Line, Recorder},
     workloads::watch_event,
 };
@@ -21,8 +20,6 @@ use crate::{
 pub const STORE: &str = "store";
 /// The last key that is written: every log ends with it.
 pub const LAST: &str = "zz-last";
-const TRIES: u32 = 20;
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// Records the log and the hash of each member.
 ///
@@ -58,21 +55,25 @@ fn add(recorder: &Recorder, host: &str, kind: &str, start_us: u64, what: &impl S
     });
 }
 
-async fn marker(cluster: &Cluster, names: &[String]) -> Outcome<i64> {
-    let mut said = String::new();
-    for i in 0..TRIES {
-        match cluster.observer_of(&names[i as usize % names.len()])?.put(put(LAST, i.to_string())).await {
-            Reply::Ok(answer) => return Ok(revision(&answer.header)),
-            Reply::Failed(error) | Reply::Unknown(error) => said = error,
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    Err(silent(&format!("no member takes a write: {said}")))
+/// A client for questions whose answers are long: an overloaded machine takes its time for them.
+fn patient(cluster: &Cluster, name: &str) -> Outcome<EtcdClient> {
+    let mut client = cluster.observer_of(name)?;
+    client.call_time_max = HEAL_TIME_MAX;
+    Ok(client)
 }
 
-/// All faults are over, and yet this is not answered.
-fn silent(what: &str) -> Failure {
-    Failure::broken(format!("VIOLATED: after the faults {what}"))
+async fn marker(cluster: &Cluster, names: &[String]) -> Outcome<i64> {
+    let (patience, mut tries) = (Patience::begin(), 0_usize);
+    loop {
+        let reply = cluster.observer_of(&names[tries % names.len()])?.put(put(LAST, tries.to_string())).await;
+        match reply {
+            Reply::Ok(answer) => return Ok(revision(&answer.header)),
+            Reply::Failed(error) | Reply::Unknown(error) => {
+                patience.again(&format!("no member takes a write: {error}")).await?;
+            }
+        }
+        tries += 1;
+    }
 }
 
 /// Where the logs begin, the same for all members.
@@ -94,8 +95,16 @@ async fn log(cluster: &Cluster, name: &str, last: i64, from: &mut Start) -> Outc
     let Start::Compacted(at) = *from else { return Ok(Vec::new()) };
     let request =
         pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), revision: at, ..Default::default() };
-    let state = cluster.observer_of(name)?.range(request).await;
-    let state = state.ok().ok_or_else(|| silent(&format!("{name} does not tell its state at {at}")))?;
+    let patience = Patience::begin();
+    let state = loop {
+        let reply = patient(cluster, name)?.range(request.clone()).await;
+        match reply {
+            Reply::Ok(state) => break state,
+            Reply::Failed(error) | Reply::Unknown(error) => {
+                patience.again(&format!("{name} does not tell its state at {at}: {error}")).await?;
+            }
+        }
+    };
     let there = state.kvs.into_iter().map(|kv| {
         let put = keelstone_etcd_api::mvccpb::Event { kv: Some(kv), ..Default::default() };
         watch_event(&put)
@@ -115,24 +124,34 @@ enum Read {
 }
 
 async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64) -> Outcome<Read> {
-    let failed = |said: String| silent(&format!("{name} does not tell its log: {said}"));
+    let patience = Patience::begin();
+    loop {
+        match watched(patient(cluster, name)?, from, last).await {
+            Ok(read) => return Ok(read),
+            Err(said) => patience.again(&format!("{name} does not tell its log: {said}")).await?,
+        }
+    }
+}
+
+/// One watch. A stream that stays open and silent uses up all patience.
+async fn watched(mut client: EtcdClient, from: i64, last: i64) -> Result<Read, String> {
     let create = pb::WatchCreateRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
         start_revision: from,
         ..Default::default()
     };
-    let mut stream = cluster.observer_of(name)?.watch(create).await.map_err(failed)?;
+    let mut stream = client.watch(create).await?;
     let mut events: Vec<Event> = Vec::new();
     while events.last().is_none_or(|e| e.revision < last) {
         let answer = tokio::time::timeout(HEAL_TIME_MAX, stream.message()).await;
-        let answer = answer.map_err(|_| failed("no answer".into()))?.map_err(|e| failed(e.to_string()))?;
-        let answer = answer.ok_or_else(|| failed("the watch ended".into()))?;
+        let answer = answer.map_err(|_| "no answer".to_owned())?.map_err(|e| e.to_string())?;
+        let answer = answer.ok_or_else(|| "the watch ended".to_owned())?;
         if answer.canceled && answer.compact_revision > 0 {
             return Ok(Read::Compacted(answer.compact_revision));
         }
         if answer.canceled {
-            return Err(failed(format!("the watch ended: {}", answer.cancel_reason)));
+            return Err(format!("the watch ended: {}", answer.cancel_reason));
         }
         events.extend(answer.events.iter().map(watch_event));
     }
@@ -142,10 +161,14 @@ async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64) -> Outcome
 }
 
 async fn hash(cluster: &Cluster, name: &str, at: i64) -> Outcome<u32> {
-    match cluster.observer_of(name)?.hash_kv(at).await {
-        Reply::Ok(answer) => Ok(answer.hash),
-        Reply::Failed(error) | Reply::Unknown(error) => {
-            Err(silent(&format!("{name} does not tell the hash of its state: {error}")))
+    let patience = Patience::begin();
+    loop {
+        let reply = patient(cluster, name)?.hash_kv(at).await;
+        match reply {
+            Reply::Ok(answer) => return Ok(answer.hash),
+            Reply::Failed(error) | Reply::Unknown(error) => {
+                patience.again(&format!("{name} does not tell the hash of its state: {error}")).await?;
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use tonic::{
 };
 
 use crate::{
-    constants::{CALL_TIME_MAX, CONNECT_TIME_MAX},
+    constants::{CALL_TIME_MAX, CONNECT_TIME_MAX, PING_INTERVAL, PING_TIME_MAX},
     record::Class,
 };
 
@@ -93,6 +93,7 @@ pub struct EtcdClient {
     pub source: Ipv4Addr,
     pub call_time_max: Duration,
     tls: Option<Arc<dyn TlsConnector>>,
+    pings: bool,
     channel: Option<Channel>,
 }
 
@@ -120,14 +121,26 @@ pub async fn dial(address: &str, source: Ipv4Addr, tls: Option<Arc<dyn TlsConnec
 
 impl EtcdClient {
     pub fn new(address: &str, source: Ipv4Addr, tls: Option<Arc<dyn TlsConnector>>) -> Self {
-        Self { address: address.to_owned(), source, call_time_max: CALL_TIME_MAX, tls, channel: None }
+        Self { address: address.to_owned(), source, call_time_max: CALL_TIME_MAX, tls, pings: false, channel: None }
+    }
+
+    /// The client pings its member, so that a dead connection ends its streams with an error.
+    #[must_use]
+    pub fn with_pings(self) -> Self {
+        Self { pings: true, channel: None, ..self }
     }
 
     async fn channel(&mut self) -> Result<Channel, String> {
         if let Some(channel) = &self.channel {
             return Ok(channel.clone());
         }
-        let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).map_err(|e| e.to_string())?;
+        let mut endpoint = Endpoint::from_shared(format!("http://{}", self.address)).map_err(|e| e.to_string())?;
+        if self.pings {
+            endpoint = endpoint
+                .http2_keep_alive_interval(PING_INTERVAL)
+                .keep_alive_timeout(PING_TIME_MAX)
+                .keep_alive_while_idle(true);
+        }
         let (address, source, tls) = (self.address.clone(), self.source, self.tls.clone());
         let connector = tower::service_fn(move |_| {
             let (address, tls) = (address.clone(), tls.clone());
@@ -201,6 +214,11 @@ impl EtcdClient {
             Ok(Response::new(answer.ttl))
         })
         .await
+    }
+
+    /// All leases that have not ended.
+    pub async fn leases(&mut self) -> Reply<pb::LeaseLeasesResponse> {
+        self.call(|c| async { LeaseClient::new(c).lease_leases(pb::LeaseLeasesRequest {}).await }).await.of_read()
     }
 
     pub async fn status(&mut self) -> Reply<pb::StatusResponse> {

@@ -26,6 +26,8 @@ pub struct Plant {
 pub const PLANTS: &[Plant] = &[
     Plant { name: "stale-read", check: "register", place: stale_read },
     Plant { name: "lost-write", check: "register", place: lost_write },
+    Plant { name: "torn-read", check: "register", place: torn_read },
+    Plant { name: "future-read", check: "register", place: future_read },
     Plant { name: "lost-append", check: "append", place: lost_append },
     Plant { name: "aborted-append-read", check: "append", place: aborted_append },
     Plant { name: "stale-look", check: "append", place: stale_look },
@@ -35,8 +37,10 @@ pub const PLANTS: &[Plant] = &[
     Plant { name: "two-holders", check: "lock", place: two_holders },
     Plant { name: "write-past-the-fence", check: "lock", place: past_the_fence },
     Plant { name: "early-lease-end", check: "lease", place: early_end },
+    Plant { name: "endless-lease", check: "lease", place: endless_lease },
     Plant { name: "skipped-event", check: "watch", place: skipped_event },
     Plant { name: "repeated-event", check: "watch", place: repeated_event },
+    Plant { name: "silent-stream", check: "watch", place: silent_stream },
     Plant { name: "diverged-log", check: "equal logs of all members (4)", place: diverged_log },
     Plant { name: "diverged-state", check: "equal states of all members (4)", place: diverged_state },
 ];
@@ -106,6 +110,23 @@ fn lost_write(lines: &mut Vec<Line>) -> bool {
         found |= events.len() < before;
     }
     found
+}
+
+/// A serializable read of a member's newest state lacks a key.
+fn torn_read(lines: &mut Vec<Line>) -> bool {
+    let newest = of(lines, "register", "past").filter(|l| l.what["asked"] == 0);
+    newest.filter_map(|l| l.what["found"].as_array_mut()).any(|found| found.pop().is_some())
+}
+
+/// A read at an old revision shows a later write.
+fn future_read(lines: &mut Vec<Line>) -> bool {
+    for line in of(lines, "register", "past").filter(|l| l.what["asked"] != 0) {
+        if let Some(written) = line.what["found"][0][2].as_i64() {
+            line.what["asked"] = json!(written - 1);
+            return true;
+        }
+    }
+    false
 }
 
 fn lists(line: &mut Line) -> Vec<&mut Vec<Value>> {
@@ -226,6 +247,17 @@ fn early_end(lines: &mut Vec<Line>) -> bool {
         }
     }
     false
+}
+
+/// A lease is still there long after its holder has ended.
+fn endless_lease(lines: &mut Vec<Line>) -> bool {
+    let Some(id) = of(lines, "lease", "session").next().map(|l| l.what["id"].clone()) else { return false };
+    of(lines, "lease", "left").next().map(|l| l.what = json!([id])).is_some()
+}
+
+/// A stream stays open and does not tell the last write.
+fn silent_stream(lines: &mut Vec<Line>) -> bool {
+    of(lines, "watch", "standing").next().map(|l| l.what["told"] = Value::Null).is_some()
 }
 
 fn answers(lines: &mut [Line]) -> Option<&mut Vec<Value>> {

@@ -46,8 +46,17 @@ pub struct Line<W = Value> {
 }
 
 pub const NEMESIS: &str = "nemesis";
+/// The source of the suite's own remarks.
+pub const SUITE: &str = "suite";
+/// The kind of remark for a fault that found nothing to harm.
+pub const MISS: &str = "miss";
 
 impl Line {
+    /// Whether a nemesis was at work. One that found nothing to harm may still have restarted a process.
+    pub fn is_disturbance(&self) -> bool {
+        self.source == NEMESIS || (self.source == SUITE && self.kind == MISS)
+    }
+
     /// # Errors
     /// The line is of another kind.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
@@ -103,6 +112,23 @@ impl Recorder {
             kept.error = kept.file.add(&line.clone().converted::<Data>()).err();
         }
         kept.lines.push(line);
+    }
+
+    /// Prints a remark and keeps it.
+    pub(crate) fn note(&self, text: &str) {
+        println!("       {text}");
+        let now_us = self.now_us();
+        self.add(Line {
+            source: SUITE.into(),
+            client: 0,
+            host: String::new(),
+            start_us: now_us,
+            end_us: now_us,
+            kind: "note".into(),
+            class: Class::Info,
+            writes: false,
+            what: text.into(),
+        });
     }
 
     /// All lines up to now.

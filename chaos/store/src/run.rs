@@ -6,12 +6,11 @@ use std::{
         atomic::{AtomicBool, Ordering},
         Arc,
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use keelstone_chaos_bed::{clock, Bed, BedOptions, Failure, Outcome};
 use rand::{rngs::SmallRng, Rng, SeedableRng};
-use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::{
@@ -19,8 +18,9 @@ use crate::{
     constants::{HEAL_TIME_MAX, PAUSE, READY_TIME_MAX},
     ending,
     nemeses::Nemesis,
-    record::{Class, Line, Recorder, NEMESIS},
-    schedule::{Fault, Planned, Schedule},
+    record::{Line, Recorder},
+    schedule::{Planned, Schedule},
+    strikes::{start_ended, strike},
     target::Target,
     workloads::{Actor, Workload},
 };
@@ -57,10 +57,6 @@ pub struct Recorded {
 }
 
 const HISTORY_FILE: &str = "history.bin";
-/// Between two faults of a lane at least.
-const REST: Duration = Duration::from_secs(2);
-/// How often progress is told.
-const PROGRESS: Duration = Duration::from_secs(5);
 
 /// Makes the run. The history is in `history.bin` of the run's folder.
 ///
@@ -68,6 +64,14 @@ const PROGRESS: Duration = Duration::from_secs(5);
 /// [`Failure::Impossible`] if it could not be tried; [`Failure::Broken`] if the cluster does not come back after the
 /// last fault was healed.
 pub async fn run(options: &Options) -> Outcome<Recorded> {
+    run_paced(options, PAUSE).await
+}
+
+/// As [`run`], with `pause` as the mean pause of a client after each turn.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_paced(options: &Options, pause: Duration) -> Outcome<Recorded> {
     std::fs::create_dir_all(&options.folder)?;
     let members: Vec<String> = (1..=options.members).map(|i| format!("m{i}")).collect();
     let workers: Vec<String> = (1..=options.workers).map(|i| format!("w{i}")).collect();
@@ -86,9 +90,9 @@ pub async fn run(options: &Options) -> Outcome<Recorded> {
     }
     let recorder = Arc::new(Recorder::create(&options.folder.join(HISTORY_FILE))?);
     for (name, why) in &impossible {
-        note(&recorder, &format!("{name} does not strike: {why}"));
+        recorder.note(&format!("{name} does not strike: {why}"));
     }
-    let clients = Clients::start(&cluster, options, &recorder)?;
+    let clients = Clients::start(&cluster, options, pause, &recorder)?;
     let struck = strike(&cluster, &schedule, &nemeses, &recorder).await;
     let actors = clients.stop().await;
     struck?;
@@ -137,7 +141,7 @@ struct Clients {
 }
 
 impl Clients {
-    fn start(cluster: &Cluster, options: &Options, recorder: &Arc<Recorder>) -> Outcome<Self> {
+    fn start(cluster: &Cluster, options: &Options, pause: Duration, recorder: &Arc<Recorder>) -> Outcome<Self> {
         let stop = Arc::new(AtomicBool::new(false));
         let names = cluster.names();
         let mut tasks = Vec::new();
@@ -155,7 +159,7 @@ impl Clients {
                     recorder: recorder.clone(),
                 };
                 number += 1;
-                tasks.push((workload.clone(), tokio::spawn(live(workload.clone(), actor, stop.clone()))));
+                tasks.push((workload.clone(), tokio::spawn(live(workload.clone(), actor, pause, stop.clone()))));
             }
         }
         Ok(Self { stop, tasks })
@@ -175,97 +179,22 @@ impl Clients {
     }
 }
 
-async fn live(workload: Arc<dyn Workload>, mut actor: Actor, stop: Arc<AtomicBool>) -> Actor {
+async fn live(workload: Arc<dyn Workload>, mut actor: Actor, pause: Duration, stop: Arc<AtomicBool>) -> Actor {
     while !stop.load(Ordering::Relaxed) {
         actor.turn += 1;
         workload.turn(&mut actor).await;
-        let pause_ms = u64::try_from(PAUSE.as_millis()).unwrap_or(0);
-        tokio::time::sleep(Duration::from_millis(actor.rng.random_range(pause_ms / 2..pause_ms * 3 / 2))).await;
+        let share: f64 = actor.rng.random_range(0.5..1.5);
+        tokio::time::sleep(pause.mul_f64(share)).await;
     }
     actor
 }
 
-/// All lanes of the schedule, to its end.
-async fn strike(cluster: &Arc<Cluster>, schedule: &Schedule, nemeses: &Named, recorder: &Arc<Recorder>) -> Outcome<()> {
-    let begun = Instant::now();
-    let mut lanes = Vec::new();
-    for lane in schedule.lanes.clone() {
-        let (cluster, nemeses, recorder) = (cluster.clone(), nemeses.clone(), recorder.clone());
-        lanes.push(tokio::spawn(async move {
-            for fault in lane {
-                // A fault that was slow to end is followed by rest all the same.
-                let at = (begun + Duration::from_millis(fault.at_ms)).max(Instant::now() + REST);
-                tokio::time::sleep_until(at.into()).await;
-                one(&cluster, &nemeses, &fault, &recorder).await?;
-            }
-            Ok::<(), Failure>(())
-        }));
-    }
-    let mut ticks = tokio::time::interval(PROGRESS);
-    while begun.elapsed() < schedule.duration() || !lanes.is_empty() {
-        ticks.tick().await;
-        let [ok, failed, unknown] = recorder.counts();
-        let (now_s, all_s) = (begun.elapsed().as_secs(), schedule.duration().as_secs());
-        println!("  {now_s:4} of {all_s} s: {ok} acknowledged, {failed} failed, {unknown} of unknown outcome");
-        while let Some(i) = lanes.iter().position(JoinHandle::is_finished) {
-            lanes.remove(i).await.map_err(|e| Failure::impossible(format!("a nemesis ended: {e}")))??;
-        }
-    }
-    Ok(())
-}
-
-async fn one(cluster: &Cluster, nemeses: &Named, fault: &Fault, recorder: &Recorder) -> Outcome<()> {
-    let Some(nemesis) = nemeses.iter().find(|n| n.name() == fault.nemesis) else {
-        note(recorder, &format!("{} of the schedule cannot strike here", fault.nemesis));
-        return Ok(());
-    };
-    let start_us = recorder.now_us();
-    let begun = Instant::now();
-    let harm = nemesis.start(cluster, fault).await?;
-    println!("       {}: {}", fault.nemesis, harm.told);
-    tokio::time::sleep(Duration::from_millis(fault.length_ms).saturating_sub(begun.elapsed())).await;
-    nemesis.stop(cluster, &harm).await?;
-    recorder.add(Line {
-        source: NEMESIS.into(),
-        client: 0,
-        host: harm.hosts.join(","),
-        start_us,
-        end_us: recorder.now_us(),
-        kind: fault.nemesis.clone(),
-        class: Class::Info,
-        writes: false,
-        what: json!({"fault": fault, "told": harm.told}),
-    });
-    Ok(())
-}
-
 /// The faults are over: each member that does not run is started, and every member must serve.
 async fn heal(cluster: &Cluster, recorder: &Recorder) -> Outcome<()> {
-    for host in &cluster.bed.hosts {
-        if let Some(status) = host.ended() {
-            note(recorder, &format!("{} had ended by itself with {status}; started again", host.name));
-        }
-        cluster.start(&host.name)?;
-    }
+    start_ended(cluster, recorder)?;
     let took = cluster.wait_ready(HEAL_TIME_MAX).await?;
-    note(recorder, &format!("every member serves {:.1} s after the last client ended", took.as_secs_f64()));
+    recorder.note(&format!("every member serves {:.1} s after the last client ended", took.as_secs_f64()));
     Ok(())
-}
-
-fn note(recorder: &Recorder, text: &str) {
-    println!("       {text}");
-    let now_us = recorder.now_us();
-    recorder.add(Line {
-        source: "suite".into(),
-        client: 0,
-        host: String::new(),
-        start_us: now_us,
-        end_us: now_us,
-        kind: "note".into(),
-        class: Class::Info,
-        writes: false,
-        what: json!(text),
-    });
 }
 
 /// Where a run's history is; earlier versions wrote lines of JSON.

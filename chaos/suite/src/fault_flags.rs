@@ -1,10 +1,13 @@
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use keelstone_chaos_bed::BedOptions;
-use keelstone_chaos_store::schedule::Schedule;
+use keelstone_chaos_store::{constants::PAUSE, schedule::Schedule};
 
 use crate::failure::Outcome;
+
+const PAUSE_MS: u64 = PAUSE.as_millis() as u64;
+const PAUSE_MS_MAX: u64 = 10_000;
 
 /// The workloads and faults of a run on the bed; the same for a store and for a whole cluster.
 #[derive(Args)]
@@ -30,6 +33,9 @@ pub struct FaultArguments {
     /// Plays this schedule instead of one that the seed makes.
     #[arg(long)]
     schedule: Option<PathBuf>,
+    /// The mean pause of a client after each turn, in milliseconds.
+    #[arg(long, default_value_t = PAUSE_MS, value_parser = clap::value_parser!(u64).range(1..=PAUSE_MS_MAX))]
+    pause_ms: u64,
 }
 
 impl FaultArguments {
@@ -37,6 +43,10 @@ impl FaultArguments {
     /// A schedule that cannot be read.
     pub fn schedule(&self) -> Outcome<Option<Schedule>> {
         self.schedule.as_deref().map(Schedule::load).transpose()
+    }
+
+    pub fn pause(&self) -> Duration {
+        Duration::from_millis(self.pause_ms)
     }
 
     pub fn bed(&self) -> BedOptions {

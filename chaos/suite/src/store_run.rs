@@ -94,11 +94,16 @@ pub fn run(arguments: StoreArguments, block_on: impl Fn(Work) -> Outcome<()>) ->
         folder,
     };
     let title = format!("{} members of {}, seed {}", options.members, options.target.name(), options.seed);
-    recorded(options, title, block_on)
+    recorded(options, arguments.faults.pause(), title, block_on)
 }
 
 /// Makes the run and judges it; the one command that makes it again is kept with it.
-pub fn recorded(options: chaos::Options, title: String, block_on: impl Fn(Work) -> Outcome<()>) -> Outcome<()> {
+pub fn recorded(
+    options: chaos::Options,
+    pause: Duration,
+    title: String,
+    block_on: impl Fn(Work) -> Outcome<()>,
+) -> Outcome<()> {
     println!("== {title}");
     let folder = options.folder.clone();
     let command = std::env::args().collect::<Vec<_>>().join(" ");
@@ -106,7 +111,7 @@ pub fn recorded(options: chaos::Options, title: String, block_on: impl Fn(Work) 
     let about = About { title, target: options.target.name().to_owned(), command };
     std::fs::write(folder.join(ABOUT_FILE), serde_json::to_string(&about).unwrap_or_default())?;
     block_on(Box::pin(async move {
-        let recorded = until_interrupted(chaos::run(&options)).await?;
+        let recorded = until_interrupted(chaos::run_paced(&options, pause)).await?;
         tell(&recorded.lines, &options.workloads, &folder)
     }))
 }

@@ -10,7 +10,7 @@ use std::{
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::{
-    record::NEMESIS,
+    record::{NEMESIS, SUITE},
     workloads::{typed, Actor, Workload},
     Class, Cluster, Line, Reply,
 };
@@ -117,7 +117,7 @@ impl Workload for Nodes {
 
     /// Calls with revisions tell when a revision came to be, faults when a loss was.
     fn sources(&self) -> Vec<&'static str> {
-        vec![self.name(), "objects", NEMESIS]
+        vec![self.name(), "objects", NEMESIS, SUITE]
     }
 
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
@@ -130,7 +130,7 @@ impl Workload for Nodes {
         let windows = Windows::of(lines);
         let log = changes(log);
         let seen = node_changes(&log, &windows);
-        let faults: Vec<&Line> = lines.iter().copied().filter(|l| l.source == NEMESIS).collect();
+        let faults: Vec<&Line> = lines.iter().copied().filter(|l| l.is_disturbance()).collect();
         node_times::check(&seen, &losses(&faults, &log, &windows), bounds(told.unwrap_or(Timings::FAST)))?;
         let samples = typed::<Sample>(lines, &["processes"])?;
         times_away(&faults, &seen).iter().try_for_each(|away| untouched::check(&samples, away))

@@ -4,7 +4,7 @@
 //! in its log before it found the damage: with its whole disk as it was before, it would break that word.
 //!
 //! A log that lacks its tail looks like a crash during a write, so a member cannot tell. That is harmless only while all
-//! the others have what was cut off: this acts alone, after a moment of rest.
+//! the others have what was cut off: this acts alone, and damages a log only after all the others have caught up.
 
 use std::{
     fs,
@@ -36,6 +36,8 @@ pub struct Corrupt {
 
 /// How long a member has to notice.
 const NOTICE: Duration = Duration::from_secs(3);
+/// How long the other members have to catch up. If they do not, the log stays whole.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(30);
 
 fn kept(data: &Path) -> PathBuf {
     data.with_extension("kept")
@@ -63,6 +65,12 @@ impl Nemesis for Corrupt {
         let name = &hosts[0];
         let host = cluster.host(name)?;
         host.stop().await?;
+        // A member that answers a linearizable read has all committed entries.
+        let others: Vec<String> = cluster.names().into_iter().filter(|other| other != name).collect();
+        if self.part == Part::Log && cluster.wait_for(&others, CATCH_UP_TIME_MAX).await.is_err() {
+            cluster.start(name)?;
+            return Ok(Harm::new(hosts.clone(), format!("{name}: the others have not caught up")).missed_if(true));
+        }
         shell(&["cp", "-a", &host.data.to_string_lossy(), &kept(&host.data).to_string_lossy()])?;
         let files = cluster.target().files(host, self.part);
         let files: Vec<_> = files.into_iter().filter(|f| f.metadata().is_ok_and(|m| m.len() > 0)).collect();
@@ -77,7 +85,7 @@ impl Nemesis for Corrupt {
         tokio::time::sleep(NOTICE).await;
         let refused = host.ended().is_some();
         let noticed = if refused { "it refused to start" } else { "it started" };
-        let mut harm = Harm::new(hosts.clone(), format!("{name}: {told}; {noticed}"));
+        let mut harm = Harm::new(hosts.clone(), format!("{name}: {told}; {noticed}")).missed_if(file.is_none());
         harm.damaged = file.zip(modified).map(|(file, modified)| Damaged { file: file.clone(), modified });
         Ok(harm)
     }

@@ -67,7 +67,11 @@ impl Nemesis for Rate {
 
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()> {
         for host in &harm.hosts {
-            cluster.host(host)?.inside(&["tc", "qdisc", "del", "dev", "eth0", "root"])?;
+            let host = cluster.host(host)?;
+            // The same fault in the other lane may have removed the queue already.
+            if host.inside(&["tc", "qdisc", "show", "dev", "eth0"])?.contains("tbf") {
+                host.inside(&["tc", "qdisc", "del", "dev", "eth0", "root"])?;
+            }
         }
         Ok(())
     }

@@ -23,10 +23,11 @@ impl Nemesis for Kill {
 
     async fn start(&self, cluster: &Cluster, fault: &Fault) -> Outcome<Harm> {
         let hosts = self.count.of(cluster, fault.victim).await;
+        let missed = !cluster.any_runs(&hosts);
         for host in &hosts {
             cluster.host(host)?.kill().await?;
         }
-        Ok(Harm::new(hosts.clone(), format!("SIGKILL to {}", hosts.join(", "))))
+        Ok(Harm::new(hosts.clone(), format!("SIGKILL to {}", hosts.join(", "))).missed_if(missed))
     }
 
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()> {

@@ -35,7 +35,7 @@ impl Nemesis for MoveLeader {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        Ok(Harm::new(Vec::new(), format!("the leader moved {moved} times, refused: {refused:?}")))
+        Ok(Harm::new(Vec::new(), format!("the leader moved {moved} times, refused: {refused:?}")).missed_if(moved == 0))
     }
 
     async fn stop(&self, _cluster: &Cluster, _harm: &Harm) -> Outcome<()> {

@@ -40,7 +40,7 @@ impl Nemesis for Members {
         let hosts = resolve(cluster, fault.victim).await;
         let name = &hosts[0];
         let Some(id) = cluster.status(name).await.and_then(|s| s.header).map(|h| h.member_id) else {
-            return Ok(Harm::new(Vec::new(), format!("{name} does not tell its id")));
+            return Ok(Harm::new(Vec::new(), format!("{name} does not tell its id")).missed_if(true));
         };
         let host = cluster.host(name)?;
         host.kill().await?;
@@ -75,7 +75,7 @@ impl Nemesis for Members {
                 }
                 tokio::time::sleep(POLL).await;
             }
-            host.start(&cluster.target().launch(host, &cluster.bed.hosts, false))?;
+            cluster.join(name)?;
         }
         Ok(())
     }

@@ -73,6 +73,8 @@ pub struct Harm {
     pub told: String,
     /// A file that was damaged under a member.
     pub damaged: Option<Damaged>,
+    /// The fault found nothing to harm. The history has a remark instead of a strike.
+    pub missed: bool,
 }
 
 /// A file, and when the nemesis last wrote to it.
@@ -84,7 +86,12 @@ pub struct Damaged {
 
 impl Harm {
     pub fn new(hosts: Vec<String>, told: impl Into<String>) -> Self {
-        Self { hosts, told: told.into(), damaged: None }
+        Self { hosts, told: told.into(), damaged: None, missed: false }
+    }
+
+    #[must_use]
+    pub fn missed_if(self, missed: bool) -> Self {
+        Self { missed, ..self }
     }
 }
 

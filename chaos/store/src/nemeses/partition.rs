@@ -106,8 +106,8 @@ impl Nemesis for Partition {
                 tokio::time::sleep(half).await;
             }
         }
-        cluster.bed.firewall().cut(self.name(), pairs)?;
-        Ok(Harm::new(names, told))
+        cluster.bed.firewall().cut(self.name(), pairs.clone())?;
+        Ok(Harm::new(names, told).missed_if(pairs.is_empty()))
     }
 
     async fn stop(&self, cluster: &Cluster, _harm: &Harm) -> Outcome<()> {

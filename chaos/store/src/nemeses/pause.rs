@@ -24,10 +24,11 @@ impl Nemesis for Pause {
 
     async fn start(&self, cluster: &Cluster, fault: &Fault) -> Outcome<Harm> {
         let hosts = self.count.of(cluster, fault.victim).await;
+        let missed = !cluster.any_runs(&hosts);
         for host in &hosts {
             cluster.host(host)?.signal(Signal::SIGSTOP)?;
         }
-        Ok(Harm::new(hosts.clone(), format!("froze {}", hosts.join(", "))))
+        Ok(Harm::new(hosts.clone(), format!("froze {}", hosts.join(", "))).missed_if(missed))
     }
 
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()> {

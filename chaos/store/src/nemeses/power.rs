@@ -1,6 +1,8 @@
 //! Loss of power: what was not synced is gone. The filesystem is shut down without a flush of its journal, and only then
 //! the process is killed.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
 
@@ -11,6 +13,9 @@ use crate::{cluster::Cluster, schedule::Fault};
 pub struct PowerLoss {
     pub count: Count,
 }
+
+/// The time for a filesystem in front of the disk to close the files of a killed process.
+const CLOSE_TIME: Duration = Duration::from_secs(1);
 
 #[async_trait]
 impl Nemesis for PowerLoss {
@@ -46,7 +51,13 @@ impl Nemesis for PowerLoss {
 
     async fn stop(&self, cluster: &Cluster, harm: &Harm) -> Outcome<()> {
         for name in &harm.hosts {
-            if let Some(disk) = &cluster.host(name)?.disk {
+            let host = cluster.host(name)?;
+            // The end of a fault in the other lane may have started a process, which would keep the disk busy.
+            while host.pid().is_some() {
+                host.kill().await?;
+                tokio::time::sleep(CLOSE_TIME).await;
+            }
+            if let Some(disk) = &host.disk {
                 disk.power_on()?;
             }
             cluster.start(name)?;

@@ -17,6 +17,7 @@ use super::{ending, typed, Actor, Workload};
 use crate::{
     cluster::Cluster,
     etcd_client::Reply,
+    patience::Patience,
     record::{Class, Line},
 };
 
@@ -31,11 +32,12 @@ impl Workload for Bank {
 
     async fn prepare(&self, cluster: &Cluster) -> Outcome<()> {
         let name = cluster.names().into_iter().next().unwrap_or_default();
-        let reply = cluster.client(&name, 0)?.txn(open()).await;
-        match reply.error() {
-            None => Ok(()),
-            Some(error) => Err(Failure::impossible(format!("the accounts cannot be made: {error}"))),
+        let (mut client, patience) = (cluster.client(&name, 0)?, Patience::begin());
+        while let Reply::Failed(error) | Reply::Unknown(error) = client.txn(open()).await {
+            let complaint = format!("the accounts cannot be made: {error}");
+            patience.again(&complaint).await.map_err(|_| Failure::impossible(complaint.as_str()))?;
         }
+        Ok(())
     }
 
     async fn turn(&self, actor: &mut Actor) {
@@ -46,10 +48,11 @@ impl Workload for Bank {
     }
 
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
-        match read(actor).await {
-            Some(_) => Ok(()),
-            None => Err(Failure::impossible("the accounts cannot be read at the end")),
+        let patience = Patience::begin();
+        while read(actor).await.is_none() {
+            patience.again("the accounts cannot be read").await?;
         }
+        Ok(())
     }
 
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {

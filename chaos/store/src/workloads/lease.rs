@@ -1,8 +1,13 @@
 //! Lease sessions: a key on a lease that is kept alive for a while, looked at, and then revoked or left to end.
+//! After the run nobody keeps a lease alive, so all must end.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use async_trait::async_trait;
+use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::{
     lease::{check, Session, Step},
     Event, Violation,
@@ -14,11 +19,16 @@ use rand::Rng;
 use super::{typed, Actor, Workload};
 use crate::{
     etcd_client::Reply,
+    patience::{Patience, RETRY_PAUSE},
     record::{Class, Line},
 };
 
 const TTL_S: i64 = 3;
 const STEPS_MAX: u32 = 8;
+/// All leases end within this time of one leader's term. Each new leader gives them their whole time to live again.
+const END_TIME_MAX: Duration = Duration::from_secs(120);
+/// If leaders change for so long, the run says nothing about the end of leases.
+const TERMS_TIME_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub struct Leases;
@@ -60,8 +70,58 @@ impl Workload for Leases {
         actor.record(start_us, "session", Class::Ok, false, &session);
     }
 
-    fn check(&self, lines: &[&Line], _log: &[Event]) -> Result<(), Violation> {
-        check(&typed::<Session>(lines, &["session"])?)
+    /// Waits for the end of all leases, also of the locks' leases, and records the ids of the remaining ones.
+    async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
+        let (start_us, begun) = (actor.now_us(), Instant::now());
+        let (mut term, mut term_begun) = (0, begun);
+        while begun.elapsed() < TERMS_TIME_MAX {
+            let listed = list(actor).await?;
+            let newest_term = listed.header.as_ref().map_or(0, |header| header.raft_term);
+            if newest_term != term {
+                (term, term_begun) = (newest_term, Instant::now());
+            }
+            if listed.leases.is_empty() || term_begun.elapsed() > END_TIME_MAX {
+                let ids: Vec<i64> = listed.leases.iter().map(|lease| lease.id).collect();
+                actor.record(start_us, "left", Class::Info, false, &ids);
+                return Ok(());
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        Err(Failure::impossible(format!("leases do not end, because leaders have changed for {TERMS_TIME_MAX:?}")))
+    }
+
+    fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
+        check(&typed::<Session>(lines, &["session"])?)?;
+        // Earlier releases did not wait for the end of leases, and their histories have no such line.
+        typed::<Vec<i64>>(lines, &["left"])?.iter().try_for_each(|left| all_ended(left, log))
+    }
+}
+
+/// No lease is left, and the log has the deletion of each key that was on one.
+fn all_ended(left: &[i64], log: &[Event]) -> Result<(), Violation> {
+    let fail = |story: String| Err(Violation::new("leases (6)", story));
+    if !left.is_empty() {
+        return fail(format!("leases that nobody keeps alive do not end: {left:?}"));
+    }
+    let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
+    for event in log.iter().filter(|event| event.key.starts_with("lease/")) {
+        last.insert(&event.key, event);
+    }
+    match last.values().find(|event| event.value.is_some()) {
+        Some(event) => fail(format!("all leases have ended, and a key of one is still there: {event:?}")),
+        None => Ok(()),
+    }
+}
+
+async fn list(actor: &mut Actor) -> Outcome<pb::LeaseLeasesResponse> {
+    let patience = Patience::begin();
+    loop {
+        match actor.client.leases().await {
+            Reply::Ok(listed) => return Ok(listed),
+            Reply::Failed(error) | Reply::Unknown(error) => {
+                patience.again(&format!("the leases cannot be listed: {error}")).await?;
+            }
+        }
     }
 }
 
@@ -94,4 +154,18 @@ async fn revoke(actor: &mut Actor, session: &mut Session) {
         _ => Step::MaybeRevoked { start_us },
     };
     session.steps.push(step);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn in_the_end_no_lease_is_left_and_no_key_of_one() {
+        let put = Event { revision: 2, key: "lease/1".into(), value: Some("held".into()) };
+        let log = [put.clone(), Event { revision: 3, value: None, ..put }];
+        assert_eq!(all_ended(&[], &log), Ok(()));
+        assert!(all_ended(&[7], &log).is_err() && all_ended(&[], &log[..1]).is_err());
+        assert_eq!(Leases.check(&[], &log[..1]), Ok(()), "a history of an earlier release");
+    }
 }

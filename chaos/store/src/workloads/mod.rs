@@ -4,8 +4,10 @@ mod append;
 mod bank;
 mod lease;
 mod lock;
+mod past;
 mod register;
 mod set;
+mod standing;
 mod watch;
 
 use std::{fmt::Debug, sync::Arc};

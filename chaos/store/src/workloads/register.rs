@@ -1,13 +1,13 @@
-//! Registers: reads, writes, deletions and compare-and-sets of single keys.
+//! Registers: reads, writes, deletions and compare-and-sets of single keys, and [reads that may be old](super::past).
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use keelstone_checkers::{durability, linearizability, reads, Call, Event, History, Operation, Outcome, Violation};
 use keelstone_workloads::registers::{compared, read, request, written, Request};
 use rand::Rng;
 
-use super::{typed, Actor, Workload};
+use super::{past, typed, Actor, Workload};
 use crate::{etcd_client::Reply, record::Line};
 
 /// Clients meet on so many keys at a time.
@@ -18,6 +18,8 @@ const TURNS_PER_KEY: u64 = 150;
 #[derive(Debug, Default)]
 pub struct Registers {
     turns: AtomicU64,
+    /// The highest revision that a read has shown.
+    newest: AtomicI64,
 }
 
 #[async_trait]
@@ -28,15 +30,18 @@ impl Workload for Registers {
 
     async fn turn(&self, actor: &mut Actor) {
         let turn = self.turns.fetch_add(1, Ordering::Relaxed);
-        let key = format!("register/{}/{}", actor.rng.random_range(0..SLOTS), turn / (TURNS_PER_KEY * SLOTS));
+        let keys = format!("register/{}/", turn / (TURNS_PER_KEY * SLOTS));
+        let key = format!("{keys}{}", actor.rng.random_range(0..SLOTS));
         let value = format!("{:x}", actor.unique());
         match actor.rng.random_range(0..10) {
-            0..4 => drop(carry_out(actor, "read", Call::Read { key }).await),
+            0 => past::read(actor, &keys, self.newest.load(Ordering::Relaxed)).await,
+            1..4 => drop(carry_out(actor, "read", Call::Read { key }).await),
             4..6 => drop(carry_out(actor, "write", Call::Write { key, value }).await),
             6 => drop(carry_out(actor, "delete", Call::Delete { key }).await),
             _ => {
                 let found = carry_out(actor, "read", Call::Read { key: key.clone() }).await;
-                if let Outcome::Read { mod_revision: expected, .. } = found {
+                if let Outcome::Read { mod_revision: expected, revision, .. } = found {
+                    self.newest.fetch_max(revision, Ordering::Relaxed);
                     carry_out(actor, "cas", Call::CompareAndSet { key, expected, value }).await;
                 }
             }
@@ -48,6 +53,7 @@ impl Workload for Registers {
         let own: Vec<Event> = log.iter().filter(|e| e.key.starts_with("register/")).cloned().collect();
         durability::check(&history, &own)?;
         reads::check_history(&history, &own)?;
+        past::check(lines, &own)?;
         linearizability::check(&history)
     }
 }

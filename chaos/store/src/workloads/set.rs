@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use keelstone_chaos_bed::{Failure, Outcome};
+use keelstone_chaos_bed::Outcome;
 use keelstone_checkers::{
     set::{check, Call, Operation},
     Event, Violation,
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::{ending, typed, Actor, Workload};
 use crate::{
     etcd_client::Reply,
+    patience::Patience,
     record::{Class, Line},
 };
 
@@ -49,8 +50,9 @@ impl Workload for Sets {
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
         let last = last_set(actor).await?;
         for set in 0..=last {
-            if read(actor, set).await != Class::Ok {
-                return Err(Failure::impossible(format!("set {set} cannot be read at the end")));
+            let patience = Patience::begin();
+            while read(actor, set).await != Class::Ok {
+                patience.again(&format!("set {set} cannot be read")).await?;
             }
         }
         Ok(())
@@ -67,8 +69,15 @@ impl Workload for Sets {
 
 /// The highest number of a set that anything was added to.
 async fn last_set(actor: &mut Actor) -> Outcome<u64> {
-    let all = actor.client.range(prefix("set/")).await;
-    let Reply::Ok(all) = all else { return Err(Failure::impossible("the sets cannot be read at the end")) };
+    let patience = Patience::begin();
+    let all = loop {
+        match actor.client.range(prefix("set/")).await {
+            Reply::Ok(all) => break all,
+            Reply::Failed(error) | Reply::Unknown(error) => {
+                patience.again(&format!("the sets cannot be read: {error}")).await?;
+            }
+        }
+    };
     let sets = all.kvs.iter().filter_map(|kv| text(&kv.key).split('/').nth(1)?.parse().ok());
     Ok(sets.max().unwrap_or(0))
 }

@@ -1,5 +1,5 @@
 //! Watch followers: each follows every change of the register and append keys, leaves now and then, or is thrown off, and
-//! resumes with the revision after the last that it was told.
+//! resumes with the revision after the last that it was told. Beside them, [standing watches](super::standing) never leave.
 
 use std::{
     collections::BTreeMap,
@@ -15,8 +15,12 @@ use keelstone_workloads::requests::{range_end, text};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{typed, Actor, Workload};
+use super::{
+    standing::{self, StandingWatches},
+    typed, Actor, Workload,
+};
 use crate::{
+    cluster::Cluster,
     constants::WATCH_ANSWERS_MAX,
     record::{Class, Line},
 };
@@ -27,6 +31,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 #[derive(Debug, Default)]
 pub struct Followers {
     seen: Mutex<BTreeMap<u32, Seen>>,
+    standing: StandingWatches,
 }
 
 /// The answers that one follower received.
@@ -82,6 +87,10 @@ impl Workload for Followers {
         3
     }
 
+    async fn prepare(&self, cluster: &Cluster) -> Outcome<()> {
+        self.standing.open(cluster)
+    }
+
     /// One stream, for a while.
     async fn turn(&self, actor: &mut Actor) {
         let from = {
@@ -113,9 +122,10 @@ impl Workload for Followers {
         actor.record(start_us, "follow", Class::Ok, false, &from);
     }
 
-    /// Records the answers that each follower received.
+    /// Records the answers that each follower received, and whether the standing watches tell a last write.
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
-        for (number, seen) in self.seen().clone() {
+        let all = self.seen().clone();
+        for (number, seen) in all {
             let line = Line {
                 source: self.name().into(),
                 client: number,
@@ -129,7 +139,7 @@ impl Workload for Followers {
             };
             actor.recorder.add(line);
         }
-        Ok(())
+        self.standing.finish(actor).await
     }
 
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
@@ -144,7 +154,7 @@ impl Workload for Followers {
             };
             watch::check(&observed, &own)?;
         }
-        Ok(())
+        standing::check(lines)
     }
 }
 
