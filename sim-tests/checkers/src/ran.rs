@@ -9,6 +9,8 @@ use crate::{
     Violation,
 };
 
+pub const INVARIANT: &str = "what ran (20)";
+
 /// `started` holds all containers that were ever started, by their pods' uids.
 ///
 /// # Errors
@@ -22,7 +24,7 @@ pub fn check(changes: &[Change], started: &BTreeMap<String, BTreeSet<String>>) -
         let invented = claimed.into_iter().find(|id| ran.is_none_or(|ran| !ran.contains(*id)));
         if let Some(id) = invented {
             let story = format!("at revision {} {} says that {id} ran, started: {ran:?}", change.revision, change.name);
-            return Err(Violation::new("what ran (20)", story));
+            return Err(Violation::new(INVARIANT, story));
         }
     }
     Ok(())

@@ -7,14 +7,14 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use keelstone_env::bug::Bug;
+use crate::plant::Plant;
 
 /// Many seeds, each in a fresh process.
 pub struct Batch {
     pub seeds: RangeInclusive<u64>,
     pub twice_first: u64,
     pub jobs: usize,
-    pub plant: Option<Bug>,
+    pub plant: Option<Plant>,
 }
 
 /// One seed's processes.
@@ -63,8 +63,8 @@ impl Batch {
     fn start(&self, seed: u64) -> io::Result<Child> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["--seed", &seed.to_string()]);
-        if let Some(bug) = self.plant {
-            command.args(["--plant", bug.id()]);
+        if let Some(plant) = self.plant {
+            command.args(["--plant", plant.id()]);
         }
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
     }

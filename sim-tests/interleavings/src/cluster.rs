@@ -68,10 +68,12 @@ impl Client {
         self.call(|life| async move { Ok(life.node.propose(op).await?) }.boxed()).await
     }
 
-    /// A linearizable read.
+    /// A linearizable read, unless the request is serializable.
     pub async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, CallError> {
         let read = |life: Life| async move {
-            life.node.read_index().await?;
+            if !request.serializable {
+                life.node.read_index().await?;
+            }
             Ok(life.mvcc.range(&request)?)
         };
         self.call(|life| read(life).boxed()).await

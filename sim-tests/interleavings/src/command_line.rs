@@ -1,10 +1,9 @@
 use std::{fs::File, io::BufWriter, ops::RangeInclusive, path::PathBuf, process::ExitCode};
 
 use clap::Parser;
-use keelstone_env::bug::Bug;
 use keelstone_world::EventHash;
 
-use crate::{batch::Batch, run::run};
+use crate::{batch::Batch, plant::Plant, run::run};
 
 /// Deep futures of a debug build need more than a thread's usual stack.
 const STACK_BYTES: usize = 256 << 20;
@@ -25,9 +24,9 @@ struct Arguments {
     /// With --seeds: so many processes at one time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Put a known bug of another system in, by its id; with --seeds, one of them must find it.
-    #[arg(long, value_parser = bug)]
-    plant: Option<Bug>,
+    /// Put a known bug of another system or a defect of the store in, by its id; with --seeds, one of them must find it.
+    #[arg(long, value_parser = Plant::parse)]
+    plant: Option<Plant>,
     /// Write every hashed event to this file.
     #[arg(long, conflicts_with = "seeds")]
     dump: Option<PathBuf>,
@@ -41,13 +40,6 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
         return Err(format!("{text:?}: the first seed is above the last"));
     }
     Ok(range)
-}
-
-fn bug(id: &str) -> Result<Bug, String> {
-    Bug::by_id(id).ok_or_else(|| {
-        let known: Vec<&str> = Bug::ALL.iter().map(|bug| bug.id()).collect();
-        format!("known are {}", known.join(", "))
-    })
 }
 
 /// Exit code 0: everything held (or what was planted was found), 1: it was not so, 2: it could not be tried.

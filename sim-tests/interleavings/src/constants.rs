@@ -2,7 +2,10 @@
 
 use std::{ops::Range, time::Duration};
 
-pub const MEMBERS: u64 = 3;
+/// The members that found a cluster: a large cluster in so many of 100 seeds, a small cluster in the other seeds.
+pub const LARGE_CLUSTER_PERCENT: u64 = 25;
+pub const LARGE_CLUSTER_MEMBERS: u64 = 5;
+pub const SMALL_CLUSTER_MEMBERS: u64 = 3;
 pub const PEER_PORT: u16 = 2380;
 
 /// Clients are at work for so long; faults strike meanwhile.
@@ -13,10 +16,10 @@ pub const FAULT_MS: Range<u64> = 200..1_500;
 pub const FAULT_PAUSE_MS: Range<u64> = 100..1_500;
 /// Between two changes of the membership.
 pub const CHANGE_PAUSE_MS: Range<u64> = 1_500..5_000;
-/// All members agree within this after the load.
+/// Each step before and after the load ends within this: an election, a write, the agreement of all members.
 pub const LIVENESS_TIME_MAX: Duration = Duration::from_secs(40);
 /// madsim ends the run with a panic after this.
-pub const RUN_TIME_MAX: Duration = Duration::from_secs(120);
+pub const RUN_TIME_MAX: Duration = Duration::from_secs(240);
 /// A run in which fewer operations had a known end says nothing.
 pub const KNOWN_OPERATIONS_MIN: usize = 150;
 

@@ -37,7 +37,7 @@ pub enum Kind {
     ReplaceMember,
     /// A member's disk is empty from one moment to the next: it must be refused until it was replaced.
     LoseDisk,
-    /// A fourth member joins and goes again.
+    /// One more member joins and goes again.
     AddMember,
 }
 

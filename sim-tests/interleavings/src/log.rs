@@ -76,7 +76,7 @@ impl Log {
     pub async fn compact(self, load: Load, random: SeededRandom) {
         while load.goes_on() {
             sleep(Duration::from_millis(random.below(COMPACTION_PAUSE_MS_MAX))).await;
-            let client = load.client(random.below(3));
+            let client = load.client(random.below(load.founders));
             let (log, hash, back) = (self.clone(), load.hash.clone(), random.below(KEPT_REVISIONS_MAX) as i64);
             let (done, ended) = oneshot::channel::<()>();
             let job = move |life: Life| {

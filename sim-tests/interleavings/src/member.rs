@@ -62,6 +62,8 @@ struct State {
 /// The members' settings that a seed chooses.
 #[derive(Clone, Copy, Debug)]
 pub struct Knobs {
+    /// The number of members that found the cluster.
+    pub founders: u64,
     pub self_flush_one_in: u64,
     pub watch_window_events: usize,
     pub watch_batch_events: usize,
@@ -82,6 +84,7 @@ impl Knobs {
             flush_bytes: one_of(&[1_000, 20_000, 10_000_000]),
             segment_bytes: one_of(&[4_096, 65_536]),
             promote_learners: random.chance(50),
+            founders: if random.chance(LARGE_CLUSTER_PERCENT) { LARGE_CLUSTER_MEMBERS } else { SMALL_CLUSTER_MEMBERS },
         }
     }
 }
@@ -91,7 +94,7 @@ impl Member {
     pub fn new(seed: u64, host_number: u64, knobs: Knobs) -> Arc<Self> {
         let name = format!("m{host_number}");
         let random = Arc::new(SeededRandom::derive(seed, &name));
-        let state = State { id: (host_number <= MEMBERS).then_some(host_number), ..State::default() };
+        let state = State { id: (host_number <= knobs.founders).then_some(host_number), ..State::default() };
         Arc::new(Self { host_number, disk: SimDisk::new(seed, &name), name, random, knobs, state: Mutex::new(state) })
     }
 
@@ -175,7 +178,7 @@ impl Member {
         let Some(id) = id else { return Ok(()) };
         let env = self.env();
         if joins {
-            make_sure(&env, id, self.host_number).await?;
+            make_sure(&env, id, self.host_number, self.knobs.founders).await?;
         }
         let options = MemOptions { self_flush_one_in: self.knobs.self_flush_one_in };
         let engine = MemEngine::open(env.clone(), "/data/state", options).map_err(|error| error.to_string())?;
@@ -219,7 +222,7 @@ impl Member {
             peer_urls: vec![format!("http://{}", peer_address(host_number))],
             ..MemberInfo::default()
         };
-        let mut members: BTreeMap<u64, MemberInfo> = (1..=MEMBERS)
+        let mut members: BTreeMap<u64, MemberInfo> = (1..=self.knobs.founders)
             .filter(|host_number| *host_number != self.host_number)
             .map(|host_number| (host_number, info(host_number)))
             .collect();
@@ -255,11 +258,11 @@ impl Member {
 }
 
 /// A joiner without data asks the others whether it may take part, as the store's server does.
-async fn make_sure(env: &Env, id: u64, host_number: u64) -> Result<(), String> {
+async fn make_sure(env: &Env, id: u64, host_number: u64, founders: u64) -> Result<(), String> {
     if DataOwner::read(env, Path::new(STORE_DIR)).map_err(|error| error.to_string())?.is_some() {
         return Ok(());
     }
-    let others: Vec<String> = (1..=MEMBERS).filter(|other| *other != host_number).map(peer_address).collect();
+    let others: Vec<String> = (1..=founders).filter(|other| *other != host_number).map(peer_address).collect();
     let urls = [format!("http://{}", peer_address(host_number))];
     let found = discover(env, None, &others, &urls, LIVENESS_TIME_MAX).await.map_err(|error| error.to_string())?;
     match found.member_id == id {

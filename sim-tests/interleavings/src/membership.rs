@@ -1,5 +1,5 @@
 //! Changes of the membership, one at a time, by an operator who goes on only once the last one is committed: a member is
-//! replaced; a member whose disk is gone is refused, and replaced; a fourth one joins as a learner, votes, and goes
+//! replaced; a member whose disk is gone is refused, and replaced; one more member joins as a learner, votes, and goes
 //! again.
 
 use std::time::Duration;
@@ -18,10 +18,8 @@ use crate::{
 };
 
 const KINDS: &[Kind] = &[Kind::ReplaceMember, Kind::LoseDisk, Kind::AddMember];
-/// The host number of the member that is not there at first.
-const SPARE: usize = MEMBERS as usize;
 
-/// Whether a seed has an operator, and a fourth host for him.
+/// Whether a seed has an operator, and a spare host for him.
 pub fn is_drawn(seed: u64) -> bool {
     SeededRandom::derive(seed, "membership").chance(50)
 }
@@ -41,7 +39,7 @@ impl Operator {
         Self { faults, load, client, random, seen_index: 0 }
     }
 
-    /// Changes the membership until the faults' time is over. At the end there are three members that vote.
+    /// Changes the membership until the faults' time is over. At the end as many members vote as at first.
     pub async fn run(mut self) {
         let end = Instant::now() + FAULTS_TIME_MAX;
         loop {
@@ -50,12 +48,22 @@ impl Operator {
                 return;
             }
             let kind = KINDS[self.random.below(KINDS.len() as u64) as usize];
-            let at = self.random.below(MEMBERS) as usize;
+            let at = self.random.below(self.load.founders) as usize;
             self.load.hash.add(&format!("{kind:?} of {at}"));
             self.faults.note(kind);
             match kind {
                 Kind::AddMember => self.add_and_remove().await,
-                _ => self.replace(at, kind == Kind::LoseDisk).await,
+                Kind::ReplaceMember => self.replace(at, false).await,
+                Kind::LoseDisk => self.replace(at, true).await,
+                Kind::Kill
+                | Kind::PowerLoss
+                | Kind::PowerLossAll
+                | Kind::Pause
+                | Kind::Isolate
+                | Kind::Deaf
+                | Kind::Mute
+                | Kind::Cut
+                | Kind::Slow => unreachable!("{kind:?} strikes in a lane of `faults.rs`"),
             }
         }
     }
@@ -72,10 +80,12 @@ impl Operator {
     }
 
     async fn add_and_remove(&mut self) {
-        let id = self.add(SPARE, true).await;
-        self.until_it_votes(id, self.load.members[SPARE].promotes_itself()).await;
+        // The spare host comes after the founders' hosts.
+        let spare = self.load.founders as usize;
+        let id = self.add(spare, true).await;
+        self.until_it_votes(id, self.load.members[spare].promotes_itself()).await;
         sleep(self.between(FAULT_MS)).await;
-        self.remove(SPARE).await;
+        self.remove(spare).await;
     }
 
     /// Removes the member and its data.

@@ -8,12 +8,13 @@ use std::{
     ops::RangeInclusive,
     path::PathBuf,
     process::{Child, Command, Output, Stdio},
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
 use keelstone_env::fault::{Point, Sight};
 
-use crate::{faults::Kind, Options, Plant, Scenario};
+use crate::{faults::Kind, Options, Plan, Plant, Scenario};
 
 /// The seeds to run, and the options to run them with.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub struct Batch {
     pub plant: Option<Plant>,
     /// So many of the first seeds run twice; the event hashes must be equal.
     pub twice: u64,
+    /// One of so many seeds runs twice as well; 0: none.
+    pub twice_every: u64,
     /// Processes at one time.
     pub jobs: usize,
     /// No seed is begun after this.
@@ -35,6 +38,8 @@ pub struct Batch {
 #[derive(Debug, Default)]
 pub struct Batched {
     pub seeds: u64,
+    /// How many of them ran twice.
+    pub twice: u64,
     /// For each seed that failed: the output of its process, or that two runs differed.
     pub failures: Vec<String>,
     pub simulated_s: f64,
@@ -98,7 +103,7 @@ impl Batch {
             if running.len() >= self.jobs.max(1) {
                 self.end(running.remove(0), &mut result)?;
             }
-            let copies = if (i as u64) < self.twice { 2 } else { 1 };
+            let copies = if (i as u64) < self.twice || is_one_of(self.twice_every, seed) { 2 } else { 1 };
             let options = self.options(seed);
             let children = (0..copies).map(|_| start(&options)).collect::<io::Result<Vec<_>>>()?;
             running.push(Running { seed, children });
@@ -118,6 +123,7 @@ impl Batch {
         let seed = running.seed;
         let outputs = running.children.into_iter().map(Child::wait_with_output).collect::<io::Result<Vec<_>>>()?;
         result.seeds += 1;
+        result.twice += u64::from(outputs.len() > 1);
         outputs.iter().for_each(|output| result.take(output));
         let text = String::from_utf8_lossy(&outputs[0].stdout);
         println!("{}", text.lines().next().unwrap_or_default());
@@ -158,6 +164,25 @@ impl Batch {
     }
 }
 
+/// True for one seed in each block of `every` seeds. Its place moves from block to block, because the remainder of a seed
+/// decides its scenario.
+fn is_one_of(every: u64, seed: u64) -> bool {
+    every > 0 && seed % every == (seed / every) % every
+}
+
+/// Runs a plan as a case, in a process of its own.
+#[allow(clippy::disallowed_methods, reason = "one run per process")]
+pub(crate) fn run_case(plan: &Plan) -> io::Result<Output> {
+    // Several threads may each have a case file.
+    static FILES: AtomicU64 = AtomicU64::new(0);
+    let name = format!("keelstone-sim-case-{}-{}.txt", std::process::id(), FILES.fetch_add(1, Relaxed));
+    let path = std::env::temp_dir().join(name);
+    std::fs::write(&path, plan.to_string())?;
+    let output = Command::new(std::env::current_exe()?).arg("--case").arg(&path).output();
+    std::fs::remove_file(&path)?;
+    output
+}
+
 /// Runs what `options` say in a process of its own.
 #[allow(clippy::disallowed_methods, reason = "one seed per process")]
 pub(crate) fn start(options: &Options) -> io::Result<Child> {
@@ -179,4 +204,17 @@ pub(crate) fn broken(output: &Output) -> Option<(String, String)> {
 /// The word after `marker` in what a run printed.
 fn field<'a>(text: &'a str, marker: &str) -> Option<&'a str> {
     text.split(marker).nth(1)?.split_whitespace().next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_seed_in_fifty_runs_twice_and_both_scenarios_have_their_turn() {
+        let twice: Vec<u64> = (0..500).filter(|seed| is_one_of(50, *seed)).collect();
+        let of_stack = twice.iter().filter(|seed| Scenario::Mixed.of(**seed) == Scenario::Stack).count();
+        assert_eq!((twice.len(), of_stack), (10, 2));
+        assert!(!is_one_of(0, 0));
+    }
 }

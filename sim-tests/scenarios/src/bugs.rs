@@ -1,15 +1,16 @@
 //! The collection of known bugs and other defects: each is put in, and the seeds that the checks need to find it are counted.
 
 use std::{
-    collections::{btree_map::Entry, BTreeMap},
+    collections::BTreeMap,
     fmt, io,
+    sync::{mpsc, Mutex},
 };
 
 use keelstone_env::bug::Bug;
 use keelstone_mvcc::Defect;
 use keelstone_runtime::Defect as ControllerDefect;
 
-use crate::{batch, shrink, Options, Plant, Scenario};
+use crate::{batch, shrink, Options, Plan, Plant, Scenario};
 
 /// Samples begin at seeds so far apart, so that none of them shares a seed with another.
 const SAMPLE_SEEDS: u64 = 10_000;
@@ -25,7 +26,12 @@ pub struct Hunt {
     pub seeds_max: u64,
     /// Runs spent on making the first finding of each bug smaller; 0: none.
     pub shrink_trials: u64,
+    /// Bugs that are looked for at one time.
+    pub jobs: usize,
 }
+
+/// Whether a plan without a bug holds, by the text of the plan. Many bugs share their plans.
+type Silent = Mutex<BTreeMap<String, bool>>;
 
 /// The result of the search for one bug.
 #[derive(Debug)]
@@ -72,7 +78,7 @@ impl fmt::Display for Finding {
 /// The scenario in which the bug's component runs.
 fn scenario(bug: Plant) -> Scenario {
     let is_of_api = ["k8s-", "controller-runtime-"].iter().any(|tracker| bug.name().starts_with(tracker));
-    if is_of_api || matches!(bug, Plant::OfControllers(_)) {
+    if is_of_api || matches!(bug, Plant::OfControllers(_) | Plant::InventedContainer) {
         Scenario::Stack
     } else {
         Scenario::Store
@@ -94,6 +100,7 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
     const REWIND: &str = "no rewind (8)";
     match bug {
         Plant::LostWrite | Plant::SkippedWatch => &[],
+        Plant::InventedContainer => &[keelstone_checkers::ran::INVARIANT],
         Plant::Known(bug) => match bug {
             Bug::AppliedIndexApart => &[EQUAL_STATE, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
             Bug::FlushedBeforeSync | Bug::CommitWithoutQuorum => &[COMMIT, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
@@ -145,18 +152,28 @@ impl Hunt {
     /// # Errors
     /// If a process cannot be started.
     pub fn run(&self, mut each: impl FnMut(&Finding)) -> io::Result<Vec<Finding>> {
-        let mut findings = Vec::new();
-        let mut silent = BTreeMap::new();
-        for bug in Plant::hunted().filter(|bug| self.only.is_none_or(|only| only == *bug)) {
-            let finding = self.look_for(bug, &mut silent)?;
-            each(&finding);
-            findings.push(finding);
-        }
-        Ok(findings)
+        let bugs: Vec<Plant> = Plant::hunted().filter(|bug| self.only.is_none_or(|only| only == *bug)).collect();
+        let (waiting, silent) = (&Mutex::new(bugs.into_iter()), &Silent::default());
+        let next = || waiting.lock().expect("no panic under this lock").next();
+        std::thread::scope(|scope| {
+            let (done, results) = mpsc::channel();
+            for _ in 0..self.jobs.max(1) {
+                let done = done.clone();
+                scope.spawn(move || {
+                    while let Some(bug) = next() {
+                        // After an error nobody takes results any more.
+                        if done.send(self.look_for(bug, silent)).is_err() {
+                            return;
+                        }
+                    }
+                });
+            }
+            drop(done);
+            results.into_iter().map(|result: io::Result<Finding>| result.inspect(&mut each)).collect()
+        })
     }
 
-    /// `silent` remembers which seeds hold without a bug.
-    fn look_for(&self, bug: Plant, silent: &mut BTreeMap<(&'static str, u64), bool>) -> io::Result<Finding> {
+    fn look_for(&self, bug: Plant, silent: &Silent) -> io::Result<Finding> {
         let mut finding = Finding { bug, needed: Vec::new(), invariants: BTreeMap::new(), smallest: None };
         for sample in 0..self.samples {
             let first = sample * SAMPLE_SEEDS + 1;
@@ -166,13 +183,7 @@ impl Hunt {
                 let found = broken(&options)?.filter(|invariant| invariants(bug).contains(&invariant.as_str()));
                 let Some(invariant) = found else { continue };
                 // A seed that fails without the bug says nothing of it.
-                let is_silent = match silent.entry((options.scenario.name(), seed)) {
-                    Entry::Occupied(known) => *known.get(),
-                    Entry::Vacant(vacant) => {
-                        *vacant.insert(broken(&Options { plant: None, ..options.clone() })?.is_none())
-                    }
-                };
-                if !is_silent {
+                if !is_silent(&options, silent)? {
                     continue;
                 }
                 *finding.invariants.entry(invariant).or_default() += 1;
@@ -187,6 +198,18 @@ impl Hunt {
         }
         Ok(finding)
     }
+}
+
+/// Whether the same plan, with the settings and workloads that the bug needs, holds without the bug.
+fn is_silent(options: &Options, silent: &Silent) -> io::Result<bool> {
+    let plan = Plan { plant: None, ..Plan::draw(options) };
+    let known = silent.lock().expect("no panic under this lock").get(&plan.to_string()).copied();
+    if let Some(holds) = known {
+        return Ok(holds);
+    }
+    let holds = batch::broken(&batch::run_case(&plan)?).is_none();
+    silent.lock().expect("no panic under this lock").insert(plan.to_string(), holds);
+    Ok(holds)
 }
 
 /// The invariant that a run breaks. One that did too little has found nothing.

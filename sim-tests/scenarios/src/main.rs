@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, path::PathBuf, process::ExitCode, time::Duration, time::Instant};
 
-use clap::Parser;
+use clap::{ArgGroup, Parser};
 // glibc's allocator gives memory back to the kernel and takes it again all the time: a seventh of a run.
 use keelstone_allocator as _;
 use keelstone_sim::{run, shrink, write_case, Batch, Hunt, Options, Plan, Plant, Scenario};
@@ -12,7 +12,7 @@ const STACK_BYTES: usize = 256 << 20;
 
 /// Simulates Keelstone under faults that a seed decides, and checks its invariants.
 #[derive(Parser)]
-#[command(name = "keelstone-sim", version)]
+#[command(name = "keelstone-sim", version, group = ArgGroup::new("many").args(["seeds", "bugs"]))]
 struct Arguments {
     /// Run this one seed in this process.
     #[arg(long, required_unless_present_any = ["seeds", "case", "bugs"])]
@@ -29,8 +29,11 @@ struct Arguments {
     /// With --seeds: run only so many of the first seeds twice.
     #[arg(long, requires = "seeds", default_value_t = 0)]
     twice_first: u64,
-    /// With --seeds: so many processes at one time.
-    #[arg(long, requires = "seeds", default_value_t = 1)]
+    /// With --seeds: run one of so many seeds twice.
+    #[arg(long, requires = "seeds", default_value_t = 0)]
+    twice_every: u64,
+    /// With --seeds or --bugs: so many processes at one time.
+    #[arg(long, requires = "many", default_value_t = 1)]
     jobs: usize,
     /// With --seeds: begin no seed after so many seconds.
     #[arg(long, requires = "seeds")]
@@ -147,8 +150,8 @@ fn one(options: &Options, plan: Plan, counts: bool) -> ExitCode {
 }
 
 fn hunt(arguments: &Arguments) -> ExitCode {
-    let Arguments { only, samples, seeds_max, shrink_trials, .. } = *arguments;
-    match (Hunt { only, samples, seeds_max, shrink_trials }).run(|finding| println!("{finding}")) {
+    let Arguments { only, samples, seeds_max, shrink_trials, jobs, .. } = *arguments;
+    match (Hunt { only, samples, seeds_max, shrink_trials, jobs }).run(|finding| println!("{finding}")) {
         Err(error) => {
             eprintln!("a process could not be started: {error}");
             ExitCode::from(2)
@@ -205,6 +208,7 @@ fn many(arguments: &Arguments, seeds: RangeInclusive<u64>) -> ExitCode {
         scenario: arguments.scenario,
         plant: arguments.plant,
         twice: if arguments.twice { u64::MAX } else { arguments.twice_first },
+        twice_every: arguments.twice_every,
         jobs: arguments.jobs,
         time_max: arguments.seconds_max.map(Duration::from_secs),
         done: arguments.done.clone(),
@@ -223,7 +227,7 @@ fn many(arguments: &Arguments, seeds: RangeInclusive<u64>) -> ExitCode {
                 "{} seeds ({} of them twice, equal hashes): {} failed; {:.0} s, {:.0} seeds an hour, {:.2} simulated days, \
                  {:.1} simulated s per wall s",
                 result.seeds,
-                batch.twice.min(result.seeds),
+                result.twice,
                 result.failures.len(),
                 result.wall_s,
                 result.seeds as f64 / hours,

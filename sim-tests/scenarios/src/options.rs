@@ -41,6 +41,8 @@ pub enum Plant {
     LostWrite,
     /// A watch leaves out an answer.
     SkippedWatch,
+    /// The runtimes of the nodes report containers under ids that they never started.
+    InventedContainer,
     /// A known bug of another system is put back.
     Known(Bug),
     /// The store has a defect that is easily overlooked.
@@ -54,7 +56,8 @@ impl Plant {
     pub fn hunted() -> impl Iterator<Item = Self> {
         let known = Bug::ALL.iter().map(|bug| Self::Known(*bug));
         let overlooked = Defect::ALL.iter().map(|defect| Self::Overlooked(*defect));
-        known.chain(overlooked).chain(ControllerDefect::ALL.iter().map(|defect| Self::OfControllers(*defect)))
+        let of_controllers = ControllerDefect::ALL.iter().map(|defect| Self::OfControllers(*defect));
+        known.chain(overlooked).chain(of_controllers).chain([Self::InventedContainer])
     }
 
     /// # Errors
@@ -70,6 +73,7 @@ impl Plant {
         match self {
             Self::LostWrite => "lost-write",
             Self::SkippedWatch => "skipped-watch",
+            Self::InventedContainer => "invented-container",
             Self::Known(bug) => bug.id(),
             Self::Overlooked(defect) => defect.id(),
             Self::OfControllers(defect) => defect.id(),

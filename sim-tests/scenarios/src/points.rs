@@ -12,6 +12,8 @@ use crate::simulation::{Shared, Stage};
 
 /// Pauses are mostly short; one in so many is long, at some points one in fewer.
 const LONG_ONE_IN: [u64; 3] = [60, 60, 8];
+/// The strongest setting that a seed can draw for a point.
+const LAGGING: Active = Active { share: 50, long_one_in: 8 };
 const PAUSE_US_MAX: u64 = 6_000;
 const LONG_PAUSE_MS_MAX: u64 = 900;
 
@@ -46,7 +48,8 @@ struct Counts {
 
 impl Points {
     /// `percent` of the points, drawn from the seed, do something; tasks are overtaken `overtake_percent` of the times. Only the latter goes on once the world is healed.
-    pub fn new(seed: u64, percent: u64, overtake_percent: u64, shared: Shared) -> Self {
+    /// With `informers_lag` the events of informers pause often, whatever was drawn.
+    pub fn new(seed: u64, percent: u64, overtake_percent: u64, informers_lag: bool, shared: Shared) -> Self {
         let random = SeededRandom::derive(seed, "points");
         let mut active = BTreeMap::new();
         for point in Point::ALL {
@@ -55,6 +58,9 @@ impl Points {
             if chosen {
                 active.insert(*point, Active { share, long_one_in });
             }
+        }
+        if informers_lag {
+            active.insert(Point::InformerEvent, LAGGING);
         }
         Self(Rc::new(State { random, active, overtake_percent, shared, counts: RefCell::default() }))
     }
@@ -123,19 +129,19 @@ mod tests {
 
     #[test]
     fn no_point_strikes_at_nought_percent_and_all_are_counted() {
-        let points = Points::new(1, 0, 0, Shared::default());
+        let points = Points::new(1, 0, 0, false, Shared::default());
         assert!(Point::ALL.iter().all(|point| !points.rare(*point) && points.pause(*point).is_zero()));
         let (reached, _) = points.counts();
         assert_eq!(reached.len(), Point::ALL.len());
         assert!(reached.values().all(|count| *count == 2));
-        let points = Points::new(1, 100, 0, Shared::default());
+        let points = Points::new(1, 100, 0, false, Shared::default());
         assert!((0..100).any(|_| points.rare(Point::ApplyOne)));
     }
 
     #[test]
     fn nothing_strikes_in_a_healed_world() {
         let shared = Shared::default();
-        let points = Points::new(1, 100, 0, shared.clone());
+        let points = Points::new(1, 100, 0, false, shared.clone());
         let strikes = || (0..100).any(|_| points.rare(Point::Flush) || !points.pause(Point::Flush).is_zero());
         assert!(strikes());
         shared.set_stage(Stage::Healed);

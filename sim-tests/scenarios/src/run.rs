@@ -41,7 +41,8 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let _determinism = Determinism::start(plan.seed);
     let trace = options.trace.as_ref().map(|_| Trace::default());
     let shared = Shared::new(hash.clone(), trace.clone());
-    let points = Points::new(plan.seed, plan.knobs.points_percent, plan.knobs.overtake_percent, shared.clone());
+    let (knobs, informers_lag) = (&plan.knobs, plan.knobs.stale_caches > 0);
+    let points = Points::new(plan.seed, knobs.points_percent, knobs.overtake_percent, informers_lag, shared.clone());
     let _points = points.install();
     let _bug = match plan.plant {
         Some(Plant::Known(known)) => Some(bug::plant(known)),

@@ -1,11 +1,7 @@
 //! Makes a failing case smaller: fewer faults, workloads, unusual settings and operations, as long as the same
 //! invariant is broken. Every trial is a process of its own.
 
-use std::{
-    io,
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::{io, path::Path};
 
 use crate::{
     batch,
@@ -59,16 +55,9 @@ struct Shrinker {
 
 impl Shrinker {
     /// The invariant that a plan breaks, and what was said of it.
-    #[allow(clippy::disallowed_methods, reason = "one run per process")]
     fn broken(&mut self, plan: &Plan) -> io::Result<Option<(String, String)>> {
         self.trials += 1;
-        let path = std::env::temp_dir().join(format!("keelstone-sim-shrink-{}.txt", std::process::id()));
-        std::fs::write(&path, plan.to_string())?;
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg("--case").arg(&path).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let output = command.output()?;
-        std::fs::remove_file(&path)?;
-        Ok(batch::broken(&output))
+        Ok(batch::broken(&batch::run_case(plan)?))
     }
 
     /// Takes the plan over if it breaks the same invariant.

@@ -8,7 +8,11 @@ use keelstone_checkers::Violation;
 use keelstone_world::{EventHash, Host, EPOCH_UNIX_S};
 use turmoil::Sim;
 
-use crate::{constants::*, faults::Nemesis, trace::Trace};
+use crate::{
+    constants::*,
+    faults::{Nemesis, Others},
+    trace::Trace,
+};
 
 /// Where a run stands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +30,7 @@ pub enum Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
     /// No more than a quorum of the members is to be left whole.
-    LeaveQuorum,
+    LeaveQuorum(Others),
     Heal,
 }
 
@@ -173,7 +177,7 @@ pub fn drive(
                 }
                 for wish in std::mem::take(&mut shared.state().wishes) {
                     match wish {
-                        Wish::LeaveQuorum => nemesis.leave_quorum(sim),
+                        Wish::LeaveQuorum(others) => nemesis.leave_quorum(sim, others),
                         Wish::Heal => nemesis.heal(sim),
                     }
                 }

@@ -131,6 +131,23 @@ fn a_planted_skipped_watch_event_is_caught() {
 }
 
 #[test]
+fn a_planted_invented_container_is_caught() {
+    let said = text(&Case::new("invented", &format!("{SHORT_STACK}\nseed 2\nplant invented-container")).run());
+    assert!(said.contains("violation: what ran (20)"), "{said}");
+}
+
+#[test]
+fn a_quorum_serves_beside_ailing_members() {
+    for seed in 1..=4 {
+        let lines = "scenario store\noperations 10\nload_ms 500\nworkloads registers\nfaults none";
+        let lines = format!("seed {seed}\n{lines}\nknob cut_after 1\nknob quota_kib 0");
+        let output = Case::new(&format!("ailing-{seed}"), &lines).run();
+        let said = text(&output);
+        assert!(output.status.success() && said.contains("quorum_served_beside_ailing=1"), "{said}");
+    }
+}
+
+#[test]
 fn wrong_arguments_are_refused_with_code_2() {
     for wrong in [&["--seeds", "5..1"][..], &["--seed", "x"], &["--scenario", "store"], &["--case", "nowhere"]] {
         assert_eq!(simulate(wrong).status.code(), Some(2));

@@ -32,6 +32,7 @@ pub struct Host {
 
 /// How blocking work and timers behave.
 struct Work {
+    delay_us_min: AtomicU64,
     delay_us_max: AtomicU64,
     frozen: AtomicBool,
     fast_timers_ms: AtomicU64,
@@ -43,6 +44,7 @@ impl Host {
         let random = SeededRandom::derive(seed, name);
         let skew_us = random.below(2_000 * skew_ms_max + 1) as i64 - 1_000 * skew_ms_max as i64;
         let work = Work {
+            delay_us_min: AtomicU64::new(0),
             delay_us_max: AtomicU64::new(OFFLOAD_DELAY_US_MAX),
             frozen: AtomicBool::new(false),
             fast_timers_ms: AtomicU64::new(0),
@@ -60,6 +62,11 @@ impl Host {
     /// From now on offloaded work, which is what reaches the disk, is delayed by up to so many microseconds.
     pub fn set_offload_delay_us_max(&self, delay_us_max: u64) {
         self.work.delay_us_max.store(delay_us_max, Relaxed);
+    }
+
+    /// From now on offloaded work is delayed by so many microseconds at least.
+    pub fn set_offload_delay_us_min(&self, delay_us_min: u64) {
+        self.work.delay_us_min.store(delay_us_min, Relaxed);
     }
 
     /// While frozen, offloaded work does not go on.
@@ -114,7 +121,8 @@ struct SimOffload {
 
 impl Offload for SimOffload {
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let delay = Duration::from_micros(self.random.below(self.work.delay_us_max.load(Relaxed)));
+        let drawn_us = self.random.below(self.work.delay_us_max.load(Relaxed));
+        let delay = Duration::from_micros(drawn_us.max(self.work.delay_us_min.load(Relaxed)));
         let state = self.work.clone();
         Box::pin(async move {
             tokio::time::sleep(delay).await;

@@ -69,7 +69,7 @@ async fn run(client_id: u32, client: Client, random: SeededRandom, all: Arc<Mute
 
 /// Uses the lease until it is gone or enough was done with it.
 async fn live(client: &Client, random: &SeededRandom, load: &Load, session: &mut Session) {
-    let (id, key) = (session.id, format!("lease/{}", session.id));
+    let (id, key) = (session.id, format!("lease/{}/holder", session.id));
     let keyed = write(client, Op::Put(pb::PutRequest { lease: id, ..put(&key, "held") })).await;
     load.ended(&keyed.as_ref().map_or_else(|e| e.ending(), |_| Ending::Ok), &format!("{key}: {keyed:?}"));
     if keyed.is_ok() {
@@ -88,7 +88,7 @@ async fn live(client: &Client, random: &SeededRandom, load: &Load, session: &mut
                 Ok(_) => Some(Step::Alive { start_us }),
                 Err(_) => None,
             },
-            6..=8 => client.range(get(&key)).await.ok().map(|found| Step::Read {
+            6..=8 => load.looks.range(client, get(&key)).await.ok().map(|found| Step::Read {
                 start_us,
                 end_us: moment_us(),
                 present: !found.kvs.is_empty(),

@@ -16,7 +16,10 @@ use keelstone_world::SeededRandom;
 use tokio::task::JoinHandle;
 
 use super::{think, write, Load, Workload};
-use crate::cluster::{moment_us, CallError, Client};
+use crate::{
+    cluster::{moment_us, CallError, Client},
+    looks::Looks,
+};
 
 const CLIENTS: u32 = 3;
 const KEYS: u64 = 2;
@@ -50,20 +53,37 @@ async fn run(id: u32, client: Client, random: SeededRandom, txns: Arc<Mutex<Vec<
             continue;
         }
         let (start_us, mut steps) = (moment_us(), Vec::new());
-        let ended = carry_out(&client, &mut lists, &keys, &mut steps).await;
+        let ended = carry_out(&client, &load.looks, &mut lists, &keys, &mut steps).await;
         let ending = ended.unwrap_or_else(|error| error.ending());
         if ending != Ending::Ok {
             client.go_on();
         }
         let txn = Txn { client: id, start_us, end_us: moment_us(), steps, ending };
         load.ended(&txn.ending, &format!("{txn:?}"));
-        txns.lock().expect("no panic while locked").push(txn);
+        txns.lock().expect("no panic while locked").extend(with_its_reads(txn));
     }
+}
+
+/// The checker ignores the reads of a transaction that did not end well, and a stale read makes the compare fail. So each of
+/// these reads becomes a transaction of its own: no compare has confirmed that they were of one moment.
+fn with_its_reads(txn: Txn) -> Vec<Txn> {
+    let reads = txn.steps.iter().filter(|step| txn.ending != Ending::Ok && matches!(step, Step::Read { .. }));
+    let alone = |read: &Step| Txn {
+        steps: vec![read.clone()],
+        ending: Ending::Ok,
+        client: txn.client,
+        start_us: txn.start_us,
+        end_us: txn.end_us,
+    };
+    let mut all: Vec<Txn> = reads.map(alone).collect();
+    all.push(txn);
+    all
 }
 
 /// Reads the keys one after the other, then writes, or only looks, if nothing of them has changed since.
 async fn carry_out(
     client: &Client,
+    looks: &Looks,
     lists: &mut ListClient,
     keys: &[(String, bool)],
     steps: &mut Vec<Step>,
@@ -71,7 +91,7 @@ async fn carry_out(
     let (mut guards, mut puts) = (Vec::new(), Vec::new());
     for (key, appends) in keys {
         // Nothing was written yet: a read that failed ends the transaction without effect.
-        let Ok(read) = client.range(get(key)).await else { return Ok(Ending::Failed) };
+        let Ok(read) = looks.range(client, get(key)).await else { return Ok(Ending::Failed) };
         let found = read.kvs.first();
         let value = found.map(|kv| text(&kv.value)).unwrap_or_default();
         guards.push((key.as_str(), found.map_or(0, |kv| kv.mod_revision)));
@@ -81,4 +101,25 @@ async fn carry_out(
     }
     let (_, done) = write(client, Op::Txn(guarded(guards, puts))).await?;
     Ok(if done { Ending::Ok } else { Ending::Failed })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn txn(start_us: u64, list: &[u64], element: u64, ending: Ending) -> Txn {
+        let steps =
+            vec![Step::Read { key: "a".into(), list: list.to_vec() }, Step::Append { key: "a".into(), element }];
+        Txn { client: 0, start_us, end_us: start_us + 1, steps, ending }
+    }
+
+    #[test]
+    fn a_stale_read_is_found_although_its_compare_failed() {
+        let verdict = |list: &[u64]| {
+            let txns = [txn(0, &[], 1, Ending::Ok), txn(10, list, 2, Ending::Failed), txn(20, &[1], 3, Ending::Ok)];
+            append_list::check(&txns.into_iter().flat_map(with_its_reads).collect::<Vec<_>>())
+        };
+        assert_eq!(verdict(&[1]), Ok(()));
+        assert!(verdict(&[]).is_err());
+    }
 }

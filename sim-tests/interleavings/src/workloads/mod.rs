@@ -2,6 +2,7 @@
 
 mod leases;
 mod lists;
+mod past;
 mod registers;
 
 use std::{
@@ -21,6 +22,7 @@ use tokio::{task::JoinHandle, time::sleep};
 
 use crate::{
     cluster::{CallError, Client},
+    looks::Looks,
     member::Member,
 };
 
@@ -29,15 +31,26 @@ use crate::{
 pub struct Load {
     pub seed: u64,
     pub members: Vec<Arc<Member>>,
+    /// The number of members that found the cluster; they are the first of `members`.
+    pub founders: u64,
     pub hash: EventHash,
+    pub looks: Looks,
     over: Arc<AtomicBool>,
     /// Operations by their end: ok, failed, unknown.
     counts: Arc<[AtomicUsize; 3]>,
 }
 
 impl Load {
-    pub fn new(seed: u64, members: &[Arc<Member>], hash: &EventHash) -> Self {
-        Self { seed, members: members.to_vec(), hash: hash.clone(), over: Arc::default(), counts: Arc::default() }
+    pub fn new(seed: u64, members: &[Arc<Member>], founders: u64, hash: &EventHash) -> Self {
+        Self {
+            seed,
+            members: members.to_vec(),
+            founders,
+            hash: hash.clone(),
+            looks: Looks::default(),
+            over: Arc::default(),
+            counts: Arc::default(),
+        }
     }
 
     pub fn end(&self) {
@@ -82,7 +95,12 @@ pub trait Workload {
 }
 
 pub fn all() -> Vec<Box<dyn Workload>> {
-    vec![Box::<registers::Registers>::default(), Box::<lists::Lists>::default(), Box::<leases::Leases>::default()]
+    vec![
+        Box::<registers::Registers>::default(),
+        Box::<lists::Lists>::default(),
+        Box::<leases::Leases>::default(),
+        Box::new(past::Past),
+    ]
 }
 
 async fn think(random: &SeededRandom, ms_max: u64) {
@@ -90,7 +108,7 @@ async fn think(random: &SeededRandom, ms_max: u64) {
 }
 
 /// The revision of a write, and whether it was carried out.
-async fn write(client: &Client, op: Op) -> Result<(i64, bool), CallError> {
+pub async fn write(client: &Client, op: Op) -> Result<(i64, bool), CallError> {
     let (header, done) = match client.propose(op).await? {
         Response::Put(answer) => (answer.header, true),
         Response::DeleteRange(answer) => (answer.header, true),

@@ -45,7 +45,7 @@ impl Workload for Registers {
 }
 
 async fn run(id: u32, client: Client, random: SeededRandom, history: Arc<Mutex<History>>, load: Load) {
-    let mut registers = RegisterClient::new(id, (0..KEYS).map(|key| format!("register/{key}")));
+    let mut registers = RegisterClient::new(id, (0..KEYS).map(|key| format!("register/{key}/value")));
     while load.goes_on() {
         think(&random, THINK_MS_MAX).await;
         let call = registers.next_call(|bound| random.below(bound));

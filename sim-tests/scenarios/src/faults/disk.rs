@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use keelstone_world::{DiskFaults, OFFLOAD_DELAY_US_MAX};
+use keelstone_world::{DiskFaults, Host, OFFLOAD_DELAY_US_MAX};
 
-use super::{kind::Disk, Effect, Fault, Nemesis};
+use super::{kind::Disk, Effect, Fault, Kind, Nemesis};
 
 /// Whether a process that ends with this error names its disk.
 pub fn is_named(error: &str) -> bool {
@@ -14,6 +14,9 @@ pub fn is_named(error: &str) -> bool {
 pub fn inject(nemesis: &mut Nemesis, now: Duration, kind: Disk, fault: &Fault) -> Effect {
     let Some((name, host)) = nemesis.first_host(fault) else { return Effect::Nothing };
     let amount = fault.amount.unsigned_abs();
+    if let Some(before) = strikes(&host, kind) {
+        nemesis.armed.insert((name.clone(), kind), before);
+    }
     let end: fn(&mut DiskFaults) = match kind {
         Disk::Slow => {
             host.set_offload_delay_us_max(amount.max(1));
@@ -42,9 +45,35 @@ pub fn inject(nemesis: &mut Nemesis, now: Duration, kind: Disk, fault: &Fault) -
             host.disk.misdirect_next_write();
             nemesis.members.note_damage(&name);
             nemesis.damaged.insert(name);
-            return Effect::Once;
+            return Effect::Nothing;
         }
     };
-    nemesis.disk_faulted.insert(name.clone(), now + Duration::from_millis(fault.for_ms));
-    Effect::until(move |nemesis, _| nemesis.hosts[&name].disk.change_faults(end))
+    let until = now + Duration::from_millis(fault.for_ms);
+    nemesis.disk_faulted.insert(name.clone(), until);
+    nemesis.active.push((until, Box::new(move |nemesis, _| nemesis.hosts[&name].disk.change_faults(end))));
+    Effect::Nothing
+}
+
+/// Counts each armed fault once, when it has met a call of the process.
+pub fn count_struck(nemesis: &mut Nemesis) {
+    let mut struck = Vec::new();
+    nemesis.armed.retain(|(name, kind), before| {
+        let waits = strikes(&nemesis.hosts[name], *kind) == Some(*before);
+        if !waits {
+            struck.push(Kind::Disk(*kind));
+        }
+        waits
+    });
+    struck.into_iter().for_each(|kind| nemesis.count(kind));
+}
+
+/// How often this kind has struck the host's disk; `None` for a kind that does not wait for a call.
+fn strikes(host: &Host, kind: Disk) -> Option<u64> {
+    let strikes = host.disk.strikes();
+    match kind {
+        Disk::Full => Some(strikes.no_space),
+        Disk::IoErrors => Some(strikes.io_errors),
+        Disk::Misdirect => Some(strikes.misdirected),
+        Disk::Slow | Disk::BitFlip => None,
+    }
 }

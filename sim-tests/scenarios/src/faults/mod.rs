@@ -46,6 +46,7 @@ use std::{
 };
 
 pub use kind::{Clock, Fault, Kind, Process};
+pub use quorum::Others;
 pub use schedule::{draw, Hosts};
 
 use keelstone_world::{Host, SeededRandom};
@@ -92,6 +93,8 @@ pub struct Nemesis {
     down: BTreeMap<String, Option<Duration>>,
     /// Hosts whose disk was made to fail, and when that last was.
     disk_faulted: BTreeMap<String, Duration>,
+    /// Faults of disks that have met no call yet, by host, with the number of that disk's earlier strikes.
+    armed: BTreeMap<(String, kind::Disk), u64>,
     damaged: BTreeSet<String>,
     /// Hosts that never start again.
     gone: BTreeSet<String>,
@@ -113,6 +116,7 @@ impl Nemesis {
             active: Vec::new(),
             down: BTreeMap::new(),
             disk_faulted: BTreeMap::new(),
+            armed: BTreeMap::new(),
             damaged: BTreeSet::new(),
             gone: BTreeSet::new(),
             fired: BTreeMap::new(),
@@ -138,8 +142,14 @@ impl Nemesis {
         &self.fired
     }
 
+    /// The kinds of faults of disks that were armed and met no call.
+    pub fn idle(&self) -> BTreeSet<&'static str> {
+        self.armed.keys().map(|(_, kind)| Kind::Disk(*kind).name()).collect()
+    }
+
     /// Begins and ends faults that are due.
     pub fn step(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        disk::count_struck(self);
         let mut i = 0;
         while i < self.active.len() {
             if self.active[i].0 <= now {
@@ -167,8 +177,8 @@ impl Nemesis {
     }
 
     /// Leaves no more than a quorum of the members whole, until all is healed again.
-    pub fn leave_quorum(&mut self, sim: &mut Sim<'_>) {
-        quorum::leave(self, sim);
+    pub fn leave_quorum(&mut self, sim: &mut Sim<'_>, others: Others) {
+        quorum::leave(self, sim, others);
     }
 
     /// Takes back all faults; lasting damage stays.

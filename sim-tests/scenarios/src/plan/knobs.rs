@@ -67,6 +67,10 @@ pub struct Knobs {
     pub retention_ms: u64,
     /// Fault points pause or take rare branches at so many of 100 points; 0: none.
     pub points_percent: u64,
+    /// 1: the pods of the workload `drains` each take the same port of their node.
+    pub host_ports: u64,
+    /// 1: the caches of the stack are often stale: informers lag, and a user annotates the pods of Jobs. No seed draws it.
+    pub stale_caches: u64,
 }
 
 impl Knobs {
@@ -98,6 +102,8 @@ impl Knobs {
             quota_kib: one_of(&[0, SMALL_QUOTA_KIB]),
             users: one_of(&[0, 1]),
             retention_ms: one_of(&[0, RETENTION_MS]),
+            host_ports: one_of(&[0, 1]),
+            stale_caches: 0,
         }
     }
 
@@ -129,6 +135,8 @@ impl Knobs {
             quota_kib: 0,
             users: 0,
             retention_ms: 0,
+            host_ports: 0,
+            stale_caches: 0,
         }
     }
 
@@ -141,7 +149,7 @@ impl Knobs {
         }
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 25] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 27] {
         [
             ("flush_bytes", &mut self.flush_bytes),
             ("flush_ms", &mut self.flush_ms),
@@ -168,6 +176,8 @@ impl Knobs {
             ("quota_kib", &mut self.quota_kib),
             ("users", &mut self.users),
             ("retention_ms", &mut self.retention_ms),
+            ("host_ports", &mut self.host_ports),
+            ("stale_caches", &mut self.stale_caches),
         ]
     }
 

@@ -15,15 +15,12 @@
 //! ```
 
 mod knobs;
+mod needs;
 
 use std::{fmt, io};
 
 pub use knobs::Knobs;
-use knobs::{LARGE_POD_MEMORY_MIB, LIGHT_POD_CPU_MILLIS, RETENTION_MS, SMALL_QUOTA_KIB};
 
-use keelstone_env::bug::Bug;
-use keelstone_mvcc::Defect;
-use keelstone_runtime::Defect as ControllerDefect;
 use keelstone_world::SeededRandom;
 
 use crate::{
@@ -70,19 +67,8 @@ impl Plan {
     pub fn draw(options: &Options) -> Self {
         let scenario = options.scenario.of(options.seed);
         let mut knobs = Knobs::draw(&SeededRandom::derive(options.seed, "knobs"));
-        match options.plant {
-            Some(Plant::Known(Bug::RestoreRewinds)) => knobs.restore = 1,
-            Some(Plant::Overlooked(Defect::DeafMajority)) => (knobs.members, knobs.cut_after) = (5, 1),
-            Some(Plant::Overlooked(Defect::EarlyPermission)) => knobs.users = 1,
-            Some(Plant::Overlooked(Defect::QuietForOld)) => knobs.retention_ms = RETENTION_MS,
-            Some(Plant::Overlooked(Defect::LastingAlarm)) => (knobs.quota_kib, knobs.cut_after) = (SMALL_QUOTA_KIB, 1),
-            // The informer of pods has to lag.
-            Some(Plant::OfControllers(ControllerDefect::HastyDaemon)) => knobs.points_percent = 100,
-            Some(Plant::OfControllers(ControllerDefect::SilentForGone)) => knobs.node_loss = 1,
-            Some(Plant::OfControllers(ControllerDefect::UncountedMemory)) => {
-                (knobs.pod_cpu_millis, knobs.pod_memory_mib) = (LIGHT_POD_CPU_MILLIS, LARGE_POD_MEMORY_MIB);
-            }
-            _ => {}
+        if let Some(plant) = options.plant {
+            needs::set_knobs(plant, &mut knobs);
         }
         let hosts = match scenario {
             Scenario::Store => store::fault_hosts(&knobs),
@@ -101,27 +87,15 @@ impl Plan {
             Scenario::Stack | Scenario::Mixed => stack::workloads(),
         };
         let random = SeededRandom::derive(options.seed, "workloads");
-        // The first workload always runs: it says the most.
-        let needed = |name: &str| match options.plant {
-            Some(Plant::SkippedWatch) => name == "watches",
-            Some(Plant::Known(Bug::OddObjectStopsInformer)) => name == "odd",
-            Some(Plant::Overlooked(Defect::PresentForPast | Defect::IncompleteInstall)) => name == "past",
-            Some(Plant::Overlooked(Defect::ForgottenLeases)) => name == "leases",
-            Some(Plant::Overlooked(Defect::ImpatientLock)) => name == "mutexes",
-            Some(Plant::Overlooked(Defect::EarlyPermission)) => name == "users",
-            Some(Plant::Overlooked(Defect::QuietForOld)) => name == "retained",
-            Some(Plant::Overlooked(Defect::ImpatientCandidate)) => name == "elections",
-            Some(Plant::Overlooked(Defect::SilentWatch | Defect::SplitRevision)) => name == "watches",
-            Some(Plant::OfControllers(ControllerDefect::DoubleCount | ControllerDefect::RepeatedRun)) => name == "jobs",
-            Some(Plant::OfControllers(ControllerDefect::HastyDaemon | ControllerDefect::LingeringEndpoint)) => {
-                name == "sets"
-            }
-            Some(Plant::OfControllers(ControllerDefect::ForgottenEviction)) => name == "drains",
-            Some(Plant::OfControllers(ControllerDefect::UncountedObjects)) => name == "quotas",
-            Some(Plant::OfControllers(ControllerDefect::SecondAttachment)) => name == "attachments",
-            _ => false,
+        let needed = |name: &str| options.plant.and_then(needs::workload) == Some(name);
+        let is_cut = options.plant.is_some_and(needs::is_cut);
+        let percent = |name: &str| match name {
+            stack::ALWAYS_WORKLOAD if is_cut => 100,
+            _ if is_cut => 0,
+            _ if stack::RARE_WORKLOADS.contains(&name) => 33,
+            _ => 65,
         };
-        let percent = |name: &str| if stack::RARE_WORKLOADS.contains(&name) { 33 } else { 65 };
+        // The first workload always runs: it says the most.
         let drawn = all.iter().enumerate().filter(|(i, name)| *i == 0 || random.chance(percent(name)) || needed(name));
         Self {
             seed: options.seed,
@@ -238,6 +212,13 @@ mod tests {
         assert_eq!((case.knobs.kept_entries, case.faults.len()), (1, 0));
         assert!(!drawn.faults.is_empty());
         assert_eq!(case.workloads, drawn.workloads);
+    }
+
+    #[test]
+    fn a_defect_of_controllers_runs_with_few_workloads() {
+        let plan = Plan::parse("seed 6\nscenario stack\nplant hasty-daemon").unwrap();
+        assert_eq!(plan.workloads, ["configs", "web", "sets"]);
+        assert_eq!((plan.knobs.stale_caches, plan.knobs.restore), (1, 0));
     }
 
     #[test]

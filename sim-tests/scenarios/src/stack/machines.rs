@@ -21,6 +21,9 @@ use keelstone_world::EPOCH_UNIX_S;
 use super::Worker;
 use crate::clock::moment_us;
 
+/// The end of the id of an invented container.
+const INVENTED: &str = "-invented";
+
 /// A container that runs.
 pub struct Running {
     pub node: String,
@@ -90,6 +93,20 @@ impl Started {
 pub struct Noting {
     pub runtime: HollowRuntime,
     pub started: Started,
+    /// The planted defect: it reports each container under an id that it never started.
+    pub invents: bool,
+}
+
+impl Noting {
+    /// The id that the agent is told for a container of the machine.
+    fn told(&self, id: &str) -> String {
+        format!("{id}{}", if self.invents { INVENTED } else { "" })
+    }
+}
+
+/// The machine's id for an id that the agent was told. Pods end as usual, so only their statuses show the defect.
+fn real(id: &str) -> &str {
+    id.strip_suffix(INVENTED).unwrap_or(id)
 }
 
 #[async_trait]
@@ -103,7 +120,11 @@ impl Runtime for Noting {
     }
 
     async fn observe(&self) -> Result<Vec<SandboxState>, RuntimeError> {
-        self.runtime.observe().await
+        let mut sandboxes = self.runtime.observe().await?;
+        for container in sandboxes.iter_mut().flat_map(|sandbox| &mut sandbox.containers) {
+            container.id = self.told(&container.id);
+        }
+        Ok(sandboxes)
     }
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError> {
@@ -126,18 +147,18 @@ impl Runtime for Noting {
     ) -> Result<String, RuntimeError> {
         let id = self.runtime.start_container(sandbox_id, sandbox, spec).await?;
         self.started.note(&sandbox.pod.uid, &id);
-        Ok(id)
+        Ok(self.told(&id))
     }
 
     async fn stop_container(&self, id: &str, grace: Duration) -> Result<(), RuntimeError> {
-        self.runtime.stop_container(id, grace).await
+        self.runtime.stop_container(real(id), grace).await
     }
 
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError> {
-        self.runtime.remove_container(id).await
+        self.runtime.remove_container(real(id)).await
     }
 
     async fn exec(&self, id: &str, command: &[String], limit: Duration) -> Result<ExecOutput, RuntimeError> {
-        self.runtime.exec(id, command, limit).await
+        self.runtime.exec(real(id), command, limit).await
     }
 }

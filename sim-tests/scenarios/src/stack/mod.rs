@@ -43,8 +43,8 @@ use crate::{
 };
 use node_services::NodeServices;
 use worker::Worker;
-pub use workloads::RARE as RARE_WORKLOADS;
 use workloads::{configs, odd, sets};
+pub use workloads::{ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS};
 
 const CLIENT: &str = "client";
 const MASTERS: usize = 3;
@@ -125,7 +125,8 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
         let (host, workers) = (hosts[name].clone(), workers.clone());
         let (masters, usual_periods) = (masters.clone(), plan.knobs.usual_periods > 0);
         let services = plan.workloads.iter().any(|drawn| drawn == sets::NAME).then(|| NodeServices::new(name, &routes));
-        let setup = worker::WorkerSetup { host, address, masters, workers, services, usual_periods };
+        let invents = plan.plant == Some(Plant::InventedContainer);
+        let setup = worker::WorkerSetup { host, address, masters, workers, services, usual_periods, invents };
         let shared = shared.clone();
         sim.host(name.as_str(), move || worker::serve(setup.clone(), shared.clone()));
     }
@@ -157,6 +158,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
         members.observe(now)
     });
     report.faults.clone_from(nemesis.fired());
+    report.idle_faults = nemesis.idle();
     report.simulated_s = sim.elapsed().as_secs_f64();
     [report.known, report.failed, report.unknown] = scenario.effort.counts();
     report.operations = report.known + report.failed + report.unknown;

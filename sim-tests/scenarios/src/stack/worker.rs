@@ -38,6 +38,8 @@ pub struct WorkerSetup {
     pub services: Option<NodeServices>,
     /// Heartbeats come as seldom as Kubernetes' do.
     pub usual_periods: bool,
+    /// See [`Noting::invents`].
+    pub invents: bool,
 }
 
 /// The software of a workers' host.
@@ -51,7 +53,7 @@ pub async fn serve(setup: WorkerSetup, shared: Shared) -> turmoil::Result {
         let client = Client::tcp(&env, options)?.named("kubelet");
         let prefix = format!("10.88.{}", worker.index);
         let runtime = HollowRuntime::new(env.clone(), worker.machine.clone(), &prefix);
-        let runtime = Arc::new(Noting { runtime, started: worker.started.clone() });
+        let runtime = Arc::new(Noting { runtime, started: worker.started.clone(), invents: setup.invents });
         agents.push(Agent::start(env, config(&setup, worker), client, runtime).await?);
         shared.saw("agent_starts");
     }

@@ -80,6 +80,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(),
     let mut nemesis = Nemesis::new(plan.seed, hosts, members.clone(), plan.faults.clone());
     let driven = simulation::drive(&mut sim, &mut nemesis, shared, |now| members.observe(now));
     report.faults.clone_from(nemesis.fired());
+    report.idle_faults = nemesis.idle();
     report.simulated_s = sim.elapsed().as_secs_f64();
     [report.known, report.failed, report.unknown] = clients.effort.counts();
     report.operations = report.known + report.failed + report.unknown;

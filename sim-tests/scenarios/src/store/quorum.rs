@@ -8,7 +8,7 @@ use keelstone_workloads::requests::put;
 use tokio::time::Instant;
 
 use super::Scenario;
-use crate::simulation::Wish;
+use crate::{faults::Others, simulation::Wish};
 
 /// Elections, and the patience of clients with members that are silent, take no longer.
 const SERVED_AFTER_MAX: Duration = Duration::from_secs(25);
@@ -17,16 +17,24 @@ const WRITES: u64 = 12;
 const PAUSE: Duration = Duration::from_millis(150);
 const KEY: &str = "quorum";
 
-pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
-    serves(scenario, "a quorum serves", async || ()).await?;
-    scenario.clients.shared.saw("quorum_served");
+pub async fn check(scenario: &Scenario, others: Others) -> Result<(), Violation> {
+    serves(scenario, others, "a quorum serves", async || ()).await?;
+    scenario.clients.shared.saw(match others {
+        Others::Away => "quorum_served",
+        Others::Ailing => "quorum_served_beside_ailing",
+    });
     Ok(())
 }
 
 /// No more than a quorum is left whole, until writes go on. After each that is refused `help` may do something for them.
-pub async fn serves(scenario: &Scenario, invariant: &'static str, help: impl AsyncFn()) -> Result<(), Violation> {
+pub async fn serves(
+    scenario: &Scenario,
+    others: Others,
+    invariant: &'static str,
+    help: impl AsyncFn(),
+) -> Result<(), Violation> {
     let shared = &scenario.clients.shared;
-    shared.wish(Wish::LeaveQuorum);
+    shared.wish(Wish::LeaveQuorum(others));
     tokio::time::sleep(PAUSE).await;
     let kv = scenario.kv(scenario.clients.plan.seed);
     let end = Instant::now() + SERVED_AFTER_MAX;

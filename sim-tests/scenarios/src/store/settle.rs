@@ -10,7 +10,7 @@ use keelstone_workloads::requests::{put, revision};
 use tokio::time::Instant;
 
 use super::{quorum, space, workloads, Scenario};
-use crate::{constants::*, simulation::Stage};
+use crate::{constants::*, faults::Others, simulation::Stage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A write after the load, outside of its keys.
@@ -22,12 +22,14 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     }
     rest(scenario).await?;
     if scenario.clients.plan.knobs.cut_after > 0 {
-        quorum::check(scenario).await?;
+        quorum::check(scenario, Others::Away).await?;
         rest(scenario).await?;
         if scenario.clients.plan.knobs.quota_kib > 0 {
             space::check(scenario).await?;
             rest(scenario).await?;
         }
+        quorum::check(scenario, Others::Ailing).await?;
+        rest(scenario).await?;
     }
     all_is_told(scenario).await?;
     let end = Instant::now() + LIVENESS_TIME_MAX;

@@ -14,7 +14,7 @@ use keelstone_workloads::requests::{delete, put};
 use tokio::time::{sleep, timeout, Instant};
 
 use super::{quorum, Scenario};
-use crate::constants::LIVENESS_TIME_MAX;
+use crate::{constants::LIVENESS_TIME_MAX, faults::Others};
 
 const KEY: &str = "space";
 /// Values of so many bytes are written at first, and smaller ones when there is no room for them.
@@ -40,7 +40,7 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     if timeout(LIVENESS_TIME_MAX, deleted).await.is_err() {
         return Err(Violation::new("liveness", "a full store deletes nothing"));
     }
-    quorum::serves(scenario, "space comes back", async || {
+    quorum::serves(scenario, Others::Away, "space comes back", async || {
         scenario.log.compact_read(&kv, shared, 100).await;
         join_all(scenario.clients.names.iter().map(|name| give_back(scenario, name))).await;
     })

@@ -46,17 +46,26 @@ pub struct Damage {
     pub offset: u64,
 }
 
+/// How often the faults of a disk have met a call of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Strikes {
+    pub no_space: u64,
+    pub io_errors: u64,
+    pub misdirected: u64,
+}
+
 fn gone() -> io::Error {
     io::Error::other("the power is gone")
 }
 
 impl State {
     /// Fails if the power is gone or the dice say so.
-    pub(super) fn access(&self) -> io::Result<()> {
+    pub(super) fn access(&mut self) -> io::Result<()> {
         if self.power_gone {
             return Err(gone());
         }
         if self.faults.error_percent > 0 && self.random.chance(self.faults.error_percent) {
+            self.strikes.io_errors += 1;
             return Err(io::Error::other("simulated input/output error"));
         }
         Ok(())
@@ -114,6 +123,7 @@ impl State {
         if *begin > 0 {
             self.astray = Some((id, change.clone()));
         }
+        self.strikes.misdirected += 1;
         self.damage.push(Damage { path: self.path_of(target), offset: offset as u64 });
         let data = data[..data.len().min(room - offset)].to_vec();
         Some((target, Change::Write { offset, data }))
@@ -197,6 +207,11 @@ impl SimDisk {
         Some(damage)
     }
 
+    /// How often its faults have struck so far.
+    pub fn strikes(&self) -> Strikes {
+        self.state().strikes
+    }
+
     /// The permanent damage so far.
     pub fn damage(&self) -> Vec<Damage> {
         self.state().damage.clone()
@@ -204,9 +219,10 @@ impl SimDisk {
 }
 
 /// "No space" if the write does not fit.
-pub(super) fn check_space(state: &State, change: &Change) -> io::Result<()> {
+pub(super) fn check_space(state: &mut State, change: &Change) -> io::Result<()> {
     match (state.faults.capacity_bytes, change) {
         (Some(capacity), Change::Write { data, .. }) if state.used_bytes() + data.len() as u64 > capacity => {
+            state.strikes.no_space += 1;
             Err(ErrorKind::StorageFull.into())
         }
         _ => Ok(()),

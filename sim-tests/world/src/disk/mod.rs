@@ -18,7 +18,7 @@ use crate::SeededRandom;
 
 mod faults;
 
-pub use faults::{Damage, DiskFaults, PowerCut};
+pub use faults::{Damage, DiskFaults, PowerCut, Strikes};
 
 #[derive(Clone)]
 pub struct SimDisk(Arc<Mutex<State>>);
@@ -26,6 +26,7 @@ pub struct SimDisk(Arc<Mutex<State>>);
 struct State {
     random: SeededRandom,
     faults: DiskFaults,
+    strikes: Strikes,
     folders: BTreeSet<PathBuf>,
     inodes: BTreeMap<u64, Inode>,
     inode_next: u64,
@@ -199,6 +200,7 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(State {
             random: SeededRandom::derive(seed, &format!("disk of {host}")),
             faults: DiskFaults::default(),
+            strikes: Strikes::default(),
             folders: BTreeSet::from([PathBuf::from("/")]),
             inodes: BTreeMap::new(),
             inode_next: 1,
@@ -455,7 +457,7 @@ impl DiskFile for SimFile {
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let state = self.disk.state();
+        let mut state = self.disk.state();
         state.access()?;
         let content = &state.inodes.get(&self.id).ok_or(ErrorKind::NotFound)?.current;
         let start = usize::try_from(offset).map_err(io::Error::other)?;

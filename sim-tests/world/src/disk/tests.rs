@@ -80,6 +80,24 @@ fn a_full_disk_says_so() {
 }
 
 #[test]
+fn a_fault_strikes_only_when_it_meets_a_call() {
+    let disk = SimDisk::new(1, "h");
+    write(&disk, "/f", "aaaaaaaa", true);
+    let mut file = disk.open(Path::new("/f"), OpenMode::Write).unwrap();
+    disk.fill_up(0);
+    disk.misdirect_next_write();
+    disk.change_faults(|faults| faults.error_percent = 100);
+    assert_eq!(disk.strikes(), Strikes::default());
+    assert!(file.write_all_at(b"b", 8).is_err());
+    disk.change_faults(|faults| faults.error_percent = 0);
+    assert!(file.write_all_at(b"b", 8).is_err());
+    assert_eq!(disk.strikes(), Strikes { no_space: 1, io_errors: 1, misdirected: 0 });
+    disk.set_faults(DiskFaults::default());
+    file.write_all_at(b"b", 8).unwrap();
+    assert_eq!(disk.strikes(), Strikes { no_space: 1, io_errors: 1, misdirected: 1 });
+}
+
+#[test]
 fn the_power_goes_at_each_boundary() {
     for boundaries in 0..3 {
         for before in [true, false] {

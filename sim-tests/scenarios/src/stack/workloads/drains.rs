@@ -17,6 +17,8 @@ use crate::stack::{Scenario, MASTERS};
 pub const NAME: &str = "drains";
 const BUDGETS: &str = "poddisruptionbudgets.policy";
 const MIN_AVAILABLE: usize = 2;
+/// No other pod takes this port of a node.
+const HOST_PORT: u16 = 8482;
 const THINK_MS_MAX: u64 = 1_000;
 /// The client would repeat a refused eviction for much longer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -55,7 +57,13 @@ impl Workload for Drains {
 
 async fn run(user: Tenant) {
     let budget = object(NAME, json!({"minAvailable": MIN_AVAILABLE, "selector": {"matchLabels": {"app": NAME}}}));
-    let set = object(NAME, with_pods(NAME, json!({"replicas": MIN_AVAILABLE + 1})));
+    let mut spec = with_pods(NAME, json!({"replicas": MIN_AVAILABLE + 1}));
+    // With a pod on each node, the successor of an evicted pod has to wait until that pod has given its port back.
+    if user.scenario.plan.knobs.host_ports > 0 && user.scenario.workers.len() > MIN_AVAILABLE {
+        let ports = json!([{"containerPort": HOST_PORT, "hostPort": HOST_PORT}]);
+        spec["template"]["spec"]["containers"][0]["ports"] = ports;
+    }
+    let set = object(NAME, spec);
     user.move_in(vec![(BUDGETS, budget), ("replicasets.apps", set)]).await;
     while user.goes_on(THINK_MS_MAX).await {
         let Some(pod) = user.any("pods").await else { continue };

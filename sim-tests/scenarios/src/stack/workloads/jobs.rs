@@ -20,6 +20,7 @@ use crate::stack::Scenario;
 pub const NAME: &str = "jobs";
 const COMPLETIONS: u64 = 3;
 const THINK_MS_MAX: u64 = 5_000;
+const ANNOTATE_MS_MAX: u64 = 600;
 /// A yearly CronJob whose last run was at this time has missed exactly one run that it will make up for.
 const LONG_AGO: &str = "2020-01-01T00:00:00Z";
 
@@ -32,7 +33,11 @@ impl Workload for Jobs {
     }
 
     fn start(&self, scenario: &Scenario) -> Vec<JoinHandle<()>> {
-        vec![tokio::spawn(run(Tenant::new(scenario, NAME, 0)))]
+        let mut tasks = vec![tokio::spawn(run(Tenant::new(scenario, NAME, 0)))];
+        if scenario.plan.knobs.stale_caches > 0 {
+            tasks.push(tokio::spawn(annotate(Tenant::new(scenario, NAME, 1))));
+        }
+        tasks
     }
 
     fn check(&self, changes: &[Change]) -> Result<(), Violation> {
@@ -71,6 +76,17 @@ async fn run(user: Tenant) {
                 let Some(victim) = user.any(resource).await.filter(is_no_run) else { continue };
                 user.note("jobs_disturbed", user.api(resource).delete(victim.name(), &DeleteOptions::default()).await);
             }
+        }
+    }
+}
+
+/// Changes the pods that are not counted yet, so that the controller meets conflicts when it removes their finalizers.
+async fn annotate(user: Tenant) {
+    while user.goes_on(ANNOTATE_MS_MAX).await {
+        let pods = user.list("pods").await.unwrap_or_default();
+        for pod in pods.iter().filter(|pod| !pod.0["metadata"]["finalizers"][0].is_null()) {
+            let patch = json!({"metadata": {"annotations": {"seen": pod.resource_version()}}});
+            user.merge("pods", pod.name(), patch).await;
         }
     }
 }

@@ -1,10 +1,9 @@
+mod settle;
+
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use keelstone_checkers::{commit_quorum, state_hash::StateHashes, terms::Terms, Violation};
-use keelstone_env::{
-    bug::{self, Bug},
-    fault,
-};
+use keelstone_env::{bug, fault};
 use keelstone_world::{EventHash, SeededRandom};
 use madsim::{
     runtime::{Handle, Runtime},
@@ -24,14 +23,21 @@ use crate::{
     log::Log,
     member::{Knobs, Life, Member},
     membership::{self, Operator},
+    plant::Plant,
     points::Points,
     watched::Watched,
     workloads::{self, Load, Workload},
 };
 
+/// These keys are written once, before the load. If a member loses one of them, no later write changes its state hash.
+const RESTING_KEYS: &[&str] = &["resting/1", "resting/2", "resting/3"];
+/// So many watchers go from member to member.
+const MOVING_WATCHERS: u64 = 3;
+
 /// The summary of a run.
 #[derive(Debug, Default)]
 pub struct Report {
+    pub members: u64,
     /// Operations by their end: ok, failed, unknown.
     pub operations: [usize; 3],
     pub faults: BTreeMap<Kind, u64>,
@@ -48,7 +54,7 @@ pub struct Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [ok, failed, unknown] = self.operations;
-        write!(f, "ok={ok} failed={failed} unknown={unknown} |")?;
+        write!(f, "members={} ok={ok} failed={failed} unknown={unknown} |", self.members)?;
         self.faults.iter().try_for_each(|(kind, count)| write!(f, " {kind:?}={count}"))?;
         write!(f, " |")?;
         self.sights.iter().try_for_each(|(sight, count)| write!(f, " {sight}: {count};"))?;
@@ -67,12 +73,16 @@ impl fmt::Display for Report {
 ///
 /// # Panics
 /// If the code under test panics, or does not end.
-pub fn run(seed: u64, planted: Option<Bug>, hash: EventHash) -> (Report, Result<(), Violation>) {
+pub fn run(seed: u64, planted: Option<Plant>, hash: EventHash) -> (Report, Result<(), Violation>) {
     let mut config = Config::default();
     config.net.send_latency = LATENCY;
     let mut runtime = Runtime::with_seed_and_config(seed, config);
     runtime.set_time_limit(RUN_TIME_MAX);
-    let _bug = planted.map(bug::plant);
+    let _planted = match planted {
+        Some(Plant::Known(known)) => (Some(bug::plant(known)), None),
+        Some(Plant::Overlooked(defect)) => (None, Some(defect.put_in())),
+        None => (None, None),
+    };
     let points = Points::new(seed);
     let _points = fault::install(points.clone());
     let targets =
@@ -109,9 +119,9 @@ struct Looked {
 impl World {
     fn new(seed: u64, hash: EventHash) -> Self {
         let knobs = Knobs::draw(&SeededRandom::derive(seed, "knobs"));
-        let hosts = MEMBERS + u64::from(membership::is_drawn(seed));
+        let hosts = knobs.founders + u64::from(membership::is_drawn(seed));
         let members: Vec<Arc<Member>> = (1..=hosts).map(|host_number| Member::new(seed, host_number, knobs)).collect();
-        let load = Load::new(seed, &members, &hash);
+        let load = Load::new(seed, &members, knobs.founders, &hash);
         Self {
             seed,
             faults: Faults::new(Vec::new(), hash),
@@ -128,6 +138,7 @@ impl World {
         let ended = self.load_and_check().await;
         let (watch_events, watches_compacted) = self.watched.counts();
         let report = Report {
+            members: self.load.founders,
             operations: self.load.counts(),
             faults: self.faults.struck(),
             terms: self.looked.terms.count(),
@@ -149,12 +160,16 @@ impl World {
         });
         self.faults = Faults::new(nodes.collect(), self.load.hash.clone());
         self.until_one_leads().await?;
+        self.write(RESTING_KEYS).await?;
         let tasks: Vec<_> = self.workloads.iter().flat_map(|workload| workload.start(&self.load)).collect();
-        for first in 0..MEMBERS {
+        for first in 0..MOVING_WATCHERS {
             let (name, random) =
                 (format!("watcher {first}"), SeededRandom::derive(self.seed, &format!("watcher {first}")));
             let client = crate::cluster::Client::new(&self.members, first);
             tokio::spawn(self.watched.clone().follow(name, client, random, self.load.hash.clone()));
+        }
+        for member in &self.members {
+            tokio::spawn(self.watched.clone().stay(Arc::clone(member), self.load.hash.clone()));
         }
         let random = SeededRandom::derive(self.seed, "compactions");
         let compactor = tokio::spawn(self.log.clone().compact(self.load.clone(), random));
@@ -177,10 +192,11 @@ impl World {
             let ended = ended.map_err(|_| Violation::new("liveness", "a change of the membership does not end"))?;
             ended.map_err(|error| Violation::new("panic", error.to_string()))?;
         }
-        self.agree().await?;
+        self.settle().await?;
         let log = self.log.events();
         self.workloads.iter().try_for_each(|workload| workload.check(&log))?;
         self.watched.check(&log)?;
+        self.load.looks.check(&log)?;
         match self.load.counts()[0] {
             few if few < KNOWN_OPERATIONS_MIN => {
                 Err(Violation::new("effort", format!("only {few} operations had a good end")))
@@ -222,50 +238,5 @@ impl World {
             }
         }
         Ok(())
-    }
-
-    async fn until_one_leads(&mut self) -> Result<(), Violation> {
-        let end = Instant::now() + LIVENESS_TIME_MAX;
-        loop {
-            self.look()?;
-            let lives = self.lives();
-            if lives.len() as u64 == MEMBERS && lives.iter().all(|(_, life)| life.node.status().leader.is_some()) {
-                return Ok(());
-            }
-            if Instant::now() > end {
-                return Err(Violation::new("liveness", "nobody leads after the start"));
-            }
-            sleep(LOOK_INTERVAL).await;
-        }
-    }
-
-    /// Without faults and load, all members come to one state, and leases have ended; then the rest of the log is read.
-    async fn agree(&mut self) -> Result<(), Violation> {
-        let end = Instant::now() + LIVENESS_TIME_MAX;
-        loop {
-            self.look()?;
-            let lives = self.lives();
-            let states: Vec<_> = lives.iter().map(|(_, life)| life.mvcc.state_hash()).collect();
-            let leads = lives.iter().all(|(_, life)| life.node.status().leader.is_some());
-            let leases = lives.iter().map(|(_, life)| life.node.leases().len()).sum::<usize>();
-            let served = match lives.first() {
-                Some((_, life)) if leads => {
-                    matches!(timeout(LOOK_INTERVAL * 20, life.node.read_index()).await, Ok(Ok(())))
-                }
-                _ => false,
-            };
-            if served && leases == 0 && states.windows(2).all(|pair| pair[0] == pair[1]) {
-                break;
-            }
-            if Instant::now() > end {
-                let story = format!("after {LIVENESS_TIME_MAX:?}: states {states:?}, leads {leads}, leases {leases}");
-                return Err(Violation::new("liveness", story));
-            }
-            sleep(LOOK_INTERVAL).await;
-        }
-        match self.lives().first() {
-            Some((_, life)) => self.log.read(&life.mvcc).await,
-            None => Err(Violation::new("liveness", "no member is there")),
-        }
     }
 }
