@@ -10,6 +10,7 @@ SEEDS ?= 1..60
 SEEDS_SHORT ?= 1..60
 SEED ?= 1
 HOURS ?= 1
+BEDS ?= 1
 CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
 
@@ -17,10 +18,13 @@ BIN := $(CARGO_TARGET_DIR)/debug
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb dev)" ROCKSDB_STATIC=1
 ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: real-short nightly app-images csi-images help install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
+.PHONY: real-short nightly app-images csi-images help where install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+
+where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
+	@.ci/where "$$WORD"
 
 install: ## installs the Debian packages that are missing
 	@.ci/install
@@ -102,7 +106,7 @@ build-fuzz: install
 	@cargo build --profile fuzz -p keelstone-sim
 
 sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was (the seeds done are in sim.done)
-	$(FUZZ) --seeds $(SEEDS_LONG) --jobs 2 --done sim.done
+	$(FUZZ) --seeds $(SEEDS_LONG) --jobs 2 --twice-every 50 --done sim.done
 
 sim-speed: build-fuzz ## prints how long 3 masters and 6 nodes take to simulate, idle and loaded
 	@for load in idle loaded; do echo "$$load:"; time $(FUZZ) --case sim-tests/scenarios/speed/$$load.txt; done
@@ -145,16 +149,16 @@ chaos-short: build-chaos ## the same with a minute of faults, as in `make test`
 	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)
 	$(call chaos-runs,40,,35,--nemeses kill$(,)kill-all$(,)agent-kill)
 
-# With programs of its own, so that what is built meanwhile changes nothing.
-chaos-long: build-chaos ## seed after seed, for HOURS=n, alone: the result is in run/chaos-long/result.txt (root)
-	@mkdir -p $(CHAOS)-long/programs && cp $(BIN)/keelstone $(BIN)/keelstone-chaos $(CHAOS)-long/programs
-	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --seed $(SEED) --folder $(CHAOS)-long \
-		--revision $(REVISION) --program $(CHAOS)-long/programs/keelstone
+# In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
+chaos-long: install ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
+	@$(ROCKS_RELEASE) && cargo build --profile fuzz --workspace --bin keelstone --bin keelstone-chaos
+	@mkdir -p $(CHAOS)-long/programs && cp $(CARGO_TARGET_DIR)/fuzz/{keelstone,keelstone-chaos} $(CHAOS)-long/programs
+	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --beds $(BEDS) --seed $(SEED) --folder $(CHAOS)-long \
+		--revision $(REVISION) --program $(CHAOS)-long/programs/keelstone $(if $(FLAGS),-- $(FLAGS))
 
 chaos-compare: build-chaos ## one schedule of faults on etcd and on this store
 	$(BIN)/keelstone-chaos compare --etcd $$(.ci/etcd etcd)/etcd --seed $(SEED) --folder $(CHAOS)-compare
 
-GATE ?= $(if $(FOCUS)$(PASSED),,a$(,)b$(,)c)
 PROCS ?= 4
 # What is judged: the commit, and whether the product was changed since.
 REVISION = $(shell git rev-parse --short HEAD)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
@@ -164,7 +168,7 @@ conformance: install ## Kubernetes' own conformance tests: GATE=a,b FOCUS='part 
 	@programs="$$(.ci/conformance)" && images="$$(.ci/conformance-images "$$programs")" && \
 		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" \
 		--revision $(REVISION) --procs $(PROCS) \
-		$(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus '$(FOCUS)') $(if $(PASSED),--passed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
+		$(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") $(if $(PASSED),--passed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
 
 conformance-store: install ## Kubernetes' own API server on our store, while its members are killed: PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
@@ -229,7 +233,7 @@ figures: build-chaos ## the other figures, on a cluster of its own (root)
 	@$(BIN)/keelstone-chaos bench --keelstone $(BIN)/keelstone
 
 bugs: build-fuzz ## puts known bugs and other defects in, one at a time, and counts the seeds that find them (BUG=name: this one)
-	$(FUZZ) --bugs $(if $(BUG),--only $(BUG))
+	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
 
 fmt: ## formats the code
 	cargo fmt --all

@@ -4,6 +4,7 @@
 mod facts;
 mod licences;
 mod named;
+mod promises;
 mod tidy;
 mod unit;
 mod unused;

@@ -1,4 +1,5 @@
-//! Checks that the things that the docs name exist: files in backquotes, and the pages and headings that links lead to.
+//! Checks that the things that the docs name exist: files in backquotes, the pages and headings that links lead to,
+//! and the conformance tests that a `FOCUS` chooses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,6 +9,10 @@ use std::{
 
 /// Text in backquotes that begins with one of these is a path from the root.
 const ROOTS: [&str; 8] = ["store/", "apiserver/", "node/", "controlplane/", "sim-tests/", "chaos/", "docs/", ".ci/"];
+/// Has the name of every conformance test.
+const CONFORMANCE_RESULTS: &str = "chaos/conformance/results.tsv";
+/// Stands for any focus where a page explains the option.
+const ANY_FOCUS: &str = "part of a name";
 
 /// Says which names of the pages lead nowhere.
 pub fn check(root: &Path, faults: &mut Vec<String>) {
@@ -18,6 +23,7 @@ pub fn check(root: &Path, faults: &mut Vec<String>) {
     let mut sources = Vec::new();
     ROOTS.iter().for_each(|folder| files(root, Path::new(folder), "rs", &mut sources));
     let sources: BTreeSet<&str> = sources.iter().filter_map(|path| path.file_name()?.to_str()).collect();
+    let tests = fs::read_to_string(root.join(CONFORMANCE_RESULTS)).unwrap_or_default();
     for (page, text) in &texts {
         let mut fault = |what: String| faults.push(format!("{}: {what}", page.display()));
         for name in quoted(text) {
@@ -32,6 +38,9 @@ pub fn check(root: &Path, faults: &mut Vec<String>) {
                     fault(format!("there is no {path}"));
                 }
             }
+        }
+        for focus in focuses(text).filter(|focus| *focus != ANY_FOCUS && !tests.contains(focus)) {
+            fault(format!("no conformance test has \"{focus}\" in its name"));
         }
         for link in links(text) {
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
@@ -86,6 +95,15 @@ fn alternatives(name: &str) -> Vec<String> {
     inner.split(',').flat_map(|one| alternatives(&format!("{before}{one}{after}"))).collect()
 }
 
+/// The values of `FOCUS=word` and `FOCUS='some words'`.
+fn focuses(text: &str) -> impl Iterator<Item = &str> {
+    let values = prose(text).flat_map(|line| line.split("FOCUS=").skip(1));
+    values.filter_map(|rest| match rest.strip_prefix('\'') {
+        Some(quoted) => quoted.split('\'').next(),
+        None => rest.split(['`', ' ']).next(),
+    })
+}
+
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let targets = prose(text).flat_map(|line| line.split("](").skip(1).filter_map(|rest| rest.split(')').next()));
     targets.filter(|link| !link.is_empty() && !link.contains("://"))
@@ -122,10 +140,12 @@ mod tests {
         for (path, text) in [
             ("store/a/lib.rs", ""),
             ("docs/b.md", "# It's `here`, now\n"),
+            (CONFORMANCE_RESULTS, "passed\tPods should run\n"),
             (
                 "README.md",
                 "`store/a/{lib,gone}.rs` `store/*/x` `lib.rs` `mod.rs` `apps/v1` `a b`\n```\n`store/code`\n```\n\
-                 [1](docs/b.md#its-here-now) [2](docs/b.md#there) [3](docs/c.md) [4](#none) [5](https://x.y/z)\n",
+                 [1](docs/b.md#its-here-now) [2](docs/b.md#there) [3](docs/c.md) [4](#none) [5](https://x.y/z)\n\
+                 `FOCUS=Pods` `FOCUS='should run'` `FOCUS='should fly'`\n",
             ),
         ] {
             fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
@@ -137,6 +157,7 @@ mod tests {
         let wanted = [
             "there is no store/a/gone.rs",
             "there is no mod.rs",
+            "no conformance test has \"should fly\" in its name",
             "the link docs/b.md#there leads nowhere",
             "the link docs/c.md leads nowhere",
             "the link #none leads nowhere",

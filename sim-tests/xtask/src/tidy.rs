@@ -1,5 +1,5 @@
-//! The tidy test: arrows between crates, unused dependencies, file lengths, marks that must not stay, one TLS
-//! provider, and names in the docs that lead nowhere.
+//! The tidy test: arrows between crates, unused dependencies and public functions, file lengths, marks that must not
+//! stay, one TLS provider, names in the docs that lead nowhere, and guarantees without a check.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,7 @@ use std::{
     process::ExitCode,
 };
 
-use crate::{named, unused};
+use crate::{named, promises, unused};
 
 const FILE_LINES_MAX: usize = 1_200;
 const FILE_LINES_MEDIAN_MAX: usize = 250;
@@ -28,7 +28,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("mvcc", &["engine", "etcd-api", "madsim"]),
     ("raft", &["mvcc", "wal", "etcd-api", "madsim"]),
     ("store-client", &["etcd-api"]),
-    ("backup", &["mvcc", "engine", "wal", "etcd-api"]),
+    ("backup", &["mvcc", "etcd-api"]),
     ("store-server", &["raft", "mvcc", "backup", "engine", "engine-rocks", "store-client", "etcd-api"]),
     ("machinery", &[]),
     ("storage", &["machinery", "store-client", "etcd-api"]),
@@ -40,27 +40,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("pki", &[]),
     ("resources", &["machinery", "cel", "cron", "custom", "pki", "storage", "registry"]),
     ("access", &["machinery", "cel", "pki"]),
-    (
-        "apiserver",
-        &[
-            "machinery",
-            "pki",
-            "cel",
-            "custom",
-            "storage",
-            "registry",
-            "resources",
-            "access",
-            "client",
-            "store-client",
-            "etcd-api",
-        ],
-    ),
+    ("apiserver", &["machinery", "pki", "cel", "custom", "storage", "registry", "resources", "access", "store-client"]),
     ("plugin-api", &[]),
     ("programs", &[]),
     ("agent", &["machinery", "pki", "client", "plugin-api", "programs"]),
     ("proxy", &["machinery", "client", "programs"]),
-    ("dns", &["machinery", "client", "programs"]),
+    ("dns", &["client", "programs"]),
     ("ingress", &["machinery", "client", "proxy"]),
     ("runtime", &["machinery", "client"]),
     ("controllers", &["machinery", "cel", "cron", "pki", "access", "client", "runtime", "plugin-api"]),
@@ -85,9 +70,11 @@ fn check(root: &Path) -> Vec<String> {
     let mut faults = Vec::new();
     check_arrows(root, &mut faults);
     check_dependencies(root, &mut faults);
+    unused::functions::check(root, &sources(root), &mut faults);
     check_files(root, &mut faults);
     check_lock(root, &mut faults);
     named::check(root, &mut faults);
+    promises::check(root, &mut faults);
     faults
 }
 
@@ -175,13 +162,18 @@ pub fn rust_files(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-fn check_files(root: &Path, faults: &mut Vec<String>) {
+/// The Rust files of all floors.
+fn sources(root: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for floor in FLOORS {
         rust_files(&root.join(floor), &mut files);
     }
+    files
+}
+
+fn check_files(root: &Path, faults: &mut Vec<String>) {
     let mut lengths = Vec::new();
-    for file in &files {
+    for file in &sources(root) {
         let text = fs::read_to_string(file).unwrap_or_default();
         let lines = text.lines().count();
         lengths.push(lines);

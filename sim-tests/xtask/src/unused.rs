@@ -1,5 +1,7 @@
 //! Dependencies that nobody uses: each costs every build its time.
 
+pub mod functions;
+
 use std::{collections::BTreeSet, fs, path::Path};
 
 /// Named by code that a build script or a macro writes.
