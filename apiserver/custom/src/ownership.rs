@@ -13,7 +13,7 @@ use crate::schema::{Additional, Schema};
 pub fn facts(schema: &Schema, gvk: &GroupVersionKind) -> Facts {
     let mut facts = Facts::extending_global();
     let id = add(&mut facts, schema, &gvk.kind, Some(gvk));
-    debug_assert!(facts.by_gvk(gvk) == Some(id));
+    debug_assert!(facts.by_gvk(gvk) == Some(id), "the schema's kind leads to the schema's type");
     facts
 }
 

@@ -175,7 +175,7 @@ struct Selected {
     predicate: Predicate,
     /// The keys of the objects that the watcher knows.
     shown: BTreeSet<String>,
-    /// It may know others from a list.
+    /// The watcher may know further objects from an earlier list.
     began_before: bool,
 }
 

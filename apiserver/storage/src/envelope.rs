@@ -68,7 +68,7 @@ pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value
 
 /// The bytes to store, of an object without a resourceVersion.
 pub fn encode(object: &Value) -> Bytes {
-    debug_assert!(object.pointer("/metadata/resourceVersion").is_none(), "the store's revision says it");
+    debug_assert!(object.pointer("/metadata/resourceVersion").is_none(), "a stored object has no resourceVersion");
     let mut out = Vec::with_capacity(1024);
     out.extend_from_slice(MAGIC);
     out.push(VERSION_JSON);

@@ -25,9 +25,9 @@ const FROZEN_POLL: Duration = Duration::from_millis(10);
 /// A fault that strikes the next transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnFault {
-    /// It is carried out, but the answer gets lost.
+    /// The request is carried out, but the answer gets lost.
     AnswerLost,
-    /// It gets lost on its way.
+    /// The request gets lost on its way to the store.
     RequestLost,
 }
 

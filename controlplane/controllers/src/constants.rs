@@ -6,7 +6,7 @@ pub const REPLICA_BURST_MAX: usize = 500;
 pub const SLOW_START_BATCH: usize = 1;
 /// Bytes of `deployment.kubernetes.io/revision-history`.
 pub const REVISION_HISTORY_BYTES_MAX: usize = 2_000;
-/// Endpoints in one EndpointSlice.
+/// Endpoints that the controller puts into one EndpointSlice. The API accepts larger slices from other writers.
 pub const SLICE_ENDPOINTS_MAX: usize = 100;
 /// Addresses in one Endpoints object.
 pub const ENDPOINTS_ADDRESSES_MAX: usize = 1_000;

@@ -20,9 +20,9 @@ pub const POD_CLAIM: &str = "resource.kubernetes.io/pod-claim-name";
 pub enum Place<'p> {
     /// The pod says which claim it is.
     Given(&'p str),
-    /// It was made for the pod.
+    /// The claim was made for the pod.
     Made(&'p str),
-    /// Nobody has made it yet.
+    /// The claim has not been made yet.
     Missing,
     /// The pod goes without it.
     Unneeded,

@@ -16,7 +16,7 @@ pub enum Outcome {
     Bound,
     /// The pod is assigned to another node, or it is gone or another pod by that name: nothing is left to do.
     Settled,
-    /// Its devices are being made ready: it is tried again soon.
+    /// The pod's devices are being made ready, so the pod is tried again soon.
     Waits,
     /// The pod is still unassigned.
     Failed(String),

@@ -24,7 +24,7 @@ impl Drivers {
     /// The rooms of a class; `None` if its driver does not say where there is room.
     pub fn rooms_of(&self, class: &str, driver: &str) -> Option<Rooms> {
         let about = self.about.get(driver).filter(|about| about.spec.storage_capacity == Some(true))?;
-        debug_assert_eq!(about.name(), driver);
+        debug_assert_eq!(about.name(), driver, "a driver is kept under its own name");
         Some(self.rooms.values().filter(|room| room.storage_class_name == class).cloned().collect())
     }
 }
@@ -75,7 +75,7 @@ impl DriverChanges {
         tokio::join!(about.wait_synced(), nodes.wait_synced(), rooms.wait_synced(), attachments.wait_synced());
     }
 
-    /// It may be dropped at any moment.
+    /// Waits for the next change. The future may be dropped at any moment.
     pub async fn next(&mut self) -> DriverChange {
         tokio::select! {
             biased;

@@ -15,7 +15,7 @@ struct Seat {
     name: &'static str,
     weight: i64,
     judge: Box<dyn Judge>,
-    /// Its part of a node's marks.
+    /// This judge's part of a node's marks.
     marks: Range<usize>,
 }
 

@@ -13,17 +13,17 @@ use crate::{
     pod_info::PodInfo,
 };
 
-/// Priority (highest first), then the order of arrival.
+/// Pods are ordered by priority (highest first), then by arrival.
 type Rank = (Reverse<i32>, u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Active,
-    /// Waits until then.
+    /// The pod waits until this time.
     Backoff(Instant),
-    /// Waits for a change in the cluster, or until then.
+    /// The pod waits for a change in the cluster, at most until this time.
     Unschedulable(Instant),
-    /// A decision on it is being made or carried out; with the number of changes seen when it was taken.
+    /// The scheduler is placing the pod. The number counts the cluster's changes before the pod was taken.
     Taken(u64),
 }
 
@@ -31,12 +31,12 @@ struct Entry {
     pod: Arc<PodInfo>,
     rank: Rank,
     attempts: u32,
-    /// It may not be tried before.
+    /// The pod is not tried before this time.
     not_before: Instant,
     stage: Stage,
 }
 
-/// The pods that wait for a node. Pure: the time is passed in.
+/// The pods that wait for a node. The queue reads no clock: the caller passes the time in.
 #[derive(Default)]
 pub struct Queue {
     entries: BTreeMap<String, Entry>,
@@ -44,16 +44,16 @@ pub struct Queue {
     timed: BTreeSet<(Instant, String)>,
     /// The pods that wait for a change in the cluster.
     unschedulable: BTreeSet<String>,
-    /// Those of them that go by where other pods are.
+    /// The unschedulable pods that have affinity or spread constraints, and so depend on where other pods run.
     sociable: BTreeSet<String>,
     arrivals: u64,
-    /// Changes in the cluster that may have made room.
+    /// The number of changes in the cluster that may have made room for pods.
     changes: u64,
 }
 
 impl Queue {
-    /// Takes a new pod, or a new state of a known one. A pod that could not be placed is tried again if what it
-    /// asks for has changed.
+    /// Adds a new pod, or updates a known pod. A pod that could not be placed is tried again if its
+    /// requirements have changed.
     pub fn add(&mut self, pod: Arc<PodInfo>, now: Instant) {
         let Some(entry) = self.entries.get_mut(&pod.key) else {
             self.arrivals += 1;
@@ -75,13 +75,13 @@ impl Queue {
         }
         match entry.stage {
             Stage::Unschedulable(_) if changed || another => self.release(&key, now),
-            // The decision being made is on an old state.
+            // The scheduler is deciding on an outdated state of the pod.
             Stage::Taken(_) if changed || another => entry.stage = Stage::Taken(u64::MAX),
             _ => {}
         }
     }
 
-    /// Forgets a pod: it is gone, or placed.
+    /// Forgets a pod that was deleted or placed.
     pub fn remove(&mut self, key: &str) {
         if let Some(entry) = self.entries.remove(key) {
             self.unlink(key, entry.rank, entry.stage);
@@ -121,21 +121,21 @@ impl Queue {
         }
     }
 
-    /// To the active pods, or to wait for the rest of its back-off.
+    /// Makes a pod active, or lets the pod wait for the rest of its back-off.
     fn release(&mut self, key: &str, now: Instant) {
         if let Some(not_before) = self.entries.get(key).map(|entry| entry.not_before) {
             self.put(key, if not_before > now { Stage::Backoff(not_before) } else { Stage::Active });
         }
     }
 
-    /// Moves pods whose time has come.
+    /// Wakes the pods whose wait is over.
     fn wake(&mut self, now: Instant) {
         while let Some((_, key)) = self.timed.first().filter(|(at, _)| *at <= now).cloned() {
             self.put(&key, Stage::Active);
         }
     }
 
-    /// The next pod to decide on; [`Queue::failed`], [`Queue::retry`] or [`Queue::remove`] must follow.
+    /// Takes the next pod to place; [`Queue::failed`], [`Queue::retry`] or [`Queue::remove`] must follow.
     pub fn pop(&mut self, now: Instant) -> Option<Arc<PodInfo>> {
         self.wake(now);
         let (_, key) = self.active.first().cloned()?;
@@ -146,7 +146,7 @@ impl Queue {
         Some(entry.pod.clone())
     }
 
-    /// No node takes the pod: it waits for a change, unless there was one since it was taken.
+    /// No node takes the pod. The pod waits for a change, unless the cluster has changed since the pod was taken.
     pub fn failed(&mut self, key: &str, now: Instant) {
         match self.entries.get(key).map(|entry| entry.stage) {
             Some(Stage::Taken(changes)) if changes == self.changes => {
@@ -157,21 +157,21 @@ impl Queue {
         }
     }
 
-    /// Another pod got the node that this one waited for: it looks for one anew.
+    /// Another pod got the node that this pod waited for, so this pod is tried again.
     pub fn look_again(&mut self, key: &str, now: Instant) {
         if matches!(self.entries.get(key).map(|entry| entry.stage), Some(Stage::Unschedulable(_))) {
             self.release(key, now);
         }
     }
 
-    /// The decision could not be carried out: it is made again after the back-off.
+    /// The decision could not be carried out, so the pod is tried again after its back-off.
     pub fn retry(&mut self, key: &str, now: Instant) {
         if matches!(self.entries.get(key).map(|entry| entry.stage), Some(Stage::Taken(_))) {
             self.release(key, now);
         }
     }
 
-    /// Something changed that may make room for pods.
+    /// Releases all unschedulable pods, because a change in the cluster may have made room.
     pub fn cluster_changed(&mut self, now: Instant) {
         self.changes += 1;
         while let Some(key) = self.unschedulable.pop_first() {
@@ -179,7 +179,7 @@ impl Queue {
         }
     }
 
-    /// A pod has got its node. That makes no room, but lets pods in that go by where other pods are.
+    /// A pod has got its node. That makes no room, but may satisfy another pod's affinity or spread constraints.
     pub fn pod_arrived(&mut self, now: Instant) {
         while let Some(key) = self.sociable.pop_first() {
             self.release(&key, now);
@@ -195,7 +195,7 @@ impl Queue {
         !self.active.is_empty()
     }
 
-    /// When the next waiting pod becomes active by itself.
+    /// The time at which the next waiting pod becomes active without a change in the cluster.
     pub fn next_wake(&self) -> Option<Instant> {
         self.timed.first().map(|(at, _)| *at)
     }

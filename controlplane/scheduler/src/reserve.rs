@@ -38,7 +38,7 @@ impl Share {
 
 /// Why a pod cannot be assigned.
 pub enum Refused {
-    /// Its devices are being made ready. They stay its own.
+    /// The pod's devices are being made ready. They stay reserved for the pod.
     NotYet,
     Failed(String),
 }

@@ -155,7 +155,7 @@ pub(crate) fn same_reported_resources(old: &Pod, new: &Pod) -> bool {
     }
 }
 
-/// A container's name, the requests that it was promised, and those that it has.
+/// A container's name, the requests that were allocated to it, and the requests that it runs with.
 fn reported(status: &ContainerStatus) -> (&str, Option<&Quantities>, Option<&Quantities>) {
     let given = status.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     (status.name.as_str(), status.allocated_resources.as_ref(), given)

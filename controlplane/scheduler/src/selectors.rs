@@ -48,7 +48,7 @@ impl PodSelector {
             && self.selector.matches(labels)
     }
 
-    /// It has no conditions at all.
+    /// True if the selector has no conditions at all.
     pub fn is_everything(&self) -> bool {
         self.selector.is_everything() && self.same.is_empty() && self.other.is_empty()
     }

@@ -37,7 +37,7 @@ pub async fn post_start(shared: &Shared, pod: &Pod, container: &Container, id: &
 pub struct PreStops(Mutex<BTreeMap<String, Begun>>);
 
 struct Begun {
-    /// Its sender goes with the hook.
+    /// The channel's sender is dropped when the hook ends.
     ended: watch::Receiver<()>,
     task: AbortHandle,
 }

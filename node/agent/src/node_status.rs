@@ -29,7 +29,7 @@ use crate::{
     volumes::provisioned,
 };
 
-/// Its value is a folder of the node.
+/// This annotation names the folder of the node in which local volumes are made.
 const CLAIMS: &str = "keelstone.io/volumes";
 /// Says that a controller attaches the node's volumes, not the node itself.
 const ATTACHED_BY_CONTROLLER: &str = "volumes.kubernetes.io/controller-managed-attach-detach";

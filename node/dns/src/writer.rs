@@ -68,7 +68,7 @@ impl Writer<'_> {
             let mut additional = answer.additional();
             for (host, address) in &records.additional {
                 let Some(name) = host.name(zone) else { continue };
-                // Additional records are optional: those that do not fit are left out without the TC bit.
+                // Additional records are optional: a record that does not fit is left out without the TC bit.
                 let pushed = match address {
                     IpAddr::V4(address) => additional.push((name, Class::IN, TTL, A::new(*address))),
                     IpAddr::V6(address) => additional.push((name, Class::IN, TTL, Aaaa::new(*address))),

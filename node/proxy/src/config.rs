@@ -45,9 +45,9 @@ impl ProxyConfig {
 /// Service: the answers must come back this way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodTraffic {
-    /// It comes from these addresses. With none of a family, nothing is told apart.
+    /// Pod traffic comes from these ranges. In an address family without a range, pod traffic is not told apart.
     From(Vec<IpNet>),
-    /// It comes through this interface, or those whose names begin so (`veth*`).
+    /// Pod traffic comes through this interface, or through the interfaces with this prefix (`veth*`).
     Through(String),
 }
 

@@ -221,7 +221,7 @@ pub struct Node {
     pub meta: Meta,
     pub addresses: Vec<IpAddr>,
     pub zone: Box<str>,
-    /// It is being removed from the cluster.
+    /// The node is being removed from the cluster.
     pub is_leaving: bool,
 }
 

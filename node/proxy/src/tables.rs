@@ -41,7 +41,7 @@ pub enum Turn {
     Write,
     /// Chains that are out of use are to be deleted.
     Tidy,
-    /// It is to be seen whether the tables are still there.
+    /// The proxy must check whether the tables still exist.
     Look,
 }
 

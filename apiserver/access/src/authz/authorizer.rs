@@ -81,7 +81,7 @@ impl Authorizer {
         self.steps.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// True if somebody is asked whose rules are not known here.
+    /// True if a webhook takes part in decisions; a webhook's rules are not known here.
     pub fn has_webhooks(&self) -> bool {
         self.steps().iter().any(|step| matches!(step, Step::Webhook(_)))
     }
@@ -104,8 +104,8 @@ impl Authorizer {
         all
     }
 
-    /// Decides a request. A node may have heard of its pod from another master before this one has: it is refused only
-    /// by what the store says now, or by what is in memory if the store does not answer.
+    /// Decides a request. A node may have heard of its pod from another master first, so this master catches up with
+    /// the store before it refuses a node. If the store does not answer, the objects in memory decide.
     pub async fn authorize_fresh(&self, asked: &Attributes) -> Decision {
         let decision = self.decide(asked).await;
         if decision.allowed || asked.user.node_name().is_none() || !self.lister.catch_up("", "pods").await {

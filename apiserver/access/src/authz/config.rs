@@ -131,7 +131,7 @@ impl AuthorizationConfig {
         Ok(Self { authorizers })
     }
 
-    /// Its webhooks, in their order.
+    /// The configured webhooks, in the order in which they are asked.
     pub fn webhooks(&self) -> impl Iterator<Item = &Arc<WebhookConfig>> {
         self.authorizers.iter().filter_map(|authorizer| match authorizer {
             AuthorizerConfig::Webhook(webhook) => Some(webhook),

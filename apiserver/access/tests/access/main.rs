@@ -1,6 +1,7 @@
 //! Tests of access control: each file has the cases of one part.
 
 mod issuers;
+mod nodes;
 mod pod_security;
 mod policies;
 mod rbac;

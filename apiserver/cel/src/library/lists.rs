@@ -1,4 +1,4 @@
-//! Lists.
+//! The CEL functions on lists.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -47,7 +47,7 @@ pub(super) fn find(name: &str) -> Option<Function> {
         },
         "sum" => |args| {
             let mut items = list(args)?.iter();
-            // An empty list's sum has the type that was declared; only for this one is it known here.
+            // The sum of an empty list has the list's declared type, which is unknown here, so the sum is an int.
             let first = items.next().unwrap_or(Value::Int(0));
             items.try_fold(first, |sum, item| operators::add(&[sum, item]))
         },
@@ -76,7 +76,7 @@ fn list<'v, 'a>(args: &'v [Value<'a>]) -> Result<&'v List<'a>, Error> {
     }
 }
 
-/// A place in a list, or -1.
+/// Turns a position in a list into a CEL int; a missing position is -1.
 pub(super) fn index<'a>(found: Option<usize>) -> Value<'a> {
     Value::Int(found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1))
 }
@@ -109,7 +109,7 @@ fn flatten<'a>(list: &List<'a>, levels: i64, out: &mut Vec<Value<'a>>) -> Result
     for item in list.iter() {
         match item {
             Value::List(inner) if levels > 0 => flatten(&inner, levels - 1, out)?,
-            // The same inner list may stand in many places, so that the result is much longer than what is given.
+            // One inner list may occur many times, so the result can be far longer than the argument.
             _ if out.len() as u64 >= MOVED_ITEMS_MAX => return Err(Error::Cost),
             other => out.push(other),
         }
@@ -127,7 +127,7 @@ fn range<'a>(args: &[Value<'a>]) -> Outcome<'a> {
     }
 }
 
-/// The items in the order of their keys.
+/// Sorts the items by their keys.
 fn sorted<'a>(list: &List<'a>, keys: &List<'a>) -> Outcome<'a> {
     let mut pairs: Vec<(Value, Value)> = keys.iter().zip(list.iter()).collect();
     if let Some((first, _)) = pairs.first() {
@@ -158,7 +158,8 @@ pub(crate) fn entries<'a>(map: &Map<'a>) -> Vec<(Value<'a>, Value<'a>)> {
     map.keys().into_iter().filter_map(|key| map.get(&key).map(|value| (key, value))).collect()
 }
 
-/// The map with more entries, and how many entries were moved for it. A map that nobody else looks at grows in its place.
+/// Adds entries to a map. Returns the map and the number of entries that were moved: a shared map is copied first, and
+/// an unshared map grows in place.
 pub(crate) fn insert<'a>(map: Map<'a>, more: Vec<(Value<'a>, Value<'a>)>) -> Result<(Value<'a>, usize), Error> {
     let key_of =
         |key: &Value<'a>| Key::of(key).ok_or_else(|| Error::new(format!("unsupported key type: {}", key.type_name())));

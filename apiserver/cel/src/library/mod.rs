@@ -19,8 +19,8 @@ pub(crate) mod urls;
 
 use crate::value::{Error, Outcome, Value};
 
-/// A function. The target of a call is its first argument. What the arguments may be is checked before, but for those whose
-/// type was not known then.
+/// A function. The target of a call is its first argument. The type checker has checked the arguments, except
+/// arguments whose type was unknown at that time.
 pub(crate) type Function = for<'a> fn(&[Value<'a>]) -> Outcome<'a>;
 
 type Find = fn(&str) -> Option<Function>;

@@ -11,9 +11,9 @@ use crate::constants::{EVENT_BURST_MAX, EVENT_MESSAGES_MAX, EVENT_REFILL_S, EVEN
 /// The way in which an event is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It is written with its own message.
+    /// The event is written with its own message.
     Alone,
-    /// It raises the count of one Event that stands for all further messages.
+    /// The event raises the count of one Event that stands for all further messages.
     Combined,
 }
 

@@ -11,7 +11,7 @@ use crate::json::copy;
 /// One version of a kind that clients defined.
 pub struct CustomResource {
     version: Arc<Version>,
-    /// Its definition is being deleted.
+    /// The resource's definition is being deleted.
     is_terminating: bool,
 }
 

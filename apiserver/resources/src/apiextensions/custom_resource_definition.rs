@@ -82,7 +82,7 @@ impl Resource for CustomResourceDefinitions {
         false
     }
 
-    /// Its objects go first.
+    /// A definition is removed only after its custom objects.
     fn deletion_blocked(&self, object: &Value) -> bool {
         let condition = definition::condition(object, "Terminating");
         condition.is_none_or(|condition| condition["status"] != "False")

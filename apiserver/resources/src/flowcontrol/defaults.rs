@@ -7,7 +7,7 @@ use serde_json::{json, Value};
 pub struct FlowObject {
     /// `flowschemas` or `prioritylevelconfigurations`.
     pub resource: &'static str,
-    /// Its specification is fixed: it is always brought back.
+    /// The object's specification is fixed: the server always restores it.
     pub mandatory: bool,
     pub object: Value,
 }

@@ -41,10 +41,10 @@ impl Remote {
         format!("/apis/{}/{}", self.group, self.version)
     }
 
-    /// Its endpoints, the one first that is to be asked.
+    /// The endpoints of the aggregated server, in the order in which they are tried.
     ///
     /// # Errors
-    /// Why there are none.
+    /// The reason why the server has no endpoint.
     pub async fn backends(&self, state: &State) -> Result<Vec<Backend>, String> {
         let target = self.target.as_ref().map_err(Clone::clone)?;
         let tls = self.tls.get_or_try_init(|| self.connector(state, target)).await?;

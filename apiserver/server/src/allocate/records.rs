@@ -67,7 +67,7 @@ impl Records {
         remove(&store, found.value()).await
     }
 
-    /// Makes the objects that are missing for the addresses of Services, and removes those whose Service is gone.
+    /// Creates the missing objects for the addresses of Services, and removes the objects whose Service is gone.
     ///
     /// # Errors
     /// The store's.

@@ -53,7 +53,7 @@ impl Log {
     /// Opens the file, so that a wrong path is told at the start.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The file cannot be written.
     pub fn open(env: &Env, files: Files, waiting_max: usize) -> io::Result<Self> {
         let output = Output::open(env, files)?;
         let (lines, waiting) = mpsc::channel(waiting_max.max(1));

@@ -74,9 +74,9 @@ pub struct AuditConfig {
     pub line_bytes_max: Option<usize>,
 }
 
-/// Where lines go, and what a request waits for there.
+/// A destination of audit lines. Its mode says whether a request waits for the write.
 struct Sink {
-    /// Its name in metrics.
+    /// The sink's name in metrics.
     plugin: &'static str,
     format: Format,
     mode: Mode,

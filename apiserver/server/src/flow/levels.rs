@@ -31,11 +31,11 @@ pub struct Terms {
 pub struct Level {
     pub id: LevelId,
     pub name: String,
-    /// The object's; empty while there is none.
+    /// The UID of the level's object; empty while the object does not exist.
     pub uid: HeaderValue,
-    /// Its requests never wait.
+    /// The level's requests never wait.
     pub is_exempt: bool,
-    /// Its part of the server's seats.
+    /// The level's share of the server's seats.
     pub own: usize,
     /// The part of its own seats that it never lends.
     pub kept: usize,

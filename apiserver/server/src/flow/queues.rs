@@ -81,7 +81,10 @@ impl Queues {
         let has_room = length < self.queuing.length_max;
         if has_room {
             self.change(queue, |queue| {
-                debug_assert!(queue.waiting.back().is_none_or(|(last, _)| *last < ticket));
+                debug_assert!(
+                    queue.waiting.back().is_none_or(|(last, _)| *last < ticket),
+                    "tickets in a queue only grow"
+                );
                 queue.waiting.push_back((ticket, width));
             });
         }

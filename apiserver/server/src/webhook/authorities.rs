@@ -15,7 +15,7 @@ const FILES: [&str; 6] = [
 ];
 const END: &str = "-----END CERTIFICATE-----";
 
-/// All of them that can be used, as PEM; empty if there are none.
+/// The machine's usable certificate authorities, as PEM; empty if the machine has none.
 pub async fn of_this_machine(env: &Env) -> String {
     let world = env.clone();
     let read = env.offload(move || {

@@ -37,7 +37,7 @@ pub struct Hook {
     /// Requests go on when it cannot be called.
     pub fails_open: bool,
     pub takes_dry_runs: bool,
-    /// It is called again when the object changed after it.
+    /// The webhook is called again if the object changed after the webhook's call.
     pub is_reinvoked: bool,
     rules: Vec<Value>,
     /// Only requests for the very versions in its rules are meant.

@@ -41,7 +41,10 @@ impl Changes {
     }
 
     pub fn push(&mut self, change: Change) {
-        debug_assert!(self.kept.back().is_none_or(|last| last.revision() <= change.revision()));
+        debug_assert!(
+            self.kept.back().is_none_or(|last| last.revision() <= change.revision()),
+            "changes are kept in the order of their revisions"
+        );
         self.bytes += change.bytes();
         self.kept.push_back(change);
     }

@@ -10,7 +10,7 @@ pub fn trim<'a>(caches: impl Iterator<Item = &'a Arc<ResourceCache>>, bytes_max:
     while all > bytes_max {
         let Some((bytes, cache)) = kept.iter_mut().max_by_key(|(bytes, _)| *bytes) else { return };
         let left = cache.give_way();
-        debug_assert!(left < *bytes, "something was given up");
+        debug_assert!(left < *bytes, "a cache that gives way shrinks");
         all -= *bytes - left;
         *bytes = left;
     }

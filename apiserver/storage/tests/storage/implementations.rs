@@ -58,7 +58,7 @@ impl Drop for Etcd {
     }
 }
 
-/// `None` where etcd is not installed.
+/// Starts etcd. Where etcd is not installed, this prints `SKIPPED` and returns `None`.
 #[allow(clippy::disallowed_methods)]
 async fn etcd() -> Option<Etcd> {
     let data = tempfile::tempdir().unwrap();
@@ -74,6 +74,7 @@ async fn etcd() -> Option<Etcd> {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
+        .inspect_err(|error| println!("SKIPPED: etcd cannot be started: {error}"))
         .ok()?;
     let options = GrpcKvOptions::new(vec![format!("127.0.0.1:{client}")]);
     let etcd = Etcd { process, _data: data, kv: Arc::new(GrpcKv::new(&Env::os(), options).unwrap()) };

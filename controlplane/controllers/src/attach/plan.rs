@@ -8,9 +8,9 @@ use keelstone_runtime::Defect;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attachment {
     pub node: String,
-    /// The driver says that it is there.
+    /// The driver says that the volume is attached.
     pub is_attached: bool,
-    /// It is being taken away.
+    /// The volume is being detached.
     pub is_leaving: bool,
     /// The node's list of attached volumes has it: the node may mount it.
     pub is_listed: bool,

@@ -136,7 +136,7 @@ impl AttachController {
             })
     }
 
-    /// The volumes that a node has, and those that its pods need: a pod may be there before its node has registered.
+    /// The volumes that a node has or that its pods need: a pod may be there before its node has registered.
     fn volumes_on(&self, node: &str) -> Vec<String> {
         let (attachments, pods) = (self.attachments.by_index(BY_NODE, node), self.pods.by_index(pods::BY_NODE, node));
         let needed = pods.iter().flat_map(|pod| volumes_of(pod, &self.claims));

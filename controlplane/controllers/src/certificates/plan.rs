@@ -20,9 +20,9 @@ const FOR_ANY_NODE: &str = "nodeclient";
 /// The next step for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing until it changes, or for so long.
+    /// Do nothing until the request changes or this time has passed.
     Wait(Duration),
-    /// It is too old to be of use.
+    /// Delete the request, which is too old to be of use.
     Delete,
     /// Approve it if its user may create one of these subresources.
     Approve(Vec<&'static str>),

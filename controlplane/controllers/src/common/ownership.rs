@@ -9,11 +9,11 @@ use serde_json::{json, Value};
 /// A controller's decision on an object that might be its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// It is the controller's.
+    /// The object belongs to the controller.
     Keep,
-    /// It has no controller and matches the selector.
+    /// The object has no controller and matches the selector.
     Adopt,
-    /// It is the controller's, but no longer matches.
+    /// The object belongs to the controller, but no longer matches the selector.
     Release,
     /// The controller has nothing to do with it.
     Ignore,

@@ -72,7 +72,7 @@ pub fn has_finalizer(object: &DynamicObject, finalizer: &str) -> bool {
     object.0["metadata"]["finalizers"].as_array().into_iter().flatten().any(|f| f == finalizer)
 }
 
-/// It is being deleted in the foreground.
+/// True if the object is being deleted in the foreground.
 pub fn waits_for_dependents(object: &DynamicObject) -> bool {
     object.is_terminating() && has_finalizer(object, FOREGROUND)
 }

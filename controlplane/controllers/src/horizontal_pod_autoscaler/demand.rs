@@ -91,7 +91,7 @@ impl Wanted {
 /// The pods of a workload, by what their samples are worth.
 struct Groups<'a> {
     ready: usize,
-    /// They have just begun: what they use now says nothing.
+    /// These pods have just started, so their present usage says nothing.
     unready: Vec<&'a str>,
     missing: Vec<&'a str>,
 }

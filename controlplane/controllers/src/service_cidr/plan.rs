@@ -12,7 +12,7 @@ pub const FINALIZER: &str = "networking.k8s.io/service-cidr-finalizer";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Done,
-    /// Its deletion is to wait for us.
+    /// Make the range's deletion wait for this controller.
     Hold,
     /// Write whether addresses are given from it.
     SetReady(bool),

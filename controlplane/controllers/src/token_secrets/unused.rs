@@ -1,4 +1,4 @@
-//! What becomes of a token that Kubernetes before 1.24 has made by itself, and that nobody uses. Pure.
+//! Decides the fate of an unused token that Kubernetes before 1.24 made by itself. Pure.
 
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use keelstone_access::authn::token_use::{Day, INVALID_SINCE, LAST_USED};

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{folder, protect, volume};
 use crate::constants::CONTROLLER_WORKERS;
 
-/// Shows what state volumes are in, and removes those whose claims are gone if their class says so.
+/// Reports the state of volumes, and removes a volume whose claim is gone if the volume's class says so.
 pub struct VolumeKeeper {
     client: Client,
     claims: Store<PersistentVolumeClaim>,

@@ -40,7 +40,7 @@ impl DeviceChanges {
         tokio::join!(claims.wait_synced(), slices.wait_synced(), classes.wait_synced(), rules.wait_synced());
     }
 
-    /// It may be dropped at any moment.
+    /// Waits for the next change. The future may be dropped at any moment.
     pub async fn next(&mut self) -> DeviceChange {
         tokio::select! {
             biased;

@@ -26,9 +26,9 @@ pub struct Pool<'s> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     Usable,
-    /// Its driver is at work on it.
+    /// The pool's driver is still writing the pool's slices.
     Incomplete,
-    /// Its slices are inconsistent.
+    /// The pool's slices are inconsistent.
     Invalid,
 }
 

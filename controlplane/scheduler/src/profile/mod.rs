@@ -16,7 +16,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Profile {
     pub(crate) name: String,
-    /// Its pods may evict pods of lower priority.
+    /// The profile's pods may evict pods of lower priority.
     pub(crate) preempts: bool,
     arguments: Arguments,
     /// By the plugin's name; a plugin without an entry works as by default.

@@ -116,7 +116,7 @@ struct Scheduler {
     drivers: DriverChanges,
     devices: DeviceChanges,
     work: FuturesUnordered<BoxFuture<'static, Done>>,
-    /// They stop when it is dropped.
+    /// The informers stop when this field is dropped.
     _informers: SharedInformers,
 }
 

@@ -12,7 +12,7 @@ pub struct Wanted<'p> {
     /// How the pod's containers call it; `None`: the scheduler has made it for what they ask in their limits.
     alias: Option<&'p str>,
     pub name: &'p str,
-    /// It must have been made for this very pod.
+    /// The claim must have been made for this very pod.
     is_own: bool,
 }
 

@@ -98,7 +98,7 @@ impl Containerd {
         Self { masquerade: false, ..self }
     }
 
-    /// Its pods get an address of this IPv6 range, too.
+    /// The worker's pods get an address of this IPv6 range, too.
     #[must_use]
     pub fn with_ipv6(self, pod_cidr_ipv6: Option<String>) -> Self {
         Self { pod_cidr_ipv6, ..self }

@@ -17,9 +17,9 @@ pub struct Abilities {
     pub stages: bool,
     pub expands: bool,
     pub counts: bool,
-    /// It tells one writing pod from several on the same node.
+    /// The driver tells one writing pod from several on the same node.
     pub tells_writers: bool,
-    /// It gives volumes to the pod's group itself.
+    /// The driver itself gives volumes to the pod's group.
     pub gives_groups: bool,
 }
 
@@ -28,7 +28,7 @@ pub enum CallError {
     /// The driver has refused, and changed nothing.
     #[error("{}", said(.0))]
     Refused(Status),
-    /// It may still be at work, or have done it.
+    /// The driver may still be working on the call, or may have completed it.
     #[error("{}", said(.0))]
     Unclear(Status),
 }

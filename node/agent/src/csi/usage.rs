@@ -17,7 +17,7 @@ use crate::{
 pub struct Mounted {
     pub pod: String,
     pub namespace: String,
-    /// Its name in the pod.
+    /// The volume's name in the pod.
     pub name: String,
     /// None if it is the pod's own.
     pub claim: Option<String>,

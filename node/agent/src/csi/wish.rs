@@ -18,7 +18,7 @@ pub struct Wish {
     /// The persistent volume, or the pod's own.
     pub volume: String,
     pub claim: Option<String>,
-    /// It lives and ends with its pod.
+    /// The volume lives and ends with its pod.
     pub is_inline: bool,
     /// A device in place of a file system.
     pub is_device: bool,

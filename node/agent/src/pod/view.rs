@@ -18,13 +18,13 @@ pub(super) const LOST_CODE: i32 = 137;
 /// The next step for one container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It runs.
+    /// The container keeps running.
     Stay,
-    /// It is started now.
+    /// The container is started now.
     Start,
-    /// It is started after so many seconds.
+    /// The container is started after this many seconds.
     Wait(i64),
-    /// It ended for good, well or badly.
+    /// The container has ended for good, with success or failure.
     Done { well: bool },
 }
 
@@ -87,12 +87,12 @@ impl<'a> View<'a> {
         self.memory.past.get(&run.name).is_some_and(|last| run.attempt <= *last)
     }
 
-    /// It runs, but its postStart hook is not over.
+    /// True if the container runs, but its postStart hook is not over.
     pub fn is_starting(&self, run: &ContainerState) -> bool {
         self.memory.starting.as_ref() == Some(&run.name) && self.runs(run)
     }
 
-    /// It runs, in a sandbox that is up.
+    /// True if the container runs in a sandbox that is up.
     pub fn runs(&self, container: &ContainerState) -> bool {
         let up = |s: &SandboxState| s.ready && s.containers.iter().any(|c| c.id == container.id);
         container.is_running() && self.sandboxes.iter().any(up)

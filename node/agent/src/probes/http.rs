@@ -27,7 +27,7 @@ pub enum Error {
 
 pub struct Answer {
     pub code: u16,
-    /// Its beginning.
+    /// The beginning of the answer's body.
     pub body: String,
     location: Option<String>,
 }

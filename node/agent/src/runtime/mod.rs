@@ -31,7 +31,7 @@ pub enum RuntimeError {
     /// The runtime cannot be reached now.
     #[error("the runtime does not answer: {0}")]
     Unavailable(String),
-    /// It is not there (any more).
+    /// The sandbox or container does not exist.
     #[error("no such sandbox or container: {0}")]
     NotFound(String),
     /// A command in a container outlasted its limit.
@@ -174,7 +174,7 @@ pub struct ContainerSpec {
     pub privileged: bool,
     pub read_only_root: bool,
     pub run_as_user: Option<i64>,
-    /// It must not start as root, whatever its image says.
+    /// The container must not start as root, whatever its image says.
     pub run_as_non_root: bool,
     pub run_as_group: Option<i64>,
     pub supplemental_groups: Vec<i64>,
@@ -187,7 +187,7 @@ pub struct ContainerSpec {
     pub se_linux: Option<SELinuxOptions>,
     /// Only the groups that the pod names, not the image's groups.
     pub strict_groups: bool,
-    /// It sees all of `/proc` and `/sys`.
+    /// The container sees all of `/proc` and `/sys`.
     pub unmasked: bool,
     pub cpu_shares: i64,
     /// CPU time in each period of 100 ms, in microseconds; 0: no limit.

@@ -11,7 +11,7 @@ use keelstone_client::{ClientResult, DeleteOptions, Object};
 use super::file;
 use crate::agent::Shared;
 
-/// Its value is the hash of the file.
+/// This annotation holds the hash of the static pod's file.
 pub const MIRROR: &str = "kubernetes.io/config.mirror";
 
 impl Shared {

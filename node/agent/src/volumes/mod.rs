@@ -474,7 +474,7 @@ pub fn make_root(dir: &Path) -> io::Result<PathBuf> {
     dir.canonicalize()
 }
 
-/// It has files that come from the API.
+/// True if the volume has files that come from the API.
 fn is_from_api(volume: &Volume) -> bool {
     volume.config_map.is_some()
         || volume.secret.is_some()

@@ -31,7 +31,7 @@ struct Driver(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     calls: Vec<String>,
-    /// It cannot take anything back.
+    /// The driver cannot take any device back.
     is_stuck: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Volumes of a storage driver, which only pretends to mount them but insists on the order of calls.
+//! Tests of volumes with a fake storage driver, which mounts nothing but checks the order of the calls.
 
 use std::{path::Path, sync::Mutex};
 
@@ -16,10 +16,10 @@ use super::{odd_runtime::Odd, Agent, Arc, Env, HollowRuntime, World, NODE};
 const NAME: &str = "d.example";
 const ENDPOINT: &str = "/var/lib/kubelet/plugins/d.example/csi.sock";
 const UNIQUE: &str = "kubernetes.io/csi/d.example^v";
-/// The hash of the volume, the driver and the node.
+/// The attachment's name is the hash of the volume, the driver and the node.
 const ATTACHMENT: &str = "csi-f1ae4edf6e18d94558151f7640d0c687da858c93064a01236bbd6a44d6190281";
 
-/// A driver on this node, with one volume `v` that is attached to it.
+/// A driver on this node, with one attached volume `v`.
 struct Storage {
     driver: Driver,
     servers: Vec<JoinHandle<()>>,
@@ -49,7 +49,7 @@ impl Storage {
         storage
     }
 
-    /// The driver's processes start on the node.
+    /// Starts the driver's processes on the node.
     fn come(&mut self, world: &World) {
         let kubelet = world.dir.path().join("kubelet");
         let (driver, socket) = (self.driver.clone(), kubelet.join("plugins/d.example/csi.sock"));
@@ -78,7 +78,7 @@ pub async fn agent(world: &World) -> Agent {
     world.agent_with(world.api.client(), Arc::new(runtime)).await
 }
 
-/// A claim `data` that is bound to the volume, with what the API's controllers make of it.
+/// Creates the claim `data`, bound to the volume, and the objects that the controllers would add.
 fn claim(world: &World) {
     let claim = json!({
         "metadata": {"name": "data", "namespace": "default"}, "spec": {"volumeName": "pv"},
@@ -91,7 +91,7 @@ fn claim(world: &World) {
     }}));
 }
 
-/// Attaches the volume as a controller does: once the node says that it is about to use it.
+/// Attaches the volume as a controller does, after the node has reported the volume as in use.
 async fn attach(world: &World) {
     let in_use = || {
         let node = world.api.get("nodes", "", NODE).unwrap_or_default();
@@ -135,7 +135,7 @@ async fn a_volume_is_mounted_once_a_node_and_taken_back_with_its_last_pod() {
     assert_eq!(node["spec"]["drivers"], json!([shown]));
     assert_eq!(world.api.get("nodes", "", NODE).unwrap()["metadata"]["labels"]["d.example/node"], NODE);
 
-    // One pod is deleted for good while the agent is away; what it had is known all the same.
+    // One pod is deleted for good while the agent is down. The next agent still finds that pod's volume.
     drop(first);
     world.api.remove("pods", "default", "b");
     let _second = agent(&world).await;
@@ -152,7 +152,7 @@ async fn a_volume_is_mounted_once_a_node_and_taken_back_with_its_last_pod() {
 async fn a_call_whose_end_is_not_known_is_made_again() {
     let world = World::new();
     let storage = Storage::new(&world).await;
-    // It has done what was asked, but the answer came too late.
+    // The driver has staged the volume, but its answer came too late.
     storage.driver.fail("stage", Code::DeadlineExceeded);
     storage.driver.fail("publish", Code::Internal);
     let _agent = agent(&world).await;

@@ -1,4 +1,4 @@
-//! Replies of resolvers, bounded by number and by bytes.
+//! A cache of the resolvers' replies, bounded by their number and their bytes.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,13 +22,13 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// `None` if the message is malformed.
+    /// Reads a resolver's message; `None` if the message is malformed.
     pub fn read(message: Vec<u8>, at: Instant) -> Option<Self> {
         let ttl_s = ttl_s(Message::from_slice(&message).ok()?)?;
         Some(Self { message: message.into(), at, ttl_s })
     }
 
-    /// The reply in place of one when no resolver answers: SERVFAIL.
+    /// Makes the SERVFAIL reply that a client gets when no resolver answers.
     pub fn failure(query: &Query, at: Instant) -> Self {
         let mut message = query.message(0);
         let header = domain::base::Header::for_message_slice_mut(&mut message);
@@ -45,7 +45,7 @@ impl Reply {
         now.saturating_duration_since(self.at).as_secs().try_into().unwrap_or(u32::MAX)
     }
 
-    /// The resolver did not fail. Another resolver would say the same.
+    /// True if the resolver did not fail, so that asking another resolver is of no use.
     pub fn is_success(&self) -> bool {
         [Rcode::NOERROR, Rcode::NXDOMAIN].contains(&self.message().header().rcode())
     }
@@ -59,7 +59,7 @@ impl Reply {
     }
 }
 
-/// The time that a message may be cached; `None` if it is malformed.
+/// The seconds for which a message may be cached; `None` if the message is malformed.
 fn ttl_s(message: &Message<[u8]>) -> Option<u32> {
     let rcode = message.header().rcode();
     if rcode != Rcode::NOERROR && rcode != Rcode::NXDOMAIN {
@@ -89,8 +89,8 @@ fn ttl_s(message: &Message<[u8]>) -> Option<u32> {
     Some(negative.unwrap_or(CACHE_FAILURE_TTL_S).min(CACHE_NEGATIVE_TTL_S_MAX))
 }
 
-/// Two generations. A hit moves a reply into the young one; when that is full, it becomes the old one, and the
-/// replies of the old one are dropped.
+/// The cache has two generations. A hit moves a reply into the young generation. When the young generation is full,
+/// it replaces the old generation, whose replies are dropped.
 #[derive(Default)]
 pub struct Cache {
     young: Generation,

@@ -1,4 +1,4 @@
-//! Names below the cluster's domain.
+//! Looks up names below the cluster's domain.
 
 use std::net::IpAddr;
 
@@ -8,11 +8,11 @@ use keelstone_client::Object;
 use super::{services, Data, Found, Lookup, Zone};
 use crate::index::Index;
 
-/// `_PORT._PROTO.SERVICE.NAMESPACE.svc`
+/// The longest name, `_PORT._PROTO.SERVICE.NAMESPACE.svc`, has this many labels.
 pub const LABELS_MAX: usize = 5;
 
 impl Zone {
-    /// `labels` begin at the domain: `["svc", "default", "kubernetes"]`.
+    /// Finds the records of a name. `labels` begin at the domain: `["svc", "default", "kubernetes"]`.
     pub(super) fn find<'i>(&self, index: &'i Index, labels: &[&str], rtype: Rtype) -> Lookup<'i> {
         let found = match labels {
             [] => match rtype {
@@ -24,7 +24,7 @@ impl Zone {
             ["dns-version" | "dns" | "svc" | "pod"] => Found::empty(),
             ["dns", "ns"] => Found::addresses(self.servers.iter().copied(), rtype),
             ["svc" | "pod", namespace, ..] if !index.has_namespace(namespace) => Found::NoSuchName,
-            // `*` once matched every Service. In an existing namespace it is no error.
+            // Older DNS servers let `*` match every Service, so `*` in an existing namespace is no error.
             ["svc" | "pod", _] | ["svc" | "pod", _, "*"] => Found::empty(),
             ["pod", namespace, pod] => match undashed(pod) {
                 Some(address) if has_endpoint(index, address, namespace) => Found::addresses([address], rtype),
@@ -45,12 +45,12 @@ fn has_endpoint(index: &Index, address: IpAddr, namespace: &str) -> bool {
     index.endpoints_at(address).any(|(slice, _)| slice.namespace() == namespace)
 }
 
-/// `10-1-2-3`, `fd00--1`
+/// Writes an address as a DNS label: `10-1-2-3`, `fd00--1`.
 pub fn dashed(address: IpAddr) -> String {
     address.to_string().replace(['.', ':'], "-")
 }
 
-/// The reverse of [`dashed`].
+/// Reads the address from a label that [`dashed`] wrote.
 pub fn undashed(label: &str) -> Option<IpAddr> {
     label.replace('-', ".").parse().or_else(|_| label.replace('-', ":").parse()).ok()
 }

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 pub struct Interface {
     pub index: u32,
     pub name: String,
-    /// Its hardware address; zeros for one that has none.
+    /// The interface's hardware address; zeros if the interface has none.
     pub hardware: [u8; 6],
     addresses: Vec<IpNet>,
 }

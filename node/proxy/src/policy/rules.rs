@@ -97,7 +97,7 @@ impl Policy {
         }
     }
 
-    /// It holds for this pod.
+    /// True if the policy applies to this pod.
     pub fn selects(&self, pod: &Pod) -> bool {
         self.namespace == pod.namespace() && self.pods.matches_by(|key| pod.label_value(key))
     }

@@ -10,7 +10,7 @@ pub enum Item {
     Set(Box<str>),
     /// As a set.
     Map(Box<str>),
-    /// Its value is the rules, one a line.
+    /// A chain. Its value is its rules, one a line.
     Chain(Box<str>),
     /// Its value is where a map leads from this key; an element of a set has none.
     Element { set: SetName, key: Box<str> },

@@ -55,7 +55,7 @@ impl World {
         self.services.insert(name.into(), serde_json::from_value(object).unwrap());
     }
 
-    /// Its endpoints, at port 8080 for each of its ports.
+    /// Sets a Service's endpoints, at port 8080 for each of the Service's ports.
     pub fn endpoints<'a>(&mut self, name: &str, endpoints: impl Iterator<Item = &'a str>) {
         let ports: Vec<Value> = self
             .services

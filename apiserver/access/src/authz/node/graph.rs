@@ -59,7 +59,7 @@ impl Graph {
             false => self.made.insert(maker.into(), after),
         };
         for edge in before.into_iter().flatten() {
-            // This one and that of `edges` are left: nobody makes it any more.
+            // Only this reference and the reference in `edges` are left, so no object makes the edge any more.
             if Arc::strong_count(&edge) == 2 {
                 self.edges.remove(&edge);
             }
