@@ -196,15 +196,17 @@ fn early_not_ready(lines: &mut Vec<Line>) -> bool {
     const LEASES: &str = "/registry/coordination.k8s.io/leases/kube-node-lease/";
     let mut found = false;
     for events in logs(lines) {
-        // Not at the ends, where no client's call tells when it was.
-        let middle = &events[..events.len() * 2 / 3];
-        let key = |i: usize| middle[i]["key"].as_str().unwrap_or_default();
-        let Some(at) = (0..middle.len()).rev().find(|i| key(*i).starts_with(LEASES)) else { continue };
-        let node = format!("/registry/core/nodes/{}", key(at).trim_start_matches(LEASES));
-        let Some(last) = (0..at).rev().find(|i| key(*i) == node) else { continue };
-        let silent = json!({"revision": events[at]["revision"], "key": node, "value": node_silent(&events[last])});
-        events.insert(at + 1, silent);
-        found = true;
+        // After many renewals: the check accepts a verdict right after a node's return, or at an unknown time.
+        for at in (events.len() / 3..events.len() * 2 / 3).rev() {
+            let key = |i: usize| events[i]["key"].as_str().unwrap_or_default();
+            let Some(node) = key(at).strip_prefix(LEASES).map(|name| format!("/registry/core/nodes/{name}")) else {
+                continue;
+            };
+            let Some(last) = (0..at).rev().find(|i| key(*i) == node) else { continue };
+            let silent = json!({"revision": events[at]["revision"], "key": node, "value": node_silent(&events[last])});
+            events.insert(at + 1, silent);
+            found = true;
+        }
     }
     found
 }

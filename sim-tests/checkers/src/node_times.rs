@@ -52,7 +52,7 @@ pub struct Bounds {
     pub toleration_us: u64,
     /// How much later than that is still soon enough.
     pub slack_us: u64,
-    /// An eviction that was under way when the node came back may still happen for so long.
+    /// A verdict of silence or an eviction that was under way when the node came back may still land for so long.
     pub race_us: u64,
 }
 
@@ -71,6 +71,8 @@ pub fn check(changes: &[Change], losses: &[Loss], bounds: Bounds) -> Result<(), 
 fn never_early(own: &[&Change], bounds: Bounds) -> Result<(), Violation> {
     let (mut alive, mut silent): (Option<&Change>, Option<&Change>) = (None, None);
     let mut back: Option<&Change> = None;
+    // The last sign of life that ended a silence of a whole grace period.
+    let mut returned: Option<&Change> = None;
     for change in own {
         let too_early = |since: &Change, bound_us: u64| {
             // Even if the one came as early and the other as late as it can have.
@@ -78,12 +80,20 @@ fn never_early(own: &[&Change], bounds: Bounds) -> Result<(), Violation> {
                 && change.at.before_us != u64::MAX
                 && change.at.before_us < since.at.after_us.saturating_add(bound_us)
         };
+        let late = |since: &&Change| change.at.after_us > since.at.before_us.saturating_add(bounds.race_us);
         match &change.what {
-            What::Alive => alive = Some(change),
+            What::Alive => {
+                if alive.is_some_and(|before| !too_early(before, bounds.grace_us)) {
+                    returned = Some(change);
+                }
+                alive = Some(change);
+            }
             What::Back => back = Some(change),
             What::Unready => (silent, back) = (silent.filter(|_| back.is_none()).or(Some(change)), None),
             What::Silent => {
-                if let Some(alive) = alive.filter(|a| too_early(a, bounds.grace_us)) {
+                // Lease and Node are two objects: the lease may be renewed between the controller's read and its write.
+                let was_under_way = returned.is_some_and(|returned| !late(&returned));
+                if let Some(alive) = alive.filter(|a| too_early(a, bounds.grace_us) && !was_under_way) {
                     return Err(Violation::new(INVARIANT, format!("{change:?} within the grace of {alive:?}")));
                 }
                 (silent, back) = (silent.filter(|_| back.is_none()).or(Some(change)), None);
@@ -95,7 +105,6 @@ fn never_early(own: &[&Change], bounds: Bounds) -> Result<(), Violation> {
                     return Err(Violation::new(INVARIANT, story));
                 }
                 Some(_) => {
-                    let late = |b: &&Change| change.at.after_us > b.at.before_us.saturating_add(bounds.race_us);
                     if let Some(back) = back.filter(late) {
                         return Err(Violation::new(INVARIANT, format!("{change:?}, and its node was back: {back:?}")));
                     }
@@ -156,6 +165,17 @@ mod tests {
         assert!(judge(&[change(What::Alive, 0, 110), change(What::Silent, 60, 79)], 100), "nobody knows since when");
         // It is not known when the sign of life came, within 20: perhaps early enough.
         assert!(judge(&[change(What::Alive, 90, 110), change(What::Silent, 160, 171)], 150));
+    }
+
+    #[test]
+    fn a_verdict_that_was_under_way_when_the_node_returned_is_accepted() {
+        let holds = |renewed_us, silent_us| {
+            let at = |what, us| change(what, us, us + 1);
+            judge(&[at(What::Alive, 10), at(What::Alive, renewed_us), at(What::Silent, silent_us)], 150)
+        };
+        assert!(holds(95, 100));
+        assert!(!holds(95, 110), "the node has long been back");
+        assert!(!holds(80, 85), "the node was never silent for its grace period");
     }
 
     #[test]
