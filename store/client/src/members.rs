@@ -129,14 +129,16 @@ impl Members {
             let again = silent && !member.is_down() && member.probe(self.login.as_ref()).await.is_none();
             member.set_down(silent && (again || member.is_down()));
         }
-        // A deposed leader with a full disk cannot record the new term, and goes on saying that it leads.
-        let newest = answers.iter().flatten().filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
-        let leader = newest.map(|status| status.leader);
-        let leads =
-            |status: &pb::StatusResponse| status.header.as_ref().is_some_and(|header| Some(header.member_id) == leader);
-        let index = answers.iter().position(|answer| answer.as_ref().is_some_and(leads));
-        self.leader.store(index.unwrap_or(usize::MAX), Relaxed);
+        self.leader.store(leader_among(&answers).unwrap_or(usize::MAX), Relaxed);
     }
+}
+
+/// The index of the leader's own answer. The newest term counts: a deposed leader with a full disk cannot record that
+/// term, and goes on saying that it leads.
+fn leader_among(answers: &[Option<pb::StatusResponse>]) -> Option<usize> {
+    let newest = answers.iter().flatten().filter(|status| status.leader != 0).max_by_key(|status| status.raft_term)?;
+    let leads = |status: &pb::StatusResponse| status.header.as_ref().is_some_and(|h| h.member_id == newest.leader);
+    answers.iter().position(|answer| answer.as_ref().is_some_and(leads))
 }
 
 #[cfg(test)]
@@ -146,6 +148,16 @@ mod tests {
     fn three() -> Members {
         let addresses = ["h:1", "h:2", "h:3"].map(str::to_owned);
         Members::new(&Env::os(), &addresses, &ChannelOptions::default(), None).unwrap()
+    }
+
+    #[test]
+    fn the_leader_of_the_newest_term_is_believed() {
+        let says = |member_id, leader, raft_term| {
+            let header = Some(pb::ResponseHeader { member_id, ..Default::default() });
+            Some(pb::StatusResponse { header, leader, raft_term, ..Default::default() })
+        };
+        assert_eq!(leader_among(&[says(1, 1, 4), says(2, 3, 5), says(3, 3, 5)]), Some(2));
+        assert_eq!(leader_among(&[says(1, 1, 4), says(2, 3, 5), None]), None);
     }
 
     #[tokio::test]

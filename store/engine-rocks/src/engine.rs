@@ -45,7 +45,7 @@ impl RocksEngine {
         let mut columns = Column::ALL.into_iter().map(column).collect::<Result<Vec<_>, EngineError>>()?;
         // RocksDB always has this one; it stays empty.
         columns.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.unused_column()));
-        let db = DB::open_cf_descriptors(&options.database()?, dir, columns).map_err(error)?;
+        let db = DB::open_cf_descriptors(&options.database()?, dir, columns).map_err(open_error)?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         write_options.set_no_slowdown(true);
@@ -127,6 +127,16 @@ pub fn error(error: rocksdb::Error) -> EngineError {
         }
         ErrorKind::IOError => EngineError::Io(io::Error::other(error)),
         _ => EngineError::Other(error.to_string()),
+    }
+}
+
+/// RocksDB calls it an I/O error when one of its files names another that is gone, as a manifest does whose end was lost.
+fn open_error(failure: rocksdb::Error) -> EngineError {
+    match failure.kind() {
+        ErrorKind::IOError if failure.as_ref().contains("No such file or directory") => {
+            EngineError::Corrupt(failure.to_string())
+        }
+        _ => error(failure),
     }
 }
 
