@@ -196,15 +196,16 @@ fn early_not_ready(lines: &mut Vec<Line>) -> bool {
     const LEASES: &str = "/registry/coordination.k8s.io/leases/kube-node-lease/";
     let mut found = false;
     for events in logs(lines) {
-        // After many renewals: the check accepts a verdict right after a node's return, or at an unknown time.
-        for at in (events.len() / 3..events.len() * 2 / 3).rev() {
+        // After every renewal, because the check accepts a verdict right after a node's return, or at an unknown time.
+        for at in (0..events.len()).rev() {
             let key = |i: usize| events[i]["key"].as_str().unwrap_or_default();
             let Some(node) = key(at).strip_prefix(LEASES).map(|name| format!("/registry/core/nodes/{name}")) else {
                 continue;
             };
             let Some(last) = (0..at).rev().find(|i| key(*i) == node) else { continue };
-            let silent = json!({"revision": events[at]["revision"], "key": node, "value": node_silent(&events[last])});
-            events.insert(at + 1, silent);
+            let state = |value: &Value| json!({"revision": events[at]["revision"], "key": node, "value": value});
+            let (silent, as_before) = (state(&node_silent(&events[last])), state(&events[last]["value"]));
+            events.splice(at + 1..at + 1, [silent, as_before]);
             found = true;
         }
     }
