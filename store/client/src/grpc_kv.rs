@@ -140,7 +140,11 @@ impl GrpcKv {
                 Ok(Err(status)) => judge(&status),
                 Err(said) => (KvError::Unknown(said), Verdict::Unknown),
             };
-            if verdict == Verdict::Final || (verdict == Verdict::Unknown && kind == Kind::Write) {
+            if verdict == Verdict::Unknown && kind == Kind::Write {
+                self.members.doubt(index);
+                return Err(error);
+            }
+            if verdict == Verdict::Final {
                 return Err(error);
             }
             tracing::debug!(member = %member.address, %error, "the call goes to another member");

@@ -45,6 +45,8 @@ pub(crate) struct Members {
     pub login: Option<Login>,
     /// Index of the leader; beyond the list while unknown.
     leader: AtomicUsize,
+    /// Index of the member that takes the leader's calls while the leader is unknown.
+    stand_in: AtomicUsize,
     turn: AtomicUsize,
 }
 
@@ -87,7 +89,13 @@ impl Members {
             Ok(Member { address: address.clone(), channel, down: watch::Sender::new(false) })
         };
         let list = addresses.iter().map(member).collect::<io::Result<_>>()?;
-        Ok(Self { list, login, leader: AtomicUsize::new(usize::MAX), turn: AtomicUsize::new(0) })
+        Ok(Self {
+            list,
+            login,
+            leader: AtomicUsize::new(usize::MAX),
+            stand_in: AtomicUsize::new(0),
+            turn: AtomicUsize::new(0),
+        })
     }
 
     pub fn len(&self) -> usize {
@@ -104,11 +112,19 @@ impl Members {
         let first = match prefer {
             Prefer::First => 0,
             Prefer::Any => self.turn.fetch_add(1, Relaxed) % count,
-            Prefer::Leader => Some(self.leader.load(Relaxed)).filter(|index| *index < count).unwrap_or(0),
+            Prefer::Leader => {
+                Some(self.leader.load(Relaxed)).filter(|index| *index < count).unwrap_or(self.stand_in.load(Relaxed))
+            }
         };
         let in_turn = || (0..count).map(|step| (first + step) % count).filter(|index| !tried.contains(index));
         let answering = in_turn().find(|index| !self.list[*index].is_down());
         answering.or_else(|| in_turn().next()).unwrap_or(first)
+    }
+
+    /// Notes that a write to this member had no outcome. Without a good token no probe finds the leader, and a member that
+    /// is cut off from its peers gives no token, so the next write must try another member.
+    pub fn doubt(&self, index: usize) {
+        self.stand_in.store((index + 1) % self.list.len(), Relaxed);
     }
 
     /// Looks at all members from time to time, for as long as somebody holds them.
@@ -171,6 +187,15 @@ mod tests {
         let turns: BTreeSet<usize> = (0..3).map(|_| members.choose(Prefer::Any, &none)).collect();
         assert_eq!(turns.len(), 3);
         assert_eq!([(); 3].map(|()| members.choose(Prefer::First, &none)), [0, 0, 0]);
+    }
+
+    #[tokio::test]
+    async fn while_the_leader_is_unknown_a_write_without_an_outcome_moves_the_next_one_on() {
+        let members = three();
+        members.doubt(0);
+        assert_eq!(members.choose(Prefer::Leader, &BTreeSet::new()), 1);
+        members.leader.store(0, Relaxed);
+        assert_eq!(members.choose(Prefer::Leader, &BTreeSet::new()), 0);
     }
 
     #[tokio::test]
