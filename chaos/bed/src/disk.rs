@@ -48,10 +48,11 @@ impl Disk {
         let free_bytes = free.blocks_available() * free.fragment_size();
         let file = File::create(self.mount.join(BALLAST))?;
         let length = i64::try_from(free_bytes.saturating_sub(FULL_LEFT_BYTES)).unwrap_or(i64::MAX);
-        if length > 0 {
-            nix::fcntl::posix_fallocate(&file, 0, length).map_err(std::io::Error::from)?;
+        match nix::fcntl::posix_fallocate(&file, 0, length.max(1)) {
+            // The host's process has taken some of the space meanwhile, and the file has the rest.
+            Ok(()) | Err(nix::errno::Errno::ENOSPC) => Ok(()),
+            Err(error) => Err(std::io::Error::from(error).into()),
         }
-        Ok(())
     }
 
     /// Takes back [`Disk::fill`].

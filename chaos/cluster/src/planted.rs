@@ -8,7 +8,7 @@ use keelstone_chaos_store::{
 };
 use serde_json::{json, Value};
 
-use crate::nemeses::takes_all_masters;
+use crate::{nemeses::takes_all_masters, workloads::CACHED};
 
 pub const PLANTS: &[Plant] = &[
     Plant { name: "stale-object", check: "objects", place: stale_object },
@@ -76,7 +76,7 @@ fn conflict_overlooked(lines: &mut Vec<Line>) -> bool {
 }
 
 fn wrong_cached_read(lines: &mut Vec<Line>) -> bool {
-    let mut reads = of(lines, "objects", "cached");
+    let mut reads = of(lines, "objects", CACHED);
     let read = reads.find(|l| !l.what["outcome"]["read"]["value"].is_null());
     read.map(|l| l.what["outcome"]["read"]["value"] = json!("nobody's")).is_some()
 }

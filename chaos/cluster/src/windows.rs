@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use keelstone_chaos_store::Line;
 use keelstone_checkers::{Operation, Outcome};
 
+use crate::workloads::CACHED;
+
 #[derive(Debug, Default)]
 pub struct Windows {
     /// By revision: the latest start of a call that was answered with it or an earlier one.
@@ -23,12 +25,16 @@ pub struct Windows {
 impl Windows {
     /// From the lines that hold operations of registers.
     pub fn of(lines: &[&Line]) -> Self {
-        let operations = lines.iter().filter(|l| l.source == "objects").filter_map(|l| l.read::<Operation>().ok());
-        let told = operations.filter_map(|o| match o.outcome {
-            Outcome::Read { revision, .. } | Outcome::Written { revision } if revision > 0 => {
-                Some((revision, o.start_us, o.end_us))
+        let told = lines.iter().filter(|line| line.source == "objects").filter_map(|line| {
+            let operation: Operation = line.read().ok()?;
+            // A cache may be of any age, so later revisions may have come long before such a read began.
+            let start_us = if line.kind == CACHED { 0 } else { operation.start_us };
+            match operation.outcome {
+                Outcome::Read { revision, .. } | Outcome::Written { revision } if revision > 0 => {
+                    Some((revision, start_us, operation.end_us))
+                }
+                _ => None,
             }
-            _ => None,
         });
         Self::from_calls(told)
     }
@@ -67,7 +73,25 @@ impl Windows {
 
 #[cfg(test)]
 mod tests {
+    use keelstone_chaos_store::Class;
+    use keelstone_checkers::Call;
+
     use super::*;
+
+    fn read(kind: &str, revision: i64, start_us: u64, end_us: u64) -> Line {
+        let (call, outcome) =
+            (Call::Read { key: "o".into() }, Outcome::Read { value: None, mod_revision: 0, revision });
+        let what = serde_json::to_value(Operation { client: 0, start_us, end_us, call, outcome }).unwrap();
+        let (source, host, kind) = ("objects".into(), "m1".into(), kind.into());
+        Line { source, client: 0, host, start_us, end_us, kind, class: Class::Ok, writes: false, what }
+    }
+
+    #[test]
+    fn an_old_cache_makes_no_revision_younger() {
+        let lines = [read("read", 7, 30, 40), read("read", 9, 41, 50), read(CACHED, 5, 90, 95)];
+        let windows = Windows::of(&lines.iter().collect::<Vec<_>>());
+        assert_eq!((windows.after_us(8), windows.before_us(8)), (30, 50));
+    }
 
     #[test]
     fn calls_bound_the_revisions_around_them() {

@@ -17,6 +17,7 @@ use keelstone_checkers::Event;
 use serde_json::{json, Value};
 
 pub use nodes::{node_changes, undisturbed, STEADY};
+pub(crate) use objects::CACHED;
 
 use crate::{
     api::{items, Api},

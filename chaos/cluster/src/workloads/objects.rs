@@ -23,6 +23,8 @@ use crate::{
     http_client::Sent,
 };
 
+/// The kind of the lines of reads that ask for whatever a cache has.
+pub const CACHED: &str = "cached";
 const NAMESPACE: &str = "objects";
 /// Where they lie in the store.
 const PREFIX: &str = "/registry/core/configmaps/objects/";
@@ -61,7 +63,7 @@ impl Objects {
             other => (Outcome::Failed { error: other.success().err().unwrap_or_default() }, None),
         };
         let class = if mod_revision.is_some() { Class::Ok } else { Class::Failed };
-        record(actor, if cached { "cached" } else { "read" }, start_us, class, Call::Read { key: key.into() }, outcome);
+        record(actor, if cached { CACHED } else { "read" }, start_us, class, Call::Read { key: key.into() }, outcome);
         mod_revision
     }
 
@@ -166,7 +168,7 @@ impl Workload for Objects {
         reads::check_history(&history, &own)?;
         linearizability::check(&history)?;
         // A read of whatever a cache has may be old, but it shows one moment of the log.
-        reads::check_history(&History { operations: typed(lines, &["cached"])? }, &own)
+        reads::check_history(&History { operations: typed(lines, &[CACHED])? }, &own)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Damaged files of one stopped member. It may notice and refuse to start, which is right; or start and be repaired by
-//! the others; it must never serve what it should not. At the end it gets back the one file, if it has not written to it
-//! since; all others stay as they are, also if it refused to go on. It may have started and told the others what it has
-//! in its log before it found the damage: with its whole disk as it was before, it would break that word.
+//! the others; it must never serve what it should not. At the end it is stopped and gets back the one file, if it has
+//! not written to it since; all others stay as they are, also if it refused to go on. It may have started and told the
+//! others what it has in its log before it found the damage: with its whole disk as it was before, it would break that word.
 //!
 //! A log that lacks its tail looks like a crash during a write, so a member cannot tell. That is harmless only while all
 //! the others have what was cut off: this acts alone, and damages a log only after all the others have caught up.
@@ -10,7 +10,7 @@ use std::{
     fs,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
@@ -18,7 +18,7 @@ use keelstone_chaos_bed::{shell, Failure, Outcome};
 use rand::Rng;
 
 use super::{dice, resolve, Damaged, Harm, Nemesis};
-use crate::{cluster::Cluster, schedule::Fault, target::Part};
+use crate::{cluster::Cluster, constants::POLL, schedule::Fault, target::Part};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
@@ -36,6 +36,8 @@ pub struct Corrupt {
 
 /// How long a member has to notice.
 const NOTICE: Duration = Duration::from_secs(3);
+/// How long it may take to end or to answer.
+const START_TIME_MAX: Duration = Duration::from_secs(20);
 /// How long the other members have to catch up. If they do not, the log stays whole.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -82,9 +84,7 @@ impl Nemesis for Corrupt {
         };
         let modified = file.map(|file| fs::metadata(file)?.modified()).transpose()?;
         cluster.start(name)?;
-        tokio::time::sleep(NOTICE).await;
-        let refused = host.ended().is_some();
-        let noticed = if refused { "it refused to start" } else { "it started" };
+        let noticed = first_sign(cluster, name).await?;
         let mut harm = Harm::new(hosts.clone(), format!("{name}: {told}; {noticed}")).missed_if(file.is_none());
         harm.damaged = file.zip(modified).map(|(file, modified)| Damaged { file: file.clone(), modified });
         Ok(harm)
@@ -95,6 +95,8 @@ impl Nemesis for Corrupt {
             let host = cluster.host(name)?;
             let kept = kept(&host.data);
             if let Some(damaged) = &harm.damaged {
+                // A process that runs could write to the file between the look at it and its repair.
+                host.stop().await?;
                 undo(damaged, &host.data, &kept)?;
                 // Or the next loss of power takes it again.
                 if let Some(disk) = &host.disk {
@@ -108,6 +110,22 @@ impl Nemesis for Corrupt {
         }
         Ok(())
     }
+}
+
+/// What a member does that was just started on the damage. On a busy machine it takes seconds to read its files.
+async fn first_sign(cluster: &Cluster, name: &str) -> Outcome<&'static str> {
+    let (host, begun) = (cluster.host(name)?, Instant::now());
+    tokio::time::sleep(NOTICE).await;
+    while begun.elapsed() < START_TIME_MAX {
+        if host.ended().is_some() {
+            return Ok("it refused to start");
+        }
+        if cluster.status(name).await.is_some() {
+            return Ok("it started");
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok("it neither ended nor answered")
 }
 
 /// Writes what was in the file, in its place, if the file is as it was left.
