@@ -455,6 +455,9 @@ fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
         // A leader sends entries before its own log has them on disk. After a crash it would take up its old term
         // again and give other entries the ids of the entries that it lost and the others have committed.
         enable_leader_restore: Some(false),
+        // A disk may lose what it has called durable. The leader must then stop counting on the follower for those
+        // entries and send them again; else the follower gets nothing until another member leads.
+        allow_log_reversion: Some(true),
         ..Config::default()
     }
     .validate()

@@ -1,4 +1,4 @@
-//! Members whose disks are slow or full, and the folder that a member makes on its disk.
+//! Members whose disks are slow or full or lose writes, and the folder that a member makes on its disk.
 
 use std::{sync::Arc, time::Duration};
 
@@ -58,6 +58,25 @@ fn members_whose_syncs_take_500_ms_elect_a_leader_with_a_time_out_of_3_s() {
     cluster.put_surely(other, "after", "y");
     let mvcc = cluster.member(other).mvcc();
     eventually("it has both writes", || ["before", "after"].iter().all(|key| local_get(&mvcc, key).is_some()));
+}
+
+#[test]
+fn a_follower_whose_disk_lost_the_end_of_its_log_gets_it_again_from_the_same_leader() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.put_surely(leader, "before", "x");
+    cluster.converge();
+    let (env, segment) = (Env::os(), cluster.member(follower).wal_dir().join("0000000000000001.wal"));
+    let older = env.disk().read(&segment).unwrap();
+    for at in 0..20 {
+        cluster.put_surely(leader, &format!("lost {at}"), "x");
+    }
+    cluster.converge();
+    cluster.member(follower).crash();
+    env.disk().write_atomically(&segment, &older).unwrap();
+    cluster.member(follower).start();
+    cluster.converge();
+    assert_eq!(cluster.get(follower, "lost 19").unwrap().as_deref(), Some("x"));
 }
 
 #[test]
