@@ -45,7 +45,7 @@ impl RocksEngine {
         let mut columns = Column::ALL.into_iter().map(column).collect::<Result<Vec<_>, EngineError>>()?;
         // RocksDB always has this one; it stays empty.
         columns.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.unused_column()));
-        let db = DB::open_cf_descriptors(&options.database()?, dir, columns).map_err(open_error)?;
+        let db = DB::open_cf_descriptors(&options.database()?, dir, columns).map_err(error)?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         write_options.set_no_slowdown(true);
@@ -121,22 +121,16 @@ pub fn column_handle(db: &DB, column: Column) -> Result<&ColumnFamily, EngineErr
 pub fn error(error: rocksdb::Error) -> EngineError {
     match error.kind() {
         ErrorKind::Corruption => EngineError::Corrupt(error.to_string()),
-        // RocksDB tells this one by its text alone.
+        // RocksDB tells these two by their texts alone.
         ErrorKind::IOError if error.as_ref().contains("No space left on device") => {
             EngineError::Io(io::Error::new(io::ErrorKind::StorageFull, error))
         }
+        // One of its files names another that is gone, as a manifest does whose end was lost. Any read may find that out.
+        ErrorKind::IOError if error.as_ref().contains("No such file or directory") => {
+            EngineError::Corrupt(error.to_string())
+        }
         ErrorKind::IOError => EngineError::Io(io::Error::other(error)),
         _ => EngineError::Other(error.to_string()),
-    }
-}
-
-/// RocksDB calls it an I/O error when one of its files names another that is gone, as a manifest does whose end was lost.
-fn open_error(failure: rocksdb::Error) -> EngineError {
-    match failure.kind() {
-        ErrorKind::IOError if failure.as_ref().contains("No such file or directory") => {
-            EngineError::Corrupt(failure.to_string())
-        }
-        _ => error(failure),
     }
 }
 

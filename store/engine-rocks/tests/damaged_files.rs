@@ -9,6 +9,8 @@ use keelstone_engine_rocks::{RocksEngine, RocksOptions};
 
 /// Each file is cut, and has a bit flipped, at so many places.
 const PLACES: usize = 8;
+/// More than the 16 that RocksDB opens at its start.
+const TABLES: u8 = 40;
 
 type Files = BTreeMap<OsString, Vec<u8>>;
 
@@ -58,4 +60,25 @@ fn a_database_with_a_lost_cut_or_altered_file_opens_or_is_called_damaged() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// RocksDB opens only its first tables at the start, and the others when they are read.
+#[test]
+fn a_lost_table_of_many_is_called_damage_when_it_is_read() {
+    let root = tempfile::tempdir().unwrap();
+    let engine = RocksEngine::open(root.path(), RocksOptions::default()).unwrap();
+    for key in 0..TABLES {
+        let mut batch = Batch::default();
+        batch.put(Column::Revisions, vec![key], vec![key]);
+        engine.write(batch).unwrap();
+        engine.flush().unwrap();
+    }
+    drop(engine);
+    let engine = RocksEngine::open(root.path(), RocksOptions::default()).unwrap();
+    let paths = fs::read_dir(root.path()).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .filter(|path| path.extension().is_some_and(|end| end == "sst"))
+        .for_each(|path| fs::remove_file(path).unwrap());
+    let errors: Vec<EngineError> = (0..TABLES).filter_map(|key| engine.get(Column::Revisions, &[key]).err()).collect();
+    assert!(!errors.is_empty() && errors.iter().all(|error| matches!(error, EngineError::Corrupt(_))), "{errors:#?}");
 }
