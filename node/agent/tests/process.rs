@@ -30,9 +30,14 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let filter = words.iter().skip(1).find(|w| !w.starts_with('-')).cloned().unwrap_or_default();
-    let tests: [Test; 4] = [
+    let tests: [Test; 7] = [
         ("containers_run_tell_and_end", |bed| block_on(containers_run_tell_and_end(bed))),
         ("pods_have_networks_of_their_own", |bed| block_on(pods_have_networks_of_their_own(bed))),
+        ("pods_that_start_at_once_have_addresses_of_their_own", pods_that_start_at_once_have_addresses_of_their_own),
+        ("a_start_that_was_cut_short_keeps_no_address", |bed| {
+            block_on(a_start_that_was_cut_short_keeps_no_address(bed))
+        }),
+        ("no_container_seems_killed_as_it_starts_or_ends", no_container_seems_killed_as_it_starts_or_ends),
         ("containers_outlive_the_agent", |bed| block_on(containers_outlive_the_agent(bed))),
         ("starts_that_cannot_be_are_told", |bed| block_on(starts_that_cannot_be_are_told(bed))),
     ];
@@ -249,6 +254,52 @@ async fn pods_have_networks_of_their_own(bed: &Bed) {
     assert!(bed.runtime.observe().await.unwrap()[1].ready);
     assert!(std::process::Command::new("ip").args(["netns", "del", namespace]).status().unwrap().success());
     assert!(!bed.runtime.observe().await.unwrap()[1].ready);
+}
+
+fn pods_that_start_at_once_have_addresses_of_their_own(bed: &Bed) {
+    std::thread::scope(|scope| {
+        for name in ["a", "b", "c", "d"] {
+            scope.spawn(|| block_on(async { drop(bed.runtime.start_sandbox(&bed.sandbox(name)).await.unwrap()) }));
+        }
+    });
+    block_on(async {
+        let mut addresses: Vec<String> = bed.runtime.observe().await.unwrap().into_iter().map(|s| s.ip).collect();
+        addresses.sort();
+        assert_eq!(addresses, ["10.96.1.2", "10.96.1.3", "10.96.1.4", "10.96.1.5"]);
+    });
+}
+
+async fn a_start_that_was_cut_short_keeps_no_address(bed: &Bed) {
+    let id = bed.runtime.start_sandbox(&bed.sandbox("cut")).await.unwrap();
+    // The agent ended after it had connected the pod, and before it wrote that down.
+    let record = bed.dir.path().join("process").join(id.trim_start_matches("process://")).join("sandbox.json");
+    let written: serde_json::Value = serde_json::from_str(&read(&record)).unwrap();
+    let namespace = Path::new("/run/netns").join(written["network_namespace"].as_str().unwrap());
+    std::fs::remove_file(&record).unwrap();
+    assert!(namespace.exists());
+    bed.runtime.start_sandbox(&bed.sandbox("next")).await.unwrap();
+    assert!(!namespace.exists(), "it answers at the address of the next pod");
+}
+
+fn no_container_seems_killed_as_it_starts_or_ends(bed: &Bed) {
+    let run = async {
+        let spec = bed.sandbox("short");
+        let sandbox = bed.runtime.start_sandbox(&spec).await.unwrap();
+        for name in ["a", "b", "c", "d", "e"] {
+            let id = bed.runtime.start_container(&sandbox, &spec, &script(name, "true")).await.unwrap();
+            bed.until(&id, |c| matches!(c.phase, ContainerPhase::Exited { .. })).await;
+        }
+    };
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| block_on(run));
+        block_on(async {
+            while !running.is_finished() {
+                for container in bed.runtime.observe().await.unwrap().into_iter().flat_map(|s| s.containers) {
+                    assert!(!matches!(container.phase, ContainerPhase::Exited { code: 137, .. }), "{container:?}");
+                }
+            }
+        });
+    });
 }
 
 async fn containers_outlive_the_agent(bed: &Bed) {

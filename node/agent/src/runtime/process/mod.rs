@@ -54,6 +54,8 @@ pub struct ProcessRuntime {
     /// The program whose `container-shim` subcommand is [`shim_main`].
     program: PathBuf,
     network: network::Network,
+    /// Held from the choice of a pod's address until its sandbox's record has it.
+    connecting: tokio::sync::Mutex<()>,
 }
 
 fn failed(error: impl std::fmt::Display) -> RuntimeError {
@@ -72,6 +74,7 @@ impl ProcessRuntime {
             root: root.to_owned(),
             program: program.to_owned(),
             network: network::Network::new(bridge, pod_cidr),
+            connecting: tokio::sync::Mutex::default(),
         })
     }
 
@@ -109,6 +112,14 @@ impl ProcessRuntime {
         sandboxes
     }
 
+    /// Removes what is left of starts during which the agent ended: such a network answers at an address that seems free.
+    fn remove_unrecorded(&self) {
+        for dir in record::folders(&self.root).into_iter().filter(|dir| !dir.join("sandbox.json").exists()) {
+            self.network.disconnect(&network::namespace_of(&dir.file_name().unwrap_or_default().to_string_lossy()));
+            let _ = std::fs::remove_dir(dir);
+        }
+    }
+
     async fn started(&self, dir: &Path) -> Result<(), RuntimeError> {
         let deadline = self.env.now() + START_WAIT;
         loop {
@@ -129,10 +140,11 @@ impl ProcessRuntime {
 fn container_state(sandbox: &str, dir: &Path) -> Option<ContainerState> {
     let spec: ContainerRecord = record::read(&dir.join("spec.json"))?;
     let started: Option<Started> = record::read(&dir.join("started.json"));
-    let exit: Option<Exit> = record::read(&dir.join("exit.json"));
     let shim: Option<Process> = record::read(&dir.join("shim.json"));
-    let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let alive = shim.as_ref().is_some_and(Process::runs);
+    // Read last: a supervisor that ends meanwhile has written it before.
+    let exit: Option<Exit> = record::read(&dir.join("exit.json"));
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let phase = match (exit, &started) {
         (Some(exit), _) => ContainerPhase::Exited {
             code: exit.code,
@@ -142,6 +154,8 @@ fn container_state(sandbox: &str, dir: &Path) -> Option<ContainerState> {
         },
         (None, Some(_)) if alive => ContainerPhase::Running,
         (None, None) if alive => ContainerPhase::Created,
+        // The supervisor is only just being started.
+        (None, None) if shim.is_none() => return None,
         // The supervisor was killed, and the container with it (it is the parent of its PID namespace).
         (None, started) => ContainerPhase::Exited {
             code: 137,
@@ -188,6 +202,8 @@ impl Runtime for ProcessRuntime {
         }
         let name = format!("{}-{}", spec.pod.uid, spec.attempt);
         let dir = self.root.join(&name);
+        let _connecting = self.connecting.lock().await;
+        self.remove_unrecorded();
         std::fs::create_dir_all(&dir).map_err(failed)?;
         std::fs::create_dir_all(&spec.log_dir).map_err(failed)?;
         let taken: Vec<String> = Self::observe_blocking(&self.root).into_iter().map(|s| s.ip).collect();

@@ -16,6 +16,11 @@ fn short(name: &str) -> String {
     format!("{:08x}", hash as u32 ^ (hash >> 32) as u32)
 }
 
+/// The name of a sandbox's network namespace.
+pub fn namespace_of(sandbox: &str) -> String {
+    format!("ks-{}", short(sandbox))
+}
+
 /// False once a machine that was started anew has lost the namespace; the host's own (no name) is always there.
 pub fn exists(namespace: &str) -> bool {
     namespace.is_empty() || std::path::Path::new("/run/netns").join(namespace).exists()
@@ -36,7 +41,7 @@ impl Network {
         let candidates = (2..=254).map(|n| format!("{}.{n}", self.prefix));
         let address = candidates.into_iter().find(|a| !taken.contains(a));
         let address = address.ok_or_else(|| io::Error::other("no pod address is free"))?;
-        let namespace = format!("ks-{}", short(sandbox));
+        let namespace = namespace_of(sandbox);
         self.ensure_bridge()?;
         let connected = self.wire(&namespace, &address);
         if connected.is_err() {
