@@ -81,7 +81,11 @@ impl<E: std::error::Error> From<E> for Failure {
         let mut text = error.to_string();
         let mut source = error.source();
         while let Some(cause) = source {
-            text.push_str(&format!(": {cause}"));
+            // Most errors name their cause themselves.
+            let said = cause.to_string();
+            if !text.contains(&said) {
+                text = format!("{text}: {said}");
+            }
             source = cause.source();
         }
         Self::Failed(text)
@@ -159,4 +163,16 @@ fn run(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure
     // Not waited for: a blocked thread may wait for a container that outlives this process.
     runtime.shutdown_background();
     ended
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_told_once() {
+        let cause = keelstone_store_server::StoreError::Config("the log is corrupt".into());
+        let failure = Failure::from(keelstone_master::MasterError::Store(cause));
+        assert!(matches!(failure, Failure::Failed(text) if text == "the store: the log is corrupt"));
+    }
 }
