@@ -5,6 +5,7 @@
 
 pub mod bank;
 mod lists;
+pub mod looks;
 pub mod registers;
 pub mod requests;
 

@@ -3,17 +3,14 @@
 use std::sync::{Arc, Mutex};
 
 use keelstone_checkers::{
-    reads::{self, Found, Look},
+    reads::{self, Look},
     Event, Violation,
 };
 use keelstone_etcd_api::{mvccpb, pb};
 use keelstone_store_client::{EtcdKv, GrpcKv, KvError};
-use keelstone_workloads::requests::text;
+use keelstone_workloads::looks::{found, of_range};
 
-use super::{calls, FIRST_KEY};
-
-/// No key of a workload is behind this.
-const LAST_KEY: &str = "\u{10ffff}";
+use super::calls;
 
 /// The reads of all clients.
 #[derive(Clone, Default)]
@@ -23,14 +20,7 @@ impl Looks {
     /// Reads a range.
     pub async fn range(&self, kv: &GrpcKv, request: pb::RangeRequest) -> Result<pb::RangeResponse, KvError> {
         let answer = kv.range(request.clone()).await?;
-        let newest = answer.header.as_ref().map_or(0, |header| header.revision);
-        let revision = if request.revision > 0 { request.revision } else { newest };
-        let end = match text(&request.range_end) {
-            end if end.is_empty() => None,
-            end if end == FIRST_KEY => Some(LAST_KEY.to_owned()),
-            end => Some(end),
-        };
-        self.note(Look { who: asked(&request), first: text(&request.key), end, revision, found: found(&answer.kvs) });
+        self.note(of_range("a client", &request, &answer));
         Ok(answer)
     }
 
@@ -53,15 +43,4 @@ impl Looks {
     fn note(&self, look: Look) {
         self.0.lock().expect("no panic while locked").push(look);
     }
-}
-
-fn asked(request: &pb::RangeRequest) -> String {
-    let kind = if request.serializable { "serializable" } else { "linearizable" };
-    format!("a {kind} range at {}", request.revision)
-}
-
-fn found(kvs: &[mvccpb::KeyValue]) -> Vec<Found> {
-    let found =
-        |kv: &mvccpb::KeyValue| Found { key: text(&kv.key), value: text(&kv.value), mod_revision: kv.mod_revision };
-    kvs.iter().map(found).collect()
 }
