@@ -34,6 +34,7 @@ use crate::{
 
 /// The namespace, and the name, of the Deployment that nobody touches.
 pub const STEADY: &str = "steady";
+const CONTROLLERS_LEASE: &str = "kube-system/kube-controller-manager";
 const REPLICAS: u64 = 4;
 /// How often the processes are looked at.
 const LOOK: Duration = Duration::from_millis(700);
@@ -207,9 +208,24 @@ pub fn undisturbed<'a>(faults: &[&'a Line]) -> Vec<&'a Line> {
     faults.iter().copied().filter(|f| WORKER_LOSSES.contains(&f.kind.as_str()) && alone(f)).collect()
 }
 
-/// They, with the steady pods that were on the workers.
+/// The revisions at which the controllers began a term.
+fn new_terms(log: &[Object]) -> Vec<i64> {
+    let leases = log.iter().filter(|change| change.resource == "leases" && change.name == CONTROLLERS_LEASE);
+    let mut terms: Vec<_> =
+        leases.filter_map(|change| Some((change.revision, &change.object.as_ref()?["spec"]["acquireTime"]))).collect();
+    terms.dedup_by_key(|(_, acquired)| *acquired);
+    terms.into_iter().map(|(revision, _)| revision).collect()
+}
+
+/// The undisturbed losses, with the steady pods that were on the workers. A new term of the controllers disturbs too:
+/// it starts their timers anew, and an overloaded machine brings one about without any fault.
 fn losses(faults: &[&Line], log: &[Object], windows: &Windows) -> Vec<Loss> {
-    let lost = undisturbed(faults).into_iter().flat_map(|f| f.host.split(',').map(move |node| (f, node)));
+    let terms = new_terms(log);
+    let in_one_term = |loss: &&Line| {
+        terms.iter().all(|term| windows.before_us(*term) < loss.start_us || loss.end_us < windows.after_us(*term))
+    };
+    let lost =
+        undisturbed(faults).into_iter().filter(in_one_term).flat_map(|f| f.host.split(',').map(move |node| (f, node)));
     lost.filter(|(_, node)| !node.is_empty())
         .map(|(fault, node)| Loss {
             node: node.to_owned(),
@@ -263,6 +279,19 @@ mod tests {
 
     fn set(revision: i64, resource: &str, name: &str, object: Value) -> Object {
         Object { revision, resource: resource.into(), name: name.into(), object: Some(object) }
+    }
+
+    #[test]
+    fn a_renewal_of_the_controllers_lease_is_no_new_term() {
+        let lease =
+            |revision, name, acquired| set(revision, "leases", name, json!({"spec": {"acquireTime": acquired}}));
+        let log = [
+            lease(1, CONTROLLERS_LEASE, "a"),
+            lease(2, "kube-system/kube-scheduler", "b"),
+            lease(3, CONTROLLERS_LEASE, "a"),
+            lease(4, CONTROLLERS_LEASE, "c"),
+        ];
+        assert_eq!(new_terms(&log), [1, 4]);
     }
 
     #[test]
