@@ -23,3 +23,9 @@ mod version;
 pub use scale::Scale;
 pub use schema::Schema;
 pub use version::{is_terminating, served, stored, Version};
+
+/// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::{formats::has as has_format, json_path::JsonPath};
+}

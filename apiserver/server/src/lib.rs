@@ -58,3 +58,12 @@ pub use config::{ApiServerConfig, ServiceCidr};
 pub use keelstone_storage::Encryption;
 pub use local::LocalService;
 pub use server::{ApiServer, RunningApiServer, StartError};
+
+/// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::handlers::proxy::{html, urls};
+    pub use crate::negotiate::{negotiate, Encoding, Form};
+    pub use crate::query::{encode as percent_encode, Query};
+    pub use crate::request_info::RequestInfo;
+}

@@ -41,3 +41,9 @@ pub use storage::{
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, Update, Verdict, WatchEvent, WatchEvents,
     WatchOptions, WatchStart,
 };
+
+/// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::continue_token::ContinueToken;
+}

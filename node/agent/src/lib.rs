@@ -51,3 +51,9 @@ pub use node_status::architecture;
 pub use offer::Reserved;
 pub use runtime::{Runtime, RuntimeError};
 pub use shutdown::{Logind, Power, ShutdownSettings};
+
+/// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::{expand::expand, images::credentials::Credentials, materials::env_file, streams::channels};
+}

@@ -18,6 +18,8 @@ mod leader;
 mod log;
 mod members;
 mod node;
+#[doc(hidden)]
+pub mod parsers;
 #[cfg_attr(madsim, path = "runtime_madsim.rs")]
 mod runtime;
 mod state;

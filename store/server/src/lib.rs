@@ -39,3 +39,10 @@ pub use members::state_folder::StateFolder;
 pub use running::RunningStore;
 pub use store_server::StoreServer;
 pub use upkeep::auto_compaction::AutoCompaction;
+
+/// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::auth::tokens::Tokens;
+    pub use crate::gateway::{frames, json, values};
+}

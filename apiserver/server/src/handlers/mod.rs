@@ -13,7 +13,7 @@ mod notes;
 mod patch;
 mod perturbed;
 mod pod_actions;
-mod proxy;
+pub(crate) mod proxy;
 mod quota;
 mod read;
 mod reviews;

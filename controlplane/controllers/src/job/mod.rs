@@ -2,7 +2,8 @@
 
 mod count;
 mod finish;
-mod indexes;
+#[doc(hidden)]
+pub mod indexes;
 pub mod plan;
 mod pods;
 mod reconcile;

@@ -2,7 +2,7 @@
 //! themselves, and removed when the disk fills.
 
 mod collect;
-mod credentials;
+pub(crate) mod credentials;
 mod fetch;
 mod name;
 mod records;

@@ -1,7 +1,7 @@
 //! The materials of a pod's sandbox and containers: the runtime's specs, made from the pod's spec.
 
 mod container_mounts;
-mod env_file;
+pub mod env_file;
 mod environment;
 pub mod names;
 mod resolver;

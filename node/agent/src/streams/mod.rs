@@ -7,7 +7,8 @@
 //! | WebSocket `SPDY/3.1+portforward.k8s.io` | SPDY | [`tunnel`]: messages become bytes |
 //! | SPDY, WebSocket `v4.channel.k8s.io` and older | the same | bytes are passed on |
 
-mod channels;
+#[doc(hidden)]
+pub mod channels;
 mod remote;
 mod socket;
 pub mod spdy;

@@ -22,7 +22,7 @@ use crate::{
 const OPTIONS: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
 
 /// Issues and checks tokens. Nothing about them is remembered.
-pub(crate) struct JwtTokens {
+pub struct JwtTokens {
     key: JwtKey,
     ttl: Duration,
 }
@@ -30,7 +30,7 @@ pub(crate) struct JwtTokens {
 impl JwtTokens {
     /// # Errors
     /// If a key cannot be read, keys do not belong together, or the method is not known.
-    pub fn new(env: &Env, options: &TokenOptions) -> Result<Self, StoreError> {
+    pub(super) fn new(env: &Env, options: &TokenOptions) -> Result<Self, StoreError> {
         for name in options.unknown(&OPTIONS) {
             tracing::warn!(option = name, "unknown option of JSON Web Tokens");
         }

@@ -8,7 +8,7 @@ mod jwt_key;
 mod passwords;
 mod simple_token;
 mod token_options;
-mod tokens;
+pub(crate) mod tokens;
 
 pub(crate) use authenticator::Authenticator;
 pub(crate) use credentials::Credentials;

@@ -22,7 +22,7 @@ const HEAD_BYTES: usize = 1 + 8 + 8;
 
 /// Issues and checks tokens. A token is good for `ttl` after its issue and after each use at this member; not
 /// after its user's password was changed, its user was removed, or auth was turned off.
-pub(crate) struct SimpleTokens {
+pub struct SimpleTokens {
     ttl: Duration,
     /// When tokens were used last here, by their seal.
     used: Mutex<BTreeMap<[u8; MAC_BYTES], Instant>>,

@@ -12,7 +12,7 @@ use super::{
 use crate::StoreError;
 
 /// The kinds of tokens, as etcd's `--auth-token` names them. Every member of a cluster must have the same.
-pub(crate) enum Tokens {
+pub enum Tokens {
     Simple(SimpleTokens),
     Jwt(Box<JwtTokens>),
 }

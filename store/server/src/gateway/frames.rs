@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 const HEAD_BYTES: usize = 5;
 
 /// Puts a message into the form of a gRPC body.
-pub(super) fn frame(message: &[u8]) -> Bytes {
+pub fn frame(message: &[u8]) -> Bytes {
     let mut framed = BytesMut::with_capacity(HEAD_BYTES + message.len());
     framed.put_u8(0);
     // A message is far below 4 GiB: requests are bounded before they come here.
@@ -17,7 +17,7 @@ pub(super) fn frame(message: &[u8]) -> Bytes {
 }
 
 /// The messages of a gRPC answer.
-pub(super) struct Frames<B> {
+pub struct Frames<B> {
     body: B,
     buffer: BytesMut,
     status: Option<Status>,

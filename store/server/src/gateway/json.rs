@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 
 /// A gRPC method as its descriptor has it.
 #[derive(Clone, Debug)]
-pub(super) struct Shape {
+pub struct Shape {
     pub input: MessageDescriptor,
     pub output: MessageDescriptor,
     pub client_streaming: bool,
@@ -18,12 +18,12 @@ pub(super) struct Shape {
 ///
 /// # Errors
 /// Never with the embedded ones, which a test reads.
-pub(super) fn pool() -> Result<DescriptorPool, prost_reflect::DescriptorError> {
+pub fn pool() -> Result<DescriptorPool, prost_reflect::DescriptorError> {
     DescriptorPool::decode(DESCRIPTORS)
 }
 
 /// The shape of `package.Service/Method`.
-pub(super) fn shape(pool: &DescriptorPool, method: &str) -> Option<Shape> {
+pub fn shape(pool: &DescriptorPool, method: &str) -> Option<Shape> {
     let (service, method) = method.split_once('/')?;
     let service = pool.get_service_by_name(service)?;
     let method = service.methods().find(|found| found.name() == method)?;
@@ -40,7 +40,7 @@ pub(super) fn shape(pool: &DescriptorPool, method: &str) -> Option<Shape> {
 ///
 /// # Errors
 /// `InvalidArgument` with the mistake and its position. The texts differ from those of Go's decoder.
-pub(super) fn decode(shape: &MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Status> {
+pub fn decode(shape: &MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Status> {
     let refused = |error: serde_json::Error| Status::invalid_argument(error.to_string());
     let mut value: Value = serde_json::from_slice(text).map_err(refused)?;
     prune(&mut value, shape);
@@ -69,7 +69,7 @@ fn prune(value: &mut Value, shape: &MessageDescriptor) {
 ///
 /// # Errors
 /// `Internal` if the bytes are no such message.
-pub(super) fn encode(shape: &MessageDescriptor, message: Bytes) -> Result<Vec<u8>, Status> {
+pub fn encode(shape: &MessageDescriptor, message: Bytes) -> Result<Vec<u8>, Status> {
     let broken = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
     let message = DynamicMessage::decode(shape.clone(), message).map_err(|error| broken(&error))?;
     let options = SerializeOptions::new()

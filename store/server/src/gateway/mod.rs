@@ -3,13 +3,13 @@
 //! A call is read by its method's descriptor, sent to the very services that gRPC clients reach, and its answer
 //! written by the descriptor again: no method is mapped by hand, and none behaves in another way than over gRPC.
 
-mod frames;
+pub mod frames;
 #[cfg(test)]
 mod fuzz;
 mod held;
-mod json;
+pub mod json;
 mod routes;
-mod values;
+pub mod values;
 
 use std::{collections::BTreeMap, sync::Arc};
 

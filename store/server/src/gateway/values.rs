@@ -5,7 +5,7 @@ use serde::de::IgnoredAny;
 use tonic::Status;
 
 /// The JSON values of a request's body, one after the other as they arrive.
-pub(super) struct Values<B> {
+pub struct Values<B> {
     body: B,
     /// The bytes that have arrived and were not taken yet.
     buffer: BytesMut,

@@ -1,8 +1,8 @@
 //! The subresource `proxy` of pods, services and nodes: HTTP to what runs in the cluster, through this server.
 
-mod html;
+pub mod html;
 mod target;
-mod urls;
+pub mod urls;
 
 use bytes::Bytes;
 use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
