@@ -1,4 +1,4 @@
-//! Known bugs of other systems, put back one at a time so that the simulation can prove that it finds them.
+//! Known bugs of other systems and of earlier releases, put back one at a time so that the simulation can prove that it finds them.
 //!
 //! Only the simulation turns one on, on its own thread; in builds without debug assertions (release) the
 //! question is always answered with no, and the branch is not in the binary.
@@ -43,6 +43,12 @@ pub enum Bug {
     OddObjectStopsInformer,
     /// kubernetes 107457: a restored store hands out revisions that clients have seen before.
     RestoreRewinds,
+    /// Keelstone 0.1.0: the identity that a refused start has left in an empty folder lets the next start vote.
+    EmptyLogVotes,
+    /// Keelstone 0.1.0: a master whose flags name no other founder founds a second cluster after the loss of its disk.
+    FoundsAgain,
+    /// Keelstone 0.1.0: a member votes on an older copy of its folder.
+    OldFolderVotes,
 }
 
 impl Bug {
@@ -63,6 +69,9 @@ impl Bug {
         Self::CollectorColdCache,
         Self::OddObjectStopsInformer,
         Self::RestoreRewinds,
+        Self::EmptyLogVotes,
+        Self::FoundsAgain,
+        Self::OldFolderVotes,
     ];
 
     /// The tracker and number under which it is known.
@@ -84,6 +93,9 @@ impl Bug {
             Self::CollectorColdCache => "k8s-88097",
             Self::OddObjectStopsInformer => "controller-runtime-2591",
             Self::RestoreRewinds => "k8s-107457",
+            Self::EmptyLogVotes => "empty-log-votes",
+            Self::FoundsAgain => "founds-again",
+            Self::OldFolderVotes => "old-folder-votes",
         }
     }
 

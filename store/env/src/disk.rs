@@ -31,6 +31,12 @@ pub trait Disk: Send + Sync + 'static {
     /// ends. `WouldBlock` if another holder has it, in this process or another one.
     fn lock(&self, path: &Path) -> io::Result<DiskLock>;
 
+    /// The birth time of a file or folder in nanoseconds, which a rename keeps and a copy does not; `None` where the file
+    /// system records none.
+    fn birth_time_ns(&self, _path: &Path) -> Option<u64> {
+        None
+    }
+
     /// The whole content of a file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read)?;

@@ -35,6 +35,11 @@ impl Disk for OsDisk {
         fs::read(path)
     }
 
+    fn birth_time_ns(&self, path: &Path) -> Option<u64> {
+        let since = fs::metadata(path).ok()?.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?;
+        u64::try_from(since.as_nanos()).ok().filter(|ns| *ns > 0)
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         fs::create_dir_all(path)
     }

@@ -147,6 +147,10 @@ impl Disk for FaultyDisk {
         self.disk.exists(path)
     }
 
+    fn birth_time_ns(&self, path: &Path) -> Option<u64> {
+        self.disk.birth_time_ns(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.disk.rename(from, to)
     }
