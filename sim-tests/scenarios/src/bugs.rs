@@ -114,6 +114,10 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
             Bug::SchedulerColdCache => &["no node overcommitted (15)"],
             Bug::OddObjectStopsInformer => &["served beside odd objects (21)"],
             Bug::CollectorColdCache => &["no wrongful collection (16)"],
+            Bug::EmptyLogVotes | Bug::OldFolderVotes => {
+                &[COMMIT, LOST, EQUAL_STATE, LINEARIZABLE, READS, LISTS, SET, BANK]
+            }
+            Bug::FoundsAgain => &["one cluster"],
         },
         Plant::Overlooked(defect) => match defect {
             Defect::EarlierOfTwo | Defect::PresentForPast => &[READS, LINEARIZABLE, LISTS, SET, BANK],
