@@ -15,6 +15,8 @@ pub use scale::{scale_owners, settle_scale};
 
 use serde_json::{Map, Value};
 
+use crate::constants::CONFLICT_PATHS_BYTES_MAX;
+use crate::field::Step;
 use crate::meta;
 use crate::schema::Schema;
 use crate::status::{ApiResult, ApiStatus, Cause};
@@ -49,7 +51,7 @@ pub fn apply(
     let node = typed::root(schema);
     let mut config = config.clone();
     meta::set(&mut config, "managedFields", Value::Null);
-    let set = typed::applied_set(node, &config, "").map_err(|error| {
+    let set = typed::applied_set(node, &config, &Step::Root).map_err(|error| {
         let (namespace, name) = (meta::namespace(&config), meta::name(&config));
         ApiStatus::bad_request(format!(
             "failed to create typed patch object ({namespace}/{name}; {}, Kind={}): {error}",
@@ -221,7 +223,7 @@ fn conflict(entries: &[Entry], conflicts: &[(usize, FieldSet)]) -> ApiStatus {
     let mut causes = Vec::new();
     let mut lines = Vec::new();
     let mut sorted: Vec<(String, Vec<String>)> =
-        conflicts.iter().map(|(at, set)| (entries[*at].shown(), set.paths())).collect();
+        conflicts.iter().map(|(at, set)| (entries[*at].shown(), set.first_paths(CONFLICT_PATHS_BYTES_MAX))).collect();
     sorted.sort();
     for (owner, paths) in &sorted {
         lines.push(format!("conflicts with {owner}:"));
@@ -234,9 +236,13 @@ fn conflict(entries: &[Entry], conflicts: &[(usize, FieldSet)]) -> ApiStatus {
             });
         }
     }
+    let count: usize = conflicts.iter().map(|(_, set)| set.count()).sum();
+    if count > causes.len() {
+        lines.push(format!("and {} more", count - causes.len()));
+    }
     let message = match causes.as_slice() {
-        [one] => format!("Apply failed with 1 conflict: {}: {}", one.message, one.field),
-        all => format!("Apply failed with {} conflicts: {}", all.len(), lines.join("\n")),
+        [one] if count == 1 => format!("Apply failed with 1 conflict: {}: {}", one.message, one.field),
+        _ => format!("Apply failed with {count} conflicts: {}", lines.join("\n")),
     };
     ApiStatus::apply_conflict(causes, message)
 }

@@ -14,9 +14,16 @@ pub const PORT_NAME_BYTES_MAX: usize = 15;
 pub const FIELD_MANAGER_BYTES_MAX: usize = 128;
 /// Operations in one JSON patch.
 pub const JSON_PATCH_OPERATIONS_MAX: usize = 10_000;
-/// Bytes by which the `copy` operations of one JSON patch may grow the document.
+/// Bytes that one JSON patch may copy, or move to a deeper place; more are a 413.
 pub const JSON_PATCH_COPY_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// Nesting of a request body.
+/// Items that one JSON patch may shift by inserting into lists and removing from them; more are a 413.
+pub const JSON_PATCH_SHIFTED_ITEMS_MAX: usize = 100_000_000;
+/// Bytes of the list items that one strategic merge patch changes again because it repeats their keys; more are a 400.
+pub const STRATEGIC_REPEATED_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// Bytes of the paths that the refusal of an apply lists for one manager; further conflicts are only counted.
+pub const CONFLICT_PATHS_BYTES_MAX: usize = 64 * 1024;
+/// Nesting of a request body, and of an object that is stored: a client can send back what it has read. serde_json reads
+/// 127 levels, which leaves room for the lists, tables and reviews around an object.
 pub const BODY_DEPTH_MAX: usize = 120;
 /// Bytes of a request body.
 pub const BODY_BYTES_MAX: usize = 3 * 1024 * 1024;
@@ -28,6 +35,8 @@ pub const BODY_VALUES_MAX: usize = 300_000;
 pub const YAML_VALUES_FREE: usize = 10_000;
 /// How much of a YAML body is read ahead.
 pub const YAML_BUFFER_BYTES: usize = 16 * 1024;
+/// Bytes of the errors that one refusal lists; further ones are left out. Each may repeat a large value or a long path.
+pub const CAUSES_BYTES_MAX: usize = 1024 * 1024;
 /// Unknown and duplicate fields named in one strict decoding error or warning.
 pub const STRICT_ERRORS_MAX: usize = 100;
 /// Entries of managedFields by Update managers; older ones are merged beyond it.

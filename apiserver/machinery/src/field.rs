@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
+use crate::constants::CAUSES_BYTES_MAX;
 use crate::status::Cause;
 
 /// The path to a field, shown as `spec.containers[0].ports[1].name` or `metadata.labels[app]`.
@@ -78,6 +79,9 @@ impl Step<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Causes {
     list: Vec<Cause>,
+    bytes: usize,
+    /// The errors that came when the list had [`CAUSES_BYTES_MAX`].
+    left_out: usize,
 }
 
 impl Causes {
@@ -89,8 +93,14 @@ impl Causes {
         self.list.is_empty()
     }
 
+    /// The number of errors, also of those that the list leaves out.
     pub fn len(&self) -> usize {
-        self.list.len()
+        self.list.len() + self.left_out
+    }
+
+    /// False if the list leaves errors out.
+    pub fn is_complete(&self) -> bool {
+        self.left_out == 0
     }
 
     pub fn list(&self) -> &[Cause] {
@@ -102,14 +112,23 @@ impl Causes {
     }
 
     pub fn push(&mut self, cause: Cause) {
+        if self.bytes >= CAUSES_BYTES_MAX {
+            self.left_out += 1;
+            return;
+        }
+        self.bytes += cause.field.len() + cause.message.len();
         self.list.push(cause);
     }
 
     pub fn extend(&mut self, other: Causes) {
-        self.list.extend(other.list);
+        self.left_out += other.left_out;
+        other.list.into_iter().for_each(|cause| self.push(cause));
     }
 
     fn add(&mut self, path: &Path, reason: &'static str, what: &str, value: Option<&Value>, detail: &str) {
+        if self.bytes >= CAUSES_BYTES_MAX {
+            return self.push(Cause::default());
+        }
         let mut message = what.to_owned();
         if let Some(value) = value {
             message.push_str(": ");
@@ -119,7 +138,7 @@ impl Causes {
             message.push_str(": ");
             message.push_str(detail);
         }
-        self.list.push(Cause { reason: reason.to_owned(), message, field: path.to_string() });
+        self.push(Cause { reason: reason.to_owned(), message, field: path.to_string() });
     }
 
     /// A value that breaks a rule: `Invalid value: "A": a lowercase RFC 1123 label must ...`.

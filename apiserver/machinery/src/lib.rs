@@ -15,6 +15,7 @@ pub mod meta;
 pub mod openapi;
 pub mod patch;
 pub mod quantity;
+pub mod readable;
 mod resource_info;
 pub mod schema;
 pub mod selector;

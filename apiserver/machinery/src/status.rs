@@ -1,5 +1,6 @@
 //! The error of the API machinery: what becomes a `v1` Status, in the form that client-go matches.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::{json, Map, Value};
@@ -111,13 +112,13 @@ impl ApiStatus {
     }
 
     pub fn invalid(gk: &GroupKind, name: &str, causes: Causes) -> Self {
+        let left_out = causes.len() - causes.list().len();
         let causes = causes.into_vec();
-        let mut texts: Vec<String> = Vec::new();
-        for cause in &causes {
-            let text = format!("{}: {}", cause.field, cause.message);
-            if !texts.contains(&text) {
-                texts.push(text);
-            }
+        let mut seen = BTreeSet::new();
+        let different = causes.iter().filter(|cause| seen.insert((&cause.field, &cause.message)));
+        let mut texts: Vec<String> = different.map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
+        if left_out > 0 {
+            texts.push(format!("and {left_out} more"));
         }
         let all = if texts.len() == 1 { texts.remove(0) } else { format!("[{}]", texts.join(", ")) };
         let details = Details {

@@ -1,7 +1,7 @@
 use serde_json::Value;
 
 use super::typed;
-use crate::schema::Schema;
+use crate::{constants::BODY_DEPTH_MAX, field::Step, readable, schema::Schema};
 
 /// Lays a configuration over an object, as an applied one, but without owners. Lists, maps and structs that are owned as one
 /// cannot be in it: it would not be known whose the rest of them is.
@@ -9,8 +9,9 @@ use crate::schema::Schema;
 /// # Errors
 /// The text for a configuration that does not fit the schema, or that has such parts.
 pub fn merge_configuration(schema: &Schema, live: &Value, config: &Value) -> Result<Value, String> {
+    readable::check(config, BODY_DEPTH_MAX).map_err(|fault| fault.to_string())?;
     let node = typed::root(schema);
-    typed::applied_set(node, config, "")
+    typed::applied_set(node, config, &Step::Root)
         .map_err(|error| format!("failed to convert patch object to typed object: {error}"))?;
     let mut whole = Vec::new();
     typed::find_whole(node, config, "", &mut whole);
@@ -42,5 +43,7 @@ mod tests {
         let wrong = merge(json!({"spec": {"containers": [{"name": "c", "args": ["a"]}]}})).unwrap_err();
         assert!(wrong.ends_with("structs: .spec.containers[0].args"), "{wrong}");
         assert!(merge(json!({"spec": {"containers": [{"image": "i"}]}})).is_err());
+        let deep = (0..BODY_DEPTH_MAX).fold(json!({}), |inner, _| json!({ "a": inner }));
+        assert!(merge(deep).unwrap_err().contains("exceeded max depth"));
     }
 }

@@ -5,6 +5,8 @@ use std::fmt::Write;
 
 use serde_json::{Map, Value};
 
+use crate::codec;
+
 /// One step of a path. The order is that of managedFields.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Element {
@@ -31,8 +33,8 @@ impl Element {
         let (prefix, rest) = text.split_once(':')?;
         Some(match prefix {
             "f" => Self::Field(rest.to_owned()),
-            "k" => Self::Key(canonical(&serde_json::from_str::<Value>(rest).ok().filter(Value::is_object)?)),
-            "v" => Self::Value(canonical(&serde_json::from_str(rest).ok()?)),
+            "k" => Self::Key(canonical(&decoded(rest).filter(Value::is_object)?)),
+            "v" => Self::Value(canonical(&decoded(rest)?)),
             "i" => Self::Index(rest.parse().ok()?),
             _ => return None,
         })
@@ -52,14 +54,19 @@ impl Element {
         match self {
             Self::Field(name) => format!(".{name}"),
             Self::Key(json) => {
-                let keys = serde_json::from_str::<BTreeMap<String, Value>>(json).unwrap_or_default();
-                let keys: Vec<String> = keys.iter().map(|(key, value)| format!("{key}={value}")).collect();
+                let keys = decoded(json).unwrap_or_default();
+                let keys: Vec<String> =
+                    keys.as_object().into_iter().flatten().map(|(key, value)| format!("{key}={value}")).collect();
                 format!("[{}]", keys.join(","))
             }
             Self::Value(json) => format!("[={json}]"),
             Self::Index(index) => format!("[{index}]"),
         }
     }
+}
+
+fn decoded(json: &str) -> Option<Value> {
+    codec::decode_json(json.as_bytes()).ok().map(|decoded| decoded.object)
 }
 
 /// JSON with sorted keys, whatever the map's own order.
@@ -144,18 +151,32 @@ impl FieldSet {
 
     /// All paths, as conflicts show them.
     pub fn paths(&self) -> Vec<String> {
+        self.first_paths(usize::MAX)
+    }
+
+    /// The paths up to the one with which they reach `bytes_max`: each repeats the names above it, however long they are.
+    pub(super) fn first_paths(&self, mut bytes_max: usize) -> Vec<String> {
         let mut out = Vec::new();
-        self.collect("", &mut out);
+        self.collect(&mut String::new(), &mut bytes_max, &mut out);
         out
     }
 
-    fn collect(&self, prefix: &str, out: &mut Vec<String>) {
-        if self.member {
-            out.push(prefix.to_owned());
+    fn collect(&self, path: &mut String, bytes_left: &mut usize, out: &mut Vec<String>) {
+        let length = path.len();
+        if self.member && *bytes_left > 0 {
+            *bytes_left = bytes_left.saturating_sub(length);
+            out.push(path.clone());
         }
         for (element, child) in &self.children {
-            child.collect(&format!("{prefix}{}", element.shown()), out);
+            path.push_str(&element.shown());
+            child.collect(path, bytes_left, out);
+            path.truncate(length);
         }
+    }
+
+    /// The number of paths.
+    pub(super) fn count(&self) -> usize {
+        usize::from(self.member) + self.children.values().map(Self::count).sum::<usize>()
     }
 
     /// FieldsV1.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use crate::facts::{Facts, FieldFacts, ListType, Shape, TypeFacts};
-use crate::field::quoted;
+use crate::field::{quoted, Step};
 use crate::schema::Schema;
 use crate::zeros::is_unset;
 
@@ -161,25 +161,27 @@ impl<'a> Node<'a> {
 ///
 /// # Errors
 /// The text for items without keys, or with the same.
-pub fn applied_set(node: Node, value: &Value, path: &str) -> Result<FieldSet, String> {
+pub fn applied_set(node: Node, value: &Value, at: &Step) -> Result<FieldSet, String> {
+    // Made for an error alone: the path of each field would repeat all names above it.
+    let path = || if matches!(at, Step::Root) { String::new() } else { format!(".{}", at.path(false)) };
     let mut out = FieldSet::default();
     match value {
         Value::Object(map) if node.is_map() && !map.is_empty() => {
             for (name, value) in map {
-                let mut child = applied_set(node.entry(name), value, &format!("{path}.{name}"))?;
+                let mut child = applied_set(node.entry(name), value, &Step::Field(at, name))?;
                 child.member |= node.declared(name).is_none() || value.is_null() || is_empty(value);
                 out.children.insert(Element::Field(name.clone()), child);
             }
         }
         Value::Array(list) if node.is_list() => {
             for (index, item) in list.iter().enumerate() {
-                let element = node.element(index, item).map_err(|error| format!("{path}: {error}"))?;
+                let element = node.element(index, item).map_err(|error| format!("{}: {error}", path()))?;
                 if out.children.contains_key(&element) {
                     let mut one = FieldSet::default();
                     one.child(element).member = true;
-                    return Err(format!("{path}: duplicate entries for key {}", one.paths().concat()));
+                    return Err(format!("{}: duplicate entries for key {}", path(), one.paths().concat()));
                 }
-                let mut child = applied_set(node.item(), item, path)?;
+                let mut child = applied_set(node.item(), item, at)?;
                 child.member = true;
                 out.children.insert(element, child);
             }
@@ -305,8 +307,8 @@ fn walk(node: Node, old: &Value, new: &Value, out: &mut Comparison) {
         (Value::Array(old), Value::Array(new)) if node.is_list() => {
             let mut repeated = node.repeated(new);
             let (old, new) = (node.items(old), node.items(new));
-            repeated.retain(|element| !old.iter().any(|(known, _)| known == element));
             let in_old: BTreeMap<&Element, &Value> = old.iter().map(|(element, item)| (element, *item)).collect();
+            repeated.retain(|element| !in_old.contains_key(element));
             for (element, item) in &new {
                 let mut below = Comparison::default();
                 match in_old.get(element) {

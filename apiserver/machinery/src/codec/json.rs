@@ -7,6 +7,7 @@ use serde_json::{Map, Number, Value};
 
 use crate::constants::{BODY_DEPTH_MAX, BODY_VALUES_MAX};
 use crate::field::{quoted, Step};
+use crate::readable::{Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
 use super::{too_many_values, yaml_fraction, Decoded, Duplicates};
@@ -14,24 +15,31 @@ use super::{too_many_values, yaml_fraction, Decoded, Duplicates};
 /// Of a field given twice the later value wins. If the kind's types are known (`is_typed`), the later map is laid over the
 /// earlier one, as the reference reads it.
 pub(super) fn decode(body: &[u8], is_typed: bool) -> ApiResult<Decoded> {
-    read(body, State { is_typed, ..State::default() })
+    read(body, &mut State { is_typed, ..State::default() })
+}
+
+/// Reads JSON that is part of another body, of whose values `values_left` are left. Returns how many are left then.
+pub(super) fn decode_embedded(body: &[u8], values_left: usize) -> ApiResult<(Value, usize)> {
+    let mut state = State { values: BODY_VALUES_MAX - values_left, ..State::default() };
+    let value = read(body, &mut state)?.object;
+    Ok((value, BODY_VALUES_MAX - state.values))
 }
 
 /// Reads JSON that came as YAML, which differs in its fractions.
 pub(super) fn decode_as_yaml(body: &[u8]) -> ApiResult<Decoded> {
-    read(body, State { yaml: true, ..State::default() })
+    read(body, &mut State { yaml: true, ..State::default() })
 }
 
-fn read(body: &[u8], mut state: State) -> ApiResult<Decoded> {
+fn read(body: &[u8], state: &mut State) -> ApiResult<Decoded> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
-    let object = Seed { state: &mut state, at: &Step::Root }
+    let object = Seed { state, at: &Step::Root }
         .deserialize(&mut deserializer)
         .and_then(|object| deserializer.end().map(|()| object))
         .map_err(|error| {
             let why = if error.is_eof() { "unexpected end of JSON input".to_owned() } else { error.to_string() };
             ApiStatus::bad_request(format!("couldn't get version/kind; json parse error: {why}"))
         })?;
-    Ok(Decoded { object, duplicates: state.duplicates.0 })
+    Ok(Decoded { object, duplicates: std::mem::take(&mut state.duplicates.0) })
 }
 
 #[derive(Default)]
@@ -52,7 +60,7 @@ impl Seed<'_> {
     fn enter<E: de::Error>(&mut self) -> Result<(), E> {
         self.state.depth += 1;
         if self.state.depth > BODY_DEPTH_MAX {
-            return Err(E::custom("exceeded max depth"));
+            return Err(E::custom(Fault::TooDeep));
         }
         Ok(())
     }
@@ -128,6 +136,9 @@ impl<'de> Visitor<'de> for Seed<'_> {
         self.enter()?;
         let mut map = Map::new();
         while let Some(key) = entries.next_key::<String>()? {
+            if key == RESERVED_KEY {
+                return Err(de::Error::custom(Fault::ReservedKey));
+            }
             let at = Step::Field(self.at, &key);
             if map.contains_key(&key) {
                 self.state.duplicates.note(|| format!("duplicate field {}", quoted(&at.path(true))));

@@ -10,6 +10,7 @@ use crate::constants::{BODY_DEPTH_MAX, BODY_VALUES_MAX};
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId, WireField};
 use crate::gvk::{parse_api_version, GroupVersionKind};
 use crate::meta;
+use crate::readable::{self, Fault};
 use crate::status::{ApiResult, ApiStatus};
 
 use super::duration;
@@ -21,7 +22,15 @@ pub(super) const MAGIC: &[u8] = b"k8s\0";
 
 /// Decodes an object with its envelope.
 pub(super) fn decode(body: &[u8], default: Option<&GroupVersionKind>) -> ApiResult<Value> {
-    Decoder { facts: Facts::global(), values_left: Cell::new(BODY_VALUES_MAX) }.object(body, default, 0)
+    let object =
+        Decoder { facts: Facts::global(), values_left: Cell::new(BODY_VALUES_MAX) }.object(body, default, 0)?;
+    // The decoder counts messages; the lists between them and embedded JSON add levels.
+    readable::check(&object, BODY_DEPTH_MAX).map_err(unreadable)?;
+    Ok(object)
+}
+
+fn unreadable(fault: Fault) -> ApiStatus {
+    ApiStatus::bad_request(format!("proto: {fault}"))
 }
 
 fn no_kind(gvk: &GroupVersionKind) -> ApiStatus {
@@ -76,7 +85,7 @@ impl Decoder {
 
     fn message(&self, id: TypeId, bytes: &[u8], out: &mut Map<String, Value>, depth: usize) -> ApiResult<()> {
         if depth > BODY_DEPTH_MAX {
-            return Err(ApiStatus::bad_request("proto: exceeded max depth"));
+            return Err(unreadable(Fault::TooDeep));
         }
         let ty = self.facts.get(id);
         let mut reader = Reader::new(bytes);
@@ -208,7 +217,9 @@ impl Decoder {
         if bytes.starts_with(MAGIC) {
             return self.object(bytes, None, depth + 1).map(Some);
         }
-        super::json::decode(bytes, false).map(|decoded| Some(decoded.object))
+        let (value, values_left) = super::json::decode_embedded(bytes, self.values_left.get())?;
+        self.values_left.set(values_left);
+        Ok(Some(value))
     }
 }
 

@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 
 use crate::constants::{BODY_BYTES_MAX, BODY_DEPTH_MAX, BODY_VALUES_MAX, YAML_BUFFER_BYTES, YAML_VALUES_FREE};
 use crate::field::{quoted, Step};
+use crate::readable::{Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
 use super::{too_many_values, Decoded, Duplicates};
@@ -96,7 +97,7 @@ fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
         if matches!(node, Node::List(_) | Node::Map(_)) {
             open.push(nodes.len());
             if open.len() > BODY_DEPTH_MAX {
-                return Err("exceeded max depth".to_owned());
+                return Err(Fault::TooDeep.to_string());
             }
         }
         nodes.push(node);
@@ -139,7 +140,7 @@ impl Writer {
     fn enter(&mut self) -> Result<(), String> {
         self.depth += 1;
         if self.depth > BODY_DEPTH_MAX {
-            return Err("exceeded max depth".to_owned());
+            return Err(Fault::TooDeep.to_string());
         }
         Ok(())
     }
@@ -210,6 +211,9 @@ impl Writer {
         };
         let Node::Scalar(scalar) = &self.nodes[node] else { return Err("invalid map key".to_owned()) };
         let key = scalar.to_key()?;
+        if key == RESERVED_KEY {
+            return Err(Fault::ReservedKey.to_string());
+        }
         self.at += 1;
         self.spend(key.len())?;
         Ok(key)

@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use crate::constants::{JSON_PATCH_COPY_BYTES_MAX, JSON_PATCH_OPERATIONS_MAX};
+use crate::constants::{
+    BODY_DEPTH_MAX, JSON_PATCH_COPY_BYTES_MAX, JSON_PATCH_OPERATIONS_MAX, JSON_PATCH_SHIFTED_ITEMS_MAX,
+};
+use crate::readable::{self, Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
 use super::does_not_apply;
@@ -10,7 +13,8 @@ use super::does_not_apply;
 /// Applies a JSON patch (RFC 6902).
 ///
 /// # Errors
-/// 400 if it is malformed, 413 over the bounds, 422 if an operation does not fit the document.
+/// 400 if it is malformed, 413 over the bounds, 422 if an operation does not fit the document or would nest it
+/// too deep.
 pub fn json_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
     let malformed = |what: &str| ApiStatus::bad_request(format!("error decoding patch: {what}"));
     let operations =
@@ -22,29 +26,40 @@ pub fn json_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
         )));
     }
     let mut out = document.clone();
-    let mut copied_bytes = 0;
+    let mut work = Work::default();
     for operation in operations {
         let text = |key: &str| operation.get(key).and_then(Value::as_str);
         let name = text("op").ok_or_else(|| malformed("operation has no op"))?;
         let path = text("path").ok_or_else(|| malformed("operation has no path"))?;
         let from = || text("from").ok_or_else(|| malformed("operation has no from"));
-        let value = || operation.get("value").cloned().ok_or_else(|| malformed("operation has no value"));
+        let value = || {
+            let value = operation.get("value").ok_or_else(|| malformed("operation has no value"))?;
+            check_at(path, value).map(|()| value.clone())
+        };
+        if name != "remove" && path.rsplit('/').next() == Some(RESERVED_KEY) {
+            return Err(unreadable(Fault::ReservedKey));
+        }
+        if !matches!(name, "replace" | "test") {
+            work.shift(&out, path)?;
+        }
         let done = match name {
             "add" => add(&mut out, path, value()?),
             "replace" => replace(&mut out, path, value()?),
             "remove" => remove(&mut out, path).map(drop),
-            "move" => move_value(&mut out, from()?, path),
-            "copy" => {
-                let value = get(&out, from()?).cloned();
-                if let Ok(value) = &value {
-                    copied_bytes += value.to_string().len();
-                    if copied_bytes > JSON_PATCH_COPY_BYTES_MAX {
-                        return Err(ApiStatus::too_large(&format!(
-                            "copies of a JSON patch are limited to {JSON_PATCH_COPY_BYTES_MAX} bytes"
-                        )));
-                    }
+            "move" => {
+                let from = from()?;
+                work.shift(&out, from)?;
+                if let (true, Ok(value)) = (level(path) > level(from), get(&out, from)) {
+                    work.copy(value, path)?;
                 }
-                value.and_then(|value| add(&mut out, path, value))
+                move_value(&mut out, from, path)
+            }
+            "copy" => {
+                let value = get(&out, from()?);
+                if let Ok(value) = value {
+                    work.copy(value, path)?;
+                }
+                value.cloned().and_then(|value| add(&mut out, path, value))
             }
             // A missing value tests for null, as the reference does.
             "test" => test(&out, path, operation.get("value").unwrap_or(&Value::Null)),
@@ -56,6 +71,54 @@ pub fn json_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
         })?;
     }
     Ok(out)
+}
+
+/// The work of a patch that its own size does not bound.
+#[derive(Default)]
+struct Work {
+    copied_bytes: usize,
+    shifted_items: usize,
+}
+
+impl Work {
+    /// Counts and checks a part of the document that is to be put at `path`.
+    fn copy(&mut self, value: &Value, path: &str) -> ApiResult<()> {
+        self.copied_bytes += value.to_string().len();
+        if self.copied_bytes > JSON_PATCH_COPY_BYTES_MAX {
+            return Err(ApiStatus::too_large(&format!(
+                "copies of a JSON patch, and moves to deeper places, are limited to {JSON_PATCH_COPY_BYTES_MAX} bytes"
+            )));
+        }
+        check_at(path, value)
+    }
+
+    /// Counts the items from `path` to the end of its list, if it points into one.
+    fn shift(&mut self, document: &Value, path: &str) -> ApiResult<()> {
+        let Some((list, token)) = path.rsplit_once('/') else { return Ok(()) };
+        if let (Ok(Value::Array(list)), Ok(at)) = (get(document, list), token.parse()) {
+            self.shifted_items += list.len().saturating_sub(at);
+        }
+        if self.shifted_items > JSON_PATCH_SHIFTED_ITEMS_MAX {
+            return Err(ApiStatus::too_large(&format!(
+                "a JSON patch may shift at most {JSON_PATCH_SHIFTED_ITEMS_MAX} items of lists"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// The number of lists and maps around the place of a pointer.
+fn level(path: &str) -> usize {
+    path.matches('/').count()
+}
+
+/// Checks a value for its place. Each operation is checked, as a document far too deep could not even be dropped.
+fn check_at(path: &str, value: &Value) -> ApiResult<()> {
+    readable::check(value, BODY_DEPTH_MAX.saturating_sub(level(path))).map_err(unreadable)
+}
+
+fn unreadable(fault: Fault) -> ApiStatus {
+    ApiStatus::unprocessable(format!("the JSON patch cannot be applied: {fault}"))
 }
 
 fn missing(path: &str) -> String {

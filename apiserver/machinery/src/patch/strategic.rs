@@ -1,10 +1,12 @@
 //! Strategic merge patch: a merge patch in which lists merge by the keys that the schema names, with
 //! directives (`$patch`, `$retainKeys`, `$setElementOrder/x`, `$deleteFromPrimitiveList/x`).
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
+use crate::constants::STRATEGIC_REPEATED_BYTES_MAX;
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::gvk::GroupVersionKind;
 use crate::status::{ApiResult, ApiStatus};
@@ -26,7 +28,7 @@ pub fn strategic_merge_patch(gvk: &GroupVersionKind, document: &Value, patch: &V
     let (Value::Object(original), Value::Object(patch)) = (document, patch) else {
         return Err(ApiStatus::bad_request("invalid JSON document"));
     };
-    let merger = Merger { facts };
+    let merger = Merger { facts, repeated_bytes: Cell::new(0) };
     let mut out = original.clone();
     merger.map(&mut out, patch, Schema::Struct(ty)).map_err(ApiStatus::bad_request)?;
     Ok(Value::Object(out))
@@ -43,6 +45,7 @@ enum Schema<'a> {
 
 struct Merger {
     facts: &'static Facts,
+    repeated_bytes: Cell<usize>,
 }
 
 impl Merger {
@@ -88,8 +91,9 @@ impl Merger {
             }
             if let Some(name) = key.strip_prefix(DELETE_PRIMITIVES) {
                 let gone = value.as_array().ok_or("invalid patch format of primitive list")?;
+                let gone: BTreeSet<String> = gone.iter().map(Value::to_string).collect();
                 if let Some(Value::Array(list)) = original.get_mut(name) {
-                    list.retain(|item| !gone.contains(item));
+                    list.retain(|item| !gone.contains(&item.to_string()));
                 }
             } else if let Some(name) = key.strip_prefix(ELEMENT_ORDER) {
                 if !patch.contains_key(name) {
@@ -193,8 +197,13 @@ impl Merger {
         let schema = self.facts.struct_of(&field.shape).map_or(Schema::Unknown, Schema::Struct);
         let before = indexes(list, field);
         let mut there = before.clone();
+        let mut named = BTreeSet::new();
         for (key, item) in kept {
-            match there.get(&key).and_then(|at| list.get_mut(*at)) {
+            let found = there.get(&key).and_then(|at| list.get_mut(*at));
+            if let (false, Some(found)) = (named.insert(key.clone()), &found) {
+                self.repeat(found)?;
+            }
+            match found {
                 Some(Value::Object(found)) => self.map(found, item, schema)?,
                 _ => {
                     there.insert(key, list.len());
@@ -204,20 +213,28 @@ impl Merger {
         }
         Ok(before)
     }
+
+    /// Counts an item that the patch changes once more: each change may go through all of the item.
+    fn repeat(&self, item: &Value) -> Result<(), String> {
+        self.repeated_bytes.set(self.repeated_bytes.get() + item.to_string().len());
+        if self.repeated_bytes.get() > STRATEGIC_REPEATED_BYTES_MAX {
+            return Err(format!(
+                "list items whose merge key a patch repeats are limited to {STRATEGIC_REPEATED_BYTES_MAX} bytes"
+            ));
+        }
+        Ok(())
+    }
 }
 
 fn retain_keys(original: &mut Map<String, Value>, patch: &Map<String, Value>, keys: &Value) -> Result<(), String> {
     let wrong = "invalid patch format of retainKeys";
-    let keys = keys.as_array().ok_or(wrong)?;
-    let kept = |key: &String| keys.iter().any(|k| k.as_str() == Some(key));
+    let keys: BTreeSet<&str> = keys.as_array().ok_or(wrong)?.iter().filter_map(Value::as_str).collect();
+    let kept = |key: &String| keys.contains(key.as_str());
     let is_data = |key: &&String| !key.starts_with('$');
     if patch.iter().any(|(key, value)| is_data(&key) && !value.is_null() && !kept(key)) {
         return Err(wrong.to_owned());
     }
-    let gone: Vec<String> = original.keys().filter(|key| !kept(key)).cloned().collect();
-    for key in gone {
-        original.remove(&key);
-    }
+    original.retain(|key, _| kept(key));
     Ok(())
 }
 
