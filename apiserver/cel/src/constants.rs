@@ -32,6 +32,14 @@ pub const RANGE_ITEMS_MAX: i64 = 1_000_000;
 pub const PRECISION_MAX: usize = 1_000;
 /// The memory of one compiled regular expression.
 pub const REGEX_BYTES_MAX: usize = 10 * 1024 * 1024;
+/// The memory of the regular expressions that one expression keeps compiled; further ones are compiled when they are
+/// needed. An evaluation that compiles more than this is over its cost.
+pub const PATTERNS_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The memory of the regular expressions in all selectors of one claim; a claim with more is refused.
+pub const CLAIM_PATTERNS_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// A regular expression that an evaluation compiles costs one unit for so many bytes, beyond the bytes that are free.
+pub const PATTERN_BYTES_PER_COST: usize = 32;
+pub const PATTERN_BYTES_FREE: usize = 128 * 1024;
 /// The longest text that a function makes, and so about what an evaluation can hold.
 pub const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Items and entries that one evaluation moves into lists and maps.

@@ -9,10 +9,12 @@ use keelstone_machinery::quantity::Quantity;
 
 use crate::{
     check::{check, Env},
+    constants::CLAIM_PATTERNS_BYTES_MAX,
     estimate::cost_max,
-    library::semver::Semver,
+    library::{patterns::Patterns, semver::Semver},
     program::{Inputs, Program},
     schema::{Schema, Shape},
+    syntax,
     types::{Struct, Type},
     value::{Key, Map, Value},
 };
@@ -43,6 +45,24 @@ impl DeviceSelector {
             Type::Bool | Type::Dyn => Ok(Self { cost_max: cost_max(&checked, schema), program }),
             other => Err(format!("must evaluate to bool or the unknown type, not {other}")),
         }
+    }
+
+    /// Checks the regular expressions of all selectors of a claim together. The check ends where their budget does.
+    ///
+    /// # Errors
+    /// The text for selectors whose patterns need more than [`CLAIM_PATTERNS_BYTES_MAX`].
+    pub fn check_patterns<'e>(expressions: impl IntoIterator<Item = &'e str>) -> Result<(), String> {
+        let mut bytes = 0;
+        for tree in expressions.into_iter().filter_map(|expression| syntax::parse(expression, true).ok()) {
+            bytes += Patterns::of_literals(&tree.root).bytes();
+            if bytes > CLAIM_PATTERNS_BYTES_MAX {
+                return Err(format!(
+                    "too complex: the regular expressions of all selectors need more than {CLAIM_PATTERNS_BYTES_MAX} \
+                     bytes; repeat Unicode classes less often"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The most that it costs for one device.
@@ -182,6 +202,20 @@ mod tests {
         }
         let missing = said(r#"device.attributes["none"].flag"#);
         assert!(missing.starts_with("! no such key: flag. consider using"), "{missing}");
+    }
+
+    #[test]
+    fn the_patterns_of_a_claim_share_one_budget() {
+        let check = |count: usize| DeviceSelector::check_patterns(vec!["device.driver.matches('a')"; count]);
+        assert_eq!(check(1024), Ok(()));
+        assert!(check(1025).unwrap_err().starts_with("too complex"));
+    }
+
+    #[test]
+    fn patterns_that_an_evaluation_makes_are_charged_once_each() {
+        let all = |pattern: &str| said(&format!("lists.range(100).all(i, !'-'.matches(r'\\pL{{5}}' + {pattern}))"));
+        assert_eq!(all("'a'"), "true");
+        assert!(all("string(i)").contains("cost limit exceeded"));
     }
 
     /// The estimates of Kubernetes' own allocator.

@@ -3,7 +3,7 @@
 use super::Checked;
 use crate::{
     issue::Issues,
-    library::{format_text, regex, time},
+    library::{format_text, time},
     syntax::{Entry, Expr, Id, Item, Kind},
     types::Type,
     value::Value,
@@ -45,7 +45,7 @@ fn visit(checked: &Checked, expr: &Expr, reports: &mut Vec<(Id, String)>) {
     let fine = match &**function {
         "duration" => time::parse_duration(text).is_some(),
         "timestamp" => time::parse_time(text).is_some(),
-        "matches" => regex::compile(text).is_ok(),
+        "matches" => checked.patterns.get(text).is_none_or(Result::is_ok),
         _ => true,
     };
     if !fine {

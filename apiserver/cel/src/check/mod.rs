@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     issue::Issues,
+    library::patterns::Patterns,
     syntax::{self, Expr, Fold, Id, Kind, Tree},
     types::{Struct, Type},
     value::Value,
@@ -58,6 +59,8 @@ pub(crate) struct Checked {
     pub types: Vec<Type>,
     /// The forms of a function that a call may mean.
     pub overloads: BTreeMap<Id, Vec<&'static str>>,
+    /// The regular expressions that stand in the expression.
+    pub patterns: Patterns,
 }
 
 impl Checked {
@@ -83,7 +86,8 @@ pub(crate) fn check(env: &Env, source: &str) -> Result<Checked, Issues> {
     for ty in &mut types {
         *ty = unifier.resolve(ty, true);
     }
-    let checked = Checked { tree, types, overloads };
+    let patterns = Patterns::of_literals(&tree.root);
+    let checked = Checked { tree, types, overloads, patterns };
     if issues.is_empty() {
         literals::check(&checked, &mut issues);
     }

@@ -9,6 +9,7 @@ pub(crate) mod net;
 pub(crate) mod numbers;
 mod operators;
 mod optional;
+pub(crate) mod patterns;
 mod quantity;
 pub(crate) mod regex;
 pub(crate) mod semver;

@@ -2,11 +2,14 @@
 
 use regex::{Regex, RegexBuilder};
 
-use super::{texts, Function};
+use super::Function;
 use crate::{
     constants::REGEX_BYTES_MAX,
     value::{Error, Value},
 };
+
+/// The functions whose second argument is a pattern.
+pub(crate) const FUNCTIONS: [&str; 3] = ["matches", "find", "findAll"];
 
 pub(super) fn find(name: &str) -> Option<Function> {
     Some(match name {
@@ -31,13 +34,12 @@ pub(super) fn find(name: &str) -> Option<Function> {
     })
 }
 
-/// A text, and a pattern that is compiled already if it stands in the expression.
+/// A text and a pattern. The caller has compiled the pattern, and counted that.
 fn both<'v>(args: &'v [Value]) -> Result<(&'v str, Regex), Error> {
-    if let [Value::Text(text), Value::Pattern(pattern)] = args {
-        return Ok((text, (**pattern).clone()));
+    match args {
+        [Value::Text(text), Value::Pattern(pattern)] => Ok((text, (**pattern).clone())),
+        _ => Err(Error::no_overload()),
     }
-    let [text, pattern] = texts(args)?;
-    compile(pattern).map(|pattern| (text, pattern)).map_err(|error| Error::new(format!("Illegal regex: {error}")))
 }
 
 /// Compiles a pattern that is written for Go.
@@ -45,7 +47,11 @@ fn both<'v>(args: &'v [Value]) -> Result<(&'v str, Regex), Error> {
 /// # Errors
 /// A malformed pattern, or one that would need too much memory.
 pub fn compile(pattern: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(&translated(pattern)).size_limit(REGEX_BYTES_MAX).build()
+    compile_within(pattern, REGEX_BYTES_MAX)
+}
+
+pub(super) fn compile_within(pattern: &str, bytes_max: usize) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(&translated(pattern)).size_limit(bytes_max).build()
 }
 
 /// The same pattern for this library: there classes such as `\d` are of Unicode, and sets may have sets within.

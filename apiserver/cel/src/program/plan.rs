@@ -67,6 +67,8 @@ pub(super) struct Call {
     pub charge: Charge,
     /// Lists and maps are joined where they grow.
     pub joins: bool,
+    /// The second argument is a regular expression.
+    pub takes_pattern: bool,
     pub args: Vec<Node>,
 }
 
@@ -220,10 +222,11 @@ impl Planner<'_> {
         let Some(function) = library::find(name) else { return Node::List(Vec::new()) };
         let overloads = self.checked.overloads.get(&expr.id).map_or(&[][..], Vec::as_slice);
         let mut charge = cost::charge(name, overloads);
-        if ["matches", "find", "findAll"].contains(&name) {
+        let takes_pattern = regex::FUNCTIONS.contains(&name);
+        if takes_pattern {
             if let Some(Node::Constant(Value::Text(pattern))) = args.get(1) {
-                if let Ok(pattern) = regex::compile(pattern) {
-                    args[1] = Node::Constant(Value::Pattern(Arc::new(pattern)));
+                if let Some(Ok(pattern)) = self.checked.patterns.get(pattern) {
+                    args[1] = Node::Constant(Value::Pattern(pattern.clone()));
                 }
             }
         }
@@ -248,7 +251,7 @@ impl Planner<'_> {
             _ => {}
         }
         let joins = name == "_+_" || name == "cel.@mapInsert";
-        Node::Call(Box::new(Call { function, charge, joins, args }))
+        Node::Call(Box::new(Call { function, charge, joins, takes_pattern, args }))
     }
 }
 

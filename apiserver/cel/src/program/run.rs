@@ -7,8 +7,8 @@ use super::{
     Inputs,
 };
 use crate::{
-    constants::{CALL_COST_MAX, EVALUATION_DEPTH_MAX, MOVED_ITEMS_MAX},
-    library::lists,
+    constants::{CALL_COST_MAX, EVALUATION_DEPTH_MAX, MOVED_ITEMS_MAX, PATTERN_BYTES_FREE, PATTERN_BYTES_PER_COST},
+    library::{lists, patterns::Patterns},
     value::{Error, Key, List, Made, Map, Outcome, Value},
 };
 
@@ -19,7 +19,7 @@ const STRUCT_COST: u64 = 40;
 
 /// Evaluates an expression, `depth` levels within others.
 pub(super) fn run<'a>(root: &Node, inputs: &Inputs<'a>, depth: u32) -> Outcome<'a> {
-    let mut run = Run { inputs, depth, cost: 0, moved: 0, locals: Vec::new() };
+    let mut run = Run { inputs, depth, cost: 0, moved: 0, patterns: Patterns::default(), locals: Vec::new() };
     let out = run.eval(root);
     inputs.spend(run.cost);
     out
@@ -31,6 +31,8 @@ struct Run<'r, 'a> {
     cost: u64,
     /// Items and entries that were moved into lists and maps.
     moved: u64,
+    /// The regular expressions that were not compiled with the expression.
+    patterns: Patterns,
     /// The variables of comprehensions. An error may be the result so far: what follows may do without it.
     locals: Vec<Outcome<'a>>,
 }
@@ -175,7 +177,19 @@ impl<'a> Run<'_, 'a> {
         if call.joins {
             return self.join(call, args);
         }
+        if let (true, [Value::Text(_), Value::Text(pattern), ..]) = (call.takes_pattern, args.as_slice()) {
+            args[1] = self.pattern(pattern)?;
+        }
         (call.function)(&args)
+    }
+
+    /// Compiles a regular expression, and charges for a large one.
+    fn pattern(&mut self, text: &str) -> Outcome<'a> {
+        let before = self.patterns.bytes();
+        let compiled = self.patterns.compile(text).cloned().ok_or(Error::Cost)?;
+        let bytes = (self.patterns.bytes() - before).saturating_sub(PATTERN_BYTES_FREE);
+        self.charge((bytes / PATTERN_BYTES_PER_COST) as u64)?;
+        compiled.map(Value::Pattern).map_err(|error| Error::new(format!("Illegal regex: {error}")))
     }
 
     /// Sums, and maps with another entry.
