@@ -10,6 +10,9 @@ pub const UDP_BYTES_MAX: usize = 1232;
 pub const QUESTION_BYTES_MAX: usize = 4096;
 /// The longest chain of CNAMEs within the cluster.
 pub const ALIASES_MAX: usize = 8;
+/// SRV records that are gathered for one question, of all ports times all endpoints. It is more than twice what the largest
+/// message holds, so such an answer is truncated anyway.
+pub const SRV_RECORDS_MAX: usize = 8_192;
 
 /// Questions read from a socket before other tasks are let in.
 pub const UDP_BATCH_QUESTIONS: usize = 64;

@@ -1,11 +1,12 @@
 //! Names of Services, of their endpoints and of their ports.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc};
 
 use domain::base::{name::ToName, Name, Rtype};
 
 use super::{is_of, names::undashed, Data, Found, Host, Lookup, Records};
 use crate::{
+    constants::SRV_RECORDS_MAX,
     index::ServiceEntry,
     objects::{Endpoint, Kind, Port, Service, Slice},
 };
@@ -43,7 +44,7 @@ pub(super) fn find<'i>(service: &'i Service, entry: &'i ServiceEntry, rest: &[&s
         },
         (_, Kind::ExternalName(_)) => Found::NoSuchName,
         ([], Kind::ClusterIp(addresses)) => of_cluster(service, addresses, Ports::All, rtype),
-        ([], Kind::Headless) => of_endpoints(ready(service, entry, None), Ports::All, rtype),
+        ([], Kind::Headless) => of_endpoints(ready(service, entry.slices(), None), Ports::All, rtype),
         ([protocol], _) if protocol.starts_with('_') => {
             // An empty non-terminal: only the names below it have records.
             let mut ports = service.ports.iter().filter(|port| !port.name.is_empty());
@@ -53,7 +54,7 @@ pub(super) fn find<'i>(service: &'i Service, entry: &'i ServiceEntry, rest: &[&s
                 Found::NoSuchName
             }
         }
-        ([host], _) => of_endpoints(ready(service, entry, Some(host)), Ports::All, rtype),
+        ([host], _) => of_endpoints(ready(service, entry.slices(), Some(host)), Ports::All, rtype),
         ([protocol, name], kind) => {
             let ports = Ports::Named(name, protocol);
             match kind {
@@ -61,9 +62,8 @@ pub(super) fn find<'i>(service: &'i Service, entry: &'i ServiceEntry, rest: &[&s
                     only_ports(of_cluster(service, addresses, ports, rtype), rtype)
                 }
                 Kind::Headless => {
-                    let mut endpoints = ready(service, entry, None);
-                    endpoints.retain(|(slice, _)| ports.among(&slice.ports).next().is_some());
-                    only_ports(of_endpoints(endpoints, ports, rtype), rtype)
+                    let slices = entry.slices().iter().filter(|slice| ports.among(&slice.ports).next().is_some());
+                    only_ports(of_endpoints(ready(service, slices, None), ports, rtype), rtype)
                 }
                 _ => Found::NoSuchName,
             }
@@ -93,9 +93,13 @@ fn of_cluster<'i>(service: &'i Service, addresses: &[IpAddr], ports: Ports<'_>, 
 }
 
 /// The endpoints that answers may name: all, or the endpoints with one host name.
-fn ready<'i>(service: &Service, entry: &'i ServiceEntry, name: Option<&str>) -> Vec<(&'i Slice, &'i Endpoint)> {
+fn ready<'i>(
+    service: &Service,
+    slices: impl IntoIterator<Item = &'i Arc<Slice>>,
+    name: Option<&str>,
+) -> Vec<(&'i Slice, &'i Endpoint)> {
     let mut endpoints = Vec::new();
-    for slice in entry.slices() {
+    for slice in slices {
         let candidates = match name {
             None => &slice.endpoints,
             Some(hostname) => match slice.with_hostname(hostname) {
@@ -114,14 +118,17 @@ fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>,
         return Found::NoSuchName;
     }
     let mut records = Records::default();
-    for (slice, endpoint) in endpoints {
-        if is_of(endpoint.address, rtype) {
-            records.answer.push(Data::Address(endpoint.address));
-        }
-        if rtype == Rtype::SRV {
-            let host = Host::endpoint(slice, endpoint);
-            records.answer.extend(ports.among(&slice.ports).map(|port| Data::Srv(port.port, host)));
-            records.additional.push((host, endpoint.address));
+    for of_slice in endpoints.chunk_by(|(a, _), (b, _)| std::ptr::eq(*a, *b)) {
+        let numbers: Vec<u16> = ports.among(&of_slice[0].0.ports).map(|port| port.port).collect();
+        for (slice, endpoint) in of_slice {
+            if is_of(endpoint.address, rtype) {
+                records.answer.push(Data::Address(endpoint.address));
+            }
+            if rtype == Rtype::SRV {
+                let (host, room) = (Host::endpoint(slice, endpoint), SRV_RECORDS_MAX - records.answer.len());
+                records.answer.extend(numbers.iter().take(room).map(|number| Data::Srv(*number, host)));
+                records.additional.push((host, endpoint.address));
+            }
         }
     }
     // An endpoint that moves between slices is in both for a moment.
@@ -130,4 +137,26 @@ fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>,
     records.additional.sort_unstable();
     records.additional.dedup();
     Found::Records(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{json, Value};
+
+    use super::*;
+    use crate::saved::State;
+
+    #[test]
+    fn ports_times_endpoints_are_bounded() {
+        let ports: Vec<Value> = (1..=100).map(|port| json!({"protocol": "TCP", "port": port})).collect();
+        let endpoints: Vec<Value> = (1..=100).map(|host| json!({"addresses": [format!("10.88.0.{host}")]})).collect();
+        let labels = json!({"kubernetes.io/service-name": "s"});
+        let metadata = json!({"namespace": "n", "name": "s", "resourceVersion": "1", "labels": labels});
+        let state = json!({"namespaces": [], "services": [{"metadata": metadata, "spec": {"clusterIP": "None"}}],
+            "slices": [{"metadata": metadata, "endpoints": endpoints, "ports": ports}]});
+        let index = serde_json::from_value::<State>(state).unwrap().index();
+        let (service, entry) = index.service("n", "s").unwrap();
+        let found = of_endpoints(ready(service, entry.slices(), None), Ports::All, Rtype::SRV);
+        assert!(matches!(found, Found::Records(records) if records.answer.len() == SRV_RECORDS_MAX));
+    }
 }
