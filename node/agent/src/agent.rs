@@ -11,8 +11,10 @@ use tokio::{sync::Notify, task::JoinHandle, time::Instant};
 
 use crate::{
     admit::AdmitContext,
+    checkpoint::{Checkpoints, Part},
     claims::{self, Claims},
     config::AgentConfig,
+    constants::RESUME_WAIT_S,
     csi::{self, Csi},
     devices::{self, Devices},
     eviction::{self, Eviction},
@@ -39,6 +41,7 @@ pub struct Shared {
     pub events: EventRecorder,
     pub probes: Probes,
     pub objects: Arc<Objects>,
+    pub checkpoints: Arc<Checkpoints>,
     pub volumes: Volumes,
     pub csi: Arc<Csi>,
     pub devices: Devices,
@@ -59,7 +62,7 @@ pub struct Shared {
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// Pods of the API that are bound here, and static pods, by uid.
+    /// Pods of the API that are bound here, and static pods, by uid. Until the API has answered, pods of checkpoints.
     pub(crate) pods: BTreeMap<String, Arc<Pod>>,
     /// The sandboxes that the runtime showed last, by pod uid; `None` until it was seen once.
     sandboxes: Option<BTreeMap<String, Vec<SandboxState>>>,
@@ -69,6 +72,13 @@ pub(crate) struct State {
     /// The API's pods have been seen once, so that a sandbox without a pod is known to be left over.
     pods_known: bool,
     node: Option<Arc<Node>>,
+}
+
+impl State {
+    /// A pod that runs here as an ordinary one stays one, whatever annotations it is given.
+    fn is_mirror(&self, pod: &Pod) -> bool {
+        is_mirror(pod) && !self.pods.contains_key(pod.uid())
+    }
 }
 
 impl Shared {
@@ -130,7 +140,7 @@ impl Shared {
 
     /// Keeps the answer to a status write, unless the informer has brought something newer meanwhile.
     pub fn note_told(&self, pod: &Pod) {
-        if is_mirror(pod) {
+        if self.state().is_mirror(pod) {
             return self.mirror_changed(&Arc::new(pod.clone()));
         }
         let mut state = self.state();
@@ -262,8 +272,8 @@ impl Shared {
         changed
     }
 
-    /// Wakes the workers of these pods, and starts those that are missing, once both the API's pods and the
-    /// runtime's sandboxes are known: before, a pod might be started twice or stopped wrongly. Static pods need no API.
+    /// Wakes the workers of these pods, and starts those that are missing, once the runtime's sandboxes are known: before,
+    /// a pod might be started twice. A sandbox without a pod is stopped only once the API's pods are known too.
     pub(crate) fn wake(self: &Arc<Self>, uids: &[String]) {
         let mut started = Vec::new();
         {
@@ -271,7 +281,7 @@ impl Shared {
             if state.sandboxes.is_none() {
                 return;
             }
-            let known = |uid: &&String| state.pods_known || state.pods.get(*uid).is_some_and(|p| is_static(p));
+            let known = |uid: &&String| state.pods_known || state.pods.contains_key(*uid);
             for uid in uids.iter().filter(known).cloned().collect::<Vec<String>>() {
                 let uid = &uid;
                 if let Some(worker) = state.workers.get(uid) {
@@ -291,6 +301,7 @@ impl Shared {
     /// Also wakes workers of pods of which only sandboxes or files are left: they clean up.
     fn wake_all(self: &Arc<Self>) {
         let mut uids = self.volumes.left();
+        uids.extend(self.checkpoints.uids());
         {
             let state = self.state();
             let left = state.sandboxes.iter().flat_map(BTreeMap::keys);
@@ -309,40 +320,72 @@ impl Shared {
         };
         let informer = Informer::spawn(self.client.resource::<Pod>(), options);
         let mut changes = informer.store().subscribe();
-        informer.wait_synced().await;
+        // A pod may have been deleted while no agent ran, so the API is given the first word.
+        let resuming = async {
+            tokio::time::sleep(Duration::from_secs(RESUME_WAIT_S)).await;
+            self.resume().await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = informer.wait_synced() => {}
+            () = resuming => {}
+        }
         loop {
             match changes.next().await {
-                StoreEvent::Added(pod) | StoreEvent::Updated { new: pod, .. } if is_mirror(&pod) => {
-                    self.mirror_changed(&pod);
-                }
-                StoreEvent::Added(pod) | StoreEvent::Updated { new: pod, .. } => self.pod_changed(pod),
-                StoreEvent::Deleted(pod) if is_mirror(&pod) => self.mirror_gone(&pod),
-                StoreEvent::Deleted(pod) => {
-                    self.state().pods.remove(pod.uid());
-                    self.wake(&[pod.uid().to_owned()]);
-                }
-                StoreEvent::Resync => {
-                    {
-                        let mut state = self.state();
-                        let told = std::mem::take(&mut state.pods);
-                        state.pods =
-                            told.iter().filter(|(_, p)| is_static(p)).map(|(u, p)| (u.clone(), p.clone())).collect();
-                        let (mirrors, pods) =
-                            informer.store().list().into_iter().partition::<Vec<_>, _>(|p| is_mirror(p));
-                        state.mirrors = mirrors.into_iter().map(|mirror| (mirror.key(), mirror)).collect();
-                        for pod in pods {
-                            let newer = told.get(pod.uid()).filter(|old| {
-                                parse_version(old.resource_version()) > parse_version(pod.resource_version())
-                            });
-                            let pod = newer.cloned().unwrap_or(pod);
-                            state.pods.insert(pod.uid().to_owned(), pod);
-                        }
-                        state.pods_known = true;
+                StoreEvent::Added(pod) | StoreEvent::Updated { new: pod, .. } => {
+                    let is_mirror = self.state().is_mirror(&pod);
+                    match is_mirror {
+                        true => self.mirror_changed(&pod),
+                        false => self.pod_changed(pod),
                     }
-                    self.wake_all();
                 }
+                StoreEvent::Deleted(pod) => {
+                    let was_here = self.state().pods.remove(pod.uid()).is_some();
+                    match was_here {
+                        true => self.wake(&[pod.uid().to_owned()]),
+                        false => self.mirror_gone(&pod),
+                    }
+                }
+                StoreEvent::Resync => self.replace_pods(informer.store().list()),
             }
         }
+    }
+
+    /// Goes on with the pods of the checkpoints, as far as they have run in a sandbox that is still up. Any other may have
+    /// been replaced on another node long ago, and waits for the API.
+    async fn resume(self: &Arc<Self>) {
+        let mut observed = self.observed.subscribe();
+        while self.state().sandboxes.is_none() && observed.changed().await.is_ok() {}
+        let mut uids = self.checkpoints.uids();
+        uids.retain(|uid| self.sandboxes_of(uid).iter().any(|sandbox| sandbox.ready && !sandbox.containers.is_empty()));
+        for pod in uids.iter().filter_map(|uid| self.checkpoints.get::<Pod>(uid, Part::Pod)) {
+            tracing::info!(pod = %pod.key(), "no master answers: the pod runs on as it was last known");
+            self.state().pods.insert(pod.uid().to_owned(), Arc::new(pod));
+        }
+        self.wake(&uids);
+    }
+
+    /// Takes over a whole list of the API's pods.
+    fn replace_pods(self: &Arc<Self>, listed: Vec<Arc<Pod>>) {
+        {
+            let mut state = self.state();
+            let (mirrors, pods) = listed.into_iter().partition::<Vec<_>, _>(|pod| state.is_mirror(pod));
+            state.mirrors = mirrors.into_iter().map(|mirror| (mirror.key(), mirror)).collect();
+            let (statics, told): (BTreeMap<_, _>, BTreeMap<_, _>) =
+                std::mem::take(&mut state.pods).into_iter().partition(|(_, pod)| is_static(pod));
+            state.pods = statics;
+            for pod in pods {
+                // The version of a checkpoint says nothing: the store may have been restored since.
+                let newer = told.get(pod.uid()).filter(|old| {
+                    state.pods_known && parse_version(old.resource_version()) > parse_version(pod.resource_version())
+                });
+                let pod = newer.cloned().unwrap_or(pod);
+                state.pods.insert(pod.uid().to_owned(), pod);
+            }
+            state.pods_known = true;
+        }
+        self.wake_all();
     }
 
     fn pod_changed(self: &Arc<Self>, pod: Arc<Pod>) {
@@ -412,12 +455,16 @@ impl Agent {
         let objects = Arc::new(Objects::new(&env, &client));
         let events = EventRecorder::new(&client, "kubelet", &config.node_name);
         let csi = Arc::new(Csi::new(&env, &client, &events, &config, objects.clone(), runtime.has_files())?);
-        let volumes = Volumes::new(&env, &client, &config, objects.clone(), csi.clone(), runtime.has_files());
+        let checkpoints = Arc::new(Checkpoints::new(&env, &events, &config, &*runtime));
+        let has_files = runtime.has_files();
+        let volumes =
+            Volumes::new(&env, &client, &config, objects.clone(), checkpoints.clone(), csi.clone(), has_files);
         let shared = Arc::new(Shared {
             claims: Claims::new(&env, &client, objects.clone(), &config.root_dir, runtime.has_files())?,
             probes: Probes::new(&env, runtime.clone(), &events, &config.address),
             events,
             objects,
+            checkpoints,
             volumes,
             csi,
             devices: Devices::new(&env, &config.root_dir),
@@ -449,6 +496,7 @@ impl Agent {
         if shared.runtime.has_files() {
             tasks.push(env.spawn(logs::rotate_forever(shared.clone())));
             tasks.push(env.spawn(volumes::refresh_forever(shared.clone())));
+            tasks.push(env.spawn(volumes::measure_forever(shared.clone())));
             tasks.push(env.spawn(images::collect_forever(shared.clone())));
             tasks.push(env.spawn(metrics::measure_forever(shared.clone())));
             tasks.push(env.spawn(eviction::watch_forever(shared.clone())));

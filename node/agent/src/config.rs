@@ -1,6 +1,8 @@
 use std::{collections::BTreeMap, fmt, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Pod;
+use keelstone_client::Object;
 use keelstone_env::ServerTls;
 
 use crate::{constants::IMAGE_PULLS_MAX, eviction::signals::Threshold, offer::Reserved, shutdown::ShutdownSettings};
@@ -99,6 +101,30 @@ impl Default for Settings {
 pub trait NetworkGate: fmt::Debug + Send + Sync + 'static {
     /// Returns once the rules for the pod at these addresses hold. It may be dropped at any moment.
     async fn cover(&self, namespace: &str, name: &str, addresses: &[IpAddr]);
+
+    /// Waits for the pod's rules, and decides whether its first container may start. A static pod, and a pod that has run
+    /// before, must not wait for masters. It may be dropped at any moment.
+    ///
+    /// # Errors
+    /// Why the pod is held back; the agent asks again after a pause.
+    async fn admit(&self, pod: &Pod, addresses: &[IpAddr], _may_wait_for_masters: bool) -> Result<(), String> {
+        self.cover(pod.namespace(), pod.name(), addresses).await;
+        Ok(())
+    }
+
+    /// The Node's condition `NetworkPolicyUnavailable`; `None` leaves it as it is.
+    fn condition(&self) -> Option<PolicyCondition> {
+        None
+    }
+}
+
+/// Whether a node fails to enforce network policies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyCondition {
+    /// `True` if it does fail, `False` or `Unknown`.
+    pub status: &'static str,
+    pub reason: &'static str,
+    pub message: String,
 }
 
 /// The agent's own periods; short in tests.

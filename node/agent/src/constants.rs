@@ -68,6 +68,23 @@ pub const EXEC_BYTES_MAX: usize = 16 << 10;
 pub const VOLUME_REFRESH_S: u64 = 40;
 /// Pods whose turn comes within this time share an answer of the API.
 pub const OBJECT_AGE_S_MAX: u64 = 10;
+/// A restart waits so long for new files, variables and credentials, then takes those of the last start.
+pub const REFRESH_WAIT_S_MAX: u64 = 2;
+/// After such a time-out the pod's restarts do not ask the API for so long.
+pub const REFRESH_PAUSE_S: u64 = 10;
+/// An agent that starts waits so long for the API's pods, then goes on with the pods of its checkpoints.
+pub const RESUME_WAIT_S: u64 = 5;
+/// The names and values of a container's variables; the same for its command and arguments. With the usual stack limit
+/// the kernel starts no program with more than half of this.
+pub const VARIABLES_BYTES_MAX: usize = 4 << 20;
+/// The files from the API in all volumes of a pod, which lie in the node's memory.
+pub const POD_FILES_BYTES_MAX: usize = 128 << 20;
+/// What each such file, and each folder in its path, counts for beside the content.
+pub const FILE_OVERHEAD_BYTES: usize = 4 << 10;
+/// A `subPathExpr` with its variables filled in (the kernel's longest path).
+pub const SUB_PATH_BYTES_MAX: usize = 4 << 10;
+/// The host name of a registry in a pull secret, or of an NFS server.
+pub const HOST_BYTES_MAX: usize = 253;
 /// User ids of a pod that has its own (`hostUsers: false`), as the kubelet gives.
 pub const USER_IDS_PER_POD: u32 = 65_536;
 /// Pods of a runtime that can have user ids of their own: then the numbers end.
@@ -115,7 +132,7 @@ pub const DNS_SEARCH_LETTERS_MAX: usize = 2048;
 pub const DNS_DOMAIN_LETTERS_MAX: usize = 253;
 /// A file of variables that containers leave for others.
 pub const ENV_FILE_BYTES_MAX: u64 = 1 << 20;
-/// Connections to the agent's server at one time; more wait in the kernel's queue.
+/// Connections to the agent's server at one time, each for masters, for other authorized clients, and for strangers.
 pub const CONNECTIONS_MAX: usize = 256;
 /// Answers of the API about tokens, and about rights, that are kept; and for how long.
 pub const REVIEWS_MAX: usize = 1024;
@@ -171,6 +188,8 @@ pub const USAGE_LOOK_S: u64 = 10;
 /// Whether the node runs short is looked at so often, and whether pods have written more than they may.
 pub const PRESSURE_LOOK_S: u64 = 10;
 pub const STORAGE_LOOK_S: u64 = 60;
+/// The pause between two measurings of local claims is at least so many times as long as the last one took.
+pub const CLAIM_PAUSE_PER_MEASURING: u32 = 20;
 /// A node that ran short counts as short for so long after the last sign, so that its condition does not come and go.
 pub const PRESSURE_S_MIN: u64 = 300;
 /// The grace period of a pod that is evicted.

@@ -1,11 +1,19 @@
 //! How full a file system is, and how much lies in a folder.
 #![allow(clippy::disallowed_methods)] // what is beyond Env's disk
 
-use std::{collections::BTreeSet, fs, io, os::unix::fs::MetadataExt, path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    fs::{self, File, Metadata},
+    io,
+    os::unix::fs::MetadataExt,
+    path::Path,
+    time::Duration,
+};
 
 use keelstone_env::Env;
 
-use crate::constants::DISK_LOOK_S_MAX;
+use crate::{constants::DISK_LOOK_S_MAX, tree};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
@@ -37,8 +45,8 @@ pub async fn of(env: &Env, path: &Path) -> io::Result<Disk> {
     answered.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the file system does not answer")))
 }
 
-/// The bytes that a folder and all in it take of its file system; 0 if there is none. Links are not followed, and what is
-/// mounted there is not counted.
+/// The bytes that a file, or all in a folder, take of their file system; 0 if there is none. Links are not followed, and what
+/// is mounted there is not counted.
 pub async fn size_of(env: &Env, path: &Path) -> u64 {
     let path = path.to_owned();
     env.offload(move || size(&path)).await
@@ -46,19 +54,19 @@ pub async fn size_of(env: &Env, path: &Path) -> u64 {
 
 fn size(path: &Path) -> u64 {
     let Ok(top) = fs::symlink_metadata(path) else { return 0 };
-    let (mut bytes, mut folders, mut shared) = (0_u64, vec![path.to_owned()], BTreeSet::new());
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let Ok(found) = entry.metadata() else { continue };
-            // A file with several names is counted once.
-            let is_new = found.is_dir() || found.nlink() < 2 || shared.insert(found.ino());
-            if found.dev() == top.dev() && is_new {
-                bytes = bytes.saturating_add(found.blocks().saturating_mul(512));
-                if found.is_dir() {
-                    folders.push(entry.path());
-                }
-            }
-        }
+    let taken = |found: &Metadata| found.blocks().saturating_mul(512);
+    if !top.is_dir() {
+        return taken(&top);
+    }
+    let (mut bytes, mut shared) = (0_u64, BTreeSet::new());
+    let count = |_: &File, _: &OsStr, found: &Metadata| {
+        // A file with several names is counted once.
+        let counts = found.dev() == top.dev() && (found.is_dir() || found.nlink() < 2 || shared.insert(found.ino()));
+        bytes = bytes.saturating_add(if counts { taken(found) } else { 0 });
+        Ok(counts)
+    };
+    if let Err(error) = File::open(path).and_then(|top| tree::walk(&top, count, |_, _| Ok(()))) {
+        tracing::info!(path = %path.display(), %error, "a folder is measured only in part");
     }
     bytes
 }
@@ -78,5 +86,16 @@ mod tests {
         let grown = size(dir.path()) - before;
         assert!((100_000..200_000).contains(&grown), "{grown}");
         assert_eq!(size(&dir.path().join("none")), 0);
+    }
+
+    #[test]
+    fn a_file_counts_whose_path_is_too_long_to_open() {
+        use std::os::fd::AsRawFd;
+        let dir = tempfile::tempdir().unwrap();
+        let deepest = tree::nest(dir.path(), 1_000);
+        let before = size(dir.path());
+        fs::write(format!("/proc/self/fd/{}/hidden", deepest.as_raw_fd()), vec![1; 100_000]).unwrap();
+        assert!(size(dir.path()) >= before + 100_000);
+        tree::remove(dir.path()).unwrap();
     }
 }

@@ -3,33 +3,29 @@
 
 use std::borrow::Cow;
 
+/// `None` if the result would have more than `bytes_max`.
+///
 /// # Example
-/// `expand("$(A)-$(B)-$$(A)", {A: "x"})` is `x-$(B)-$(A)`.
-pub fn expand<'a>(text: &str, mut value: impl FnMut(&str) -> Option<Cow<'a, str>>) -> String {
-    let mut out = String::with_capacity(text.len());
+/// `expand("$(A)-$(B)-$$(A)", 100, {A: "x"})` is `x-$(B)-$(A)`.
+pub fn expand<'a>(text: &str, bytes_max: usize, mut value: impl FnMut(&str) -> Option<Cow<'a, str>>) -> Option<String> {
+    let mut out = String::new();
+    let mut push = |piece: &str| (piece.len() <= bytes_max - out.len()).then(|| out.push_str(piece));
+    // No name ends in these last bytes: a search from each `$(` in them would take quadratic time.
+    let unclosed = text.len() - text.rfind(')').map_or(0, |at| at + 1);
     let mut rest = text;
-    while let Some(at) = rest.find('$') {
-        out.push_str(&rest[..at]);
-        rest = &rest[at + 1..];
-        if let Some(after) = rest.strip_prefix('$') {
-            out.push('$');
-            rest = after;
-        } else if let Some((name, after)) = rest.strip_prefix('(').and_then(|r| r.split_once(')')) {
-            match value(name) {
-                Some(value) => out.push_str(&value),
-                None => {
-                    out.push_str("$(");
-                    out.push_str(name);
-                    out.push(')');
-                }
-            }
+    while let Some((before, after)) = rest.split_once('$') {
+        push(before)?;
+        let opened = after.strip_prefix('(').filter(|opened| opened.len() > unclosed);
+        if let Some((name, after)) = opened.and_then(|opened| opened.split_once(')')) {
+            push(&value(name).unwrap_or_else(|| format!("$({name})").into()))?;
             rest = after;
         } else {
-            out.push('$');
+            push("$")?;
+            rest = after.strip_prefix('$').unwrap_or(after);
         }
     }
-    out.push_str(rest);
-    out
+    push(rest)?;
+    Some(out)
 }
 
 #[cfg(test)]
@@ -46,11 +42,15 @@ mod tests {
             ("$(A)-$(B)-$$(A)", "x-$(B)-$(A)"),
             ("a$", "a$"),
             ("$(A", "$(A"),
+            ("$(A)$($$$(", "x$($$("),
+            ("$()", "$()"),
             ("$$$$", "$$"),
             ("[$(EMPTY)]", "[]"),
             ("é$(A)é", "éxé"),
         ] {
-            assert_eq!(expand(text, |name| variables.get(name).map(|v| Cow::from(*v))), expected, "{text}");
+            let within = |bytes_max| expand(text, bytes_max, |name| variables.get(name).map(|v| Cow::from(*v)));
+            assert_eq!(within(expected.len()).as_deref(), Some(expected), "{text}");
+            assert_eq!(within(expected.len() - 1), None, "{text}");
         }
     }
 }

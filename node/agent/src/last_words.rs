@@ -21,9 +21,12 @@ use crate::{
     runtime::{ContainerPhase, ContainerState, Mount, SandboxState},
 };
 
+/// The folder of the messages, in the pod's folder.
+pub const FOLDER: &str = "messages";
+
 /// The file of one run, in the pod's folder.
 fn file(container: &str, attempt: u32) -> PathBuf {
-    Path::new("messages").join(container).join(attempt.to_string())
+    Path::new(FOLDER).join(container).join(attempt.to_string())
 }
 
 /// The file that a container is given for its last words; empty at each start.

@@ -7,7 +7,9 @@
 mod act;
 mod admit;
 mod agent;
+mod budget;
 pub mod cgroups;
+mod checkpoint;
 mod claims;
 mod config;
 pub mod constants;
@@ -41,11 +43,12 @@ mod start;
 mod statics;
 pub mod streams;
 mod tell;
+mod tree;
 mod volumes;
 mod worker;
 
 pub use agent::Agent;
-pub use config::{AgentClock, AgentConfig, Capacity, NetworkGate, Settings};
+pub use config::{AgentClock, AgentConfig, Capacity, NetworkGate, PolicyCondition, Settings};
 pub use eviction::signals::{Threshold, DEFAULT as EVICTION_DEFAULT};
 pub use node_status::architecture;
 pub use offer::Reserved;

@@ -195,12 +195,14 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
         true => condition(kind.name(), "True", pressed, &format!("the node runs short of {what}")),
         false => condition(kind.name(), "False", fine, &format!("the node has enough {what}")),
     };
-    let conditions = vec![
+    let mut conditions = vec![
         pressure(Condition::Memory, ["KubeletHasSufficientMemory", "KubeletHasInsufficientMemory"], "memory"),
         pressure(Condition::Disk, ["KubeletHasNoDiskPressure", "KubeletHasDiskPressure"], "disk space"),
         pressure(Condition::Processes, ["KubeletHasSufficientPID", "KubeletHasInsufficientPID"], "process ids"),
         ready,
     ];
+    let policies = config.settings.network_gate.as_ref().and_then(|gate| gate.condition());
+    conditions.extend(policies.map(|is| condition("NetworkPolicyUnavailable", is.status, is.reason, &is.message)));
     let [mut capacity, mut allocatable] = offer::resources(config, &huge_pages(shared))
         .map(|all| all.into_iter().map(|(name, amount)| (name, Quantity(amount))).collect::<BTreeMap<_, _>>());
     for (name, (all, healthy)) in shared.devices.counts() {

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::{
-    core::v1::{Container, Pod},
-    node::v1::RuntimeClass,
-};
+use k8s_openapi::api::core::v1::{Container, Pod};
 use keelstone_client::{EventType, Object};
 
 use crate::{
@@ -17,7 +14,8 @@ use crate::{
     lifecycle, logs,
     materials::{self, MaterialError},
     pod::{container, lock, own_grace_s, pause_s, target},
-    runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec},
+    runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec, SandboxState},
+    statics::is_static,
     worker::{reference, running, Look, Worker},
 };
 
@@ -46,16 +44,9 @@ impl Worker {
     }
 
     async fn sandbox(&self, pod: &Pod, attempt: u32) -> Result<SandboxSpec, RuntimeError> {
-        let refused = |why: String| RuntimeError::Refused(why);
-        let spec = materials::sandbox_spec(&self.shared, pod, attempt).map_err(|error| refused(error.to_string()))?;
-        let class = pod.spec.as_ref().and_then(|spec| spec.runtime_class_name.as_deref()).unwrap_or_default();
-        if class.is_empty() {
-            return Ok(spec);
-        }
-        let found = self.shared.client.resource::<RuntimeClass>().get_opt(class).await;
-        let found = found.map_err(|error| refused(format!("RuntimeClass \"{class}\": {error}")))?;
-        let found = found.ok_or_else(|| refused(format!("RuntimeClass \"{class}\" not found")))?;
-        Ok(SandboxSpec { handler: found.handler, ..spec })
+        let refused = |error: MaterialError| RuntimeError::Refused(error.to_string());
+        let spec = materials::sandbox_spec(&self.shared, pod, attempt).map_err(refused)?;
+        Ok(SandboxSpec { handler: materials::runtime_handler(&self.shared, pod).await.map_err(refused)?, ..spec })
     }
 
     pub(crate) async fn start_container(
@@ -68,7 +59,9 @@ impl Worker {
     ) -> Result<(), RuntimeError> {
         let (shared, pod) = (&self.shared, &look.pod);
         let Some(container) = container(pod, name) else { return Ok(()) };
-        let Some(parts) = hurry.unless(self.parts(look, sandbox_id, &container, attempt)).await else { return Ok(()) };
+        // On the heap: each caller up to the worker would else hold copies of this large future on its stack.
+        let parts = Box::pin(self.parts(look, sandbox_id, &container, attempt));
+        let Some(parts) = hurry.unless(parts).await else { return Ok(()) };
         let (sandbox, spec) = match parts {
             Ok(parts) => parts,
             Err(error) => return Err(self.not_started(pod, &container, &error)),
@@ -124,16 +117,28 @@ impl Worker {
             shared.env.offload(move || logs::forget_runs(&dir, attempt.saturating_sub(1))).await;
         }
         shared.images.fetch(shared, pod, &sandbox, &spec).await?;
-        // Empty on the host's network, to which no rules apply.
-        let addresses: Vec<_> = pod_ips.iter().filter_map(|ip| ip.parse().ok()).collect();
-        if let Some(gate) = shared.config.settings.network_gate.as_ref().filter(|_| !addresses.is_empty()) {
-            gate.cover(pod.namespace(), pod.name(), &addresses).await;
-        }
+        self.await_policies(look, sandbox_id, &pod_ips).await?;
         if spec.image_pull_policy == "Always" {
             // It has just been asked for.
             spec.image_pull_policy = "IfNotPresent".into();
         }
         Ok((sandbox, spec))
+    }
+
+    /// Holds back the first container of a sandbox until the pod's network policies are in force. Later ones find the rules
+    /// there, and must restart without masters too.
+    async fn await_policies(&self, look: &Look, sandbox_id: &str, pod_ips: &[String]) -> Result<(), StartError> {
+        let Some(gate) = &self.shared.config.settings.network_gate else { return Ok(()) };
+        // Empty on the host's network, to which no rules apply.
+        let addresses: Vec<_> = pod_ips.iter().filter_map(|ip| ip.parse().ok()).collect();
+        let is_used = |sandbox: &SandboxState| !sandbox.containers.is_empty();
+        if addresses.is_empty() || look.sandboxes.iter().any(|sandbox| sandbox.id == sandbox_id && is_used(sandbox)) {
+            return Ok(());
+        }
+        // After a restart of the machine the runtime may remember nothing.
+        let phase = look.pod.status.as_ref().and_then(|status| status.phase.as_deref());
+        let has_run = look.sandboxes.iter().any(is_used) || phase == Some("Running");
+        gate.admit(&look.pod, &addresses, !has_run && !is_static(&look.pod)).await.map_err(StartError::Policies)
     }
 
     /// Remembers and tells why a container could not be started, and when it is tried again.
@@ -166,6 +171,8 @@ enum StartError {
     Material(#[from] MaterialError),
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
+    #[error("{0}")]
+    Policies(String),
 }
 
 impl StartError {
@@ -178,6 +185,7 @@ impl StartError {
             Self::Material(error @ MaterialError::Claims(_)) => {
                 ("ContainerCreating", "FailedPrepareDynamicResources", error.to_string())
             }
+            Self::Policies(why) => ("ContainerCreating", "NetworkPolicyNotEnforced", why.clone()),
             Self::Material(error) => ("CreateContainerConfigError", "Failed", format!("Error: {error}")),
             Self::Runtime(RuntimeError::Image { image, reason: reason @ "ErrImageNeverPull", .. }) => {
                 let message = format!("Container image \"{image}\" is not present with pull policy of Never");
@@ -197,7 +205,7 @@ impl StartError {
 
     fn pause_s(&self, failures: u32) -> i64 {
         match self {
-            Self::Material(_) => pause_s(failures, OBJECT_BACKOFF_S_MIN, OBJECT_BACKOFF_S_MAX),
+            Self::Material(_) | Self::Policies(_) => pause_s(failures, OBJECT_BACKOFF_S_MIN, OBJECT_BACKOFF_S_MAX),
             Self::Runtime(_) => pause_s(failures, IMAGE_BACKOFF_S_MIN, IMAGE_BACKOFF_S_MAX),
         }
     }

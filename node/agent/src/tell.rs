@@ -58,6 +58,8 @@ impl Worker {
         let Some(pod) = self.shared.pod(&self.uid).filter(|_| lock(&self.memory).seen.is_some()) else { return true };
         // The API shows a static pod by another object.
         let uid = match is_static(&pod) {
+            // The pod of a checkpoint may be old: a status that is made from it would undo what others have written since.
+            false if !self.shared.knows_pods() => return false,
             false => self.uid.clone(),
             true => match self.shared.mirror(&pod).await {
                 Ok(mirror) => mirror.uid().to_owned(),
@@ -143,7 +145,11 @@ impl Worker {
         if !self.free_claims().await {
             return Round::WaitFor(UNMOUNTED);
         }
-        match self.shared.volumes.discard(&self.uid).await {
+        let removed = async {
+            self.shared.checkpoints.remove(&self.uid).await?;
+            self.shared.volumes.discard(&self.uid).await
+        };
+        match removed.await {
             Ok(()) => Round::Gone,
             Err(error) => {
                 tracing::warn!(uid = %self.uid, %error, "the folders of a pod that is gone are not removed");

@@ -21,12 +21,14 @@ use tokio::sync::{watch, Notify};
 use crate::{
     act::Hurry,
     agent::Shared,
+    checkpoint::Part,
     constants::CSI_RETRY_S,
     last_words,
     lifecycle::PreStops,
     logs, materials,
     pod::{asked, grace_s, lock, plan, Action, Allocation, Ending, Failure, PodMemory},
     runtime::{ContainerState, SandboxState},
+    statics::is_static,
 };
 
 /// A pod whose worker has nothing to do is looked at again after this long, in case a wake was lost.
@@ -94,6 +96,7 @@ impl Worker {
 
     /// Works until nothing of the pod is left on the node.
     pub async fn run(self: Arc<Self>) {
+        self.shared.checkpoints.open(&self.uid);
         tokio::select! {
             biased;
             () = self.work() => {}
@@ -162,10 +165,17 @@ impl Worker {
             (Some(pod), _) => pod.clone(),
             (None, _) if sandboxes.is_empty() => return None,
             (None, Some(last)) => Arc::new(deleted(&last, shared.now_unix_s())),
-            (None, None) => Arc::new(orphan(&sandboxes, shared.now_unix_s())),
+            (None, None) => {
+                let last = shared.checkpoints.get(&self.uid, Part::Pod).unwrap_or_else(|| orphan(&sandboxes));
+                Arc::new(deleted(&last, shared.now_unix_s()))
+            }
         };
         if in_api.is_some() {
             self.last.lock().expect("no panic under this lock").clone_from(&in_api);
+        }
+        // A static pod is known from its file.
+        if !is_static(&pod) {
+            shared.checkpoints.put_pod(&pod).await;
         }
         let now = shared.now_unix_s();
         self.remember(&pod, &sandboxes, now).await;
@@ -333,14 +343,14 @@ fn deleted(last: &Pod, now_unix_s: i64) -> Pod {
 }
 
 /// Stands for a pod of which only the sandboxes are left: it was deleted while the agent was away.
-fn orphan(sandboxes: &[SandboxState], now_unix_s: i64) -> Pod {
+fn orphan(sandboxes: &[SandboxState]) -> Pod {
     let identity = sandboxes.first().map(|s| s.pod.clone()).unwrap_or_default();
     let mut pod = Pod::default();
     pod.metadata.name = Some(identity.name);
     pod.metadata.namespace = Some(identity.namespace);
     pod.metadata.uid = Some(identity.uid);
     pod.spec = Some(k8s_openapi::api::core::v1::PodSpec::default());
-    deleted(&pod, now_unix_s)
+    pod
 }
 
 /// The newest running container of a name.

@@ -11,10 +11,18 @@ mod disks;
 mod drivers;
 #[path = "../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
+#[path = "agent/guards.rs"]
+mod guards;
 #[path = "agent/life.rs"]
 mod life;
 #[path = "agent/odd_runtime.rs"]
 mod odd_runtime;
+#[path = "agent/outage.rs"]
+mod outage;
+#[path = "agent/policies.rs"]
+mod policies;
+#[path = "agent/server.rs"]
+mod server;
 #[path = "agent/shutdown.rs"]
 mod shutdown;
 
@@ -114,8 +122,30 @@ impl World {
     }
 
     fn sandboxes(&self) -> Vec<SandboxState> {
-        let now = Env::os().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos();
-        self.machine.sandboxes(i64::try_from(now).unwrap())
+        self.machine.sandboxes(now_unix_ns())
+    }
+
+    /// The ids of a pod's running containers.
+    fn running(&self, pod: &str) -> Vec<String> {
+        let containers = self.sandboxes().into_iter().filter(|s| s.pod.name == pod).flat_map(|s| s.containers);
+        containers.filter(|c| c.is_running()).map(|c| c.id).collect()
+    }
+
+    fn crash(&self, pod: &str) {
+        self.running(pod).iter().for_each(|id| self.machine.crash(id, now_unix_ns()));
+    }
+
+    async fn crash_and_await_restart(&self, pod: &str) {
+        let containers = self.running(pod).len();
+        assert!(containers > 0, "{pod} does not run");
+        self.crash(pod);
+        self.until(&format!("{pod} is restarted"), || self.running(pod).len() == containers).await;
+    }
+
+    /// Empties the agent's file system in memory, as a reboot does.
+    fn unmount_memory(&self) {
+        // Only agents with files mount it.
+        let _ = nix::mount::umount2(&self.dir.path().join("memory"), nix::mount::MntFlags::MNT_DETACH);
     }
 
     async fn until(&self, what: &str, holds: impl Fn() -> bool) {
@@ -137,6 +167,25 @@ impl World {
         let text = |e: &Value, field: &str| e[field].as_str().unwrap_or_default().to_owned();
         self.api.all("events").iter().map(|e| format!("{}: {}", text(e, "reason"), text(e, "message"))).collect()
     }
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        self.unmount_memory();
+    }
+}
+
+fn now_unix_ns() -> i64 {
+    i64::try_from(Env::os().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos()).unwrap()
+}
+
+/// Whether this process may mount, as an agent with files has to.
+fn may_mount() -> bool {
+    let is_root = nix::unistd::geteuid().is_root();
+    if !is_root {
+        eprintln!("SKIPPED: only root can mount");
+    }
+    is_root
 }
 
 fn plain() -> Value {

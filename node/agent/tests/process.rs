@@ -277,7 +277,7 @@ async fn a_start_that_was_cut_short_keeps_no_address(bed: &Bed) {
     let namespace = Path::new("/run/netns").join(written["network_namespace"].as_str().unwrap());
     std::fs::remove_file(&record).unwrap();
     assert!(namespace.exists());
-    bed.runtime.start_sandbox(&bed.sandbox("next")).await.unwrap();
+    let _next_agent = runtime(bed.dir.path());
     assert!(!namespace.exists(), "it answers at the address of the next pod");
 }
 

@@ -233,6 +233,11 @@ impl State {
     }
 }
 
+/// Whether the pod claims devices.
+pub fn has_claims(pod: &Pod) -> bool {
+    !wanted::claims(pod).is_ok_and(|claims| claims.is_empty())
+}
+
 fn is_of(held: &Held, pod: &Pod, claim: &Wanted<'_>) -> bool {
     held.name == claim.name && held.pods.contains(pod.uid())
 }

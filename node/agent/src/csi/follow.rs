@@ -47,7 +47,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
                 None => drop(due.insert(uid, next)),
                 Some(_) => {
                     due.insert(uid, next);
-                    if let Err(error) = shared.volumes.look_after(&pod).await {
+                    for error in shared.volumes.look_after(&pod).await {
                         let said = format!("volumes are not refreshed: {error}");
                         shared.events.warning(&*pod, "FailedMount", said);
                     }

@@ -161,8 +161,8 @@ impl Csi {
         volumes.iter().filter(|(_, volume)| volume.attaches).map(|(id, _)| id.unique_name()).collect()
     }
 
-    /// Mounts a volume for a pod, unless it is mounted. Returns the path. `is_gone`: the pod's volumes have been taken
-    /// back, and none may come any more. It may be dropped at any moment.
+    /// Mounts a volume for a pod, unless it is mounted. `is_gone`: the pod's volumes have been taken back, and
+    /// none may come any more. It may be dropped at any moment.
     ///
     /// # Errors
     /// The obstacle that stopped this call: the next call goes on from there.
@@ -171,12 +171,9 @@ impl Csi {
         pod: &Arc<Pod>,
         wish: &Wish,
         is_gone: &(dyn Fn() -> bool + Sync),
-    ) -> Result<PathBuf, MaterialError> {
-        let path = self.paths.own(&wish.target(pod.uid()));
-        match self.try_mount(pod, wish, is_gone, false).await {
-            Ok(()) => Ok(path),
-            Err(said) => Err(MaterialError::Volume { volume: wish.volume.clone(), said }),
-        }
+    ) -> Result<(), MaterialError> {
+        let mounted = self.try_mount(pod, wish, is_gone, false).await;
+        mounted.map_err(|said| MaterialError::Volume { volume: wish.volume.clone(), said })
     }
 
     /// Tells the driver of a running pod's volume again, if it has asked for that, as tokens may be new; and lets the volume

@@ -21,10 +21,11 @@ use crate::{
     agent::Shared,
     cgroups::{amounts, is_critical},
     constants::{EVICTION_GRACE_S, PRESSURE_LOOK_S, STORAGE_LOOK_S},
-    disk, images, materials,
+    disk, images, last_words, materials,
     metrics::{machine, machine::Memory, usage::NodeUsage},
     pod::Failure,
     statics::is_static,
+    volumes,
 };
 
 #[derive(Default)]
@@ -184,12 +185,15 @@ async fn limit_storage(shared: &Arc<Shared>) {
     }
 }
 
-/// The pod's usage of the node's disk: volumes, logs, and the containers' own layers.
+/// The pod's usage of the node's disk: volumes, logs, the containers' own layers, and the files that they are given.
 async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
     let mut written = Written::default();
     for volume in storage::volumes_on_disk(pod) {
         let path = shared.volumes.own_path(pod.uid(), &std::path::Path::new("volumes").join(&volume));
         written.volumes.insert(volume, disk::size_of(&shared.env, &path).await);
+    }
+    for given in [volumes::HOSTS_FILE, last_words::FOLDER] {
+        written.given_files += disk::size_of(&shared.env, &shared.volumes.own_path(pod.uid(), given.as_ref())).await;
     }
     let own = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);
     let own: BTreeMap<&str, u64> = own.map(|c| (c.name.as_str(), c.layer_bytes)).collect();

@@ -19,11 +19,13 @@ pub struct Written {
     pub volumes: BTreeMap<String, u64>,
     /// Own layers and logs of containers, by name.
     pub containers: BTreeMap<String, u64>,
+    /// The files that the agent gives containers to write: `/etc/hosts` and termination messages.
+    pub given_files: u64,
 }
 
 impl Written {
     pub fn total(&self) -> u64 {
-        self.volumes.values().chain(self.containers.values()).sum()
+        self.volumes.values().chain(self.containers.values()).sum::<u64>() + self.given_files
     }
 }
 
@@ -41,7 +43,8 @@ fn is_on_disk(source: &EmptyDirVolumeSource) -> bool {
 /// The names of all containers.
 pub fn containers(pod: &Pod) -> Vec<String> {
     let Some(spec) = &pod.spec else { return Vec::new() };
-    spec.containers.iter().chain(spec.init_containers.iter().flatten()).map(|c| c.name.clone()).collect()
+    let usual = spec.containers.iter().chain(spec.init_containers.iter().flatten()).map(|c| c.name.clone());
+    usual.chain(spec.ephemeral_containers.iter().flatten().map(|c| c.name.clone())).collect()
 }
 
 /// Some limit of the pod is worth looking at its disk.
@@ -105,6 +108,7 @@ mod tests {
         let written = |volume: u64, a: u64, b: u64| Written {
             volumes: BTreeMap::from([("v".into(), volume)]),
             containers: BTreeMap::from([("a".into(), a), ("b".into(), b)]),
+            given_files: 0,
         };
         assert_eq!(excess(&both, &written(50, 100, 50)), None);
         assert!(excess(&both, &written(51, 0, 0)).unwrap().contains("volume \"v\""));

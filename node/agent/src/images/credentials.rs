@@ -8,6 +8,8 @@ use keelstone_client::Object;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::constants::HOST_BYTES_MAX;
+
 /// The name of Docker's own registry in such files.
 const DOCKER_HUB: &str = "index.docker.io";
 const DOCKER_HUB_IMAGES: &str = "docker.io/";
@@ -22,7 +24,7 @@ pub struct SecretSource {
     pub hash: String,
 }
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
     pub user: String,
     pub password: String,
@@ -88,6 +90,10 @@ impl Credentials {
 
     fn add(&mut self, entries: BTreeMap<String, Entry>, source: Option<&SecretSource>) -> Result<(), String> {
         for (registry, entry) in entries {
+            let scope = scope_of(&registry);
+            if scope.split(['/', ':']).next().is_some_and(|host| host.len() > HOST_BYTES_MAX) {
+                return Err(format!("no registry credentials: a registry's host has more than {HOST_BYTES_MAX} bytes"));
+            }
             let (user, password) = match entry.auth.as_str() {
                 "" => (entry.username, entry.password),
                 auth => decoded(auth).ok_or_else(|| format!("{registry}: auth is not user:password in base64"))?,
@@ -95,7 +101,7 @@ impl Credentials {
             let hash = Sha256::digest(format!("{user}\0{password}"));
             let hash: String = hash.iter().map(|b| format!("{b:02x}")).collect();
             let secret = source.map(|source| SecretSource { hash, ..source.clone() });
-            self.0.entry(scope_of(&registry)).or_default().push(Credential { user, password, secret });
+            self.0.entry(scope).or_default().push(Credential { user, password, secret });
         }
         Ok(())
     }
@@ -153,14 +159,13 @@ fn fits(scope: &str, repository: &str) -> bool {
         && parts.iter().zip(&image_parts).all(|(pattern, part)| like(pattern, part))
 }
 
+/// Each piece between two stars takes its first place in the text, which leaves the most room for the pieces after it.
 fn like(pattern: &str, text: &str) -> bool {
-    match pattern.split_once('*') {
-        None => pattern == text,
-        Some((before, after)) => {
-            let Some(rest) = text.strip_prefix(before) else { return false };
-            (0..=rest.len()).any(|at| rest.get(at..).is_some_and(|rest| like(after, rest)))
-        }
-    }
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let between = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
+    let pieces = |text| middle.split('*').try_fold(text, |text: &str, piece| Some(text.split_once(piece)?.1));
+    between.and_then(pieces).is_some()
 }
 
 #[cfg(test)]
@@ -190,6 +195,26 @@ mod tests {
         assert_eq!(of(&[hub], "docker.io/library/busybox"), [hub]);
         assert_eq!(of(&[hub, "docker.io"], "docker.io/library/busybox"), ["docker.io"]);
         assert!(of(&[hub], "r.example/busybox").is_empty());
+    }
+
+    #[test]
+    fn stars_stand_for_any_letters() {
+        let fitting = [("*", ""), ("a*", "a"), ("a*c", "abc"), ("*b*", "abc"), ("a**b*c", "abbc"), ("*a*a", "aa")];
+        assert!(fitting.iter().all(|(pattern, text)| like(pattern, text)));
+        let others = [("a*a", "a"), ("*b*a*", "ab"), ("a*", "ba"), ("*a", "ab"), ("a", "ab")];
+        assert!(!others.iter().any(|(pattern, text)| like(pattern, text)));
+        // Backtracking would never end here.
+        assert!(!like(&format!("{}b*", "*a".repeat(100)), &"a".repeat(200)));
+    }
+
+    #[test]
+    fn a_registrys_name_is_no_longer_than_a_hosts() {
+        let add = |stars: usize| {
+            let file = json!({"auths": {format!("https://{}:5000/team", "*".repeat(stars)): {"username": "u"}}});
+            Credentials::default().add_file(file.to_string().as_bytes())
+        };
+        assert_eq!(add(253), Ok(()));
+        assert_eq!(add(254).unwrap_err(), "no registry credentials: a registry's host has more than 253 bytes");
     }
 
     #[test]

@@ -6,17 +6,17 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::{EventType, Object};
+use keelstone_client::EventType;
 use keelstone_env::Env;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 
 use super::{
-    collect::Seen, credentials::Credentials, name::ImageName, records::Records, Credential, Image, ImageStore,
+    collect::Seen, credentials::Credentials, name::ImageName, pull_secrets, records::Records, Credential, Image,
+    ImageStore,
 };
 use crate::{
     agent::Shared,
     config::AgentConfig,
-    objects::Age,
     runtime::{ContainerSpec, RuntimeError, SandboxSpec},
     worker::reference,
 };
@@ -184,27 +184,14 @@ impl Images {
 
     /// The credentials of the pod's pull secrets, then the node's own.
     async fn credentials(&self, shared: &Shared, pod: &Pod, name: &ImageName) -> Vec<Credential> {
-        let (mut of_pod, mut of_node) = (Credentials::default(), Credentials::default());
-        let mut missing = Vec::new();
-        for reference in pod.spec.iter().flat_map(|s| s.image_pull_secrets.iter().flatten()) {
-            let read = match shared.objects.secret(pod.namespace(), &reference.name, Age::Recent).await {
-                Ok(Some(secret)) => of_pod.add_secret(&secret),
-                Ok(None) => Err("not found".into()),
-                Err(error) => Err(error.to_string()),
-            };
-            missing.extend(read.err().map(|why| format!("{} ({why})", reference.name)));
-        }
-        if !missing.is_empty() {
-            let text = format!("pull secrets that cannot be used: {}", missing.join(", "));
-            shared.events.warning(pod, "FailedToRetrieveImagePullSecret", text);
-        }
+        let mut of_node = Credentials::default();
         let file = shared.config.settings.kubelet_dir.join("config.json");
         if let Ok(text) = self.env.disk().read(&file) {
             if let Err(why) = of_node.add_file(&text) {
                 tracing::warn!(file = %file.display(), why, "the node's own registry credentials are not used");
             }
         }
-        let mut all = of_pod.of(&name.repository);
+        let mut all = pull_secrets::credentials(shared, pod, &name.repository).await;
         all.extend(of_node.of(&name.repository));
         all
     }

@@ -5,6 +5,7 @@ mod collect;
 pub(crate) mod credentials;
 mod fetch;
 mod name;
+mod pull_secrets;
 mod records;
 
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ pub use collect::{collect_forever, remove_unused};
 pub use credentials::Credential;
 pub use fetch::Images;
 pub use name::ImageName;
+pub(crate) use pull_secrets::complete_checkpoint;
 
 use crate::runtime::{RuntimeError, SandboxSpec};
 

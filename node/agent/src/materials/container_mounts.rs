@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{Container, ImageVolumeSource, Pod, VolumeDevice
 use super::{environment::Variables, MaterialError};
 use crate::{
     agent::Shared,
+    constants::SUB_PATH_BYTES_MAX,
     expand::expand,
     images::ImageName,
     last_words,
@@ -94,11 +95,13 @@ fn sub_path(mount: &VolumeMount, env: &Variables) -> Result<String, MaterialErro
     };
     let mut missing = Vec::new();
     // Else the container would be given a folder that is not its own.
-    let path = expand(pattern, |name| {
+    let path = expand(pattern, SUB_PATH_BYTES_MAX, |name| {
         let value = env.get(name).filter(|v| !v.is_empty()).map(Cow::from);
         missing.extend(value.is_none().then(|| name.to_owned()));
         value
     });
+    let too_long = || MaterialError::Missing(format!("subPathExpr gives more than {SUB_PATH_BYTES_MAX} bytes"));
+    let path = path.ok_or_else(too_long)?;
     match missing.is_empty() {
         true => Ok(path),
         false => Err(MaterialError::Missing(format!("subPathExpr {pattern}: no value for {}", missing.join(", ")))),
@@ -117,6 +120,8 @@ mod tests {
             sub_path(&mount, &env).map_err(|e| e.to_string())
         };
         assert_eq!(of("logs/$(POD)"), Ok("logs/web".into()));
+        assert!(of(&format!("{}x", "$(POD)".repeat(1365))).is_ok());
+        assert_eq!(of(&"$(POD)".repeat(1366)), Err("subPathExpr gives more than 4096 bytes".into()));
         assert_eq!(of("$(NO)/$(EMPTY)"), Err("subPathExpr $(NO)/$(EMPTY): no value for NO, EMPTY".into()));
     }
 }

@@ -1,13 +1,12 @@
 //! The variables of a container. A later source counts more: services, `envFrom`, `env`; the runtime puts the image's
 //! own before all of them.
 
-use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap};
 
-use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVarSource, FileKeySelector, Pod, Secret};
-use keelstone_client::Object;
+use k8s_openapi::api::core::v1::{Container, EnvVarSource, FileKeySelector, Pod};
 
-use super::{env_file, required, service_variables::service_variables, MaterialError};
-use crate::{agent::Shared, expand::expand, fields, objects::Age, statics::is_static, volumes::Root};
+use super::{env_file, from_api::FromApi, required, MaterialError};
+use crate::{agent::Shared, budget::Budget, checkpoint::Part, expand::expand, fields, volumes::Root};
 
 pub type Variables = BTreeMap<String, String>;
 
@@ -22,56 +21,35 @@ pub struct Environment<'a> {
 
 impl Environment<'_> {
     /// # Errors
-    /// If something that is not optional is missing, or the cluster's services are not known yet.
+    /// If the variables are too large; at a container's first start also if something that is not optional is missing, or
+    /// the cluster's services are not known yet.
     pub async fn variables(&self) -> Result<Variables, MaterialError> {
-        let services = self.services().await?;
-        let mut declared = Variables::new();
-        for source in self.container.env_from.iter().flatten() {
-            let prefix = source.prefix.as_deref().unwrap_or_default();
-            let data = if let Some(reference) = &source.config_map_ref {
-                let map = self.config_map(&reference.name, reference.optional).await?;
-                map.map(|m| m.data.clone().unwrap_or_default())
-            } else if let Some(reference) = &source.secret_ref {
-                self.secret(&reference.name, reference.optional).await?.map(|s| text_of(&s))
-            } else {
-                None
-            };
-            declared.extend(data.into_iter().flatten().map(|(key, value)| (format!("{prefix}{key}"), value)));
-        }
-        for variable in self.container.env.iter().flatten() {
+        let Self { shared, pod, container, .. } = *self;
+        let request = Box::pin(FromApi::request(shared, pod, container));
+        let FromApi { services, env_from, mut keys } =
+            shared.checkpoints.fresh_or_last(pod, Part::Variables(&container.name), request).await?;
+        let budget = Budget::of_variables();
+        let mut all = services;
+        all.extend(env_from);
+        budget.spend(all.iter().map(|(name, value)| name.len() + value.len()).sum())?;
+        for (index, variable) in container.env.iter().flatten().enumerate() {
             let value = match (variable.value.as_deref().unwrap_or_default(), &variable.value_from) {
-                ("", Some(source)) => self.referred(source).await?,
+                ("", Some(source)) => self.of_node(source).await?.or_else(|| keys.remove(&index)),
                 (pattern, _) => {
-                    let known = |name: &str| declared.get(name).or_else(|| services.get(name)).map(Cow::from);
-                    Some(expand(pattern, known))
+                    let expanded = expand(pattern, budget.left(), |name| all.get(name).map(Cow::from));
+                    Some(expanded.ok_or_else(|| budget.exceeded())?)
                 }
             };
             if let Some(value) = value {
-                declared.insert(variable.name.clone(), value);
+                budget.spend(variable.name.len() + value.len())?;
+                all.insert(variable.name.clone(), value);
             }
         }
-        let mut all = services;
-        all.extend(declared);
         Ok(all)
     }
 
-    async fn services(&self) -> Result<Variables, MaterialError> {
-        if !self.shared.runtime.has_files() {
-            return Ok(Variables::new());
-        }
-        if is_static(self.pod) {
-            // It runs without masters.
-            return Ok(Variables::new());
-        }
-        let known = self.shared.objects.services().await;
-        // They stay as they are at the start: a container that began without the API server's would never find it.
-        let services =
-            known.ok_or_else(|| MaterialError::Missing("the cluster's services are not known yet".into()))?;
-        let links = self.pod.spec.as_ref().and_then(|s| s.enable_service_links).unwrap_or(true);
-        Ok(service_variables(&services, self.pod.namespace(), links))
-    }
-
-    async fn referred(&self, source: &EnvVarSource) -> Result<Option<String>, MaterialError> {
+    /// The value of a source that needs no API.
+    async fn of_node(&self, source: &EnvVarSource) -> Result<Option<String>, MaterialError> {
         let (config, pod) = (&self.shared.config, self.pod);
         if let Some(field) = &source.field_ref {
             return Ok(Some(fields::pod_field(config, pod, &field.field_path, self.pod_ips)?));
@@ -79,21 +57,9 @@ impl Environment<'_> {
         if let Some(resource) = &source.resource_field_ref {
             return Ok(Some(fields::resource_field(config, pod, self.container, resource)?));
         }
-        let (value, optional, described) = if let Some(r) = &source.config_map_key_ref {
-            let map = self.config_map(&r.name, r.optional).await?;
-            let value = map.and_then(|m| m.data.as_ref()?.get(&r.key).cloned());
-            (value, r.optional, format!("key {} in ConfigMap {}/{}", r.key, pod.namespace(), r.name))
-        } else if let Some(r) = &source.secret_key_ref {
-            let secret = self.secret(&r.name, r.optional).await?;
-            let value = secret.and_then(|s| text_of(&s).remove(&r.key));
-            (value, r.optional, format!("key {} in Secret {}/{}", r.key, pod.namespace(), r.name))
-        } else if let Some(r) = &source.file_key_ref {
-            let described = format!("key {} in file {} of volume {}", r.key, r.path, r.volume_name);
-            (self.file_key(r).await?, r.optional, described)
-        } else {
-            return Ok(None);
-        };
-        required(value, optional, || format!("couldn't find {described}"))
+        let Some(r) = &source.file_key_ref else { return Ok(None) };
+        let missing = || format!("couldn't find key {} in file {} of volume {}", r.key, r.path, r.volume_name);
+        required(self.file_key(r).await?, r.optional, missing)
     }
 
     async fn file_key(&self, reference: &FileKeySelector) -> Result<Option<String>, MaterialError> {
@@ -103,19 +69,16 @@ impl Environment<'_> {
         let text = self.shared.volumes.read(volume, path).await.map_err(|error| wrong(error.to_string()))?;
         text.map_or(Ok(None), |text| env_file::value(&text, key).map_err(wrong))
     }
-
-    async fn config_map(&self, name: &str, optional: Option<bool>) -> Result<Option<Arc<ConfigMap>>, MaterialError> {
-        let found = self.shared.objects.config_map(self.pod.namespace(), name, Age::New).await?;
-        required(found, optional, || format!("configmap \"{name}\" not found"))
-    }
-
-    async fn secret(&self, name: &str, optional: Option<bool>) -> Result<Option<Arc<Secret>>, MaterialError> {
-        let found = self.shared.objects.secret(self.pod.namespace(), name, Age::New).await?;
-        required(found, optional, || format!("secret \"{name}\" not found"))
-    }
 }
 
-fn text_of(secret: &Secret) -> Variables {
-    let data = secret.data.iter().flatten();
-    data.map(|(key, value)| (key.clone(), String::from_utf8_lossy(&value.0).into_owned())).collect()
+/// A command or its arguments, with variables in place of their names.
+///
+/// # Errors
+/// If the words outgrow the budget.
+pub fn expand_words(words: &[String], env: &Variables, budget: &Budget) -> Result<Vec<String>, MaterialError> {
+    let expanded = |word: &String| {
+        let word = expand(word, budget.left(), |name| env.get(name).map(Cow::from)).ok_or_else(|| budget.exceeded())?;
+        budget.spend(word.len()).map(|()| word)
+    };
+    words.iter().map(expanded).collect()
 }

@@ -3,17 +3,22 @@
 mod container_mounts;
 pub mod env_file;
 mod environment;
+mod from_api;
 pub mod names;
 mod resolver;
 mod sandbox;
 mod security;
 mod service_variables;
 
-use std::{borrow::Cow, collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use container_mounts::{devices, mounts};
-use environment::Environment;
-use k8s_openapi::api::core::v1::{Container, Pod};
+use environment::{expand_words, Environment};
+use from_api::FromApi;
+use k8s_openapi::api::{
+    core::v1::{Container, Pod},
+    node::v1::RuntimeClass,
+};
 use keelstone_client::Object;
 use names::PodNames;
 pub use sandbox::sandbox_spec;
@@ -21,9 +26,10 @@ use security::Security;
 
 use crate::{
     agent::Shared,
+    budget::Budget,
     cgroups,
+    checkpoint::Part,
     config::AgentConfig,
-    expand::expand,
     runtime::{ContainerSpec, Device, Mount},
 };
 
@@ -56,10 +62,10 @@ pub fn log_path(container: &str, attempt: u32) -> String {
 }
 
 /// Gathers all that one start of a container needs; volumes are written before it returns. `live`: some container of
-/// the pod runs.
+/// the pod runs. What the API does not give now is taken from the pod's checkpoint.
 ///
 /// # Errors
-/// If a ConfigMap, Secret or key that is not optional is missing, or a volume cannot be written.
+/// If a ConfigMap, Secret or key that is not optional has never been had, or a volume cannot be written.
 pub async fn container_spec(
     shared: &Arc<Shared>,
     pod: &Arc<Pod>,
@@ -72,8 +78,13 @@ pub async fn container_spec(
     let mut env = Environment { shared, pod, container, pod_ips, volumes: &volumes }.variables().await?;
     let mut mounts = mounts(shared, pod, container, pod_ips, attempt, &volumes, &env).await?;
     let mut devices = devices(container, &volumes)?;
-    let (mut cdi_devices, mut annotations) = (shared.claims.give(pod, container, live).await?, BTreeMap::new());
-    let is_here = |uid: &str| shared.pod(uid).is_some() && !shared.has_ended(uid);
+    let (mut cdi_devices, mut annotations) = (Vec::new(), BTreeMap::new());
+    if crate::claims::has_claims(pod) {
+        let request = Box::pin(shared.claims.give(pod, container, live));
+        cdi_devices = shared.checkpoints.fresh_or_last(pod, Part::Devices(&container.name), request).await?;
+    }
+    // Before the API has listed the pods, any may still be here.
+    let is_here = |uid: &str| !shared.knows_pods() || (shared.pod(uid).is_some() && !shared.has_ended(uid));
     for extra in shared.devices.give(pod, container, &is_here).await? {
         // The container's own variables take precedence.
         for (name, value) in extra.envs {
@@ -93,10 +104,9 @@ pub async fn container_spec(
             permissions: device.permissions,
         }));
     }
-    let expanded = |words: &Option<Vec<String>>| -> Vec<String> {
-        words.iter().flatten().map(|word| expand(word, |name| env.get(name).map(Cow::from))).collect()
-    };
-    let (command, args) = (expanded(&container.command), expanded(&container.args));
+    let budget = Budget::of_arguments();
+    let expanded = |words: &Option<Vec<String>>| expand_words(words.as_deref().unwrap_or_default(), &env, &budget);
+    let (command, args) = (expanded(&container.command)?, expanded(&container.args)?);
     if pod.spec.as_ref().and_then(|s| s.host_network) != Some(true) {
         // As the runtime sets it: it is not known to `$(HOSTNAME)`.
         let hostname = || PodNames::of(pod, &shared.config.cluster_domain).of_machine(pod);
@@ -131,7 +141,7 @@ pub async fn container_spec(
         add_capabilities: security.capabilities(true),
         drop_capabilities: security.capabilities(false),
         no_new_privileges: security.own.allow_privilege_escalation == Some(false),
-        seccomp: security.seccomp(&settings.kubelet_dir.join("seccomp")),
+        seccomp: security.seccomp(&settings.kubelet_dir.join("seccomp"))?,
         app_armor: security.app_armor(),
         se_linux: security.se_linux(),
         unmasked: security.own.proc_mount.as_deref() == Some("Unmasked"),
@@ -144,6 +154,48 @@ pub async fn container_spec(
         target_id: String::new(),
         env: env.into_iter().collect(),
     })
+}
+
+/// The handler of the pod's RuntimeClass; empty if the pod has none.
+///
+/// # Errors
+/// If the class has never been found.
+pub async fn runtime_handler(shared: &Shared, pod: &Pod) -> Result<String, MaterialError> {
+    let Some(class) = runtime_class(pod) else { return Ok(String::new()) };
+    shared.checkpoints.fresh_or_last(pod, Part::RuntimeHandler, Box::pin(handler_of(shared, class))).await
+}
+
+fn runtime_class(pod: &Pod) -> Option<&str> {
+    pod.spec.as_ref()?.runtime_class_name.as_deref().filter(|class| !class.is_empty())
+}
+
+async fn handler_of(shared: &Shared, class: &str) -> Result<String, MaterialError> {
+    let found = shared.client.resource::<RuntimeClass>().get_opt(class).await;
+    let found = found.map_err(|error| MaterialError::Missing(format!("RuntimeClass \"{class}\": {error}")))?;
+    found
+        .map(|found| found.handler)
+        .ok_or_else(|| MaterialError::Missing(format!("RuntimeClass \"{class}\" not found")))
+}
+
+/// Adds to a running pod's checkpoint what no start has put there: for containers whose turn has not come, and for pods that
+/// a release without checkpoints has started.
+pub async fn complete_checkpoint(shared: &Shared, pod: &Pod) {
+    let (checkpoints, uid) = (&shared.checkpoints, pod.uid());
+    let Some(spec) = &pod.spec else { return };
+    if let Some(class) = runtime_class(pod) {
+        checkpoints.put_if_missing(uid, Part::RuntimeHandler, Box::pin(handler_of(shared, class))).await;
+    }
+    for container in spec.init_containers.iter().flatten().chain(&spec.containers) {
+        let name = &container.name;
+        let request = Box::pin(FromApi::request(shared, pod, container));
+        checkpoints.put_if_missing(uid, Part::Variables(name), request).await;
+        if crate::claims::has_claims(pod) {
+            let request = Box::pin(shared.claims.give(pod, container, true));
+            checkpoints.put_if_missing(uid, Part::Devices(name), request).await;
+        }
+    }
+    shared.volumes.complete_checkpoint(pod).await;
+    crate::images::complete_checkpoint(shared, pod).await;
 }
 
 pub fn required<T>(

@@ -1,11 +1,12 @@
 //! The security context of a container: its own fields count before those of its pod.
 
-use std::path::Path;
+use std::path::{Component, Path};
 
 use k8s_openapi::api::core::v1::{
     AppArmorProfile, Container, Pod, PodSecurityContext, SELinuxOptions, SeccompProfile, SecurityContext,
 };
 
+use super::MaterialError;
 use crate::runtime::Profile;
 
 #[derive(Clone, Debug, Default)]
@@ -51,14 +52,19 @@ impl Security {
     }
 
     /// Profiles of the node's own are files below `folder`.
-    pub fn seccomp(&self, folder: &Path) -> Profile {
-        match self.own.seccomp_profile.as_ref().or(self.of_pod.seccomp_profile.as_ref()) {
-            None => Profile::Unconfined,
-            Some(SeccompProfile { type_, localhost_profile }) => {
-                let path = folder.join(localhost_profile.as_deref().unwrap_or_default());
-                profile(type_, path.display().to_string())
-            }
+    ///
+    /// # Errors
+    /// If the profile's path leads elsewhere: only the node's operator may supply profiles.
+    pub fn seccomp(&self, folder: &Path) -> Result<Profile, MaterialError> {
+        let wanted = self.own.seccomp_profile.as_ref().or(self.of_pod.seccomp_profile.as_ref());
+        let Some(SeccompProfile { type_, localhost_profile }) = wanted else { return Ok(Profile::Unconfined) };
+        let path = Path::new(localhost_profile.as_deref().unwrap_or_default());
+        if path.components().any(|part| matches!(part, Component::RootDir | Component::ParentDir)) {
+            let (path, folder) = (path.display(), folder.display());
+            let said = format!("seccomp profile {path} must be a relative path without '..': put it below {folder}");
+            return Err(MaterialError::Missing(said));
         }
+        Ok(profile(type_, folder.join(path).display().to_string()))
     }
 
     pub fn app_armor(&self) -> Option<Profile> {
@@ -100,12 +106,15 @@ mod tests {
                            "appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"},
                            "seLinuxOptions": {"level": "s0:c1"}});
         let inherited = security(local.clone(), json!({}));
-        assert_eq!(inherited.seccomp(Path::new("/etc/seccomp")), Profile::Localhost("/etc/seccomp/a/b.json".into()));
+        assert_eq!(
+            inherited.seccomp(Path::new("/etc/seccomp")).unwrap(),
+            Profile::Localhost("/etc/seccomp/a/b.json".into())
+        );
         assert_eq!(inherited.app_armor(), Some(Profile::Localhost("strict".into())));
         assert_eq!(inherited.se_linux().unwrap().level.as_deref(), Some("s0:c1"));
         let own = security(local, json!({"seccompProfile": {"type": "RuntimeDefault"}}));
-        assert_eq!(own.seccomp(Path::new("/")), Profile::RuntimeDefault);
+        assert_eq!(own.seccomp(Path::new("/")).unwrap(), Profile::RuntimeDefault);
         let none = security(json!({}), json!({}));
-        assert_eq!((none.seccomp(Path::new("/")), none.app_armor()), (Profile::Unconfined, None));
+        assert_eq!((none.seccomp(Path::new("/")).unwrap(), none.app_armor()), (Profile::Unconfined, None));
     }
 }

@@ -39,6 +39,13 @@ impl HollowMachine {
         self.state().sandboxes.clear();
     }
 
+    /// A running container ends with an error, without the agent's doing.
+    pub fn crash(&self, id: &str, now_unix_ns: i64) {
+        if let Some(container) = self.state().container(id).filter(|c| c.is_running()) {
+            end(container, 1, now_unix_ns);
+        }
+    }
+
     /// The current sandboxes, without asking through an agent: the truth for checkers. Containers that are due to end
     /// by `now_unix_ns` end first.
     pub fn sandboxes(&self, now_unix_ns: i64) -> Vec<SandboxState> {

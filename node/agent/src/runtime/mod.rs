@@ -283,6 +283,11 @@ pub trait Runtime: Send + Sync + 'static {
         self.name() != "hollow"
     }
 
+    /// Whether containers run on when the agent ends. Then the agent leaves checkpoints of their pods for the next one.
+    fn outlives_agent(&self) -> bool {
+        self.has_files()
+    }
+
     /// A feature that the pod asks for and this runtime lacks: the pod is refused, never run without it.
     fn lacks(&self, _pod: &Pod) -> Option<String> {
         None

@@ -14,11 +14,13 @@ use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::{text, Body, Call};
+use super::{places::Authorized, text, Body, Call};
 use crate::constants::{ALLOWED_KEPT, REFUSED_KEPT, REVIEWS_MAX, TOKENS_KEPT};
 
-/// API servers and administrators.
+/// The group of administrators, and of the API servers of older clusters.
 const MASTERS: &str = "system:masters";
+/// The name in the certificate that API servers show to nodes.
+const API_SERVER: &str = "kube-apiserver-kubelet-client";
 const AUTHENTICATED: &str = "system:authenticated";
 
 /// The client at the other end of a connection.
@@ -69,17 +71,20 @@ fn hash(text: &str) -> [u8; 32] {
 }
 
 impl Reviews {
-    /// Decides whether a request may be answered that takes one of these rights.
+    /// Decides whether a request may be answered that takes one of these rights. `None`: anybody may ask for it.
     ///
     /// # Errors
     /// The response for a client that is refused.
-    pub async fn check(&self, peer: &Peer, call: &Call, rights: &[&str]) -> Result<(), Response<Body>> {
+    pub async fn check(&self, peer: &Peer, call: &Call, rights: &[&str]) -> Result<Option<Authorized>, Response<Body>> {
         let certificate = match peer {
-            Peer::Trusted => return Ok(()),
+            Peer::Trusted => return Ok(Some(Authorized::Master)),
             Peer::Connected(certificate) => certificate.as_ref(),
         };
-        if rights.is_empty() || certificate.is_some_and(|c| c.organizations.iter().any(|o| o == MASTERS)) {
-            return Ok(());
+        if certificate.is_some_and(|c| c.common_name == API_SERVER || c.organizations.iter().any(|o| o == MASTERS)) {
+            return Ok(Some(Authorized::Master));
+        }
+        if rights.is_empty() {
+            return Ok(None);
         }
         let token = call.headers.get(header::AUTHORIZATION).and_then(|v| v.to_str().ok()?.strip_prefix("Bearer "));
         let user = match (certificate, token) {
@@ -91,7 +96,7 @@ impl Reviews {
         let verb = verb(&call.method);
         for right in rights {
             match self.may(call, &user, verb, right).await {
-                Ok(true) => return Ok(()),
+                Ok(true) => return Ok(Some(Authorized::Other)),
                 Ok(false) => {}
                 Err(error) => {
                     let said = format!("Authorization error: {error}");

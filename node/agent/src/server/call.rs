@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use http::{header, HeaderMap, Method, Request};
 use hyper::body::Incoming;
-use tokio::sync::OwnedSemaphorePermit;
 
+use super::Place;
 use crate::{agent::Shared, streams::Upgrade};
 
 /// One request. Nothing that is asked of an agent has a body.
@@ -19,11 +19,11 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>, permit: &Arc<OwnedSemaphorePermit>) -> Self {
+    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>, place: &Arc<Place>) -> Self {
         let upgrade = request
             .headers()
             .contains_key(header::UPGRADE)
-            .then(|| Upgrade { connection: hyper::upgrade::on(&mut request), place: permit.clone() });
+            .then(|| Upgrade { connection: hyper::upgrade::on(&mut request), place: place.clone() });
         let uri = request.uri();
         Self {
             shared,

@@ -4,6 +4,7 @@
 mod access;
 mod call;
 mod node;
+mod places;
 mod routes;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -15,9 +16,12 @@ use http_body_util::{combinators::UnsyncBoxBody, BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keelstone_env::{BoxedIo, Listener, TlsAcceptor};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+pub use places::Place;
 
-use self::access::{Peer, Reviews};
+use self::{
+    access::{Peer, Reviews},
+    places::Places,
+};
 use crate::{agent::Shared, constants::CONNECTIONS_MAX};
 
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -25,18 +29,24 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 
 pub async fn serve(shared: Arc<Shared>, listener: Box<dyn Listener>, tls: Option<Arc<dyn TlsAcceptor>>) {
-    let semaphore = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let places = Places::new(CONNECTIONS_MAX);
     let reviews = Arc::new(Reviews::default());
     loop {
-        let Ok(permit) = semaphore.clone().acquire_owned().await else { return };
         match listener.accept().await {
             Err(error) => {
                 tracing::info!(%error, "accepting a connection failed");
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
-            Ok((io, _)) => {
-                let (shared, reviews, tls) = (shared.clone(), reviews.clone(), tls.clone());
-                drop(tokio::spawn(connection(shared, reviews, io, tls, Arc::new(permit))));
+            Ok((io, address)) => {
+                let place = Arc::new(places.enter(&address));
+                let served = connection(shared.clone(), reviews.clone(), io, tls.clone(), place.clone());
+                drop(tokio::spawn(async move {
+                    tokio::select! {
+                        biased;
+                        () = place.displaced() => {}
+                        () = served => {}
+                    }
+                }));
             }
         }
     }
@@ -47,7 +57,7 @@ async fn connection(
     reviews: Arc<Reviews>,
     io: BoxedIo,
     tls: Option<Arc<dyn TlsAcceptor>>,
-    permit: Arc<OwnedSemaphorePermit>,
+    place: Arc<Place>,
 ) {
     let (io, peer) = match tls {
         None => (io, Peer::Trusted),
@@ -57,9 +67,9 @@ async fn connection(
         },
     };
     let service = service_fn(move |request: Request<Incoming>| {
-        let (peer, reviews) = (peer.clone(), reviews.clone());
-        let call = Call::new(shared.clone(), request, &permit);
-        async move { Ok::<_, Infallible>(routes::answer(&peer, &reviews, call).await) }
+        let (peer, reviews, place) = (peer.clone(), reviews.clone(), place.clone());
+        let call = Call::new(shared.clone(), request, &place);
+        async move { Ok::<_, Infallible>(routes::answer(&peer, &reviews, &place, call).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     let served = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(io), service).with_upgrades().await;

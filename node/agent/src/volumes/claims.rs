@@ -40,11 +40,8 @@ pub async fn foreign(
     if let Some(nfs) = &volume.nfs {
         return Ok(Some((Foreign::Nfs(share(nfs, &[])), nfs.read_only.unwrap_or(false))));
     }
-    let (name, read_only) = match (&volume.persistent_volume_claim, &volume.ephemeral) {
-        (Some(claim), _) => (claim.claim_name.clone(), claim.read_only.unwrap_or(false)),
-        (None, Some(_)) => (format!("{}-{}", pod.name(), volume.name), false),
-        (None, None) => return Ok(None),
-    };
+    let Some(name) = claim_name(pod, volume) else { return Ok(None) };
+    let read_only = volume.persistent_volume_claim.as_ref().is_some_and(|claim| claim.read_only == Some(true));
     let claims = client.namespaced::<PersistentVolumeClaim>(pod.namespace());
     let claim = objects.patiently(|| claims.get_opt(&name)).await?;
     let claim = claim.ok_or_else(|| MaterialError::Missing(format!("persistentvolumeclaim \"{name}\" not found")))?;
@@ -63,6 +60,12 @@ pub async fn foreign(
         return Ok(Some((Foreign::Csi(Box::new(wish)), read_only)));
     }
     Ok(Some((source(bound, &spec)?, read_only)))
+}
+
+/// The claim that a volume stands for, if it does.
+pub fn claim_name(pod: &Pod, volume: &Volume) -> Option<String> {
+    let named = volume.persistent_volume_claim.as_ref().map(|claim| claim.claim_name.clone());
+    named.or_else(|| volume.ephemeral.as_ref().map(|_| format!("{}-{}", pod.name(), volume.name)))
 }
 
 /// Whether a container of the pod was ever started. Only such a pod keeps a deleted claim for certain: the controller

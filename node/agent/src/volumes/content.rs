@@ -16,7 +16,9 @@ use super::{
     trust,
 };
 use crate::{
+    budget::Budget,
     config::AgentConfig,
+    constants::FILE_OVERHEAD_BYTES,
     fields,
     materials::{required, MaterialError},
     objects::{Age, Objects},
@@ -35,14 +37,21 @@ pub struct Source<'a> {
     pub pod: &'a Arc<Pod>,
     pub pod_ips: &'a [String],
     pub age: Age,
+    pub budget: Budget,
 }
 
 fn mode(mode: Option<i32>) -> u32 {
     mode.and_then(|m| u32::try_from(m).ok()).unwrap_or(MODE) & 0o777
 }
 
-fn file(content: Vec<u8>, mode: u32) -> File {
-    File { content, mode, owner: geteuid().as_raw() }
+/// A file of the agent's user, with its path. The content is copied only if the budget has room for it.
+fn file(budget: &Budget, path: &str, content: &[u8], mode: u32) -> Result<(String, File), MaterialError> {
+    budget.spend(content.len() + FILE_OVERHEAD_BYTES * path.split('/').count())?;
+    Ok((path.to_owned(), File { content: content.to_vec(), mode, owner: geteuid().as_raw() }))
+}
+
+pub fn unknown_type(volume: &Volume) -> MaterialError {
+    MaterialError::Missing(format!("volume {} is of a type that this node lacks", volume.name))
 }
 
 /// The pod's group, which owns its volumes' files.
@@ -65,7 +74,7 @@ impl Source<'_> {
     /// The files of a volume.
     ///
     /// # Errors
-    /// If something that is not optional is missing.
+    /// If something that is not optional is missing, or the files outgrow the budget.
     pub async fn files(&self, volume: &Volume) -> Result<Files, MaterialError> {
         if let Some(source) = &volume.config_map {
             return self.config_map(source).await;
@@ -78,7 +87,7 @@ impl Source<'_> {
         }
         match &volume.projected {
             Some(source) => self.projected(&volume.name, source).await,
-            None => Err(MaterialError::Missing(format!("volume {} is of a type that this node lacks", volume.name))),
+            None => Err(unknown_type(volume)),
         }
     }
 
@@ -90,7 +99,7 @@ impl Source<'_> {
             data.extend(map.data.iter().flatten().map(|(k, v)| (k.clone(), v.clone().into_bytes())));
             data.extend(map.binary_data.iter().flatten().map(|(k, v)| (k.clone(), v.0.clone())));
         }
-        pick(data, source.items.as_deref(), mode(source.default_mode), source.optional, "config")
+        pick(data, source.items.as_deref(), mode(source.default_mode), source.optional, "config", &self.budget)
     }
 
     async fn secret(&self, source: &SecretVolumeSource) -> Result<Files, MaterialError> {
@@ -98,7 +107,7 @@ impl Source<'_> {
         let found = self.objects.secret(self.pod.namespace(), &name, self.age).await?;
         let secret = required(found, source.optional, || format!("secret \"{name}\" not found"))?;
         let data = secret.iter().flat_map(|s| s.data.iter().flatten()).map(|(k, v)| (k.clone(), v.0.clone())).collect();
-        pick(data, source.items.as_deref(), mode(source.default_mode), source.optional, "secret")
+        pick(data, source.items.as_deref(), mode(source.default_mode), source.optional, "secret", &self.budget)
     }
 
     fn downward(&self, items: &[DownwardAPIVolumeFile], mode: u32) -> Result<Files, MaterialError> {
@@ -113,7 +122,7 @@ impl Source<'_> {
                 continue;
             };
             let mode = item.mode.map_or(mode, |m| self::mode(Some(m)));
-            files.insert(item.path.clone(), file(text.into_bytes(), mode));
+            files.extend([file(&self.budget, &item.path, text.as_bytes(), mode)?]);
         }
         Ok(files)
     }
@@ -147,10 +156,10 @@ impl Source<'_> {
                 files.extend(self.downward(items, mode(default_mode))?);
             }
             if let Some(token) = &part.service_account_token {
-                files.insert(token.path.clone(), self.own(self.token(token).await?, mode(default_mode)));
+                files.extend([self.own(&token.path, &self.token(token).await?, mode(default_mode))?]);
             }
             if let Some(bundle) = &part.cluster_trust_bundle {
-                files.insert(bundle.path.clone(), self.own(self.trusted(bundle).await?, mode(default_mode)));
+                files.extend([self.own(&bundle.path, &self.trusted(bundle).await?, mode(default_mode))?]);
             }
             if let Some(wanted) = &part.pod_certificate {
                 files.extend(self.certificate(volume, index, wanted, mode(default_mode)).await?);
@@ -183,16 +192,21 @@ impl Source<'_> {
             (&wanted.key_path, found.key),
             (&wanted.certificate_chain_path, found.chain),
         ];
-        let asked = texts.into_iter().filter_map(|(path, text)| Some((path.clone().filter(|p| !p.is_empty())?, text)));
-        Ok(asked.map(|(path, text)| (path, self.own(text, mode))).collect())
+        let mut files = Files::new();
+        for (path, text) in texts {
+            if let Some(path) = path.as_deref().filter(|path| !path.is_empty()) {
+                files.extend([self.own(path, &text, mode)?]);
+            }
+        }
+        Ok(files)
     }
 
     /// A file for the pod's user and group alone, if it has them.
-    fn own(&self, text: String, mode: u32) -> File {
+    fn own(&self, path: &str, text: &str, mode: u32) -> Result<(String, File), MaterialError> {
         let owner = only_user(self.pod);
         let mode = if owner.is_some() || fs_group(self.pod).is_some() { TOKEN_MODE } else { mode };
-        let file = file(text.into_bytes(), mode);
-        File { owner: owner.unwrap_or(file.owner), ..file }
+        let (path, file) = file(&self.budget, path, text.as_bytes(), mode)?;
+        Ok((path, File { owner: owner.unwrap_or(file.owner), ..file }))
     }
 }
 
@@ -203,9 +217,10 @@ fn pick(
     default_mode: u32,
     optional: Option<bool>,
     kind: &str,
+    budget: &Budget,
 ) -> Result<Files, MaterialError> {
     let Some(items) = items.filter(|i| !i.is_empty()) else {
-        return Ok(data.into_iter().map(|(key, value)| (key, file(value, default_mode))).collect());
+        return data.iter().map(|(key, value)| file(budget, key, value, default_mode)).collect();
     };
     let mut files = Files::new();
     for item in items {
@@ -213,7 +228,7 @@ fn pick(
         match data.get(&item.key) {
             Some(value) => {
                 let mode = item.mode.map_or(default_mode, |m| mode(Some(m)));
-                files.insert(item.path.clone(), file(value.clone(), mode));
+                files.extend([file(budget, &item.path, value, mode)?]);
             }
             None if optional == Some(true) => {}
             None => {
@@ -233,7 +248,7 @@ mod tests {
     #[test]
     fn a_missing_key_is_named_unless_it_is_optional() {
         let items = [KeyToPath { key: "k".into(), path: "p".into(), ..KeyToPath::default() }];
-        let picked = |optional| pick(BTreeMap::new(), Some(&items), 0o644, optional, "config");
+        let picked = |optional| pick(BTreeMap::new(), Some(&items), 0o644, optional, "config", &Budget::of_files(0));
         assert_eq!(picked(None).unwrap_err().to_string(), "references non-existent config key: k");
         assert!(picked(Some(true)).unwrap().is_empty());
     }

@@ -16,6 +16,8 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use crate::tree;
+
 const DATA: &str = "..data";
 const DATA_NEXT: &str = "..data_tmp";
 const FOLDER_MODE: u32 = 0o755;
@@ -69,7 +71,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
         if name == DATA_NEXT {
             fs::remove_file(entry.path())?;
         } else if entry.file_type()?.is_dir() && name.to_string_lossy().starts_with("..") && !is(&old, &name) {
-            fs::remove_dir_all(entry.path())?;
+            tree::remove(&entry.path())?;
         }
     }
     let wanted = ownership.wanted(files);
@@ -89,7 +91,12 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     symlink(fresh.file_name().unwrap_or_default(), dir.join(DATA_NEXT))?;
     fs::rename(dir.join(DATA_NEXT), dir.join(DATA))?;
     link(dir, files)?;
-    old.map_or(Ok(()), |old| fs::remove_dir_all(dir.join(old)))
+    old.map_or(Ok(()), |old| tree::remove(&dir.join(old)))
+}
+
+/// Whether [`write`] has ever succeeded in this folder.
+pub fn is_written(dir: &Path) -> bool {
+    dir.join(DATA).exists()
 }
 
 fn is(link: &Option<PathBuf>, name: &OsStr) -> bool {

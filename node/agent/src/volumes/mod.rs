@@ -5,12 +5,14 @@
 //!
 //! ```text
 //! <root>/memory/<pod uid>/<volume>/           files from the API
+//! <root>/memory/<pod uid>/.checkpoint/        see `checkpoint`
 //! <root>/pods/<pod uid>/volumes/<volume>/     emptyDir; with `medium: Memory` a file system of its own
 //! <root>/pods/<pod uid>/subpaths/<mount key>  parts of volumes, mounted
 //! <root>/pods/<pod uid>/etc-hosts
 //! ```
 #![allow(clippy::disallowed_methods)] // links, modes, owners and mounts are beyond what Env's disk offers
 
+mod capacity;
 mod certificates;
 mod claims;
 mod content;
@@ -37,6 +39,7 @@ use std::{
     },
 };
 
+pub(crate) use capacity::measure_forever;
 pub(crate) use certificates::key_kind;
 use certificates::Certificates;
 use claims::Foreign;
@@ -51,19 +54,26 @@ use keelstone_client::{Client, Object};
 use keelstone_env::Env;
 use nfs::Share;
 pub(crate) use refresh::refresh_forever;
+use serde::{Deserialize, Serialize};
 use tokens::Tokens;
 
 use crate::{
+    budget::Budget,
+    checkpoint::{Checkpoints, Part},
     config::AgentConfig,
     csi::{Csi, Wish},
     materials::MaterialError,
     mounts,
     objects::{Age, Objects},
     runtime::Mount,
+    tree,
 };
 
+/// `/etc/hosts`, in the pod's folder.
+pub const HOSTS_FILE: &str = "etc-hosts";
+
 /// A volume on this node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Root {
     pub path: PathBuf,
     /// Whatever the mount says: files from the API are never written by containers.
@@ -76,9 +86,17 @@ pub struct Root {
     pub is_device: bool,
 }
 
-/// The work that is done on the node for one volume.
+/// A volume as far as the API has a say in it: a part of the pod's checkpoint.
+#[derive(Serialize, Deserialize)]
+struct Resolved {
+    root: Root,
+    /// `None` for images, files from the API, and volumes of drivers.
+    make: Option<Make>,
+}
+
+/// The work that the node does for a volume at each start, without the API.
+#[derive(Serialize, Deserialize)]
 enum Make {
-    Files(Files),
     EmptyDir(EmptyDirVolumeSource),
     HostPath(HostPathVolumeSource),
     Local { read_only: bool },
@@ -92,6 +110,8 @@ struct Folders {
     are_gone: AtomicBool,
     /// A writer may wait long for its disk, so only threads that may block take this.
     writing: Mutex<()>,
+    /// What the files from the API count for, by volume.
+    file_bytes: Mutex<BTreeMap<String, usize>>,
 }
 
 pub struct Volumes {
@@ -99,6 +119,7 @@ pub struct Volumes {
     client: Client,
     config: AgentConfig,
     objects: Arc<Objects>,
+    checkpoints: Arc<Checkpoints>,
     csi: Arc<Csi>,
     tokens: Tokens,
     certificates: Certificates,
@@ -113,6 +134,7 @@ impl Volumes {
         client: &Client,
         config: &AgentConfig,
         objects: Arc<Objects>,
+        checkpoints: Arc<Checkpoints>,
         csi: Arc<Csi>,
         has_files: bool,
     ) -> Self {
@@ -121,6 +143,7 @@ impl Volumes {
             client: client.clone(),
             config: config.clone(),
             objects,
+            checkpoints,
             csi,
             tokens: Tokens::new(env, client),
             certificates: Certificates::new(env, client, &config.node_name),
@@ -133,12 +156,8 @@ impl Volumes {
         self.config.root_dir.join("pods").join(uid)
     }
 
-    /// The files from the API of all pods.
-    fn memory_dir(&self) -> PathBuf {
-        self.config.root_dir.join("memory")
-    }
-
-    /// Makes a pod's volumes for a container that starts; returns them by name. `live`: some container of the pod runs.
+    /// Makes a pod's volumes for a container that starts; returns them by name. `live`: some container of the pod runs. A
+    /// volume that was set up before stays as it is if the API or its driver fails now.
     ///
     /// # Errors
     /// If something that is not optional is missing, or cannot be written.
@@ -148,60 +167,95 @@ impl Volumes {
         pod_ips: &[String],
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
-        let folders = self.folders(pod.uid());
-        let (mut roots, mut makes) = (BTreeMap::new(), Vec::new());
-        for volume in pod.spec.iter().flat_map(|s| s.volumes.iter().flatten()) {
-            if let Some(image) = volume.image.clone() {
-                let path = PathBuf::new();
-                let root = Root { path, read_only: true, is_own: false, image: Some(image), is_device: false };
-                roots.insert(volume.name.clone(), root);
-                continue;
-            }
-            let own = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
-            let (foreign, foreign_read_only) = claims::foreign(&self.client, &self.objects, pod, volume)
-                .await?
-                .map_or((None, false), |(f, ro)| (Some(f), ro));
-            let (path, make) = match (foreign, &volume.host_path, &volume.empty_dir) {
-                (Some(Foreign::Csi(wish)), ..) => {
-                    let root = self.of_driver(pod, &volume.name, &wish, &folders).await?;
-                    roots.insert(volume.name.clone(), root);
-                    continue;
-                }
-                (Some(Foreign::Device(path)), ..) => (PathBuf::from(path), Make::Device),
-                (Some(Foreign::Local(path)), ..) => (PathBuf::from(path), Make::Local { read_only: foreign_read_only }),
-                (Some(Foreign::Nfs(share)), ..) => (own, Make::Nfs(share)),
-                (Some(Foreign::HostPath(host)), ..) => (self.host_path(&host), Make::HostPath(host)),
-                (None, Some(host), _) => (self.host_path(host), Make::HostPath(host.clone())),
-                (None, None, Some(empty)) => (own, Make::EmptyDir(empty.clone())),
-                (None, None, None) => {
-                    let files = self.source(pod, pod_ips, Age::New).files(volume).await?;
-                    (self.memory_dir().join(pod.uid()).join(&volume.name), Make::Files(files))
-                }
+        let (folders, mut roots) = (self.folders(pod.uid()), BTreeMap::new());
+        for volume in volumes_of(pod) {
+            let set_up = Box::pin(self.set_up(pod, volume, pod_ips, &folders, live));
+            let Resolved { root, make } = match needs_api(volume) {
+                true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await?,
+                false => set_up.await?,
             };
-            let read_only = foreign_read_only || matches!(make, Make::Files(_));
-            let (is_own, is_device) =
-                (!matches!(make, Make::HostPath(_) | Make::Nfs(_) | Make::Device), matches!(make, Make::Device));
-            roots.insert(volume.name.clone(), Root { path: path.clone(), read_only, is_own, image: None, is_device });
-            makes.push((volume.name.clone(), path, make));
+            if let Some(make) = make {
+                self.make(pod, &folders, &volume.name, root.path.clone(), make).await?;
+            }
+            roots.insert(volume.name.clone(), root);
         }
-        self.make(pod, &folders, makes, live).await?;
         Ok(roots)
     }
 
-    async fn of_driver(
+    /// The part of a volume's making that may need the API.
+    async fn set_up(
         &self,
         pod: &Arc<Pod>,
-        name: &str,
-        wish: &Wish,
-        folders: &Folders,
-    ) -> Result<Root, MaterialError> {
-        let is_gone = || folders.are_gone.load(SeqCst);
-        let path = match self.has_files {
-            true => self.csi.mount(pod, wish, &is_gone).await?,
-            false => PathBuf::new(),
+        volume: &Volume,
+        pod_ips: &[String],
+        folders: &Arc<Folders>,
+        live: bool,
+    ) -> Result<Resolved, MaterialError> {
+        let (resolved, wish) = self.resolve(pod, volume).await?;
+        if let Some(wish) = wish {
+            if self.has_files {
+                self.csi.mount(pod, &wish, &|| folders.are_gone.load(SeqCst)).await?;
+            }
+            self.csi.note(pod, &volume.name, &wish);
+        } else if is_from_api(volume) {
+            self.write_files(pod, volume, pod_ips, folders, Age::New, live).await?;
+        }
+        Ok(resolved)
+    }
+
+    /// Where a volume is on this node, and what its storage driver is to be asked for. Changes nothing.
+    async fn resolve(&self, pod: &Pod, volume: &Volume) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
+        let foreign = claims::foreign(&self.client, &self.objects, pod, volume).await?;
+        let (foreign, read_only) = foreign.map_or((None, false), |(foreign, read_only)| (Some(foreign), read_only));
+        let path = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
+        let own = Root { path, read_only, is_own: true, image: None, is_device: false };
+        let (root, make) = match (foreign.or(volume.host_path.clone().map(Foreign::HostPath)), &volume.empty_dir) {
+            (Some(Foreign::Csi(wish)), _) => {
+                let root = Root { path: self.csi.paths.own(&wish.target(pod.uid())), is_device: wish.is_device, ..own };
+                return Ok((Resolved { root, make: None }, Some(wish)));
+            }
+            (Some(Foreign::Device(path)), _) => {
+                (Root { path: path.into(), is_own: false, is_device: true, ..own }, Some(Make::Device))
+            }
+            (Some(Foreign::Local(path)), _) => (Root { path: path.into(), ..own }, Some(Make::Local { read_only })),
+            (Some(Foreign::Nfs(share)), _) => (Root { is_own: false, ..own }, Some(Make::Nfs(share))),
+            (Some(Foreign::HostPath(host)), _) => {
+                (Root { path: self.host_path(&host), is_own: false, ..own }, Some(Make::HostPath(host)))
+            }
+            (None, Some(empty)) => (own, Some(Make::EmptyDir(empty.clone()))),
+            (None, None) if volume.image.is_some() => {
+                let image = volume.image.clone();
+                (Root { path: PathBuf::new(), read_only: true, is_own: false, image, ..own }, None)
+            }
+            (None, None) if is_from_api(volume) => {
+                (Root { path: self.files_dir(pod, volume), read_only: true, ..own }, None)
+            }
+            (None, None) => return Err(content::unknown_type(volume)),
         };
-        self.csi.note(pod, name, wish);
-        Ok(Root { path, read_only: wish.read_only, is_own: true, image: None, is_device: wish.is_device })
+        Ok((Resolved { root, make }, None))
+    }
+
+    /// Adds the volumes of a running pod to its checkpoint. All of them were set up before its first container started.
+    pub async fn complete_checkpoint(&self, pod: &Pod) {
+        for volume in volumes_of(pod) {
+            // A release that kept files from the API on the disk has left none in memory.
+            if !needs_api(volume) || (is_from_api(volume) && !files::is_written(&self.files_dir(pod, volume))) {
+                continue;
+            }
+            let request = Box::pin(async { self.resolve(pod, volume).await.map(|(resolved, _)| resolved) });
+            self.checkpoints.put_if_missing(pod.uid(), Part::Volume(&volume.name), request).await;
+        }
+    }
+
+    /// The pod's claims whose volumes are folders of the node's own provisioner, with these folders.
+    fn provisioned(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
+        let folder = provisioned::folder(&self.config);
+        let provisioned = |volume: &Volume| {
+            let claim = claims::claim_name(pod, volume)?;
+            let Resolved { root, .. } = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name))?;
+            (root.path.parent() == Some(folder.as_path())).then_some((claim, root.path))
+        };
+        volumes_of(pod).iter().filter_map(provisioned).collect()
     }
 
     /// Where a path of the host is: plug-ins share folders with the node, and with their own node alone.
@@ -210,17 +264,19 @@ impl Volumes {
     }
 
     /// Gives the drivers of a running pod's volumes new tokens, and lets those volumes grow that have become larger.
-    ///
-    /// # Errors
-    /// If a driver fails: the volume stays as it is.
-    pub async fn look_after(&self, pod: &Arc<Pod>) -> Result<(), MaterialError> {
-        for volume in pod.spec.iter().flat_map(|s| s.volumes.iter().flatten()).filter(|v| !is_from_api(v)) {
-            if let Some((Foreign::Csi(wish), _)) = claims::foreign(&self.client, &self.objects, pod, volume).await? {
-                self.csi.note(pod, &volume.name, &wish);
-                self.csi.look_after(pod, &wish).await?;
+    /// Returns the failures: such a volume stays as it is, and holds up no other.
+    pub async fn look_after(&self, pod: &Arc<Pod>) -> Vec<MaterialError> {
+        let mut failures = Vec::new();
+        for volume in volumes_of(pod) {
+            match claims::foreign(&self.client, &self.objects, pod, volume).await {
+                Ok(Some((Foreign::Csi(wish), _))) => {
+                    self.csi.note(pod, &volume.name, &wish);
+                    failures.extend(self.csi.look_after(pod, &wish).await.err());
+                }
+                other => failures.extend(other.err()),
             }
         }
-        Ok(())
+        failures
     }
 
     /// Takes back the volumes that storage drivers have mounted for a pod of which nothing runs any more.
@@ -238,25 +294,53 @@ impl Volumes {
         self.csi.take_back(uid).await
     }
 
-    /// Brings the files from the API up to date in a pod that runs.
-    ///
-    /// # Errors
-    /// If something that is not optional is missing, or cannot be written: the files stay as they are.
-    pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<(), MaterialError> {
-        let folders = self.folders(pod.uid());
-        let volumes = pod.spec.iter().flat_map(|s| s.volumes.iter().flatten());
-        let from_api: Vec<&Volume> = volumes.filter(|v| is_from_api(v)).collect();
-        for volume in from_api {
-            let files = self.source(pod, pod_ips, Age::Recent).files(volume).await?;
-            let path = self.memory_dir().join(pod.uid()).join(&volume.name);
-            self.make(pod, &folders, vec![(volume.name.clone(), path, Make::Files(files))], true).await?;
+    /// Brings the files from the API up to date in a pod that runs. Returns the failures: such a volume keeps its files,
+    /// and holds up no other.
+    pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Vec<MaterialError> {
+        let (folders, mut failures) = (self.folders(pod.uid()), Vec::new());
+        for volume in volumes_of(pod) {
+            if is_from_api(volume) {
+                failures.extend(self.write_files(pod, volume, pod_ips, &folders, Age::Recent, true).await.err());
+            }
         }
-        Ok(())
+        failures
     }
 
-    fn source<'a>(&'a self, pod: &'a Arc<Pod>, pod_ips: &'a [String], age: Age) -> Source<'a> {
+    fn files_dir(&self, pod: &Pod, volume: &Volume) -> PathBuf {
+        memory_dir(&self.config).join(pod.uid()).join(&volume.name)
+    }
+
+    async fn write_files(
+        &self,
+        pod: &Arc<Pod>,
+        volume: &Volume,
+        pod_ips: &[String],
+        folders: &Arc<Folders>,
+        age: Age,
+        live: bool,
+    ) -> Result<(), MaterialError> {
+        let file_bytes = || folders.file_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let of_others: usize =
+            file_bytes().iter().filter(|(name, _)| **name != volume.name).map(|(_, bytes)| bytes).sum();
         let (objects, tokens, certificates) = (&self.objects, &self.tokens, &self.certificates);
-        Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age }
+        let budget = Budget::of_files(of_others);
+        let source = Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age, budget };
+        let files = source.files(volume).await?;
+        file_bytes().insert(volume.name.clone(), source.budget.spent() - of_others);
+        if !self.has_files {
+            return Ok(());
+        }
+        let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
+        let moment = format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
+        let (memory, path) = (memory_dir(&self.config), self.files_dir(pod, volume));
+        let (older, group) = (self.pod_dir(pod.uid()).join("volumes").join(&volume.name), content::fs_group(pod));
+        let write = move || {
+            mount_memory(&memory)?;
+            files::write(&path, &files, group, &moment)?;
+            follow_older(&older, &files, group, &moment, live)
+        };
+        let written = self.write(folders.clone(), move || Ok(write())).await?;
+        written.map_err(|error| MaterialError::Volume { volume: volume.name.clone(), said: error.to_string() })
     }
 
     fn folders(&self, uid: &str) -> Arc<Folders> {
@@ -283,46 +367,31 @@ impl Volumes {
         &self,
         pod: &Arc<Pod>,
         folders: &Arc<Folders>,
-        makes: Vec<(String, PathBuf, Make)>,
-        live: bool,
+        name: &str,
+        path: PathBuf,
+        make: Make,
     ) -> Result<(), MaterialError> {
         if !self.has_files {
             return Ok(());
         }
-        for (name, path, make) in makes {
-            let (pod, folders) = (pod.clone(), folders.clone());
-            let made = match make {
-                // These write nothing in the pod's folders, so that the pod can end while their file system hangs.
-                Make::HostPath(host) => {
-                    self.env.offload(move || host_path::check(&path, host.type_.as_deref().unwrap_or(""))).await
-                }
-                Make::Device => self.env.offload(move || host_path::check(&path, "BlockDevice")).await,
-                Make::Nfs(share) => nfs::mount(&self.env, &path, &share).await,
-                Make::EmptyDir(source) => {
-                    let node_bytes = self.config.for_pods().memory_bytes;
-                    self.write(folders, move || Ok(empty_dir::make(&path, &pod, &source, node_bytes))).await?
-                }
-                Make::Local { read_only } => {
-                    let claims = provisioned::folder(&self.config);
-                    self.write(folders, move || Ok(local::make(&path, &claims, &pod, read_only))).await?
-                }
-                Make::Files(files) => {
-                    let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
-                    let moment =
-                        format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
-                    let (memory, older) = (self.memory_dir(), self.pod_dir(pod.uid()).join("volumes").join(&name));
-                    let group = content::fs_group(&pod);
-                    let write = move || {
-                        in_memory(&memory)?;
-                        files::write(&path, &files, group, &moment)?;
-                        follow_older(&older, &files, group, &moment, live)
-                    };
-                    self.write(folders, move || Ok(write())).await?
-                }
-            };
-            made.map_err(|error| MaterialError::Volume { volume: name, said: error.to_string() })?;
-        }
-        Ok(())
+        let (pod, folders) = (pod.clone(), folders.clone());
+        let made = match make {
+            // These write nothing in the pod's folders, so that the pod can end while their file system hangs.
+            Make::HostPath(host) => {
+                self.env.offload(move || host_path::check(&path, host.type_.as_deref().unwrap_or(""))).await
+            }
+            Make::Device => self.env.offload(move || host_path::check(&path, "BlockDevice")).await,
+            Make::Nfs(share) => nfs::mount(&self.env, &path, &share).await,
+            Make::EmptyDir(source) => {
+                let node_bytes = self.config.for_pods().memory_bytes;
+                self.write(folders, move || Ok(empty_dir::make(&path, &pod, &source, node_bytes))).await?
+            }
+            Make::Local { read_only } => {
+                let claims = provisioned::folder(&self.config);
+                self.write(folders, move || Ok(local::make(&path, &claims, &pod, read_only))).await?
+            }
+        };
+        made.map_err(|error| MaterialError::Volume { volume: name.to_owned(), said: error.to_string() })
     }
 
     /// Makes sure that what a driver mounts in the folders of plug-ins is seen outside of its container.
@@ -344,7 +413,7 @@ impl Volumes {
     /// If the file cannot be written.
     pub async fn well_known(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<Vec<Mount>, MaterialError> {
         let dir = self.pod_dir(pod.uid());
-        let path = dir.join("etc-hosts");
+        let path = dir.join(HOSTS_FILE);
         let mount =
             Mount { host_path: path.clone(), container_path: "/etc/hosts".into(), relabel: true, ..Mount::default() };
         if self.has_files {
@@ -423,7 +492,7 @@ impl Volumes {
         };
         match self.has_files {
             true => {
-                let named = names(self.config.root_dir.join("pods")).chain(names(self.memory_dir()));
+                let named = names(self.config.root_dir.join("pods")).chain(names(memory_dir(&self.config)));
                 named.chain(self.csi.pods()).collect()
             }
             false => Vec::new(),
@@ -442,7 +511,7 @@ impl Volumes {
             folders.are_gone.store(true, SeqCst);
             self.take_back(uid).await.map_err(io::Error::other)?;
             self.csi.forget(uid);
-            let (dir, memory) = (self.pod_dir(uid), self.memory_dir().join(uid));
+            let (dir, memory) = (self.pod_dir(uid), memory_dir(&self.config).join(uid));
             let (logs, suffix) = (self.config.root_dir.join("logs"), format!("_{uid}"));
             let remove = move || {
                 // Taking the lock waits for a write that is under way there.
@@ -451,7 +520,7 @@ impl Volumes {
                 remove_unmounted(&memory)?;
                 for entry in std::fs::read_dir(logs).into_iter().flatten().flatten() {
                     if entry.file_name().to_string_lossy().ends_with(&suffix) {
-                        std::fs::remove_dir_all(entry.path())?;
+                        tree::remove(&entry.path())?;
                     }
                 }
                 Ok::<(), io::Error>(())
@@ -474,6 +543,16 @@ pub fn make_root(dir: &Path) -> io::Result<PathBuf> {
     dir.canonicalize()
 }
 
+fn volumes_of(pod: &Pod) -> &[Volume] {
+    pod.spec.as_ref().and_then(|spec| spec.volumes.as_deref()).unwrap_or_default()
+}
+
+/// True if the volume cannot be set up without the API.
+fn needs_api(volume: &Volume) -> bool {
+    let is_claimed = volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some();
+    is_from_api(volume) || is_claimed || volume.csi.is_some()
+}
+
 /// True if the volume has files that come from the API.
 fn is_from_api(volume: &Volume) -> bool {
     volume.config_map.is_some()
@@ -482,8 +561,19 @@ fn is_from_api(volume: &Volume) -> bool {
         || volume.projected.is_some()
 }
 
-/// Makes sure that this folder lies in memory.
-fn in_memory(dir: &Path) -> io::Result<()> {
+/// The folder of all pods' files from the API, and of their checkpoints.
+pub fn memory_dir(config: &AgentConfig) -> PathBuf {
+    config.root_dir.join("memory")
+}
+
+/// Makes sure that this folder lies in memory. Blocks.
+///
+/// # Errors
+/// If this process may not mount.
+pub fn mount_memory(dir: &Path) -> io::Result<()> {
+    // A second mount would hide the files that another pod has written to the first.
+    static MOUNTING: Mutex<()> = Mutex::new(());
+    let _mounting = MOUNTING.lock().unwrap_or_else(PoisonError::into_inner);
     if mounts::is_mounted(dir)? {
         return Ok(());
     }
@@ -496,7 +586,7 @@ fn follow_older(dir: &Path, files: &Files, group: Option<u32>, moment: &str, liv
     match (dir.exists(), live) {
         (false, _) => Ok(()),
         (true, true) => files::write(dir, files, group, moment),
-        (true, false) => std::fs::remove_dir_all(dir),
+        (true, false) => tree::remove(dir),
     }
 }
 
@@ -507,6 +597,6 @@ fn remove_unmounted(dir: &Path) -> io::Result<()> {
     mounts::undo_below(dir)?;
     match mounts::below(dir)?.first() {
         Some(left) => Err(io::Error::other(format!("{} is still mounted", left.display()))),
-        None => std::fs::remove_dir_all(dir),
+        None => tree::remove(dir),
     }
 }

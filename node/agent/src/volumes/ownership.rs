@@ -3,10 +3,11 @@
 #![allow(clippy::disallowed_methods)]
 
 use std::{
-    fs::{self, File, Permissions},
+    ffi::OsStr,
+    fs::{self, File, Metadata, Permissions},
     io,
     os::{
-        fd::{AsFd, AsRawFd, OwnedFd},
+        fd::AsRawFd,
         unix::fs::{chown, MetadataExt, PermissionsExt},
     },
     path::Path,
@@ -19,6 +20,7 @@ use nix::{
 };
 
 use super::content::fs_group;
+use crate::tree;
 
 const FILE_MODE: u32 = 0o660;
 const READ_ONLY_FILE_MODE: u32 = 0o440;
@@ -47,37 +49,24 @@ fn give(path: &Path, group: u32, read_only: bool, only_if_needed: bool) -> io::R
     if only_if_needed && found.gid() == group && found.mode() & wanted == wanted {
         return Ok(());
     }
+    let visit = |folder: &File, name: &OsStr, _: &Metadata| -> io::Result<bool> {
+        let entry = match openat(folder, name, OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC, Mode::empty()) {
+            Err(nix::errno::Errno::ENOENT) => return Ok(false),
+            opened => File::from(opened?),
+        };
+        let kind = entry.metadata()?.file_type();
+        if !kind.is_symlink() {
+            change(&entry, group, if kind.is_dir() { wanted } else { more })?;
+        }
+        Ok(true)
+    };
+    tree::walk(&top, visit, |_, _| Ok(()))?;
     // The topmost folder last: it says that all below it is done.
-    let mut folders = vec![OwnedFd::from(top.try_clone()?)];
-    let mut first = true;
-    while let Some(folder) = folders.pop() {
-        if !first {
-            change(&folder, group, wanted)?;
-        }
-        first = false;
-        for entry in fs::read_dir(itself(&folder))? {
-            let (entry, flags) = (entry?, OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC);
-            let opened = match openat(folder.as_fd(), entry.file_name().as_os_str(), flags, Mode::empty()) {
-                Err(nix::errno::Errno::ENOENT) => continue,
-                opened => opened?,
-            };
-            let kind = File::from(opened.try_clone()?).metadata()?.file_type();
-            if kind.is_dir() {
-                folders.push(opened);
-            } else if !kind.is_symlink() {
-                change(&opened, group, more)?;
-            }
-        }
-    }
-    change(&top.into(), group, wanted)
+    change(&top, group, wanted)
 }
 
-fn itself(handle: &OwnedFd) -> String {
-    format!("/proc/self/fd/{}", handle.as_raw_fd())
-}
-
-fn change(handle: &OwnedFd, group: u32, more: u32) -> io::Result<()> {
-    let path = itself(handle);
+fn change(handle: &File, group: u32, more: u32) -> io::Result<()> {
+    let path = format!("/proc/self/fd/{}", handle.as_raw_fd());
     chown(&path, None, Some(group))?;
     let mode = fs::metadata(&path)?.mode() & 0o7777;
     fs::set_permissions(&path, Permissions::from_mode(mode | more))

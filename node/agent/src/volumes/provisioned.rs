@@ -12,6 +12,7 @@ use http::{Response, StatusCode};
 use crate::{
     config::AgentConfig,
     server::{text, Body, Call},
+    tree,
 };
 
 const NAME_PREFIX: &str = "pvc-";
@@ -36,7 +37,7 @@ pub async fn remove(call: Call) -> Response<Body> {
         if is_mounted(Path::new("/proc"), &name)? {
             return Ok(false);
         }
-        match fs::remove_dir_all(path) {
+        match tree::remove(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(true),
         }

@@ -1,4 +1,5 @@
 //! Keeps the files of running pods as their sources are: ConfigMaps, Secrets, tokens, labels and annotations.
+//! The same turn completes their checkpoints.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -7,11 +8,10 @@ use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
 use tokio::time::Instant;
 
-use super::is_from_api;
 use crate::{
     agent::Shared,
     constants::{VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
-    materials::MaterialError,
+    materials::{self, MaterialError},
     runtime::ContainerState,
 };
 
@@ -30,11 +30,8 @@ fn notes(pod: &Pod) -> Notes {
     (pod.metadata.labels.clone(), pod.metadata.annotations.clone())
 }
 
-/// True if some container of the pod may read files that come from the API.
-fn reads(shared: &Shared, pod: &Pod) -> bool {
-    let mut volumes = pod.spec.iter().flat_map(|s| s.volumes.iter().flatten());
-    let sandboxes = shared.sandboxes_of(pod.uid());
-    volumes.any(is_from_api) && sandboxes.iter().flat_map(|s| &s.containers).any(ContainerState::is_running)
+fn runs(shared: &Shared, pod: &Pod) -> bool {
+    shared.sandboxes_of(pod.uid()).iter().flat_map(|s| &s.containers).any(ContainerState::is_running)
 }
 
 pub async fn refresh_forever(shared: Arc<Shared>) {
@@ -42,7 +39,7 @@ pub async fn refresh_forever(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let now = shared.env.now();
-        let pods: Vec<Arc<Pod>> = shared.pods().into_iter().filter(|pod| reads(&shared, pod)).collect();
+        let pods: Vec<Arc<Pod>> = shared.pods().into_iter().filter(|pod| runs(&shared, pod)).collect();
         known.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
         let mut due = Vec::new();
         for pod in pods {
@@ -62,12 +59,18 @@ pub async fn refresh_forever(shared: Arc<Shared>) {
 }
 
 async fn refresh(shared: &Shared, pod: Arc<Pod>) {
+    // The pod may have ended while it waited for its turn: files that are written now would stay.
+    if !runs(shared, &pod) {
+        return;
+    }
     let sandboxes = shared.sandboxes_of(pod.uid());
     let addresses = shared.addresses_of(sandboxes.iter().find(|s| s.ready));
-    match shared.volumes.refresh(&pod, &addresses).await {
-        Ok(()) => {}
-        // The API does not answer now: the files stay as they are.
-        Err(MaterialError::Api(error)) => tracing::debug!(pod = %pod.key(), %error, "volumes not refreshed"),
-        Err(error) => shared.events.warning(&*pod, "FailedMount", format!("volumes are not refreshed: {error}")),
+    for failure in shared.volumes.refresh(&pod, &addresses).await {
+        match failure {
+            // The API does not answer now: the files stay as they are.
+            MaterialError::Api(error) => tracing::debug!(pod = %pod.key(), %error, "volumes not refreshed"),
+            error => shared.events.warning(&*pod, "FailedMount", format!("volumes are not refreshed: {error}")),
+        }
     }
+    materials::complete_checkpoint(shared, &pod).await;
 }

@@ -20,7 +20,7 @@ use serde_json::{json, Value};
 use tokio::net::UnixListener;
 use tonic::{transport::Server, Request, Response, Status};
 
-use super::{odd_runtime::Odd, Agent, Arc, Env, HollowRuntime, World};
+use super::{fake::Fault, may_mount, odd_runtime::Odd, outage::Process, Agent, Arc, Env, HollowRuntime, World};
 
 const NAME: &str = "d.example";
 
@@ -179,4 +179,23 @@ async fn devices_are_made_ready_once_and_taken_back_after_the_last_pod() {
     world.until("a is gone", || world.api.get("pods", "default", "a").is_none()).await;
     let calls = driver.calls();
     assert!(calls[1..].iter().all(|call| call == "unprepare default/shared"), "{calls:?}");
+}
+
+#[tokio::test]
+async fn a_new_agent_without_masters_restarts_a_container_with_its_devices() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let first = Process::start(&world).await;
+    Driver::default().serve(&world.dir.path().join("kubelet")).await;
+    world.pod("a", pod(json!({"name": "gpu", "request": "small"})));
+    claim(&world, &["a"]);
+    world.phase("a", "Running").await;
+
+    world.api.fail_all(Some(Fault::Refuse));
+    first.kill();
+    let second = Process::start(&world).await;
+    world.crash_and_await_restart("a").await;
+    assert_eq!(second.last_spec().cdi_devices, ["d.example/gpu=small"]);
 }

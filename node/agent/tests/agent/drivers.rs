@@ -11,7 +11,7 @@ use serde_json::{json, Value};
 use tokio::task::JoinHandle;
 use tonic::{Code, Request};
 
-use super::{odd_runtime::Odd, Agent, Arc, Env, HollowRuntime, World, NODE};
+use super::{fake::Fault, may_mount, odd_runtime::Odd, outage::Process, Agent, Arc, Env, HollowRuntime, World, NODE};
 
 const NAME: &str = "d.example";
 const ENDPOINT: &str = "/var/lib/kubelet/plugins/d.example/csi.sock";
@@ -211,4 +211,26 @@ async fn a_volume_grows_in_a_running_pod_that_starts() {
     let status = world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
     assert_eq!(status["capacity"]["storage"], "2Mi");
     assert_eq!((&status["conditions"], &status["allocatedResourceStatuses"]), (&json!([]), &json!({})));
+}
+
+#[tokio::test]
+async fn a_new_agent_without_masters_restarts_a_container_on_its_mounted_volume() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let storage = Storage::new(&world).await;
+    let first = Process::start(&world).await;
+    claim(&world);
+    world.pod("a", pod());
+    attach(&world).await;
+    world.phase("a", "Running").await;
+    let data = first.last_spec().mounts[0].clone();
+
+    world.api.fail_all(Some(Fault::Refuse));
+    first.kill();
+    let second = Process::start(&world).await;
+    world.crash_and_await_restart("a").await;
+    assert_eq!(second.last_spec().mounts[0], data);
+    assert_eq!(storage.calls(), ["stage v", "publish v"]);
 }

@@ -10,8 +10,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use keelstone_agent::runtime::{
-    ContainerSpec, ExecOutput, HollowRuntime, Runtime, RuntimeError, SandboxSpec, SandboxState,
+use keelstone_agent::{
+    images::ImageStore,
+    runtime::{ContainerSpec, ExecOutput, HollowRuntime, Runtime, RuntimeError, SandboxSpec, SandboxState},
 };
 
 pub struct Odd {
@@ -28,12 +29,15 @@ pub struct Odd {
     pub files: bool,
     /// All containers that were started.
     pub specs: Arc<Mutex<Vec<ContainerSpec>>>,
+    /// Where images are pulled, if they are.
+    pub images: Option<Arc<dyn ImageStore>>,
 }
 
 impl Odd {
     pub fn new(hollow: HollowRuntime) -> Self {
         let (silent, stops) = (Arc::default(), Arc::default());
-        Self { hollow, silent, absent: BTreeSet::new(), stops, stubborn: false, files: false, specs: Arc::default() }
+        let (absent, specs) = (BTreeSet::new(), Arc::default());
+        Self { hollow, silent, absent, stops, stubborn: false, files: false, specs, images: None }
     }
 
     fn answers(&self) -> Result<(), RuntimeError> {
@@ -52,6 +56,10 @@ impl Runtime for Odd {
 
     fn has_files(&self) -> bool {
         self.files
+    }
+
+    fn images(&self) -> Option<&dyn ImageStore> {
+        self.images.as_deref()
     }
 
     async fn version(&self) -> Result<String, RuntimeError> {

@@ -20,6 +20,8 @@ pub struct Machine {
     pub is_unified: bool,
     pub has_swap_limits: bool,
     pub huge_page_sizes: Vec<String>,
+    /// The folders that count how often each processor was too hot. They betray what other containers do.
+    pub thermal_throttles: Vec<String>,
     pub features: Features,
 }
 
@@ -41,6 +43,7 @@ impl CriRuntime {
                 is_unified: cgroups::is_unified(),
                 has_swap_limits: cgroups::has_swap_limits(),
                 huge_page_sizes: cgroups::huge_page_sizes(),
+                thermal_throttles: thermal_throttles(Path::new("/sys/devices/system/cpu")),
                 features,
             };
             let features = features(&status);
@@ -71,6 +74,12 @@ impl CriRuntime {
         let known = self.machine.get().map(|machine| &machine.features);
         lacking(pod, known, has_app_armor())
     }
+}
+
+fn thermal_throttles(processors: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(processors).into_iter().flatten().flatten();
+    let folders = entries.map(|entry| entry.path().join("thermal_throttle")).filter(|folder| folder.exists());
+    folders.map(|folder| folder.display().to_string()).collect()
 }
 
 #[allow(clippy::disallowed_methods)] // the kernel's interface

@@ -38,6 +38,8 @@ const MASKED: [&str; 12] = [
     "/sys/firmware",
     "/sys/devices/virtual/powercap",
 ];
+/// A runtime may cut a larger user id to 32 bits, and so to root's.
+const USER_ID_MAX: i64 = (1 << 31) - 1;
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
 fn pod_labels(pod: &PodIdentity) -> [(String, String); 3] {
@@ -221,8 +223,11 @@ impl ImageUser {
                 "container has runAsNonRoot and image has non-numeric user ({}), cannot verify user is non-root",
                 self.name
             )),
-            (None, Some(uid)) if uid != 0 => None,
-            (None, _) => Some("container has runAsNonRoot and image will run as root".into()),
+            (None, None | Some(0)) => Some("container has runAsNonRoot and image will run as root".into()),
+            (None, Some(1..=USER_ID_MAX)) => None,
+            (None, Some(uid)) => Some(format!(
+                "container has runAsNonRoot and image has an invalid user id ({uid}): it must be from 1 to {USER_ID_MAX}"
+            )),
         }
     }
 }
@@ -260,7 +265,7 @@ pub fn container(
         tty: spec.tty,
         linux: Some(pb::LinuxContainerConfig {
             resources: Some(container_resources(spec, machine)),
-            security_context: Some(security(sandbox, spec, user, first_user)),
+            security_context: Some(security(sandbox, spec, user, machine, first_user)),
         }),
     }
 }
@@ -295,6 +300,7 @@ fn security(
     sandbox: &SandboxSpec,
     spec: &ContainerSpec,
     user: &ImageUser,
+    machine: &Machine,
     first_user: Option<u32>,
 ) -> pb::LinuxContainerSecurityContext {
     let id = |value: i64| pb::Int64Value { value };
@@ -302,6 +308,7 @@ fn security(
         true => Vec::new(),
         false => paths.iter().map(|p| (*p).to_owned()).collect(),
     };
+    let masked: Vec<&str> = MASKED.into_iter().chain(machine.thermal_throttles.iter().map(String::as_str)).collect();
     let uid = spec.run_as_user.or(user.uid);
     // A group counts only beside a user; a container without a user runs as root.
     let uid = uid.or(spec.run_as_group.filter(|_| user.name.is_empty()).map(|_| 0));
@@ -318,7 +325,7 @@ fn security(
         readonly_rootfs: spec.read_only_root,
         supplemental_groups: spec.supplemental_groups.clone(),
         no_new_privs: spec.no_new_privileges && !spec.privileged,
-        masked_paths: paths(&MASKED),
+        masked_paths: paths(&masked),
         readonly_paths: paths(&READ_ONLY),
         seccomp: Some(profile(if spec.privileged { &Profile::Unconfined } else { &spec.seccomp })),
         apparmor: spec.app_armor.as_ref().filter(|_| !spec.privileged).map(profile),
@@ -376,10 +383,17 @@ mod tests {
         let image = |uid: Option<i64>, name: &str| ImageUser { uid, name: name.into() };
         assert_eq!(image(None, "").non_root_violation(&ContainerSpec::default()), None);
         assert_eq!(image(None, "").non_root_violation(&asks(Some(1))), None);
+        assert_eq!(image(Some((1 << 31) - 1), "").non_root_violation(&asks(None)), None);
+        assert!(image(Some(-1), "").non_root_violation(&asks(None)).is_some());
         assert_eq!(image(Some(5), "").non_root_violation(&asks(None)), None);
         for (image, user, said) in [
             (image(Some(5), ""), Some(0), "container's runAsUser breaks non-root policy"),
             (image(None, ""), None, "container has runAsNonRoot and image will run as root"),
+            (
+                image(Some(1 << 31), ""),
+                None,
+                "container has runAsNonRoot and image has an invalid user id (2147483648): it must be from 1 to 2147483647",
+            ),
             (image(Some(0), ""), None, "container has runAsNonRoot and image will run as root"),
             (
                 image(None, "www"),
@@ -393,20 +407,22 @@ mod tests {
 
     #[test]
     fn privileges_lift_what_confines() {
-        let plain = security(&SandboxSpec::default(), &ContainerSpec::default(), &ImageUser::default(), None);
-        assert_eq!(plain.masked_paths.len(), MASKED.len());
+        let throttle = "/sys/devices/system/cpu/cpu0/thermal_throttle".to_owned();
+        let machine = Machine { thermal_throttles: vec![throttle.clone()], ..Machine::default() };
+        let plain = security(&SandboxSpec::default(), &ContainerSpec::default(), &ImageUser::default(), &machine, None);
+        assert_eq!(plain.masked_paths[MASKED.len()..], [throttle]);
         let spec = ContainerSpec {
             privileged: true,
             no_new_privileges: true,
             seccomp: Profile::RuntimeDefault,
             ..ContainerSpec::default()
         };
-        let lifted = security(&SandboxSpec::default(), &spec, &ImageUser::default(), None);
+        let lifted = security(&SandboxSpec::default(), &spec, &ImageUser::default(), &machine, None);
         assert!(lifted.masked_paths.is_empty() && !lifted.no_new_privs);
         assert_eq!(lifted.seccomp, Some(profile(&Profile::Unconfined)));
         // A group alone would be refused by the runtime.
         let grouped = ContainerSpec { run_as_group: Some(7), ..ContainerSpec::default() };
-        let grouped = security(&SandboxSpec::default(), &grouped, &ImageUser::default(), None);
+        let grouped = security(&SandboxSpec::default(), &grouped, &ImageUser::default(), &machine, None);
         assert_eq!(grouped.run_as_user, Some(pb::Int64Value { value: 0 }));
     }
 

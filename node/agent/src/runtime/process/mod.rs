@@ -69,13 +69,15 @@ impl ProcessRuntime {
     /// If the folder cannot be made.
     pub fn new(env: Env, root: &Path, program: &Path, bridge: &str, pod_cidr: &str) -> std::io::Result<Self> {
         std::fs::create_dir_all(root)?;
-        Ok(Self {
+        let runtime = Self {
             env,
             root: root.to_owned(),
             program: program.to_owned(),
             network: network::Network::new(bridge, pod_cidr),
             connecting: tokio::sync::Mutex::default(),
-        })
+        };
+        runtime.remove_unrecorded();
+        Ok(runtime)
     }
 
     fn dir(&self, id: &str) -> Result<PathBuf, RuntimeError> {
@@ -112,7 +114,7 @@ impl ProcessRuntime {
         sandboxes
     }
 
-    /// Removes what is left of starts during which the agent ended: such a network answers at an address that seems free.
+    /// Removes what is left of starts that wrote no record: such a network answers at an address that seems free.
     fn remove_unrecorded(&self) {
         for dir in record::folders(&self.root).into_iter().filter(|dir| !dir.join("sandbox.json").exists()) {
             self.network.disconnect(&network::namespace_of(&dir.file_name().unwrap_or_default().to_string_lossy()));
@@ -203,9 +205,8 @@ impl Runtime for ProcessRuntime {
         let name = format!("{}-{}", spec.pod.uid, spec.attempt);
         let dir = self.root.join(&name);
         let _connecting = self.connecting.lock().await;
-        self.remove_unrecorded();
-        std::fs::create_dir_all(&dir).map_err(failed)?;
         std::fs::create_dir_all(&spec.log_dir).map_err(failed)?;
+        std::fs::create_dir_all(&dir).map_err(failed)?;
         let taken: Vec<String> = Self::observe_blocking(&self.root).into_iter().map(|s| s.ip).collect();
         let (namespace, ip) = match (spec.host_network, &self.network) {
             (true, _) => (String::new(), String::new()),
@@ -218,7 +219,8 @@ impl Runtime for ProcessRuntime {
             },
         };
         let record = SandboxRecord::new(spec, namespace, ip, self.now_unix_ns());
-        record::write(&dir.join("sandbox.json"), &record).map_err(failed)?;
+        let written = record::write(&dir.join("sandbox.json"), &record);
+        written.inspect_err(|_| self.remove_unrecorded()).map_err(failed)?;
         Ok(format!("{SCHEME}{name}"))
     }
 
