@@ -47,6 +47,10 @@ pub const RELIST_BACKOFF_MS_MIN: u64 = 200;
 pub const RELIST_BACKOFF_MS_MAX: u64 = 5_000;
 /// A watch asks the server to end it after this many seconds, plus up to as many again at random.
 pub const WATCH_TIMEOUT_S_MIN: u64 = 300;
+/// A watch is replaced by a short one when a reader waits for a newer version and no event has come for this long.
+pub const WATCH_QUIET_MS: u64 = 250;
+/// The time-out of that watch. API servers send a bookmark two seconds before a watch ends.
+pub const SHORT_WATCH_TIMEOUT_S: u64 = 3;
 /// Events waiting to be written to the API; more are dropped (and counted).
 pub const EVENT_QUEUE_MAX: usize = 1_000;
 /// Different events remembered for aggregation.

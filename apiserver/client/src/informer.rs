@@ -10,7 +10,10 @@ use tokio::task::JoinHandle;
 
 use crate::{
     api::{Api, ObjectList},
-    constants::{LIST_PAGE_ITEMS, LIST_PAGE_SHRINK, RELIST_BACKOFF_MS_MAX, RELIST_BACKOFF_MS_MIN, WATCH_TIMEOUT_S_MIN},
+    constants::{
+        LIST_PAGE_ITEMS, LIST_PAGE_SHRINK, RELIST_BACKOFF_MS_MAX, RELIST_BACKOFF_MS_MIN, SHORT_WATCH_TIMEOUT_S,
+        WATCH_QUIET_MS, WATCH_TIMEOUT_S_MIN,
+    },
     error::{ClientError, ClientResult},
     object::Object,
     options::{ListOptions, VersionMatch, WatchOptions},
@@ -75,6 +78,8 @@ enum Ended {
     Resume,
     /// The last version is too old to watch from: list again.
     Expired,
+    /// A reader waits for a newer version, and no events come: get a bookmark by a short watch.
+    Quiet,
 }
 
 struct Reflector<T> {
@@ -98,6 +103,7 @@ impl<T: Object> Reflector<T> {
         let mut list_needed = true;
         // Two expirations in a row without an event between are not worth hurrying for.
         let mut hurry = true;
+        let mut short = false;
         loop {
             if list_needed {
                 match self.list().await {
@@ -110,11 +116,21 @@ impl<T: Object> Reflector<T> {
                 }
             }
             let before = self.store.version();
-            let ended = self.watch().await;
+            let was_short = std::mem::take(&mut short);
+            let ended = self.watch(was_short).await;
             let progress = self.store.version() > before;
             hurry |= progress;
             match ended {
-                Ok(Ended::Resume) => backoff = Backoff::default(),
+                Ok(Ended::Quiet) => {
+                    self.store.clear_request();
+                    short = true;
+                    continue;
+                }
+                Ok(Ended::Resume) => {
+                    // A watch that the API server cannot serve from its cache ends without a bookmark.
+                    list_needed = was_short && !progress;
+                    backoff = Backoff::default();
+                }
                 Ok(Ended::Expired) => {
                     list_needed = true;
                     if std::mem::take(&mut hurry) {
@@ -193,20 +209,30 @@ impl<T: Object> Reflector<T> {
         }
     }
 
-    async fn watch(&self) -> ClientResult<Ended> {
+    async fn watch(&self, short: bool) -> ClientResult<Ended> {
         let random = self.api.client().env().random();
+        let timeout_s = match short {
+            true => SHORT_WATCH_TIMEOUT_S,
+            false => WATCH_TIMEOUT_S_MIN + random.below(WATCH_TIMEOUT_S_MIN),
+        };
         let options = WatchOptions {
             label_selector: self.options.label_selector.clone(),
             field_selector: self.options.field_selector.clone(),
             resource_version: Some(self.store.version().to_string()),
             bookmarks: true,
-            timeout_s: Some(WATCH_TIMEOUT_S_MIN + random.below(WATCH_TIMEOUT_S_MIN)),
+            timeout_s: Some(timeout_s),
         };
         let mut events = match self.api.watch_as::<Arc<T>>(&options).await {
             Err(error) if error.is_gone() => return Ok(Ended::Expired),
             events => events?,
         };
-        while let Some(event) = events.next().await {
+        loop {
+            let event = tokio::select! {
+                biased;
+                event = events.next() => event,
+                () = self.quiet(), if !short => return Ok(Ended::Quiet),
+            };
+            let Some(event) = event else { return Ok(Ended::Resume) };
             fault::pause(Point::InformerEvent).await;
             if fault::rare(Point::InformerResume) {
                 return Ok(Ended::Resume);
@@ -231,7 +257,12 @@ impl<T: Object> Reflector<T> {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Ended::Resume)
+    }
+
+    /// Begun anew after each event: a watch that is working off a backlog must not be broken off.
+    async fn quiet(&self) {
+        self.store.wait_requested().await;
+        tokio::time::sleep(Duration::from_millis(WATCH_QUIET_MS)).await;
     }
 }
 

@@ -110,6 +110,8 @@ struct Inner<T> {
     api: Option<Api<T>>,
     objects: RwLock<Objects<T>>,
     seen: watch::Sender<Seen>,
+    /// The newest version that was passed to [`Store::request_version`] and that the informer has not acted on.
+    requested: watch::Sender<u64>,
 }
 
 /// A local copy of a resource's objects by `namespace/name`, in that order, kept up to date by an
@@ -143,7 +145,8 @@ impl<T: Object> Store<T> {
 
     pub(crate) fn fed_from(api: Option<Api<T>>) -> Self {
         let objects = Objects { by_key: BTreeMap::new(), indexes: BTreeMap::new(), queues: Vec::new() };
-        Self { inner: Arc::new(Inner { api, objects: RwLock::new(objects), seen: watch::Sender::default() }) }
+        let (seen, requested) = (watch::Sender::default(), watch::Sender::default());
+        Self { inner: Arc::new(Inner { api, objects: RwLock::new(objects), seen, requested }) }
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Objects<T>> {
@@ -250,6 +253,22 @@ impl<T: Object> Store<T> {
             return Ok(());
         }
         Err(ClientError::Transport(format!("the cache has not reached version {version} in time")))
+    }
+
+    /// Has the informer fetch a bookmark unless the store reflects `version`. For the version of a write to another
+    /// resource, which no event brings. The informer tries once for each call.
+    pub fn request_version(&self, version: u64) {
+        self.inner.requested.send_modify(|requested| *requested = version.max(*requested));
+    }
+
+    /// Waits until a version is requested that the store does not reflect.
+    pub(crate) async fn wait_requested(&self) {
+        // The sender lives as long as the store, so this cannot fail.
+        let _ = self.inner.requested.subscribe().wait_for(|requested| *requested > self.version()).await;
+    }
+
+    pub(crate) fn clear_request(&self) {
+        self.inner.requested.send_replace(0);
     }
 
     /// Reads an object past this store. True if the store shows what is there, or does so soon; always without an

@@ -34,6 +34,8 @@ pub struct Expectations {
 
 struct Expected {
     version: u64,
+    /// The version at which the writes of unknown outcome were decided. No event of the cache's resource has it.
+    decided: u64,
     /// Key and uid of deleted objects.
     deleted: BTreeMap<String, String>,
     /// A write of unknown outcome may take effect until then.
@@ -55,6 +57,7 @@ impl Expectations {
         let mut by_key = self.lock();
         let expected = by_key.entry(key.to_owned()).or_insert_with(|| Expected {
             version: 0,
+            decided: 0,
             deleted: BTreeMap::new(),
             uncertain_until: None,
             expires,
@@ -113,7 +116,7 @@ impl Expectations {
             Some(until) => {
                 let Some(version) = decided(api, until).await? else { return Ok(false) };
                 self.expect(key, |expected| {
-                    expected.version = expected.version.max(version);
+                    expected.decided = expected.decided.max(version);
                     if expected.uncertain_until == Some(until) {
                         expected.uncertain_until = None;
                     }
@@ -134,8 +137,11 @@ impl Expectations {
         let visible =
             |object: &str, uid: &str| store.get(object).is_some_and(|o| o.uid() == uid && !o.is_terminating());
         expected.deleted.retain(|object, uid| visible(object, uid));
-        let seen =
-            expected.deleted.is_empty() && store.version() >= expected.version && expected.uncertain_until.is_none();
+        if store.version() < expected.decided {
+            store.request_version(expected.decided);
+        }
+        let is_current = store.version() >= expected.version.max(expected.decided);
+        let seen = expected.deleted.is_empty() && is_current && expected.uncertain_until.is_none();
         let expired = self.env.now() >= expected.expires;
         if expired && !seen {
             tracing::info!(key, "the cache did not show the controller's own writes in time; the controller goes on");

@@ -5,6 +5,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -16,7 +17,7 @@ use keelstone_client::{Body, BoxError, Client, Transport, TransportError};
 use keelstone_env::Env;
 use keelstone_machinery::{gvk::GroupResource, meta, selector::LabelSelector, ApiResult, ApiStatus};
 use serde_json::{json, Value};
-use tokio::sync::watch;
+use tokio::{sync::watch, time::sleep};
 
 /// A fault that strikes requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,17 @@ pub enum Fault {
     Unavailable,
     /// 504, but a log has it: it is acted on just before the next write is. Reads do not show it.
     Stuck,
+}
+
+/// When watches get a bookmark, beside one each minute.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Bookmarks {
+    #[default]
+    AfterEachWrite,
+    /// Two seconds before a short watch's time-out, as from a watch cache.
+    BeforeTimeOut,
+    /// As from an API server that passes on a watch of the store.
+    NoOthers,
 }
 
 #[derive(Clone)]
@@ -56,6 +68,7 @@ struct State {
     stuck: Vec<(Method, Target, Value)>,
     writes: Vec<String>,
     lists: Vec<String>,
+    bookmarks: Bookmarks,
 }
 
 #[derive(Clone)]
@@ -97,6 +110,11 @@ impl FakeApi {
     /// All requests meet this fault, until told otherwise.
     pub fn fail_all(&self, fault: Option<Fault>) {
         self.lock().all = fault;
+    }
+
+    /// Applies to the watches that are opened from now on.
+    pub fn set_bookmarks(&self, bookmarks: Bookmarks) {
+        self.lock().bookmarks = bookmarks;
     }
 
     /// Ends all watches.
@@ -188,7 +206,16 @@ impl FakeApi {
         let (state, resource) = (self.state.clone(), target.resource.clone());
         let (mut revision, mut ended) = (self.revision.subscribe(), self.watches.subscribe());
         let api_version = target.api_version.clone();
+        let (bookmarks, minute) = (self.lock().bookmarks, Duration::from_secs(60));
+        let is_eager = bookmarks == Bookmarks::AfterEachWrite;
+        let timeout = target.query.get("timeoutSeconds").and_then(|s| s.parse().ok()).filter(|_| !is_eager);
+        let timeout = timeout.map_or(Duration::MAX, Duration::from_secs);
+        let first = match bookmarks {
+            Bookmarks::BeforeTimeOut => minute.min(timeout.saturating_sub(Duration::from_secs(2))),
+            _ => minute,
+        };
         let lines = async_stream::stream! {
+            let (mut end, mut timer, mut is_due) = (Box::pin(sleep(timeout)), Box::pin(sleep(first)), false);
             let mut seen = from;
             loop {
                 let Some(changes) = state.lock().unwrap().changes(&resource, &mut seen) else {
@@ -208,12 +235,16 @@ impl FakeApi {
                 }
                 let bookmark = json!({"kind": "Bookmark", "apiVersion": api_version,
                     "metadata": {"resourceVersion": seen.to_string()}});
-                yield Ok(line("BOOKMARK", &bookmark));
+                if std::mem::take(&mut is_due) || is_eager {
+                    timer = Box::pin(sleep(minute));
+                    yield Ok(line("BOOKMARK", &bookmark));
+                }
                 tokio::select! {
                     biased;
                     _ = ended.changed() => return,
+                    () = &mut end => return,
                     _ = revision.changed() => {}
-                    () = tokio::time::sleep(std::time::Duration::from_secs(60)) => {}
+                    () = &mut timer => is_due = true,
                 }
             }
         };

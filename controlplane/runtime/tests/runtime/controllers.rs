@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::fake::{FakeApi, Fault};
+use crate::fake::{Bookmarks, FakeApi, Fault};
 use async_trait::async_trait;
 use http::Method;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
@@ -177,6 +177,29 @@ async fn a_creation_that_lies_in_a_log_is_waited_for() {
     want(&api, 1);
     sleep(Duration::from_secs(60)).await;
     assert_eq!((api.all("pods").len(), counts(&api)), (1, (1, 0)));
+}
+
+/// No other pod changes, so no event takes the cache to the version of the renewal that the controller waits for.
+#[tokio::test(start_paused = true)]
+async fn a_lost_answer_holds_up_an_owner_for_seconds_in_a_quiet_cluster() {
+    for (bookmarks, relists) in [(Bookmarks::BeforeTimeOut, 0), (Bookmarks::NoOthers, 1)] {
+        let api = FakeApi::new();
+        api.set_bookmarks(bookmarks);
+        let (client, stop) = (api.client(), CancellationToken::new());
+        tokio::spawn(async move {
+            let config = LeaderConfig::new("kube-system", "controllers", "one");
+            run_when_leader(&client, config, &stop, |context| async move { run(&context.client, &context.stop).await })
+                .await;
+        });
+        sleep(Duration::from_millis(500)).await;
+        let lists = api.lists().len();
+        api.fail_next(Method::POST, Fault::LoseAnswer);
+        want(&api, 2);
+        sleep(Duration::from_secs(12)).await;
+        assert_eq!(counts(&api), (2, 0), "{bookmarks:?}");
+        sleep(Duration::from_secs(120)).await;
+        assert_eq!((counts(&api), api.lists().len() - lists), ((2, 0), relists), "{bookmarks:?}");
+    }
 }
 
 #[derive(Clone)]
