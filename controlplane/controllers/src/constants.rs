@@ -1,7 +1,9 @@
 //! Bounds and periods of this crate, with the values of Kubernetes where it has one.
 
-/// Pods that a ReplicaSet creates or deletes in one reconciliation.
+/// Pods that one owner creates or deletes in one reconciliation; the next one goes on.
 pub const REPLICA_BURST_MAX: usize = 500;
+/// The copies of a template that one plan holds, in bytes of JSON; the next plan makes the others.
+pub const BURST_BYTES_MAX: usize = 1 << 20;
 /// The first batch of creations; each further one is twice as large while all succeed.
 pub const SLOW_START_BATCH: usize = 1;
 /// Bytes of `deployment.kubernetes.io/revision-history`.

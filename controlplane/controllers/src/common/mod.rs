@@ -1,5 +1,6 @@
 //! Helpers that several controllers need: reading pods and selectors, ownership, wall-clock times as the API has them.
 
+pub(crate) mod burst;
 pub mod clock;
 pub mod discovery;
 pub mod endpoints;

@@ -10,7 +10,7 @@ use k8s_openapi::{
 use keelstone_client::Object;
 
 use crate::{
-    common::{endpoints::Port, ownership},
+    common::{burst, endpoints::Port, ownership},
     constants::ENDPOINTS_ADDRESSES_MAX,
     endpointslice::plan::{group_of, Group, Plan, MANAGED_BY_LABEL, SERVICE_LABEL},
 };
@@ -40,8 +40,13 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
         }
     }
     let mut beyond = 0;
+    // Each slice has a copy of the labels and annotations. The events of the written slices bring the next plan.
+    let writes_max = burst::copies_max(&endpoints.metadata);
     for (group, found) in wanted {
         beyond += found.len().saturating_sub(ENDPOINTS_ADDRESSES_MAX);
+        if plan.create.len() + plan.update.len() == writes_max {
+            continue;
+        }
         let slice = slice(endpoints, &group, found.into_values().take(ENDPOINTS_ADDRESSES_MAX).collect());
         let mut old = by_group.remove(&group).unwrap_or_default().into_iter();
         match old.next() {
@@ -64,7 +69,7 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
 fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) {
     let (mut wanted, mut invalid): (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>, usize) = (BTreeMap::new(), 0);
     for subset in endpoints.subsets.iter().flatten() {
-        let ports = ports(subset);
+        let mut by_family: BTreeMap<&str, BTreeMap<IpAddr, Endpoint>> = BTreeMap::new();
         // An address that is in both lists is ready.
         for (ready, addresses) in [(false, &subset.not_ready_addresses), (true, &subset.addresses)] {
             for address in addresses.iter().flatten() {
@@ -72,9 +77,12 @@ fn wanted(endpoints: &Endpoints) -> (BTreeMap<Group, BTreeMap<IpAddr, Endpoint>>
                     invalid += 1;
                     continue;
                 };
-                let group = Group { address_type: if ip.is_ipv6() { "IPv6" } else { "IPv4" }, ports: ports.clone() };
-                wanted.entry(group).or_default().insert(ip, endpoint(address, ip, ready));
+                let family = if ip.is_ipv6() { "IPv6" } else { "IPv4" };
+                by_family.entry(family).or_default().insert(ip, endpoint(address, ip, ready));
             }
+        }
+        for (address_type, found) in by_family {
+            wanted.entry(Group { address_type, ports: ports(subset) }).or_default().extend(found);
         }
     }
     (wanted, invalid)
@@ -178,6 +186,17 @@ mod tests {
         let changed = plan(&fewer, &existing).0;
         assert_eq!((changed.create.len(), changed.delete.len()), (0, 2));
         assert_eq!(changed.update[0].metadata.name.as_deref(), Some("s0"));
+    }
+
+    #[test]
+    fn large_metadata_is_copied_into_a_few_slices_at_a_time() {
+        let subsets = (1..=7).map(|port| json!({"addresses": [{"ip": "10.0.0.1"}], "ports": [{"port": port}]}));
+        let mut large = endpoints(subsets.collect());
+        large.metadata.annotations = Some([("a".to_owned(), "x".repeat(250_000))].into());
+        let first = plan(&large, &[]).0.create;
+        let existing: Vec<_> = first.iter().enumerate().map(|(i, s)| stored(s, &format!("s{i}"))).collect();
+        let second = plan(&large, &existing).0;
+        assert_eq!((first.len(), second.create.len(), second.delete.len()), (4, 3, 0));
     }
 
     #[test]

@@ -60,10 +60,11 @@ pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
         settled,
         ..Counts::default()
     };
-    let is_index = |index: &i32| (0..spec.completions.unwrap_or(0)).contains(index);
+    let completions = spec.completions.unwrap_or(0);
+    let is_index = |index: &i32| (0..completions).contains(index);
     // The job may have been made smaller.
-    counts.completed.0.retain(is_index);
-    counts.failed_indexes.0.retain(is_index);
+    counts.completed.truncate(completions);
+    counts.failed_indexes.truncate(completions);
     for pod in all {
         if pod.is_terminating() && !crate::common::pods::is_finished(pod) {
             counts.terminating += 1;
@@ -84,7 +85,7 @@ pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
         }
         let index = pods::index(pod).filter(is_index);
         match (end, pods::is_indexed(job)) {
-            (End::Succeeded, true) => counts.completed.0.extend(index),
+            (End::Succeeded, true) => counts.completed.extend(index),
             (End::Succeeded, false) => drop(succeeded.insert(pod.uid().to_owned())),
             (End::Failed, is_indexed) => {
                 let action = pods::action(job, pod);
@@ -97,14 +98,14 @@ pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
                 let limit = spec.backoff_limit_per_index;
                 let is_last = limit.is_some_and(|limit| pods::failures_before(pod) >= limit);
                 if is_indexed && (action == "FailIndex" || is_last && action != "Ignore") {
-                    counts.failed_indexes.0.extend(index);
+                    counts.failed_indexes.extend(index);
                 }
             }
         }
     }
-    counts.failed_indexes.0.retain(|index| !counts.completed.0.contains(index));
+    counts.failed_indexes.remove_all(&counts.completed);
     counts.succeeded = match pods::is_indexed(job) {
-        true => number(counts.completed.0.len()),
+        true => number(counts.completed.count()),
         false => settled.0.saturating_add(number(succeeded.len())),
     };
     counts.failed = settled.1.saturating_add(number(failed.len()));

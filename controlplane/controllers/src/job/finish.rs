@@ -83,17 +83,17 @@ pub fn verdict(job: &Job, counts: &Counts, now: Timestamp) -> Option<Verdict> {
         let said = "Job has reached the specified backoff limit";
         return Some((FAILURE_TARGET, "BackoffLimitExceeded", said.into()));
     }
-    let failed_indexes = counts.failed_indexes.0.len();
+    let failed_indexes = counts.failed_indexes.count();
     if spec.max_failed_indexes.is_some_and(|max| failed_indexes > usize::try_from(max).unwrap_or(0)) {
         let said = "Job has exceeded the specified maximal number of failed indexes";
         return Some((FAILURE_TARGET, "MaxFailedIndexesExceeded", said.into()));
     }
-    for rule in spec.success_policy.iter().flat_map(|policy| &policy.rules) {
+    for (number, rule) in spec.success_policy.iter().flat_map(|policy| &policy.rules).enumerate() {
         let asked = rule.succeeded_indexes.as_deref().map(Indexes::parse);
-        let done = counts.completed.0.iter().filter(|index| asked.as_ref().is_none_or(|asked| asked.0.contains(index)));
+        let done = asked.as_ref().map_or(counts.completed.count(), |asked| asked.count_common(&counts.completed));
         let wanted = rule.succeeded_count.map(|count| usize::try_from(count).unwrap_or(0));
-        if done.count() >= wanted.or(asked.map(|asked| asked.0.len())).unwrap_or(usize::MAX) {
-            return Some((SUCCESS_MET, "SuccessPolicy", "Matched rules at index 0".into()));
+        if done >= wanted.or(asked.map(|asked| asked.count())).unwrap_or(usize::MAX) {
+            return Some((SUCCESS_MET, "SuccessPolicy", format!("Matched rules at index {number}")));
         }
     }
     match spec.completions {

@@ -1,4 +1,4 @@
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::{
     api::{
@@ -12,10 +12,11 @@ use k8s_openapi::{
 use super::{
     count::{self, Counts},
     finish::{self, COMPLETE, FAILED, FAILURE_TARGET, SUCCESS_MET, SUSPENDED},
+    indexes::Indexes,
     pods,
 };
 use crate::{
-    common::{clock, pods as all_pods},
+    common::{burst, clock, pods as all_pods},
     constants::{JOB_BACKOFF_S, JOB_BACKOFF_S_MAX, REPLICA_BURST_MAX},
 };
 
@@ -63,7 +64,6 @@ pub fn plan(job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
         // A pod that the job itself has no more use for has not failed.
         plan.release.extend(plan.delete.iter().filter(|pod| pods::is_tracked(pod)).cloned());
     }
-    plan.create.truncate(REPLICA_BURST_MAX);
     plan
 }
 
@@ -132,7 +132,7 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
     plan.next = finish::time_left(job, now);
     let spec = job.spec.clone().unwrap_or_default();
     let parallelism = usize::try_from(spec.parallelism.unwrap_or(1)).unwrap_or(0);
-    let done = usize::try_from(counts.succeeded).unwrap_or(0) + counts.failed_indexes.0.len();
+    let done = usize::try_from(counts.succeeded).unwrap_or(0) + counts.failed_indexes.count();
     let completions = spec.completions.map(|completions| usize::try_from(completions).unwrap_or(0));
     let left = completions.map_or(usize::MAX, |completions| completions.saturating_sub(done));
     let has_result = spec.completions.is_none() && counts.succeeded > 0;
@@ -159,6 +159,7 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
         plan.next = Some(plan.next.map_or(pause, |next| next.min(pause)));
         return;
     }
+    let missing = missing.min(burst::copies_max(&spec.template));
     plan.create = match pods::is_indexed(job) {
         true => free_indexes(job, counts, all).take(missing).map(|index| pods::new_pod(job, Some(index))).collect(),
         false => (0..missing).map(|_| pods::new_pod(job, None)).collect(),
@@ -166,17 +167,18 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
 }
 
 /// The indexes without a pod that works on them, each with the number of its failures.
-fn free_indexes<'a>(job: &'a Job, counts: &'a Counts, all: &'a [Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> + 'a {
-    let taken: BTreeSet<i32> = counts.active.iter().filter_map(|pod| pods::index(pod)).collect();
+fn free_indexes(job: &Job, counts: &Counts, all: &[Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> {
+    let mut taken = Indexes::default();
+    taken.extend(counts.active.iter().filter_map(|pod| pods::index(pod)));
+    let mut failures: BTreeMap<i32, i32> = BTreeMap::new();
+    for pod in all.iter().filter(|pod| all_pods::phase(pod) == "Failed") {
+        let Some(index) = pods::index(pod) else { continue };
+        let count = pods::failures_before(pod).saturating_add(i32::from(pods::action(job, pod) != "Ignore"));
+        failures.entry(index).and_modify(|most| *most = count.max(*most)).or_insert(count);
+    }
     let completions = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(0);
-    let done = move |index: &i32| {
-        taken.contains(index) || counts.completed.0.contains(index) || counts.failed_indexes.0.contains(index)
-    };
-    (0..completions).filter(move |index| !done(index)).map(move |index| {
-        let ended = all.iter().filter(|pod| pods::index(pod) == Some(index) && all_pods::phase(pod) == "Failed");
-        let counted = |pod: &Pod| i32::from(pods::action(job, pod) != "Ignore");
-        (index, ended.map(|pod| pods::failures_before(pod).saturating_add(counted(pod))).max().unwrap_or(0))
-    })
+    let free = Indexes::missing([&taken, &counts.completed, &counts.failed_indexes], completions);
+    free.map(move |index| (index, failures.get(&index).copied().unwrap_or(0)))
 }
 
 /// How long the next pod waits: ten seconds after the last failure, twice as long after each further one without a success.
@@ -376,6 +378,38 @@ mod tests {
         world.end_one(false);
         world.now += 1000;
         assert_eq!(pods::failures_before(&world.step(false).create[0]), 0);
+    }
+
+    #[test]
+    fn the_largest_numbers_make_one_burst_of_pods() {
+        let plain = job(json!({"parallelism": i32::MAX}));
+        assert_eq!(plan(&plain, &[], at(0)).create.len(), REPLICA_BURST_MAX);
+        let policy = json!({"rules": [{"succeededIndexes": "0-2147483646"}]});
+        let spec = json!({"completions": i32::MAX, "parallelism": 100_000, "completionMode": "Indexed", "successPolicy": policy});
+        let mut indexed = job(spec);
+        indexed.status = Some(JobStatus { completed_indexes: Some("0-1999999999".into()), ..JobStatus::default() });
+        let plan = plan(&indexed, &[], at(0));
+        assert_eq!((plan.create.len(), pods::index(&plan.create[0])), (REPLICA_BURST_MAX, Some(2_000_000_000)));
+        assert_eq!(plan.status.succeeded, Some(2_000_000_000));
+    }
+
+    #[test]
+    fn a_large_template_is_copied_a_few_times_only() {
+        let template = json!({"spec": {"containers": [{"name": "c", "args": ["x".repeat(300_000)]}]}});
+        let job = job(json!({"parallelism": 500, "template": template}));
+        assert_eq!(plan(&job, &[], at(0)).create.len(), 3);
+    }
+
+    #[test]
+    fn the_rule_that_is_met_is_named() {
+        let rules = json!([{"succeededIndexes": "0-999999"}, {"succeededIndexes": "5-999999", "succeededCount": 3}]);
+        let mut job =
+            job(json!({"completions": 1_000_000, "completionMode": "Indexed", "successPolicy": {"rules": rules}}));
+        for (completed, message) in [("0-6", None), ("0-6,9", Some("Matched rules at index 1"))] {
+            job.status = Some(JobStatus { completed_indexes: Some(completed.into()), ..JobStatus::default() });
+            let status = plan(&job, &[], at(0)).status;
+            assert_eq!(end_of(&status).and_then(|end| end.message.as_deref()), message);
+        }
     }
 
     proptest! {

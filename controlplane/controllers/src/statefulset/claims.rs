@@ -1,5 +1,7 @@
 //! The volume claims of a StatefulSet's pods. They outlive the pods, unless the set says that they go with them.
 
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
+
 use k8s_openapi::{
     api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim},
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
@@ -33,6 +35,22 @@ pub fn of_pod(set: &StatefulSet, ordinal: i32) -> Vec<PersistentVolumeClaim> {
             status: None,
         })
         .collect()
+}
+
+/// The claims among `all` that belong to the pods with these numbers. The work does not grow with the numbers, of which
+/// a set may have two billion.
+pub fn existing(
+    set: &StatefulSet,
+    ordinals: &Range<i32>,
+    mut all: Vec<Arc<PersistentVolumeClaim>>,
+) -> Vec<Arc<PersistentVolumeClaim>> {
+    let templates = set.spec.volume_claim_templates.iter().flatten();
+    let stems: BTreeSet<String> = templates.map(|template| format!("{}-{}", template.name(), set.name())).collect();
+    let is_wanted = |number: &str| identity::parse_ordinal(number).is_some_and(|ordinal| ordinals.contains(&ordinal));
+    all.retain(|claim| {
+        claim.name().rsplit_once('-').is_some_and(|(stem, number)| stems.contains(stem) && is_wanted(number))
+    });
+    all
 }
 
 fn own((key, value): (&String, &String)) -> (String, String) {
@@ -74,6 +92,14 @@ mod tests {
         let claims = of_pod(&set(json!({})), 2);
         assert_eq!(claims[0].name(), "data-db-2");
         assert_eq!((claims[0].label("a"), &claims[0].metadata.owner_references), (Some("b"), &None));
+    }
+
+    #[test]
+    fn claims_are_found_among_two_billion_ordinals() {
+        let names = ["data-db-0", "data-db-1", "data-db-01", "data-db-2147483646", "data-db-x-1", "logs-db-1", "data"];
+        let claim = |name| Arc::new(serde_json::from_value(json!({"metadata": {"name": name}})).unwrap());
+        let found = existing(&set(json!({})), &(1..i32::MAX), names.map(claim).into());
+        assert_eq!(found.iter().map(|claim| claim.name()).collect::<Vec<_>>(), ["data-db-1", "data-db-2147483646"]);
     }
 
     #[test]

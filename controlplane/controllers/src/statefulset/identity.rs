@@ -14,7 +14,11 @@ const INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 
 /// The number of a pod of the set; `None` if its name is not one that the set gives.
 pub fn ordinal(set: &StatefulSet, pod: &Pod) -> Option<i32> {
-    let number = pod.name().strip_prefix(set.name())?.strip_prefix('-')?;
+    parse_ordinal(pod.name().strip_prefix(set.name())?.strip_prefix('-')?)
+}
+
+/// The number at the end of a name, if it is written as a set writes it.
+pub fn parse_ordinal(number: &str) -> Option<i32> {
     let ordinal: i32 = number.parse().ok()?;
     (ordinal >= 0 && ordinal.to_string() == number).then_some(ordinal)
 }

@@ -8,7 +8,10 @@ use k8s_openapi::{
 use keelstone_client::Object;
 
 use super::identity::ordinal;
-use crate::common::{clock, history::REVISION_LABEL, pods, share::share};
+use crate::{
+    common::{clock, history::REVISION_LABEL, pods, share::share},
+    constants::REPLICA_BURST_MAX,
+};
 
 /// The names of the revisions that pods are made from.
 #[derive(Clone, Copy, Debug)]
@@ -44,13 +47,14 @@ fn is_settled(set: &StatefulSet, pod: &Pod, now: Timestamp) -> bool {
 }
 
 /// The next steps. An ordered set takes one at a time, and only when all pods before it are settled; a parallel one creates and
-/// removes all at once. Updates go from the last pod to the first in both.
+/// removes up to [`REPLICA_BURST_MAX`] at once. Updates go from the last pod to the first in both.
 pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now: Timestamp) -> Vec<Step> {
     let wanted = ordinals(set);
     let by_ordinal: BTreeMap<i32, &Arc<Pod>> = all.iter().filter_map(|pod| Some((ordinal(set, pod)?, pod))).collect();
     // Not the status' count: it still has a pod that was deleted without a grace period.
     let is_current = |pod: &&&Arc<Pod>| pod.label(REVISION_LABEL) == Some(revisions.current) && !pod.is_terminating();
     let current = by_ordinal.range(wanted.clone()).map(|(_, pod)| pod).filter(is_current).count();
+    let steps_max = if is_ordered(set) { 1 } else { REPLICA_BURST_MAX };
     let mut steps = Vec::new();
     for number in wanted.clone() {
         match by_ordinal.get(&number) {
@@ -60,7 +64,7 @@ pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now:
             Some(pod) if is_ordered(set) && !is_settled(set, pod, now) => return steps,
             Some(_) => {}
         }
-        if is_ordered(set) && !steps.is_empty() {
+        if steps.len() == steps_max {
             return steps;
         }
     }
@@ -72,7 +76,7 @@ pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now:
         if !pod.is_terminating() && !is_held {
             steps.push(Step::Delete((*pod).clone()));
         }
-        if is_ordered(set) {
+        if is_ordered(set) || steps.len() == steps_max {
             return steps;
         }
     }
@@ -130,7 +134,7 @@ fn updates(set: &StatefulSet, pods: &BTreeMap<i32, &Arc<Pod>>, update: &str, now
             }
             _ => {}
         }
-        if steps.len() >= unavailable {
+        if steps.len() >= unavailable.min(REPLICA_BURST_MAX) {
             return steps;
         }
     }
@@ -240,6 +244,14 @@ pub(super) mod tests {
     fn half_of_three_pods_is_one() {
         let set = set(3, json!({"updateStrategy": {"rollingUpdate": {"partition": 0, "maxUnavailable": "50%"}}}));
         assert_eq!(decide(&set, &[pod(0, "old", true), pod(1, "old", true), pod(2, "old", true)]), ["-db-2"]);
+    }
+
+    #[test]
+    fn a_plan_has_at_most_one_burst_of_steps() {
+        for replicas in [i32::try_from(REPLICA_BURST_MAX).unwrap(), 100_000, i32::MAX] {
+            let parallel = set(replicas, json!({"podManagementPolicy": "Parallel"}));
+            assert_eq!(decide(&parallel, &[]).len(), REPLICA_BURST_MAX);
+        }
     }
 
     proptest! {

@@ -121,15 +121,20 @@ impl StatefulSetController {
         Ok(())
     }
 
-    /// Lets the claims of a pod go with what the set says.
-    async fn tie_claims(&self, set: &StatefulSet, ordinal: i32, leaving: Option<&Pod>) -> ClientResult<()> {
+    /// Gives claims the owner that the set's retention policy names.
+    async fn tie_claims(
+        &self,
+        set: &StatefulSet,
+        claims: Vec<Arc<PersistentVolumeClaim>>,
+        leaving: Option<&Pod>,
+    ) -> ClientResult<()> {
         let pod = leaving.map(|pod| OwnerReference {
             controller: None,
             block_owner_deletion: None,
             ..ownership::controller_reference(pod)
         });
         let wanted = claims::wanted_owner(set, pod);
-        for claim in claims::of_pod(set, ordinal).iter().filter_map(|claim| self.claims.get(&claim.key())) {
+        for claim in claims {
             let old = claim.metadata.owner_references.clone().unwrap_or_default();
             let ours = |owner: &OwnerReference| owner.uid == set.uid() || owner.kind == "Pod";
             let mut new: Vec<OwnerReference> = old.iter().filter(|owner| !ours(owner)).cloned().collect();
@@ -156,7 +161,9 @@ impl StatefulSetController {
             Step::Delete(pod) => {
                 let ordinal = identity::ordinal(set, &pod).filter(|ordinal| !plan::ordinals(set).contains(ordinal));
                 if let Some(ordinal) = ordinal {
-                    self.tie_claims(set, ordinal, Some(&pod)).await?;
+                    let wanted = claims::of_pod(set, ordinal);
+                    let existing = wanted.iter().filter_map(|claim| self.claims.get(&claim.key())).collect();
+                    self.tie_claims(set, existing, Some(&pod)).await?;
                 }
                 self.pods.delete(set, vec![pod]).await
             }
@@ -198,8 +205,9 @@ impl Reconciler for StatefulSetController {
             let changed = StatefulSet { status: Some(status), ..(*set).clone() };
             self.client.resource::<StatefulSet>().update_status(&changed).await?;
         }
-        for ordinal in plan::ordinals(&set) {
-            self.tie_claims(&set, ordinal, None).await?;
+        if set.spec.volume_claim_templates.is_some() {
+            let existing = claims::existing(&set, &plan::ordinals(&set), self.claims.list_in(namespace));
+            self.tie_claims(&set, existing, None).await?;
         }
         for step in plan::steps(&set, &pods, revisions, now) {
             match self.take(&set, step, [&newest, &current]).await {
