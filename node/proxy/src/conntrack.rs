@@ -4,29 +4,17 @@
 //! begins a new flow, so one to an endpoint that is gone must be forgotten for it.
 
 use std::{
-    io::{self, Read, Write},
+    io,
     net::{IpAddr, SocketAddr},
 };
 
-use socket2::{Domain, Protocol, Socket, Type};
-
-use crate::family::Family;
-
-const AF_NETLINK: i32 = 16;
-const NETLINK_NETFILTER: i32 = 12;
-const HEADER_BYTES: usize = 16;
-/// Family, version and number of a message of netfilter.
-const INNER_HEADER_BYTES: usize = 4;
-/// The kernel sends at most half of it at a time.
-const BUFFER_BYTES: usize = 64 << 10;
+use crate::{
+    family::Family,
+    netlink::{attribute, find, number, Netlink, ACKNOWLEDGE, DUMP, NESTED},
+};
 
 const GET: u16 = 1 << 8 | 1;
 const DELETE: u16 = 1 << 8 | 2;
-const ERROR: u16 = 2;
-const DONE: u16 = 3;
-const REQUEST: u16 = 1;
-const ACKNOWLEDGE: u16 = 4;
-const DUMP: u16 = 0x300;
 
 const ORIGINAL: u16 = 1;
 const REPLY: u16 = 2;
@@ -39,9 +27,11 @@ const NOT_FOUND: i32 = 2;
 /// # Errors
 /// If the kernel cannot be asked.
 pub fn forget_udp(family: Family, is_stale: impl Fn(&SocketAddr, &SocketAddr) -> bool) -> io::Result<usize> {
-    let mut kernel = Kernel::open(family)?;
+    let mut kernel = Netlink::open(libc::NETLINK_NETFILTER)?;
+    // Family, version and number of a message of netfilter.
+    let header = [if family == Family::V4 { 2 } else { 10 }, 0, 0, 0];
     let mut stale = Vec::new();
-    kernel.call(GET, DUMP, &[], |message| {
+    kernel.call((GET, DUMP), &header, &[], |_, message| {
         if let Some(flow) = Flow::read(message) {
             if is_stale(&flow.to, &flow.endpoint) {
                 stale.push(flow.original);
@@ -50,7 +40,7 @@ pub fn forget_udp(family: Family, is_stale: impl Fn(&SocketAddr, &SocketAddr) ->
     })?;
     let mut count = 0;
     for original in stale {
-        match kernel.call(DELETE, ACKNOWLEDGE, &attribute(ORIGINAL | NESTED, &original), |_| {}) {
+        match kernel.call((DELETE, ACKNOWLEDGE), &header, &attribute(ORIGINAL | NESTED, &original), |_, _| {}) {
             Ok(()) => count += 1,
             // It has ended by itself.
             Err(error) if error.raw_os_error() == Some(NOT_FOUND) => {}
@@ -58,86 +48,6 @@ pub fn forget_udp(family: Family, is_stale: impl Fn(&SocketAddr, &SocketAddr) ->
         }
     }
     Ok(count)
-}
-
-struct Kernel {
-    socket: Socket,
-    family: u8,
-}
-
-impl Kernel {
-    fn open(family: Family) -> io::Result<Self> {
-        let (domain, protocol) = (Domain::from(AF_NETLINK), Protocol::from(NETLINK_NETFILTER));
-        let family = match family {
-            Family::V4 => 2,
-            Family::V6 => 10,
-        };
-        Ok(Self { socket: Socket::new(domain, Type::RAW, Some(protocol))?, family })
-    }
-
-    /// Sends a request and hands each message of the answer to `each`, without its headers.
-    fn call(&mut self, kind: u16, flags: u16, body: &[u8], mut each: impl FnMut(&[u8])) -> io::Result<()> {
-        let length = HEADER_BYTES + INNER_HEADER_BYTES + body.len();
-        let mut request = Vec::with_capacity(length);
-        request.extend(u32::try_from(length).map_err(io::Error::other)?.to_ne_bytes());
-        request.extend(kind.to_ne_bytes());
-        request.extend((flags | REQUEST).to_ne_bytes());
-        request.extend([0; 8]);
-        request.extend([self.family, 0, 0, 0]);
-        request.extend(body);
-        self.socket.write_all(&request)?;
-        let mut buffer = vec![0; BUFFER_BYTES];
-        loop {
-            let read = self.socket.read(&mut buffer)?;
-            let mut rest = &buffer[..read];
-            while let Some(message) = piece(rest, number(rest, 0, u32::from_ne_bytes).map(|length| length as usize)) {
-                let inner = message.get(HEADER_BYTES..).unwrap_or_default();
-                match number(message, 4, u16::from_ne_bytes) {
-                    Some(DONE) => return Ok(()),
-                    Some(ERROR) => {
-                        return match number(inner, 0, i32::from_ne_bytes) {
-                            Some(0) | None => Ok(()),
-                            Some(code) => Err(io::Error::from_raw_os_error(-code)),
-                        }
-                    }
-                    _ => each(inner.get(INNER_HEADER_BYTES..).unwrap_or_default()),
-                }
-                rest = rest.get(message.len().next_multiple_of(4)..).unwrap_or_default();
-            }
-        }
-    }
-}
-
-/// The first `length` bytes, if there are as many and they hold a header.
-fn piece(bytes: &[u8], length: Option<usize>) -> Option<&[u8]> {
-    bytes.get(..length.filter(|length| *length >= 4)?)
-}
-
-fn number<const N: usize, T>(bytes: &[u8], at: usize, read: fn([u8; N]) -> T) -> Option<T> {
-    Some(read(bytes.get(at..at + N)?.try_into().ok()?))
-}
-
-/// Marks an attribute that holds others.
-const NESTED: u16 = 1 << 15;
-
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(value.len() + 4).unwrap_or(u16::MAX);
-    let mut bytes = [length.to_ne_bytes(), kind.to_ne_bytes()].concat();
-    bytes.extend(value);
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
-    bytes
-}
-
-/// The value of an attribute.
-fn find(attributes: &[u8], kind: u16) -> Option<&[u8]> {
-    let mut rest = attributes;
-    while let Some(found) = piece(rest, number(rest, 0, u16::from_ne_bytes).map(usize::from)) {
-        if number(found, 2, u16::from_ne_bytes)? & !NESTED == kind {
-            return found.get(4..);
-        }
-        rest = rest.get(found.len().next_multiple_of(4)..).unwrap_or_default();
-    }
-    None
 }
 
 struct Flow {

@@ -20,9 +20,21 @@ pub const CONNECTIONS_MAX: usize = 64;
 pub const LISTEN_RETRY_MS: u64 = 1_000;
 /// The number of bytes that are kept of an error of `nft`.
 pub const ERROR_BYTES_MAX: usize = 2_000;
-/// So often an API server without NetworkPolicies is asked whether it has them by now.
+/// So often the proxy checks that it can read NetworkPolicies, also at an API server that does not serve them yet ...
 pub const UNSERVED_MS: u64 = 60_000;
-/// A new pod waits at most so long until the rules of policies are there for it.
+/// ... and so often while it cannot.
+pub const UNREADABLE_RETRY_MS: u64 = 5_000;
+/// A policy that needs more rules in the kernel, for its peers and its ports together, allows nothing ...
+pub const POLICY_RULES_MAX: usize = 1_000;
+/// ... and so does a policy with more different selectors of peers: each is a set that may hold all pods of the cluster.
+pub const POLICY_SELECTORS_MAX: usize = 100;
+/// A Service with more addresses times ports times endpoints is not served.
+pub const SERVICE_ELEMENTS_MAX: usize = 100_000;
+/// With session affinity an endpoint has a set and a chain of its own, and counts as so many elements.
+pub const AFFINITY_ELEMENTS: usize = 10;
+/// The event of a warning is repeated after so long: soon enough to raise the count of the first.
+pub const WARNING_REPEAT_S: u64 = 540;
+/// One try to start a new pod waits at most so long until the rules of policies are there for it.
 pub const COVER_MS_MAX: u64 = 5_000;
 /// The kernel keeps an address of a load balancer for so long after the proxy has renewed it: longer than masters take to
 /// notice that a node is gone (50 s by default), so that the address is never nowhere.

@@ -10,7 +10,7 @@ use keelstone_client::Object;
 
 use crate::{
     family::Family,
-    objects::{Endpoint, Hints, Node, ServicePort, Slice},
+    objects::{is_special, Endpoint, Hints, Node, ServicePort, Slice},
 };
 
 /// The endpoints of one port of a Service.
@@ -31,7 +31,10 @@ impl Endpoints {
     }
 
     pub fn of(port: &ServicePort, slices: &[Arc<Slice>], family: Family, here: &Node) -> Self {
-        let all = candidates(port, slices, family);
+        let mut all = candidates(port, slices, family);
+        // A node whose own address is a loopback address is the only machine of its cluster.
+        let is_alone = here.addresses.iter().any(IpAddr::is_loopback);
+        all.retain(|endpoint, _| !is_special(&endpoint.ip()) || (is_alone && endpoint.ip().is_loopback()));
         let node = here.name();
         let is_local = |endpoint: &Endpoint| endpoint.node.as_deref() == Some(node);
         let near = nearest(all.values().filter(|e| e.is_ready).copied(), node, &here.zone);
@@ -50,8 +53,9 @@ impl Endpoints {
 fn candidates<'a>(port: &ServicePort, slices: &'a [Arc<Slice>], family: Family) -> BTreeMap<SocketAddr, &'a Endpoint> {
     let mut all = BTreeMap::new();
     for slice in slices {
-        let matching = slice.ports.iter().filter(|p| p.name == port.name && p.protocol == port.protocol);
-        for slice_port in matching {
+        let first = slice.ports.partition_point(|p| p.name < port.name);
+        let named = slice.ports[first..].iter().take_while(|p| p.name == port.name);
+        for slice_port in named.filter(|p| p.protocol == port.protocol) {
             for endpoint in slice.endpoints.iter().filter(|endpoint| family.has(&endpoint.address)) {
                 let known = all.entry(SocketAddr::new(endpoint.address, slice_port.port)).or_insert(endpoint);
                 if !endpoint.is_terminating {

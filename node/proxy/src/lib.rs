@@ -8,6 +8,7 @@
 //! transaction, so that no packet meets half of one; established connections go on, also when the proxy restarts.
 
 pub mod announce;
+mod bridge;
 mod checks;
 mod config;
 mod conntrack;
@@ -18,17 +19,21 @@ pub mod flows;
 pub mod frame;
 pub mod http;
 mod metrics;
+mod netlink;
 mod nft;
 pub mod objects;
 pub mod policy;
 mod reduced;
 pub mod routes;
 mod run;
+mod screen;
 pub mod service;
 pub mod table;
 pub mod tables;
 mod vitals;
+pub mod warnings;
 
+pub use bridge::BridgePort;
 pub use config::{NodePorts, PodTraffic, ProxyConfig};
 pub use family::Family;
 pub use ipnet::IpNet;

@@ -1,12 +1,15 @@
 //! The program `nft`, which changes the kernel's packet filter.
-#![allow(clippy::disallowed_methods)] // a leaf: it changes settings of the kernel
 
 use std::{io, process::Output};
 
 use async_trait::async_trait;
+use keelstone_env::Env;
 use keelstone_programs::output;
 
-use crate::constants::ERROR_BYTES_MAX;
+use crate::{
+    bridge::{self, BridgePort},
+    constants::ERROR_BYTES_MAX,
+};
 
 /// Where tables are kept.
 #[async_trait]
@@ -17,6 +20,16 @@ pub trait PacketFilter: Send + Sync {
     /// The object of this name (`table ip keelstone`, `chain ip keelstone services`), as JSON; `None` if it is not
     /// there.
     async fn list(&self, what: &str) -> io::Result<Option<String>>;
+
+    /// Makes the filter see traffic between the ports of one bridge, as between two pods of a node.
+    async fn filter_bridged_traffic(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// The ports of all bridges. Those that are `known` are taken as they are.
+    async fn bridge_ports(&self, _known: &[BridgePort]) -> io::Result<Vec<BridgePort>> {
+        Ok(Vec::new())
+    }
 }
 
 /// The packet filter of the network namespace that this process is in.
@@ -28,7 +41,7 @@ impl PacketFilter for Nft {
         let output = output("nft", &["-f", "-"], transaction).await?;
         match output.status.success() {
             true => Ok(()),
-            false => Err(said(&output)),
+            false => Err(said("nft", &output)),
         }
     }
 
@@ -38,28 +51,35 @@ impl PacketFilter for Nft {
         if output.status.success() {
             return String::from_utf8(output.stdout).map(Some).map_err(io::Error::other);
         }
-        let error = said(&output);
+        let error = said("nft", &output);
         match error.to_string().contains("No such file or directory") {
             true => Ok(None),
             false => Err(error),
         }
     }
-}
 
-/// Lets the packet filter see traffic between ports of one bridge, as between two pods of a node: else answers to what
-/// went through a Service would come from an address that the client does not know.
-pub fn see_bridged_traffic() {
-    for name in ["iptables", "ip6tables"] {
-        let setting = format!("/proc/sys/net/bridge/bridge-nf-call-{name}");
-        if let Err(error) = std::fs::write(&setting, "1") {
-            tracing::warn!(setting, %error, "pods of this node may not reach each other through Services");
-        }
+    async fn filter_bridged_traffic(&self) -> io::Result<()> {
+        bridge::filter_bridged_traffic().await
+    }
+
+    async fn bridge_ports(&self, known: &[BridgePort]) -> io::Result<Vec<BridgePort>> {
+        let known = known.to_vec();
+        Env::os().offload(move || bridge::ports(&known)).await
     }
 }
 
-fn said(output: &Output) -> io::Error {
+/// Runs a program without input and returns its output.
+pub async fn succeed(program: &str, arguments: &[&str]) -> io::Result<String> {
+    let output = output(program, arguments, String::new()).await?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(said(program, &output)),
+    }
+}
+
+fn said(program: &str, output: &Output) -> io::Error {
     let mut text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     let end = (0..=ERROR_BYTES_MAX.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     text.truncate(end.unwrap_or_default());
-    io::Error::other(format!("nft: {text}"))
+    io::Error::other(format!("{program}: {text}"))
 }

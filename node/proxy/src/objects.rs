@@ -59,6 +59,8 @@ const ANNOUNCER_ANNOTATION: &str = "keelstone.io/announced-by";
 #[serde(from = "core::Service")]
 pub struct Service {
     pub meta: Meta,
+    /// Events name it.
+    pub uid: Box<str>,
     pub cluster_ips: Vec<IpAddr>,
     pub external_ips: Vec<IpAddr>,
     /// Addresses of a load balancer that come to the node as they are.
@@ -90,6 +92,7 @@ impl From<core::Service> for Service {
     fn from(service: core::Service) -> Self {
         let meta = Meta::from(&service);
         let announcer = service.annotation(ANNOUNCER_ANNOTATION).unwrap_or_default().into();
+        let uid = service.uid().into();
         let spec = service.spec.unwrap_or_default();
         let kind = spec.type_.as_deref().unwrap_or("ClusterIP");
         let mut cluster_ips = addresses(spec.cluster_ips.iter().flatten());
@@ -97,7 +100,7 @@ impl From<core::Service> for Service {
             cluster_ips = addresses(&spec.cluster_ip);
         }
         if cluster_ips.is_empty() || kind == "ExternalName" {
-            return Self { meta, ..Self::default() };
+            return Self { meta, uid, ..Self::default() };
         }
         let ports = spec.ports.unwrap_or_default().into_iter().filter_map(|port| {
             Some(ServicePort {
@@ -117,6 +120,7 @@ impl From<core::Service> for Service {
         let checked = kind == "LoadBalancer" && is_external_local;
         Self {
             meta,
+            uid,
             cluster_ips,
             external_ips,
             balancer_ips: addresses(balancer_ips.filter_map(|ingress| ingress.ip.as_ref())),
@@ -138,6 +142,7 @@ pub struct Slice {
     pub meta: Meta,
     /// The name of its Service.
     pub service: Box<str>,
+    /// In the order of their names.
     pub ports: Box<[SlicePort]>,
     pub endpoints: Box<[Endpoint]>,
     /// When what it follows changed, in milliseconds since 1970.
@@ -187,9 +192,11 @@ impl From<discovery::EndpointSlice> for Slice {
                 port: port.port.and_then(number)?,
             })
         });
+        let mut ports: Box<[SlicePort]> = ports.collect();
+        ports.sort_by(|a, b| a.name.cmp(&b.name));
         Self {
             service: slice.label(SERVICE_NAME_LABEL).unwrap_or_default().into(),
-            ports: ports.collect(),
+            ports,
             triggered_unix_ms: trigger.map(|time| time.as_millisecond()),
             meta: Meta::from(&slice),
             endpoints: slice.endpoints.into_iter().flatten().filter_map(endpoint).collect(),
@@ -262,6 +269,17 @@ pub fn address(text: &str) -> Option<IpAddr> {
         let numbers: Vec<u8> = text.split('.').map(str::parse).collect::<Result<_, _>>().ok()?;
         Some(Ipv4Addr::from(<[u8; 4]>::try_from(numbers).ok()?).into())
     })
+}
+
+/// True for addresses that mean something else on each host or link: unspecified, loopback, link-local, and link-local
+/// multicast. No Service may take them, or lead there.
+pub fn is_special(address: &IpAddr) -> bool {
+    let address = address.to_canonical();
+    let is_of_link = match address {
+        IpAddr::V4(v4) => v4.is_link_local() || matches!(v4.octets(), [224, 0, 0, _]),
+        IpAddr::V6(v6) => v6.is_unicast_link_local() || v6.segments()[0] & 0xff0f == 0xff02,
+    };
+    is_of_link || address.is_unspecified() || address.is_loopback()
 }
 
 pub fn range(text: &str) -> Option<IpNet> {

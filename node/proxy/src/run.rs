@@ -1,6 +1,6 @@
 //! Follows the API and keeps the tables.
 
-use std::{collections::BTreeSet, io, sync::Arc};
+use std::{collections::BTreeSet, io, net::IpAddr, sync::Arc};
 
 use keelstone_client::{Client, Index, Informer, InformerOptions, Object, Store, StoreEvent};
 use keelstone_env::Env;
@@ -16,12 +16,15 @@ use crate::{
     family::Family,
     flows::Flows,
     frame,
-    nft::{see_bridged_traffic, Nft, PacketFilter},
+    nft::{Nft, PacketFilter},
     objects::{Node, Service, Slice},
-    policy, service,
+    policy,
+    screen::{screen, Screened},
+    service,
     table::Part,
     tables::{Changed, Plan, Tables, Turn},
     vitals::Vitals,
+    warnings::Warnings,
 };
 
 /// Leaves out objects that name another proxy, and headless ones, which have no address of their own.
@@ -29,6 +32,9 @@ const SELECTOR: &str = "!service.kubernetes.io/service-proxy-name,!service.kuber
 const BY_SERVICE: &str = "service";
 /// Services by the node that announces their addresses.
 const BY_ANNOUNCER: &str = "announcer";
+const BY_CLUSTER_IP: &str = "cluster-ip";
+/// Services by their external addresses, also those of load balancers.
+const BY_EXTERNAL_IP: &str = "external-ip";
 /// Wants what does not depend on Services.
 const FRAME: &str = "";
 
@@ -49,7 +55,10 @@ pub enum ProxyError {
 /// # Errors
 /// If it cannot begin. Once it has, it gets over whatever fails.
 pub async fn run(client: Client, config: ProxyConfig) -> Result<(), ProxyError> {
-    see_bridged_traffic();
+    // Else the answer to what went through a Service would come from an address that the client does not know.
+    if let Err(error) = Nft.filter_bridged_traffic().await {
+        tracing::warn!(%error, "pods of this node may not reach each other through Services");
+    }
     let (gate, node) = (config.policies.clone(), config.node_name.clone());
     let policies = client.clone();
     let hold = async {
@@ -73,7 +82,8 @@ pub async fn clean_up() -> Result<(), ProxyError> {
     let tables =
         Family::ALL.into_iter().flat_map(|family| [frame::frame(family).table, policy::frame::frame(family).table]);
     let delete: String = tables.map(|table| format!("add table {table}\ndelete table {table}\n")).collect();
-    Nft.run(delete).await.map_err(ProxyError::Filter)
+    Nft.run(delete).await.map_err(ProxyError::Filter)?;
+    policy::Ports::default().keep(&Nft, &[]).await.map_err(ProxyError::Filter)
 }
 
 /// The Services' part of [`run`], with another packet filter.
@@ -97,15 +107,22 @@ pub async fn run_on(client: Client, config: ProxyConfig, filter: Arc<dyn PacketF
         let names = (!service.balancer_ips.is_empty()).then(|| service.announcer.to_string());
         names.into_iter().collect()
     }));
+    services.store().add_index(Index::new(BY_CLUSTER_IP, |service: &Service| {
+        service.cluster_ips.iter().map(IpAddr::to_string).collect()
+    }));
+    services.store().add_index(Index::new(BY_EXTERNAL_IP, |service: &Service| {
+        service.external_ips.iter().chain(&service.balancer_ips).map(IpAddr::to_string).collect()
+    }));
     slices.store().add_index(Index::new(BY_SERVICE, |slice: &Slice| vec![slice.service_key()]));
     // Half a list would cut connections.
     tokio::join!(services.wait_synced(), slices.wait_synced(), nodes.wait_synced());
 
     let here = Node::default();
+    let warnings = Warnings::new(&client, "keelstone-proxy", &config.node_name);
     let view = View { services: services.store().clone(), slices: slices.store().clone(), config, here };
     let (tables, checks) = (Tables::new(&env, &filter, frame::frame), Checks::new(&env, &vitals));
     let (announced, wanted) = watch::channel(Announced::default());
-    let mut proxy = Proxy { env: env.clone(), view, tables, vitals, checks, announced };
+    let mut proxy = Proxy { env: env.clone(), view, tables, vitals, checks, announced, warnings };
     tokio::select! {
         () = proxy.follow(nodes.store()) => {}
         () = announce::run(env, wanted) => {}
@@ -141,6 +158,16 @@ impl View {
         self.slices.by_index(BY_SERVICE, service)
     }
 
+    /// A Service as it is served. A cluster IP belongs to its own Service, whoever else names it.
+    fn service(&self, key: &str) -> Option<Screened> {
+        // The ranges cover Services that this proxy does not see, as that of DNS; the index covers further ranges.
+        let is_cluster_ip = |address: &IpAddr| {
+            self.config.service_cidrs.iter().any(|range| range.contains(address))
+                || !self.services.by_index(BY_CLUSTER_IP, &address.to_string()).is_empty()
+        };
+        Some(screen(self.services.get(key)?, &self.slices(key), is_cluster_ip))
+    }
+
     /// Takes over the node's object. Returns whether anything changed by which Services are planned.
     fn moved(&mut self, known: Option<&Node>) -> bool {
         let mut here = Node::named(&self.config.node_name, self.config.node_addresses.clone());
@@ -173,7 +200,7 @@ impl Plan for View {
         if owner == FRAME {
             return frame::rules(family, &self.config, &self.here);
         }
-        let Some(service) = self.services.get(owner) else { return Part::default() };
+        let Some(Screened { service, .. }) = self.service(owner) else { return Part::default() };
         service::part(&service, &self.slices(owner), family, &self.config, &self.here)
     }
 }
@@ -188,12 +215,20 @@ struct Pending {
 }
 
 impl Pending {
-    fn service(&mut self, event: StoreEvent<Service>) {
-        match event {
-            StoreEvent::Added(service) | StoreEvent::Updated { new: service, .. } | StoreEvent::Deleted(service) => {
-                self.changed.owners.insert(service.key());
+    fn service(&mut self, event: StoreEvent<Service>, all: &Store<Service>) {
+        let versions = match event {
+            StoreEvent::Added(service) | StoreEvent::Deleted(service) => vec![service],
+            StoreEvent::Updated { old, new } => vec![old, new],
+            StoreEvent::Resync => {
+                self.changed.everything = true;
+                Vec::new()
             }
-            StoreEvent::Resync => self.changed.everything = true,
+        };
+        for service in versions {
+            self.changed.owners.insert(service.key());
+            // Others may lose or gain its cluster IP as an external address.
+            let rivals = service.cluster_ips.iter().flat_map(|ip| all.by_index(BY_EXTERNAL_IP, &ip.to_string()));
+            self.changed.owners.extend(rivals.map(|rival| rival.key()));
         }
     }
 
@@ -223,6 +258,7 @@ struct Proxy {
     vitals: Arc<Vitals>,
     checks: Checks,
     announced: watch::Sender<Announced>,
+    warnings: Warnings,
 }
 
 impl Proxy {
@@ -240,7 +276,7 @@ impl Proxy {
                 biased;
                 event = services.next() => {
                     self.vitals.service_changed();
-                    pending.service(event);
+                    pending.service(event, &self.view.services);
                 }
                 event = slices.next() => {
                     self.vitals.endpoints_changed();
@@ -271,16 +307,27 @@ impl Proxy {
             true => self.view.services.keys().into_iter().collect(),
             false => pending.changed.owners,
         };
+        self.warn(&services, pending.changed.everything);
         self.check(&services).await;
         self.announce();
         self.forget_flows(&services).await;
+    }
+
+    /// Tells the owners of Services what is not served. `is_all`: there are no other Services.
+    fn warn(&mut self, services: &BTreeSet<String>, is_all: bool) {
+        let warnings = services.iter().map(|key| (key, self.view.service(key).and_then(|screened| screened.warning)));
+        match is_all {
+            true => self.warnings.replace(&warnings.filter_map(|(key, is)| Some((key.clone(), is?))).collect()),
+            false => warnings.for_each(|(key, warning)| self.warnings.set(key, warning)),
+        }
     }
 
     /// Takes the addresses that this node is to announce. Their rules are there by now.
     fn announce(&self) {
         let here = &self.view.here;
         let services = self.view.services.by_index(BY_ANNOUNCER, here.name());
-        let addresses = services.iter().flat_map(|service| service.balancer_ips.iter().copied()).collect();
+        let services = services.iter().filter_map(|service| self.view.service(&service.key()));
+        let addresses = services.flat_map(|screened| screened.service.balancer_ips.clone()).collect();
         let wanted = Announced { addresses, node: here.addresses.clone() };
         self.announced.send_if_modified(|now| {
             let is_news = *now != wanted;
@@ -303,7 +350,7 @@ impl Proxy {
         for family in self.tables.families() {
             let mut flows = Flows::default();
             for key in services {
-                if let Some(service) = self.view.services.get(key) {
+                if let Some(Screened { service, .. }) = self.view.service(key) {
                     flows.add(&service, &self.view.slices(key), family, &self.view.here);
                 }
             }

@@ -31,11 +31,33 @@ pub fn part(service: &Service, slices: &[Arc<Slice>], family: Family, config: &P
     {
         part.member("announced-ips", address.to_string());
     }
+    for address in service.cluster_ips.iter().filter(|address| family.has(address)) {
+        part.member("cluster-ips", address.to_string());
+    }
+    let firewall = firewall(service, family, here, &mut part);
     for port in &service.ports {
         let endpoints = Endpoints::of(port, slices, family, here);
-        Port { service, port, endpoints, family, config, here, part: &mut part }.write();
+        Port { service, port, endpoints, family, config, part: &mut part }.write(firewall.as_deref());
     }
     part
+}
+
+/// Makes the chain that drops what others than the Service's source ranges send to its load balancer's addresses; `None` if
+/// everybody may.
+fn firewall(service: &Service, family: Family, here: &Node, part: &mut Part) -> Option<String> {
+    let balancer_ips: Vec<&IpAddr> = service.balancer_ips.iter().filter(|address| family.has(address)).collect();
+    let mut allowed: Vec<_> = service.source_ranges.iter().filter(|range| family.has(&range.addr())).copied().collect();
+    if balancer_ips.is_empty() || allowed.iter().any(|range| range.prefix_len() == 0) {
+        return None;
+    }
+    if here.addresses.iter().any(|node| allowed.iter().any(|range| range.contains(node))) {
+        // A balancer's address may lie on this node, which then comes from there.
+        allowed.extend(balancer_ips.into_iter().map(|address| ipnet::IpNet::from(*address)));
+    }
+    let allowed = family.ranges(&allowed)?;
+    let name = format!("firewall-{}", name(service));
+    part.chain(&*name, &[format!("{} saddr != {allowed} drop", family.name())]);
+    Some(name)
 }
 
 /// The maps that serve one kind of frontends, and the part of a packet that names such a frontend.
@@ -82,19 +104,17 @@ struct Port<'a> {
     endpoints: Endpoints,
     family: Family,
     config: &'a ProxyConfig,
-    here: &'a Node,
     part: &'a mut Part,
 }
 
 impl Port<'_> {
-    fn write(&mut self) {
+    fn write(&mut self, firewall: Option<&str>) {
         let own = |addresses: &[IpAddr]| -> Vec<IpAddr> {
             addresses.iter().filter(|address| self.family.has(address)).copied().collect()
         };
         let (cluster, external, balancer) =
             (own(&self.service.cluster_ips), own(&self.service.external_ips), own(&self.service.balancer_ips));
         for address in cluster {
-            self.part.member("cluster-ips", address.to_string());
             let frontend = self.at(address);
             self.internal(&frontend);
         }
@@ -102,7 +122,12 @@ impl Port<'_> {
             let frontend = self.at(*address);
             self.external(&frontend);
         }
-        self.firewall(&balancer);
+        if let Some(chain) = firewall {
+            for address in &balancer {
+                let frontend = self.at(*address);
+                self.part.lead("firewall-ips", frontend.key, &format!("goto {chain}"));
+            }
+        }
         if let Some(number) = self.port.node_port.filter(|_| self.is_in_family()) {
             let key = format!("{} . {number}", self.port.protocol);
             self.external(&Frontend { kind: &NODE_PORT, key });
@@ -209,26 +234,6 @@ impl Port<'_> {
         let name = format!("{}-{path}", if reach == Reach::Local { "local" } else { "service" });
         self.part.chain(&*name, &rules);
         name
-    }
-
-    /// Drops what others than the Service's source ranges send to its load balancer's addresses.
-    fn firewall(&mut self, balancer_ips: &[IpAddr]) {
-        let ranges = &self.service.source_ranges;
-        let mut allowed: Vec<_> = ranges.iter().filter(|range| self.family.has(&range.addr())).copied().collect();
-        if balancer_ips.is_empty() || allowed.is_empty() || allowed.iter().any(|range| range.prefix_len() == 0) {
-            return;
-        }
-        if self.here.addresses.iter().any(|node| allowed.iter().any(|range| range.contains(node))) {
-            // A balancer's address may lie on this node, which then comes from there.
-            allowed.extend(balancer_ips.iter().map(|address| ipnet::IpNet::from(*address)));
-        }
-        let Some(allowed) = self.family.ranges(&allowed) else { return };
-        let name = format!("firewall-{}", name(self.service));
-        self.part.chain(&*name, &[format!("{} saddr != {allowed} drop", self.family.name())]);
-        for address in balancer_ips {
-            let frontend = self.at(*address);
-            self.part.lead("firewall-ips", frontend.key, &format!("goto {name}"));
-        }
     }
 
     /// Names this port in the names of chains and sets, which hold 255 letters: enough for the longest.

@@ -63,13 +63,15 @@ pub struct Tables {
     look_at: Instant,
     /// Writes that failed since the last that did not.
     failures: u32,
+    /// Why the last write failed.
+    error: Option<String>,
 }
 
 impl Tables {
     pub fn new(env: &Env, filter: &Arc<dyn PacketFilter>, frame: fn(Family) -> Frame) -> Self {
         let now = env.now();
         let (env, filter) = (env.clone(), filter.clone());
-        Self { env, filter, frame, keepers: Vec::new(), write_at: now, look_at: now, failures: 0 }
+        Self { env, filter, frame, keepers: Vec::new(), write_at: now, look_at: now, failures: 0, error: None }
     }
 
     /// Keeps a table of this family from now on.
@@ -86,6 +88,11 @@ impl Tables {
     /// A table is not known, and so to be written even if nothing has changed.
     pub fn is_behind(&self) -> bool {
         self.keepers.iter().any(|(_, keeper)| keeper.is_unknown())
+    }
+
+    /// Why the last write failed, if it did.
+    pub fn error(&self) -> Option<&str> {
+        self.error.as_deref()
     }
 
     /// Lets the next change go out at once: somebody waits for it.
@@ -109,12 +116,14 @@ impl Tables {
     /// Brings all tables up to date. One that fails is planned anew, and all of it, at the next turn.
     pub async fn write(&mut self, plan: &dyn Plan, changed: &Changed) -> Vec<Written> {
         let mut all = Vec::new();
+        self.error = None;
         for (family, keeper) in &mut self.keepers {
             let begun = self.env.now();
             let whole = changed.everything || keeper.is_unknown();
             let written = bring(plan, changed, *family, keeper, &*self.filter, begun).await;
             if let Err(error) = &written {
                 tracing::warn!(table = keeper.name(), %error, "a table could not be written");
+                self.error.get_or_insert_with(|| error.to_string());
             }
             all.push(Written { family: *family, whole, begun, is_written: written.is_ok() });
         }

@@ -1,31 +1,55 @@
 use std::{
     collections::BTreeMap,
+    fmt,
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use keelstone_client::Store;
 use tokio::{
     sync::{watch, Notify},
     time::timeout,
 };
 
+use super::{rules::Policy, Cause, Problem};
 use crate::constants::COVER_MS_MAX;
 
 /// Addresses of pods, by `namespace/name`.
 pub type Addresses = BTreeMap<String, Vec<IpAddr>>;
 
 /// Where an agent waits until policies hold for a new pod. The API learns the pod's address only later, so the agent
-/// says it here. Clones are the same gate.
+/// says it here. The gate also knows why policies are not enforced. Clones are the same gate.
 #[derive(Clone, Debug, Default)]
 pub struct Gate(Arc<Inner>);
 
-#[derive(Debug, Default)]
+/// A pod whose network is there, and whose first container is about to start.
+#[derive(Clone, Copy, Debug)]
+pub struct StartingPod<'a> {
+    pub namespace: &'a str,
+    pub name: &'a str,
+    pub labels: &'a BTreeMap<String, String>,
+    pub addresses: &'a [IpAddr],
+    /// False for a static pod and for a pod that has run before: those must start without masters too.
+    pub may_wait_for_masters: bool,
+}
+
+#[derive(Default)]
 struct Inner {
     /// The pod addresses that the agent has reported and the API does not know yet.
     told: Mutex<Addresses>,
     news: Notify,
     covered: watch::Sender<Covered>,
+    /// The cluster's policies, once they have been read.
+    policies: Mutex<Option<Store<NetworkPolicy>>>,
+    problems: watch::Sender<BTreeMap<Cause, Problem>>,
+}
+
+impl fmt::Debug for Inner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gate").field("covered", &self.covered).field("problems", &self.problems).finish_non_exhaustive()
+    }
 }
 
 /// The pods for which the rules are in the kernel.
@@ -34,21 +58,83 @@ enum Covered {
     /// Not known yet.
     #[default]
     Unknown,
-    /// There are no policies, or nobody knows of any.
+    /// There is nothing to wait for: there are no policies, or nobody writes their rules.
     All,
     These(Addresses),
 }
 
+impl Covered {
+    fn has(&self, pod: &str, addresses: &[IpAddr]) -> bool {
+        matches!(self, Self::These(pods) if pods.get(pod).is_some_and(|known| has_all(known, addresses)))
+    }
+}
+
 impl Gate {
+    /// Waits for the pod's rules as [`Gate::cover`] does, and decides whether the pod may start.
+    ///
+    /// # Errors
+    /// Why the pod must wait, for its owner: a policy selects it, or may do so, and would have no effect.
+    pub async fn admit(&self, pod: StartingPod<'_>) -> Result<(), String> {
+        self.cover(pod.namespace, pod.name, pod.addresses).await;
+        let causes: Vec<Cause> = self.0.problems.borrow().keys().copied().collect();
+        let has_rules = self.0.covered.borrow().has(&format!("{}/{}", pod.namespace, pod.name), pod.addresses);
+        if has_rules && !causes.iter().any(|cause| cause.voids_rules()) {
+            return Ok(());
+        }
+        let why = self.problem().map_or_else(|| "It will be tried again.".to_owned(), |problem| problem.message);
+        let Some(policies) = self.policies().clone() else {
+            // A node that is not set up to read policies would wait for ever.
+            let will_know = !causes.iter().any(|cause| matches!(cause, Cause::NoServiceProxy | Cause::Forbidden));
+            return match pod.may_wait_for_masters && will_know {
+                true => Err(format!("The pod waits until its node has read the network policies. {why}")),
+                false => Ok(()),
+            };
+        };
+        let policies = policies.list_in(pod.namespace);
+        match policies.iter().map(|policy| Policy::read(policy)).find(|policy| policy.selects_labels(pod.labels)) {
+            Some(policy) => Err(format!("The pod waits for the rules of the NetworkPolicy {}. {why}", policy.key)),
+            None => Ok(()),
+        }
+    }
+
+    fn policies(&self) -> MutexGuard<'_, Option<Store<NetworkPolicy>>> {
+        self.0.policies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// These are the cluster's policies.
+    pub(super) fn know(&self, policies: Store<NetworkPolicy>) {
+        *self.policies() = Some(policies);
+    }
+
+    /// True once the cluster's policies have been read.
+    pub fn knows_policies(&self) -> bool {
+        self.policies().is_some()
+    }
+
+    /// The worst reason why policies are not enforced.
+    pub fn problem(&self) -> Option<Problem> {
+        self.0.problems.borrow().values().next().cloned()
+    }
+
+    /// Waits until [`Gate::problem`] has another answer.
+    pub(super) async fn problem_other_than(&self, known: Option<Problem>) {
+        // The sender lives as long as the gate.
+        let _ = self.0.problems.subscribe().wait_for(|problems| problems.values().next() != known.as_ref()).await;
+    }
+
+    /// Notes the error behind a cause, which may be empty; `None`: the cause is gone.
+    pub fn set_problem(&self, cause: Cause, error: Option<&str>) {
+        self.0.problems.send_modify(|problems| match error {
+            Some(error) => drop(problems.insert(cause, cause.problem(error))),
+            None => drop(problems.remove(&cause)),
+        });
+    }
+
     /// Returns when the rules for a pod with these addresses are in the kernel, or cannot be had in time.
     pub async fn cover(&self, namespace: &str, name: &str, addresses: &[IpAddr]) {
         let pod = format!("{namespace}/{name}");
         let mut covered = self.0.covered.subscribe();
-        let is_covered = |covered: &Covered| match covered {
-            Covered::Unknown => false,
-            Covered::All => true,
-            Covered::These(pods) => pods.get(&pod).is_some_and(|known| has_all(known, addresses)),
-        };
+        let is_covered = |covered: &Covered| matches!(covered, Covered::All) || covered.has(&pod, addresses);
         if is_covered(&covered.borrow_and_update()) {
             return;
         }
@@ -57,7 +143,7 @@ impl Gate {
         self.0.news.notify_one();
         waiting.is_covered = timeout(Duration::from_millis(COVER_MS_MAX), covered.wait_for(is_covered)).await.is_ok();
         if !waiting.is_covered {
-            tracing::warn!(pod, "a pod starts before it is known which network policies hold for it");
+            tracing::warn!(pod, "the rules of network policies for a pod are not there in time");
             // Without an API server, the next pods need not wait as well.
             self.0.covered.send_if_modified(|covered| {
                 let is_unknown = matches!(covered, Covered::Unknown);
@@ -83,7 +169,7 @@ impl Gate {
         self.told().clone()
     }
 
-    /// There are no policies: no pod needs to wait.
+    /// No rules will be written: no pod needs to wait for them.
     pub fn open(&self) {
         self.told().clear();
         self.0.covered.send_replace(Covered::All);

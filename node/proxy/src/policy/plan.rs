@@ -10,6 +10,7 @@ use std::{
 
 use super::{
     pod::Pod,
+    ports::LocalPod,
     rules::{Peer, Policy, Port, Selected},
 };
 use crate::{
@@ -79,11 +80,37 @@ impl Policies {
             [(INGRESS, &policy.ingress, "saddr", "accept"), (EGRESS, &policy.egress, "daddr", "goto ingress")]
         {
             let Some(rules) = rules else { continue };
-            let conditions = rules.iter().flat_map(|rule| rule.conditions(family, peer));
-            let rules: Vec<String> = conditions.map(|condition| format!("{condition}{verdict}")).collect();
-            part.chain(chain(direction, key), &rules);
+            let mut lines = Vec::new();
+            for rule in rules {
+                let allow = |conditions: Vec<String>| conditions.into_iter().map(|is| format!("{is}{verdict}"));
+                if rule.peers.is_none() || rule.ports.as_ref().is_none_or(|ports| ports.len() <= 1) {
+                    lines.extend(allow(rule.conditions(family, peer)));
+                    continue;
+                }
+                // With a chain for the ports, peers and ports add up instead of multiplying.
+                let ports: Vec<String> = allow(rule.port_conditions(family)).collect();
+                let name = format!("{direction}-ports-{}", digest(&ports.join("\n")));
+                lines.extend(rule.peer_conditions(family, peer).iter().map(|peer| format!("{peer}jump {name}")));
+                part.chain(name, &ports);
+            }
+            part.chain(chain(direction, key), &lines);
         }
         part
+    }
+
+    /// The policies that exceed a bound, each with the bound.
+    pub(super) fn too_large(&self) -> impl Iterator<Item = (&String, &str)> {
+        self.by_key.iter().filter_map(|(key, policy)| Some((key, policy.exceeded()?)))
+    }
+
+    /// A pod of this node as the bridge's rules need it. `told` are addresses that the API does not know yet.
+    pub(super) fn local(&self, pod: &Pod, told: &[IpAddr]) -> LocalPod {
+        let mut holding = self.by_key.values().filter(|policy| policy.selects(pod));
+        LocalPod {
+            addresses: pod.addresses.iter().chain(told).copied().collect::<BTreeSet<_>>().into_iter().collect(),
+            isolates_ingress: holding.clone().any(|policy| policy.ingress.is_some()),
+            isolates_egress: holding.any(|policy| policy.egress.is_some()),
+        }
     }
 
     /// The items that a pod needs: its places in sets and, if it is of this node, its chains.

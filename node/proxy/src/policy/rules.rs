@@ -1,6 +1,6 @@
 //! The rules of a NetworkPolicy, ready to be matched.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
 use k8s_openapi::{
@@ -12,6 +12,7 @@ use keelstone_machinery::selector::LabelSelector;
 
 use super::pod::Pod;
 use crate::{
+    constants::{POLICY_RULES_MAX, POLICY_SELECTORS_MAX},
     family::Family,
     objects::{number, range, Protocol},
     table::digest,
@@ -26,6 +27,8 @@ pub struct Policy {
     /// `None`: it says nothing about traffic in this direction.
     pub ingress: Option<Vec<Rule>>,
     pub egress: Option<Vec<Rule>>,
+    /// The bound that the policy exceeds. It then isolates its pods and allows nothing.
+    exceeded: Option<String>,
 }
 
 /// Traffic that is allowed: with any of these peers, and to any of these ports.
@@ -85,7 +88,7 @@ impl Policy {
                 .map(|all| all.iter().filter_map(|p| peer(p, &namespace)).collect()),
             ports: ports.filter(|ports| !ports.is_empty()).map(|all| all.iter().filter_map(port).collect()),
         };
-        Self {
+        let mut read = Self {
             key: policy.key(),
             // Absent selects all, as empty does.
             pods: selector(&spec.pod_selector.unwrap_or_default()),
@@ -94,12 +97,38 @@ impl Policy {
             egress: is_about("Egress", !egress.is_empty())
                 .then(|| egress.into_iter().map(|allowed| rule(allowed.to, allowed.ports)).collect()),
             namespace,
+            exceeded: None,
+        };
+        read.exceeded = read.measure();
+        if read.exceeded.is_some() {
+            read.ingress.iter_mut().chain(&mut read.egress).for_each(Vec::clear);
         }
+        read
+    }
+
+    fn measure(&self) -> Option<String> {
+        if self.rules().map(Rule::size).sum::<usize>() > POLICY_RULES_MAX {
+            return Some(format!("{POLICY_RULES_MAX} peers and ports"));
+        }
+        let peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
+        let selectors = peers.filter_map(|peer| if let Peer::Pods(pods) = peer { Some(pods.set()) } else { None });
+        let is_many = selectors.collect::<BTreeSet<_>>().len() > POLICY_SELECTORS_MAX;
+        is_many.then(|| format!("{POLICY_SELECTORS_MAX} different selectors of peers"))
+    }
+
+    /// The bound that the policy exceeds, in words. Such a policy isolates its pods and allows nothing.
+    pub fn exceeded(&self) -> Option<&str> {
+        self.exceeded.as_deref()
     }
 
     /// True if the policy applies to this pod.
     pub fn selects(&self, pod: &Pod) -> bool {
         self.namespace == pod.namespace() && self.pods.matches_by(|key| pod.label_value(key))
+    }
+
+    /// True if the policy applies to the pods of its namespace that have these labels.
+    pub fn selects_labels(&self, labels: &BTreeMap<String, String>) -> bool {
+        self.pods.matches(labels)
     }
 
     pub fn rules(&self) -> impl Iterator<Item = &Rule> {
@@ -159,23 +188,44 @@ impl Selected {
 }
 
 impl Rule {
-    /// The conditions under which traffic is allowed, one a line of `nft`. `end` is `saddr` or `daddr`, whichever is
-    /// the peer's.
+    /// The conditions under which traffic is allowed, one a line of `nft`, each peer with each port. `end` is `saddr` or
+    /// `daddr`, whichever is the peer's.
     pub fn conditions(&self, family: Family, end: &str) -> Vec<String> {
-        let ip = family.name();
-        let peers: Vec<String> = match &self.peers {
-            None => vec![String::new()],
-            Some(peers) => peers.iter().filter_map(|peer| peer.condition(family, end)).collect(),
-        };
-        let ports = match &self.ports {
-            None => vec![String::new()],
-            Some(ports) => ports.iter().map(|port| port.condition(ip)).collect(),
-        };
+        let (peers, ports) = (self.peer_conditions(family, end), self.port_conditions(family));
         peers.iter().flat_map(|peer| ports.iter().map(move |port| format!("{peer}{port}"))).collect()
+    }
+
+    /// The conditions of which the peer must meet one. All ranges without exceptions are one condition.
+    pub fn peer_conditions(&self, family: Family, end: &str) -> Vec<String> {
+        let Some(peers) = &self.peers else { return vec![String::new()] };
+        let whole = family.ranges(peers.iter().filter_map(Peer::whole_range));
+        let others = peers.iter().filter(|peer| peer.whole_range().is_none());
+        let others = others.filter_map(|peer| peer.condition(family, end));
+        others.chain(whole.map(|ranges| format!("{} {end} {ranges} ", family.name()))).collect()
+    }
+
+    /// The conditions of which the port must meet one.
+    pub fn port_conditions(&self, family: Family) -> Vec<String> {
+        let Some(ports) = &self.ports else { return vec![String::new()] };
+        ports.iter().map(|port| port.condition(family.name())).collect()
+    }
+
+    /// The number of its conditions for peers and for ports together, at the most.
+    fn size(&self) -> usize {
+        let peers = self.peers.iter().flatten();
+        let (whole, all) = (peers.clone().filter_map(Peer::whole_range).count(), peers.count());
+        (all - whole + whole.min(1) + self.ports.as_ref().map_or(0, Vec::len)).max(1)
     }
 }
 
 impl Peer {
+    fn whole_range(&self) -> Option<&IpNet> {
+        match self {
+            Self::Range { range, except } if except.is_empty() => Some(range),
+            _ => None,
+        }
+    }
+
     /// `None` if nobody of this family can be one.
     fn condition(&self, family: Family, end: &str) -> Option<String> {
         let ip = family.name();

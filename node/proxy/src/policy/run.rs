@@ -1,5 +1,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     sync::Arc,
     time::Duration,
 };
@@ -10,16 +11,19 @@ use keelstone_client::{Client, Index, Informer, InformerOptions, ListOptions, Ob
 use super::{
     frame,
     gate::{Addresses, Gate},
+    kernel::Kernel,
     plan::Policies,
     pod::Pod,
     rules::Policy,
+    Cause,
 };
 use crate::{
-    constants::UNSERVED_MS,
+    constants::{UNREADABLE_RETRY_MS, UNSERVED_MS},
     family::Family,
     nft::{Nft, PacketFilter},
     table::Part,
-    tables::{Changed, Plan, Tables, Turn},
+    tables::{Changed, Plan, Turn},
+    warnings::{Warning, Warnings},
 };
 
 const BY_NODE: &str = "node";
@@ -34,49 +38,66 @@ pub async fn run(client: Client, node: String, gate: Gate) {
 
 /// [`run`] with another packet filter.
 pub async fn run_on(client: Client, node: String, gate: Gate, filter: Arc<dyn PacketFilter>) {
-    let _open_at_end = OpenAtEnd(gate.clone());
-    served(&client, &gate).await;
-    let policies = Informer::spawn(client.resource::<NetworkPolicy>(), InformerOptions::default());
-    policies.wait_synced().await;
-    let mut tables = Tables::new(client.env(), &filter, frame::frame);
-    Family::ALL.into_iter().for_each(|family| tables.serve(family));
-    loop {
-        // Where there are no policies, nobody needs to know of all the cluster's pods.
-        if policies.store().is_empty() {
-            gate.open();
-            rest(&mut tables, policies.store()).await;
-        } else {
-            gate.close();
-            enforce(&client, &node, &gate, &mut tables, policies.store()).await;
-        }
-    }
+    gate.set_problem(Cause::Stopped, None);
+    let _stopped_at_end = StoppedAtEnd(gate.clone());
+    tokio::join!(check_access(&client, &gate), follow(&client, &node, &gate, filter));
 }
 
 /// Nobody waits for rules that nobody writes.
-struct OpenAtEnd(Gate);
+struct StoppedAtEnd(Gate);
 
-impl Drop for OpenAtEnd {
+impl Drop for StoppedAtEnd {
     fn drop(&mut self) {
+        self.0.set_problem(Cause::Stopped, Some(""));
         self.0.open();
     }
 }
 
-/// Waits until the API knows policies: older masters do not.
-async fn served(client: &Client, gate: &Gate) {
+/// Tells the gate whether policies and pods can be read, for ever: informers retry without a word.
+async fn check_access(client: &Client, gate: &Gate) {
     let one = ListOptions { limit: Some(1), ..ListOptions::default() };
-    while let Err(error) = client.resource::<NetworkPolicy>().list(&one).await {
-        if error.is_not_found() {
-            tracing::info!("the API server has no network policies yet");
+    loop {
+        let error = match client.resource::<NetworkPolicy>().list(&one).await {
+            Ok(_) => client.resource::<Pod>().list(&one).await.err(),
+            Err(error) => Some(error),
+        };
+        let (is_forbidden, is_unserved) =
+            error.as_ref().map(|e| (e.is_forbidden(), e.is_not_found())).unwrap_or_default();
+        if is_unserved {
+            // Older masters have no policies.
+            gate.know(Store::new());
+        }
+        let error = error.filter(|_| !is_unserved).map(|error| error.to_string());
+        gate.set_problem(Cause::Forbidden, error.as_deref().filter(|_| is_forbidden));
+        gate.set_problem(Cause::Unreadable, error.as_deref().filter(|_| !is_forbidden));
+        if is_unserved || (is_forbidden && !gate.knows_policies()) {
             gate.open();
-            tokio::time::sleep(Duration::from_millis(UNSERVED_MS)).await;
+        }
+        let pause_ms = if error.is_some() { UNREADABLE_RETRY_MS } else { UNSERVED_MS };
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+    }
+}
+
+async fn follow(client: &Client, node: &str, gate: &Gate, filter: Arc<dyn PacketFilter>) {
+    let policies = Informer::spawn(client.resource::<NetworkPolicy>(), InformerOptions::default());
+    // Rules that an earlier process has left hold until all is known.
+    policies.wait_synced().await;
+    gate.know(policies.store().clone());
+    let mut kernel = Kernel::new(client.env(), filter, gate.clone());
+    loop {
+        // Where there are no policies, nobody needs to know of all the cluster's pods.
+        if policies.store().is_empty() {
+            gate.open();
+            rest(&mut kernel, policies.store()).await;
         } else {
-            return;
+            gate.close();
+            enforce(client, node, gate, &mut kernel, policies.store()).await;
         }
     }
 }
 
 /// Keeps the tables empty until there is a policy.
-async fn rest(tables: &mut Tables, policies: &Store<NetworkPolicy>) {
+async fn rest(kernel: &mut Kernel, policies: &Store<NetworkPolicy>) {
     let nothing = View::default();
     let mut events = policies.subscribe();
     let mut changed = Changed { everything: true, ..Changed::default() };
@@ -84,26 +105,25 @@ async fn rest(tables: &mut Tables, policies: &Store<NetworkPolicy>) {
         tokio::select! {
             biased;
             _ = events.next() => {}
-            turn = tables.turn(!changed.is_empty()) => match turn {
-                Turn::Write => drop(tables.write(&nothing, &std::mem::take(&mut changed)).await),
-                Turn::Tidy => drop(tables.tidy().await),
-                Turn::Look => tables.look().await,
+            turn = kernel.tables.turn(!changed.is_empty()) => match turn {
+                Turn::Write => kernel.write(&nothing, &std::mem::take(&mut changed), Vec::new()).await,
+                Turn::Tidy => drop(kernel.tables.tidy().await),
+                Turn::Look => kernel.check().await,
             },
         }
     }
 }
 
 /// Holds policies until there are none.
-async fn enforce(client: &Client, node: &str, gate: &Gate, tables: &mut Tables, policies: &Store<NetworkPolicy>) {
+async fn enforce(client: &Client, node: &str, gate: &Gate, kernel: &mut Kernel, policies: &Store<NetworkPolicy>) {
     let pods = Informer::spawn(client.resource::<Pod>(), InformerOptions::default());
     let namespaces = Informer::spawn(client.resource::<Namespace>(), InformerOptions::default());
     pods.store().add_index(Index::new(BY_NODE, |pod: &Pod| vec![pod.node.to_string()]));
-    // Rules that an earlier process has left hold until all is known.
     tokio::join!(pods.wait_synced(), namespaces.wait_synced());
     let mut view = View { node: node.to_owned(), pods: pods.store().clone(), ..View::default() };
     let (mut policy, mut pod, mut namespace) =
         (policies.subscribe(), pods.store().subscribe(), namespaces.store().subscribe());
-    let mut changed = Changed::default();
+    let (mut changed, mut warnings) = (Changed::default(), Warnings::new(client, super::COMPONENT, node));
     while !policies.is_empty() {
         tokio::select! {
             biased;
@@ -119,24 +139,40 @@ async fn enforce(client: &Client, node: &str, gate: &Gate, tables: &mut Tables, 
             },
             () = gate.news() => {
                 changed.owners.extend(gate.pods().keys().map(|pod| format!("pod/{pod}")));
-                tables.hurry();
+                kernel.tables.hurry();
             }
-            turn = tables.turn(!changed.is_empty()) => match turn {
+            turn = kernel.tables.turn(!changed.is_empty()) => match turn {
                 Turn::Write => {
                     view.told = gate.pods();
-                    changed.owners.extend(view.told.keys().map(|pod| format!("pod/{pod}")));
+                    // The store moves on during the write: only the pods that are planned now get their rules.
+                    let here = view.pods.by_index(BY_NODE, node);
+                    changed.owners.extend(here.iter().map(|pod| owner(pod)));
                     // A pod may be the first here that a policy selects.
-                    changed.everything |= view.look(policies, namespaces.store());
-                    let written = tables.write(&view, &std::mem::take(&mut changed)).await;
-                    if written.iter().all(|written| written.is_written) {
-                        gate.covered(view.here(), view.told.clone());
+                    changed.everything |= view.look(&here, policies, namespaces.store());
+                    let local = here.iter().map(|pod| view.policies.local(pod, view.told_of(&pod.key()))).collect();
+                    kernel.write(&view, &std::mem::take(&mut changed), local).await;
+                    if kernel.tables.error().is_none() {
+                        let here = here.iter().map(|pod| (pod.key(), pod.addresses.clone())).collect();
+                        gate.covered(here, view.told.clone());
                     }
+                    warnings.replace(&too_large(&view.policies, policies));
                 }
-                Turn::Tidy => drop(tables.tidy().await),
-                Turn::Look => tables.look().await,
+                Turn::Tidy => drop(kernel.tables.tidy().await),
+                Turn::Look => kernel.check().await,
             },
         }
     }
+}
+
+/// The warnings about policies that exceed a bound.
+fn too_large(planned: &Policies, stored: &Store<NetworkPolicy>) -> BTreeMap<String, Warning> {
+    let warning = |(key, bound): (&String, &str)| {
+        let message = format!(
+            "The policy isolates its pods and allows nothing: it has more than {bound}. Split it into several policies."
+        );
+        Some((key.clone(), Warning::new(&*stored.get(key)?, "NetworkPolicyTooLarge", message)))
+    };
+    planned.too_large().filter_map(warning).collect()
 }
 
 fn owner(pod: &Pod) -> String {
@@ -158,22 +194,19 @@ struct View {
 }
 
 impl View {
-    /// The pods of this node.
-    fn here(&self) -> Addresses {
-        let pods = self.pods.by_index(BY_NODE, &self.node);
-        pods.iter().map(|pod| (pod.key(), pod.addresses.clone())).collect()
+    fn told_of(&self, pod: &str) -> &[IpAddr] {
+        self.told.get(pod).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Takes over the policies that matter on this node. Returns whether that changed anything.
-    fn look(&mut self, policies: &Store<NetworkPolicy>, namespaces: &Store<Namespace>) -> bool {
-        let here = self.pods.by_index(BY_NODE, &self.node);
+    /// Takes over the policies that matter for the pods of this node. Returns whether that changed anything.
+    fn look(&mut self, here: &[Arc<Pod>], policies: &Store<NetworkPolicy>, namespaces: &Store<Namespace>) -> bool {
         let labels = |namespace: Arc<Namespace>| {
             let labels: BTreeMap<String, String> = namespace.metadata.labels.clone().unwrap_or_default();
             (namespace.name().to_owned(), labels)
         };
         let namespaces = namespaces.list().into_iter().map(labels).collect();
         let all = policies.list();
-        let policies = Policies::new(all.iter().map(|policy| Policy::read(policy)), &here, namespaces);
+        let policies = Policies::new(all.iter().map(|policy| Policy::read(policy)), here, namespaces);
         let changed = policies != self.policies;
         self.policies = policies;
         changed
@@ -192,7 +225,7 @@ impl Plan for View {
         match owner.split_once('/') {
             Some(("policy", key)) => self.policies.policy(key, family),
             Some((_, key)) => {
-                let told = self.told.get(key).map(Vec::as_slice).unwrap_or_default();
+                let told = self.told_of(key);
                 let part = |pod: Arc<Pod>| self.policies.pod(&pod, told, *pod.node == *self.node, family);
                 self.pods.get(key).map(part).unwrap_or_default()
             }

@@ -20,16 +20,24 @@ use crate::{
 };
 
 /// Keeps the routes of the machine with the addresses `own` until it is dropped. They stay when it ends. `cluster` has the
-/// addresses of all pods.
+/// addresses of all pods: no other range gets a route, unless it is empty.
 pub async fn run(client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
     ip::forward();
+    if cluster.is_empty() {
+        tracing::warn!("any range that a Node names gets a route: give --cluster-cidr to allow only the pods' range");
+    }
     let nodes = Informer::spawn(client.resource::<Neighbour>(), InformerOptions::default());
     // Half a list would cut off the pods of the others.
     nodes.wait_synced().await;
     let mut events = nodes.store().subscribe();
-    let (mut kept, mut told) = (None, String::new());
+    let (mut kept, mut told, mut refused) = (None, String::new(), Vec::new());
     loop {
-        let wanted = plan::wanted(&nodes.store().list(), &own);
+        let wanted = plan::wanted(&nodes.store().list(), &own, &cluster);
+        if !wanted.refused.is_empty() && wanted.refused != refused {
+            let nodes = wanted.refused.join(", ");
+            tracing::warn!(nodes, "no route to ranges that are outside --cluster-cidr or meet those of an older Node");
+        }
+        refused.clone_from(&wanted.refused);
         if kept.as_ref() != Some(&wanted) {
             let failed = keep(&wanted, &cluster).await.err().unwrap_or_default();
             if !failed.is_empty() && failed != told {
@@ -91,6 +99,8 @@ struct Wanted {
     routes: Routes,
     /// The ranges of the node's own pods.
     own: Vec<IpNet>,
+    /// The Nodes, each with its range, that get no route.
+    refused: Vec<String>,
 }
 
 impl Wanted {

@@ -1,6 +1,10 @@
 //! Pure: the routes that a node needs, and the changes that lead there from the routes that it has.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
@@ -8,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{meet, via, Wanted};
 use crate::{
-    objects::{range, Node},
+    objects::{is_special, range, Node},
     reduced::{reduced, Meta},
     Family,
 };
@@ -27,6 +31,7 @@ pub struct Neighbour {
     pub addresses: Vec<IpAddr>,
     #[serde(skip_serializing)]
     pub ranges: Vec<IpNet>,
+    pub created_unix_s: i64,
 }
 
 reduced!(Neighbour, core::Node, k8s_openapi::ClusterResourceScope);
@@ -39,23 +44,38 @@ impl From<core::Node> for Neighbour {
             texts.extend(spec.pod_cidr);
         }
         let ranges = texts.iter().filter_map(|text| range(text)).collect();
+        let created_unix_s = node.metadata.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
         let Node { meta, addresses, .. } = Node::from(node);
-        Self { meta, addresses, ranges }
+        Self { meta, addresses, ranges, created_unix_s }
     }
 }
 
-/// The routes and ranges that the machine with the addresses `own` needs. Of nodes whose ranges meet, the first by name
-/// is believed.
-pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr]) -> Wanted {
-    let mut wanted = Wanted::default();
-    let is_here = |node: &&Arc<Neighbour>| node.addresses.iter().any(|address| own.contains(address));
-    let (here, mut others): (Vec<&Arc<Neighbour>>, _) = nodes.iter().partition(is_here);
-    wanted.own = here.iter().flat_map(|node| node.ranges.clone()).collect();
-    others.sort_by(|a, b| a.meta.name.cmp(&b.meta.name));
-    for node in others {
+/// The routes and ranges that the machine with the addresses `own` needs. A Node chooses its ranges itself, so only ranges
+/// within `cluster` count, if that is known. Of Nodes whose ranges meet, the older one is believed.
+pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> Wanted {
+    let is_here = |node: &Neighbour| node.addresses.iter().any(|address| own.contains(address));
+    let is_for_pods = |range: &IpNet| {
+        (cluster.is_empty() || cluster.iter().any(|all| all.contains(range)))
+            && !is_special(&range.network())
+            && !own.iter().any(|address| range.contains(address))
+    };
+    let mut nodes: Vec<&Neighbour> = nodes.iter().map(|node| &**node).collect();
+    nodes.sort_by_key(|node| (node.created_unix_s, &node.meta.name));
+    let here = nodes.iter().filter(|node| is_here(node));
+    let mut wanted = Wanted { own: here.flat_map(|node| node.ranges.clone()).collect(), ..Wanted::default() };
+    let mut taken = BTreeSet::<IpNet>::new();
+    for node in nodes {
         for range in &node.ranges {
-            let is_free = !wanted.own.iter().chain(wanted.routes.keys()).any(|taken| meet(taken, range));
-            if let Some(via) = via(&node.addresses, range).filter(|_| is_free) {
+            let Some(via) = via(&node.addresses, range) else { continue };
+            // Taken ranges do not meet each other, so only the next ones on either side can meet this one.
+            let beside = [taken.range(..*range).next_back(), taken.range(*range..).next()];
+            if !is_for_pods(range) || beside.into_iter().flatten().any(|other| meet(other, range)) {
+                wanted.refused.push(format!("{} ({range})", node.meta.name));
+                continue;
+            }
+            taken.insert(*range);
+            // A route would replace that of the node's own bridge.
+            if !wanted.own.contains(range) {
                 wanted.routes.insert(*range, via);
             }
         }
@@ -124,7 +144,7 @@ mod tests {
             node("x1", &[], &["10.88.4.0/24"]),
             node("x2", &["10.0.0.8"], &["10.88.3.128/25", "10.88.0.0/16", "10.88.1.0/24", "?"]),
         ];
-        let wanted = wanted(&nodes, &["10.0.0.1".parse().unwrap()]);
+        let wanted = wanted(&nodes, &["10.0.0.1".parse().unwrap()], &[]);
         assert_eq!(
             changes(&Routes::new(), &wanted.routes),
             "route replace 10.88.2.0/24 via 10.0.0.2 proto 75\nroute replace 10.88.3.0/24 via 10.0.0.3 proto 75\n\
@@ -140,6 +160,26 @@ mod tests {
     }
 
     #[test]
+    fn a_node_gets_no_route_to_addresses_of_others() {
+        let younger = |node: Arc<Neighbour>| Arc::new(Neighbour { created_unix_s: 1, ..(*node).clone() });
+        let nodes = [
+            node("w2", &["10.0.0.2"], &["10.88.2.0/24"]),
+            younger(node("a1", &["10.0.0.3"], &["10.88.2.0/25"])),
+            // This one also claims our address.
+            younger(node("a2", &["10.0.0.1"], &["10.88.0.0/16"])),
+            node("outside", &["10.0.0.4"], &["192.0.2.0/24"]),
+            node("machines", &["10.0.0.5"], &["10.0.0.0/25"]),
+            node("special", &["10.0.0.6"], &["169.254.0.0/24", "0.0.0.0/8"]),
+        ];
+        let routed = |cluster: &[IpNet]| -> Vec<String> {
+            let routes = wanted(&nodes, &["10.0.0.1".parse().unwrap()], cluster).routes;
+            routes.iter().map(|(range, via)| format!("{range} {via}")).collect()
+        };
+        assert_eq!(routed(&["10.88.0.0/16".parse().unwrap()]), ["10.88.2.0/24 10.0.0.2"]);
+        assert_eq!(routed(&[]), ["10.88.2.0/24 10.0.0.2", "192.0.2.0/24 10.0.0.4"]);
+    }
+
+    #[test]
     fn only_what_differs_is_changed() {
         let found = found(
             "10.88.2.0/24 via 10.0.0.2 dev eth0 \n10.88.3.0/24 via 10.0.0.9 dev eth0 onlink \n10.88.9.9 via 10.0.0.4 dev eth0 \n\
@@ -151,6 +191,7 @@ mod tests {
                 node("w3", &["10.0.0.3"], &["10.88.3.0/24"]),
             ],
             &["10.0.0.1".parse().unwrap()],
+            &[],
         );
         assert_eq!(
             changes(&found, &wanted.routes),

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
-use super::item::{digest, Item};
+use super::item::{checksum, Item};
 
 /// The change to one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Changes {
                 for (number, rule) in rules.lines().enumerate() {
                     line(format_args!("add rule {table} {name} {rule}"));
                     match number {
-                        0 => line(format_args!(" comment \"{}\"\n", digest(rules))),
+                        0 => line(format_args!(" comment \"{}\"\n", checksum(rules))),
                         _ => line(format_args!("\n")),
                     }
                 }

@@ -1,5 +1,7 @@
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
+use sha2::{Digest, Sha256};
+
 /// The name of a set or map.
 pub type SetName = Cow<'static, str>;
 
@@ -23,14 +25,23 @@ impl Item {
     pub(super) fn trace(&self, value: &str) -> Box<str> {
         match self {
             Self::Set(_) | Self::Map(_) => Box::default(),
-            Self::Chain(_) => digest(value).into(),
+            Self::Chain(_) => checksum(value).into(),
             Self::Element { .. } | Self::Numbered { .. } => value.into(),
         }
     }
 }
 
-/// 64 bits that tell one text from others, as 16 hexadecimal digits (FNV-1a).
+/// Stands for a text in the name of a set or chain: 128 bits of its SHA-256. Owners of all namespaces share these names, so
+/// nobody may be able to find a second text for one.
 pub fn digest(text: &str) -> String {
+    let mut digits = format!("{:x}", Sha256::digest(text));
+    digits.truncate(32);
+    digits
+}
+
+/// Tells whether an item's value or a frame has changed (FNV-1a). It names nothing that owners share. The tables of earlier
+/// releases carry these checksums, and are taken over by them.
+pub(super) fn checksum(text: &str) -> String {
     if text.is_empty() {
         return String::new();
     }

@@ -13,7 +13,7 @@ use std::{
 };
 
 use bed::{Bed, NODE, OUTSIDE};
-use fake::FakeApi;
+use fake::{FakeApi, Fault};
 use keelstone_proxy::{routes, ProxyConfig};
 use serde_json::{json, Value};
 
@@ -200,7 +200,7 @@ fn policies_hold() {
         move || api.client()
     };
     policy(&api, "closed", "b", json!({}));
-    let proxy = bed.proxy(client, config);
+    let proxy = bed.proxy(client.clone(), config.clone());
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(gate.cover("n", "b", &[B.parse().unwrap()]));
@@ -228,10 +228,27 @@ fn policies_hold() {
     policy(&api, "out", "a", range("10.88.1.3/32"));
     until(Ok(format!("b {A}")), || bed.ask("a", &b));
 
+    // No policy knows another address, so the bridge drops what a pod sends from one.
+    bed.serve("out");
+    let outside = format!("{OUTSIDE}:8080");
+    bed.host("a", "address add 10.88.1.9/24 dev eth0");
+    bed.host("a", "route replace default via 10.88.1.1 src 10.88.1.9");
+    assert!(bed.ask("a", &outside).is_err());
+
+    // A proxy that starts without masters leaves the rules as they are.
+    drop(proxy);
+    api.fail_all(Some(Fault::Refuse));
+    let proxy = bed.proxy(client, config);
+    assert_eq!(bed.ask("out", &b), Err(TimedOut));
+    assert!(bed.ask("a", &outside).is_err());
+    assert_eq!(bed.ask("a", &b), Ok(format!("b {A}")));
+    api.fail_all(None);
+
     for name in ["closed", "from-a", "out"] {
         api.remove("networkpolicies", "n", name);
     }
     until(Ok(format!("b {OUTSIDE}")), || bed.ask("out", &b));
+    until(Ok("out 10.88.1.9".into()), || bed.ask("a", &outside));
     drop(proxy);
 }
 
@@ -252,6 +269,8 @@ fn pods_of_other_nodes_are_reached_by_routes() {
     };
     node("here", NODE, "10.88.1.0/24");
     node("other", OUTSIDE, "10.88.2.0/24");
+    // Its range is outside the cluster's: a route to it would cut off the machine outside.
+    node("stranger", "192.168.77.3", "192.168.99.0/25");
     bed.host("node", "route del default");
     bed.host("node", "route add 192.168.99.0/24 via 192.168.77.2");
     assert!(bed.ask("a", "10.88.2.1:8080").is_err());

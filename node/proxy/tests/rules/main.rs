@@ -1,7 +1,11 @@
 //! The items that Services need in a table, and how the table gets there. No kernel is asked: `model.rs` stands for it.
 
+#[path = "../../../../apiserver/client/tests/fake/mod.rs"]
+mod fake;
+mod gate;
 mod model;
 mod policies;
+mod stored;
 mod world;
 
 use std::fmt::Write;

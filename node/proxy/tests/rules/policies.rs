@@ -79,6 +79,32 @@ fn wanted(
     text
 }
 
+/// The rules of a policy that lets so many selectors of peers reach so many ports.
+fn rules_of(peers: usize, ports: usize) -> usize {
+    let from: Vec<Value> =
+        (0..peers).map(|n| json!({"podSelector": {"matchLabels": {"app": n.to_string()}}})).collect();
+    let ports: Vec<Value> = (1..=ports).map(|port| json!({"port": port})).collect();
+    let policy =
+        json!({"metadata": {"namespace": "n", "name": "p"}, "spec": {"ingress": [{"from": from, "ports": ports}]}});
+    let policies = [Policy::read(&serde_json::from_value(policy).unwrap())];
+    let pods = [Arc::new(pod("a", "10.88.1.2@here", BTreeMap::new()))];
+    let table = Table::read(&wanted(&policies, &pods, &BTreeMap::new(), Family::V4));
+    assert!(table.elements.contains_key("ingress-pods: 10.88.1.2"), "the pod is isolated");
+    table.chains.iter().filter(|(name, _)| !name.contains("-pods-")).map(|(_, rules)| rules.len()).sum()
+}
+
+#[test]
+fn peers_and_ports_add_up_and_a_policy_past_a_bound_allows_nothing() {
+    assert_eq!(rules_of(50, 50), 100);
+    assert_eq!([rules_of(100, 900), rules_of(100, 901), rules_of(101, 1)], [1_000, 0, 0]);
+}
+
+#[test]
+fn names_come_from_sha_256_and_tables_of_earlier_releases_are_still_known() {
+    assert_eq!(keelstone_proxy::table::digest("abc"), "ba7816bf8f01cfea414140de5dae2223");
+    assert_eq!(frame::frame(Family::V4).mark(), "frame-5cefa4312e1573a2");
+}
+
 /// The senders and receivers: pods of two namespaces, here and elsewhere, and two addresses outside of the cluster.
 const ENDS: [(&str, &str, &str); 6] = [
     ("n/a", "10.88.1.2@here", "app=a"),
