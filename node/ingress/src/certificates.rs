@@ -5,11 +5,11 @@
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use k8s_openapi::api::core::v1::Secret;
-use keelstone_client::{Object, Store};
+use keelstone_client::Object;
 use rustls::{crypto::ring, ServerConfig};
 use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
 
-use crate::routes::named;
+use crate::{routes::named, secrets::Secrets};
 
 /// The host name in the certificate that clients see where no Ingress names one.
 const NOBODY: &str = "ingress.invalid";
@@ -30,9 +30,14 @@ impl Certificates {
     }
 
     /// The certificates of the `wanted` hosts, from Secrets (`namespace/name`).
-    pub fn update(&self, wanted: &BTreeMap<String, String>, secrets: &Store<Secret>) -> Self {
+    pub fn update(&self, wanted: &BTreeMap<String, String>, secrets: &Secrets) -> Self {
         let mut new = Self { by_host: BTreeMap::new(), by_secret: BTreeMap::new(), fallback: self.fallback.clone() };
         for (host, key) in wanted {
+            if !secrets.is_known(key) {
+                // An Ingress names another Secret now: its host keeps the old certificate until the new one is read.
+                new.by_host.extend(self.by_host.get(host).map(|config| (host.clone(), config.clone())));
+                continue;
+            }
             let Some(secret) = secrets.get(key) else {
                 tracing::debug!(%host, secret = %key, "the certificate of a host is not there");
                 continue;

@@ -1,6 +1,7 @@
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use http::HeaderValue;
+use http_body_util::BodyExt;
 use hyper::service::service_fn;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -10,10 +11,14 @@ use hyper_util::{
     },
 };
 use keelstone_env::{BoxedIo, Listener};
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::{watch, Semaphore},
+    time::timeout,
+};
 use tokio_rustls::LazyConfigAcceptor;
 
 use crate::{
+    body::Body,
     constants::{
         CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL,
         KEEP_ALIVE_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
@@ -56,9 +61,13 @@ async fn serve(
     watcher: Watcher,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let io = if client.is_tls { timeout(HANDSHAKE_TIMEOUT, secure(&state, io)).await?? } else { io };
+    let (requests, counted) = watch::channel(0);
     let service = service_fn(move |request| {
-        let (state, client) = (state.clone(), client.clone());
-        async move { Ok::<_, Infallible>(answer(&state, &client, request).await) }
+        let (state, client, open) = (state.clone(), client.clone(), OpenRequest::new(&requests));
+        async move {
+            let response = answer(&state, &client, request).await;
+            Ok::<_, Infallible>(response.map(|body| open.until_end_of(body)))
+        }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT).max_buf_size(HEADER_BYTES_MAX);
@@ -70,7 +79,50 @@ async fn serve(
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(io), service).into_owned();
-    watcher.watch(connection).await
+    // hyper waits without a time-out for the first bytes, which tell the protocol, and for requests on HTTP/2.
+    tokio::select! {
+        biased;
+        ended = watcher.watch(connection) => ended,
+        () = idle(counted) => Err("no request has come in time".into()),
+    }
+}
+
+/// Counts a request of a connection until it is dropped.
+struct OpenRequest(watch::Sender<usize>);
+
+impl OpenRequest {
+    fn new(requests: &watch::Sender<usize>) -> Self {
+        requests.send_modify(|count| *count += 1);
+        Self(requests.clone())
+    }
+
+    /// The body of the answer, which keeps the request open.
+    fn until_end_of(self, body: Body) -> Body {
+        let keep_open = move |error| {
+            let _open = &self;
+            error
+        };
+        body.map_err(keep_open).boxed_unsync()
+    }
+}
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}
+
+/// Waits until a connection has had no open request for [`HEADER_READ_TIMEOUT`].
+async fn idle(mut requests: watch::Receiver<usize>) {
+    while requests.wait_for(|count| *count == 0).await.is_ok() {
+        match timeout(HEADER_READ_TIMEOUT, requests.changed()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => break,
+            Err(_) => return,
+        }
+    }
+    // The connection takes no more requests, and ends by itself.
+    std::future::pending().await
 }
 
 /// Answers a TLS handshake with the certificate of the host that the client names.

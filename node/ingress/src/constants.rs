@@ -8,7 +8,7 @@ pub const CONNECTIONS_MAX: usize = 8_192;
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 128;
 /// All headers of a request together.
 pub const HEADER_BYTES_MAX: usize = 64 << 10;
-/// A client has so long for a TLS handshake, and for the headers of its next request.
+/// A client has so long for a TLS handshake, and for the headers of its first or next request.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// HTTP/2 clients that are silent are asked whether they are still there.
@@ -33,6 +33,11 @@ pub const TUNNEL_BUFFER_BYTES: usize = 16 << 10;
 /// request that meets the end of one fails.
 pub const IDLE_PER_POD_MAX: usize = 64;
 pub const IDLE_MAX: Duration = Duration::from_secs(3);
+
+/// Secrets with certificates that a proxy follows. Each takes one of the 3,200 streams that a client may have to a master.
+pub const SECRETS_MAX: usize = 2_000;
+/// A proxy that starts waits at most so long for the certificates: one that cannot be read must not stop all hosts.
+pub const SECRETS_WAIT: Duration = Duration::from_secs(10);
 
 /// So often it is seen to that the API says where this proxy is.
 pub const PUBLISH_EVERY: Duration = Duration::from_secs(30);

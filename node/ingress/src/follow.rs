@@ -1,19 +1,18 @@
 use std::sync::Arc;
 
-use k8s_openapi::api::{
-    core::v1::Secret,
-    networking::v1::{Ingress, IngressClass},
-};
+use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 use keelstone_client::{Client, Index, Informer, InformerOptions, Object, StoreEvent};
-use keelstone_proxy::objects::Slice;
+use keelstone_proxy::{objects::Slice, warnings::Warnings};
+use tokio::time::timeout;
 
-use crate::{backends::BY_SERVICE, objects::Service, routes::Routes, state::State};
+use crate::{
+    backends::BY_SERVICE, constants::SECRETS_WAIT, objects::Service, routes::Routes, secrets::Secrets, state::State,
+};
 
-/// All of the API's objects that matter here.
+/// The API's objects that matter here, but for Secrets.
 pub struct Cluster {
     pub ingresses: Informer<Ingress>,
     pub classes: Informer<IngressClass>,
-    secrets: Informer<Secret>,
     pub services: Informer<Service>,
     pub slices: Informer<Slice>,
 }
@@ -27,7 +26,6 @@ impl Cluster {
         Self {
             ingresses: Informer::spawn(client.resource(), all()),
             classes: Informer::spawn(client.resource(), all()),
-            secrets: Informer::spawn(client.resource(), InformerOptions::fields("type=kubernetes.io/tls")),
             services: Informer::spawn(client.resource(), all()),
             slices,
         }
@@ -38,23 +36,14 @@ impl Cluster {
         tokio::join!(
             self.ingresses.wait_synced(),
             self.classes.wait_synced(),
-            self.secrets.wait_synced(),
             self.services.wait_synced(),
             self.slices.wait_synced()
         );
     }
 
-    /// Takes over what is known now.
-    pub fn plan(&self, state: &State) {
-        let routes = Routes::plan(&self.ingresses.store().list(), &self.classes.store().list());
-        state.set_certificates(state.certificates().update(routes.certificates(), self.secrets.store()));
-        state.set_routes(routes);
-    }
-
     /// Takes over every change, for ever.
-    pub async fn follow(&self, state: &Arc<State>) {
+    pub async fn follow(&self, planner: &mut Planner, state: &Arc<State>) {
         let (mut ingresses, mut classes) = (self.ingresses.store().subscribe(), self.classes.store().subscribe());
-        let mut secrets = self.secrets.store().subscribe();
         let (mut services, mut slices) = (self.services.store().subscribe(), self.slices.store().subscribe());
         let mut is_stale = true;
         loop {
@@ -63,15 +52,44 @@ impl Cluster {
                 biased;
                 _ = ingresses.next() => is_stale = true,
                 _ = classes.next() => is_stale = true,
-                _ = secrets.next() => is_stale = true,
+                () = planner.secrets.changed() => is_stale = true,
                 event = services.next() => forget(state, event, Service::key),
                 event = slices.next() => forget(state, event, Slice::service_key),
                 () = std::future::ready(()), if is_stale => {
-                    self.plan(state);
+                    planner.plan(self, state);
                     is_stale = false;
                 }
             }
         }
+    }
+}
+
+/// Turns Ingresses into routes, certificates and events.
+pub struct Planner {
+    secrets: Secrets,
+    warnings: Warnings,
+}
+
+impl Planner {
+    /// Makes the first plan, with its certificates.
+    pub async fn start(client: &Client, node: &str, cluster: &Cluster, state: &State) -> Self {
+        let mut planner =
+            Self { secrets: Secrets::new(client), warnings: Warnings::new(client, "keelstone-ingress", node) };
+        planner.plan(cluster, state);
+        if timeout(SECRETS_WAIT, planner.secrets.wait_synced()).await.is_err() {
+            tracing::warn!("some certificates cannot be read yet: their hosts are served without them");
+        }
+        planner.plan(cluster, state);
+        planner
+    }
+
+    /// Takes over what is known now.
+    fn plan(&mut self, cluster: &Cluster, state: &State) {
+        let routes = Routes::plan(&cluster.ingresses.store().list(), &cluster.classes.store().list());
+        self.secrets.watch(&routes.certificates().values().map(String::as_str).collect());
+        self.warnings.replace(routes.warnings());
+        state.set_certificates(state.certificates().update(routes.certificates(), &self.secrets));
+        state.set_routes(routes);
     }
 }
 

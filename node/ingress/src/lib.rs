@@ -4,7 +4,8 @@
 //! says in the API where it can be reached.
 //!
 //! Invariants: a request is sent to a pod once at the most; what changes in the API holds for the next request, and no
-//! connection ends by it; without masters the last state is served.
+//! connection ends by it; without masters the last state is served; a host leads only to its own namespace and to those
+//! that it is shared with.
 
 mod backends;
 mod body;
@@ -14,6 +15,7 @@ pub mod constants;
 mod follow;
 mod forward;
 mod headers;
+mod hosts;
 mod objects;
 mod passing;
 mod pool;
@@ -21,6 +23,7 @@ mod publish;
 mod refusal;
 pub mod routes;
 mod run;
+mod secrets;
 mod state;
 mod status;
 mod tunnel;

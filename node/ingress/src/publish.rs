@@ -15,6 +15,8 @@ use crate::{
 pub const NAMESPACE: &str = "kube-system";
 pub const SERVICE: &str = "keelstone-ingress";
 const CLASS: &str = "keelstone";
+/// On a proxy's slice. Masters let proxies list all certificates for as long as a slice of an earlier release lacks it.
+const READS_NAMED_SECRETS: &str = "keelstone.io/reads-named-secrets";
 
 /// Where a proxy is.
 #[derive(Clone, Debug)]
@@ -50,6 +52,7 @@ impl ProxyAddress {
         "metadata": {
             "name": self.slice_name(), "namespace": NAMESPACE, "ownerReferences": [owner],
             "labels": {"kubernetes.io/service-name": SERVICE, "endpointslice.kubernetes.io/managed-by": SERVICE},
+            "annotations": {READS_NAMED_SECRETS: "true"},
         },
         "addressType": if self.address.is_ipv4() { "IPv4" } else { "IPv6" },
         "endpoints": [{
@@ -115,6 +118,7 @@ pub async fn set_ready(client: &Client, proxy: &ProxyAddress, is_ready: bool) ->
         return there(slices.create(&wanted.into()).await);
     };
     let differs = ["endpoints", "ports"].iter().any(|field| known.0[*field] != wanted[*field])
+        || known.0["metadata"]["annotations"][READS_NAMED_SECRETS] != "true"
         || known.0["metadata"]["ownerReferences"][0]["uid"] != wanted["metadata"]["ownerReferences"][0]["uid"];
     if differs {
         slices.patch(&proxy.slice_name(), &Patch::Merge(wanted), &PatchOptions::default()).await?;

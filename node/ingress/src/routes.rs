@@ -7,7 +7,13 @@ use std::{
 };
 
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressSpec};
-use keelstone_client::Object;
+use keelstone_client::{split_key, Object};
+use keelstone_proxy::warnings::Warning;
+
+use crate::{
+    constants::SECRETS_MAX,
+    hosts::{wildcard, Owner, Owners, SHARE},
+};
 
 /// The controller that classes of Ingresses name to be served here.
 pub const CONTROLLER: &str = "keelstone.io/ingress";
@@ -63,76 +69,156 @@ impl Rule {
 pub struct Routes {
     /// The rules of each host, those first that count more.
     hosts: BTreeMap<String, Vec<Rule>>,
-    /// For hosts without rules.
-    default: Option<Target>,
+    owners: Owners,
+    /// For requests without a rule, the oldest first.
+    defaults: Vec<Target>,
     /// The Secrets (`namespace/name`) with the certificates of hosts.
     certificates: BTreeMap<String, String>,
+    /// The Ingress that names each host's certificate.
+    certified_by: BTreeMap<String, Arc<Owner>>,
     /// Hosts that are served without TLS although they have a certificate.
     without_tls: BTreeSet<String>,
+    /// By the keys of Ingresses.
+    warnings: BTreeMap<String, Warning>,
 }
 
 impl Routes {
-    /// If two Ingresses say different things, the older one counts.
+    /// If two Ingresses say different things, the older one counts. A host belongs to the namespace of its oldest Ingress.
     pub fn plan(ingresses: &[Arc<Ingress>], classes: &[Arc<IngressClass>]) -> Self {
         let mut served = served(ingresses, classes);
         served.sort_by_key(|ingress| (ingress.metadata.creation_timestamp.as_ref().map(|time| time.0), ingress.key()));
         let mut routes = Self::default();
         let mut defaults = Vec::new();
-        for ingress in served {
+        for (rank, ingress) in served.iter().enumerate() {
             if let Some(spec) = &ingress.spec {
-                routes.add(ingress, spec, &mut defaults);
+                let owner = Owner::new(ingress, rank);
+                routes.add_rules(ingress, spec, &owner, &mut defaults);
+                routes.add_certificates(ingress, spec, &owner);
             }
         }
         for (host, target) in defaults {
-            routes.rule(host, String::new(), false, target);
+            routes.hosts.entry(host).or_default().push(Rule { path: String::new(), is_exact: false, target });
         }
         for rules in routes.hosts.values_mut() {
+            // The sort is stable: of two rules for one path the older one stays first.
             rules.sort_by_key(|rule| (std::cmp::Reverse(rule.path.len()), !rule.is_exact));
         }
+        routes.bound_secrets(&served);
         routes
     }
 
-    fn add(&mut self, ingress: &Ingress, spec: &IngressSpec, defaults: &mut Vec<(String, Target)>) {
+    fn add_rules(
+        &mut self,
+        ingress: &Ingress,
+        spec: &IngressSpec,
+        owner: &Arc<Owner>,
+        defaults: &mut Vec<(String, Target)>,
+    ) {
         let default = spec.default_backend.as_ref().and_then(|backend| target(ingress, backend));
         let rules = spec.rules.as_deref().unwrap_or_default();
         if rules.is_empty() {
-            self.default = self.default.take().or_else(|| default.clone());
+            self.defaults.extend(default.clone());
         }
         for rule in rules {
             let host = rule.host.as_deref().unwrap_or_default().to_lowercase();
-            self.hosts.entry(host.clone()).or_default();
+            if !self.claim(&host, ingress, owner) {
+                continue;
+            }
+            let of_host = self.hosts.entry(host.clone()).or_default();
             for path in rule.http.iter().flat_map(|http| &http.paths) {
                 if let Some(target) = target(ingress, &path.backend) {
                     let (path, is_exact) = pattern(path);
-                    self.rule(host.clone(), path, is_exact, target);
+                    of_host.push(Rule { path, is_exact, target });
                 }
             }
             defaults.extend(default.clone().map(|default| (host, default)));
         }
+    }
+
+    fn add_certificates(&mut self, ingress: &Ingress, spec: &IngressSpec, owner: &Arc<Owner>) {
+        let mut named = BTreeSet::new();
         for tls in spec.tls.iter().flatten() {
             let Some(secret) = tls.secret_name.as_deref().filter(|name| !name.is_empty()) else { continue };
-            let named = tls.hosts.iter().flatten().map(|host| host.to_lowercase());
-            let hosts: Vec<String> = named.collect();
+            let hosts: Vec<String> = tls.hosts.iter().flatten().map(|host| host.to_lowercase()).collect();
             for host in if hosts.is_empty() { vec![String::new()] } else { hosts } {
-                if ingress.annotation(REDIRECT) == Some("false") {
-                    self.without_tls.insert(host.clone());
+                // Namespaces often have copies of one wildcard certificate for hosts of their own: it claims none.
+                let may_use = match host.starts_with("*.") {
+                    true => self.owners.of(&host).is_none_or(|other| other.allows(&owner.namespace)),
+                    false => self.claim(&host, ingress, owner),
+                };
+                if may_use && !self.certificates.contains_key(&host) {
+                    self.certificates.insert(host.clone(), format!("{}/{secret}", ingress.namespace()));
+                    self.certified_by.insert(host.clone(), owner.clone());
                 }
-                self.certificates.entry(host).or_insert_with(|| format!("{}/{secret}", ingress.namespace()));
+                named.insert(host);
+            }
+        }
+        if ingress.annotation(REDIRECT) != Some("false") {
+            return;
+        }
+        let of_rules = spec.rules.iter().flatten().filter_map(|rule| Some(rule.host.as_ref()?.to_lowercase()));
+        let beneath: Vec<String> = of_rules.filter(|host| wildcard(host).is_some_and(|w| named.contains(&w))).collect();
+        for host in named.into_iter().chain(beneath) {
+            let decides = self.owners.of(&host).or_else(|| self.certified_by.get(&host).map(|by| &**by));
+            if decides.is_some_and(|other| other.allows(&owner.namespace)) {
+                self.without_tls.insert(host);
             }
         }
     }
 
-    fn rule(&mut self, host: String, path: String, is_exact: bool, target: Target) {
-        let rules = self.hosts.entry(host).or_default();
-        if !rules.iter().any(|rule| rule.path == path && rule.is_exact == is_exact) {
-            rules.push(Rule { path, is_exact, target });
+    /// True if the Ingress may use the host; else it gets a warning.
+    fn claim(&mut self, host: &str, ingress: &Ingress, owner: &Arc<Owner>) -> bool {
+        let Err(namespace) = self.owners.claim(host, owner) else { return true };
+        self.warn(ingress, "HostAlreadyClaimed", || {
+            format!(
+                "The host {host} is not served for this Ingress: it belongs to an older Ingress of the namespace {namespace}. \
+                 Use another host, or have that Ingress annotated with {SHARE}: {}",
+                owner.namespace
+            )
+        });
+        false
+    }
+
+    fn warn(&mut self, ingress: &Ingress, reason: &'static str, message: impl FnOnce() -> String) {
+        self.warnings.entry(ingress.key()).or_insert_with(|| Warning::new(ingress, reason, message()));
+    }
+
+    /// Keeps the certificates of at most [`SECRETS_MAX`] Secrets. Namespaces take turns, so that none crowds out the others.
+    fn bound_secrets(&mut self, by_rank: &[&Ingress]) {
+        let mut named: Vec<(&Owner, &String)> =
+            self.certified_by.values().map(|by| &**by).zip(self.certificates.values()).collect();
+        named.sort_by_key(|(by, _)| by.rank);
+        let (mut counts, mut known, mut turns) = (BTreeMap::<&str, usize>::new(), BTreeSet::new(), Vec::new());
+        for (by, secret) in named.into_iter().filter(|(_, secret)| known.insert(*secret)) {
+            let count = counts.entry(&by.namespace).or_default();
+            turns.push((*count, by.rank, secret.clone()));
+            *count += 1;
+        }
+        turns.sort();
+        let beyond = turns.split_off(turns.len().min(SECRETS_MAX));
+        let secrets: BTreeSet<&String> = beyond.iter().map(|(.., secret)| secret).collect();
+        self.certificates.retain(|_, secret| !secrets.contains(secret));
+        for (_, rank, secret) in &beyond {
+            self.warn(by_rank[*rank], "TooManyCertificates", || {
+                format!(
+                    "The certificate {secret} is not used: Ingresses name more than {SECRETS_MAX} Secrets. Put several hosts \
+                     into one certificate."
+                )
+            });
         }
     }
 
-    /// Where a request for this host ([`host_name`]) and path goes.
+    /// Where a request for this host ([`host_name`]) and path goes. Wildcards, rules without a host and default backends
+    /// count only if their namespace may use the host.
     pub fn find(&self, host: &str, path: &str) -> Option<&Target> {
-        let rule = named(&self.hosts, host).and_then(|rules| rules.iter().find(|rule| rule.matches(path)));
-        rule.map(|rule| &rule.target).or(self.default.as_ref())
+        let owner = self.owners.of(host);
+        let may_serve = |target: &Target| owner.is_none_or(|owner| owner.allows(split_key(&target.service).0));
+        let wildcard = wildcard(host);
+        let mut lists =
+            [Some(host), wildcard.as_deref(), Some("")].into_iter().flatten().filter_map(|h| self.hosts.get(h));
+        let rules = lists.find(|rules| rules.is_empty() || rules.iter().any(|rule| may_serve(&rule.target)));
+        let matching = rules.into_iter().flatten().filter(|rule| rule.matches(path)).map(|rule| &rule.target);
+        matching.chain(&self.defaults).find(|target| may_serve(target))
     }
 
     /// The Secrets with the certificates of hosts.
@@ -140,19 +226,26 @@ impl Routes {
         &self.certificates
     }
 
+    /// What is not served as Ingresses ask, by their keys.
+    pub fn warnings(&self) -> &BTreeMap<String, Warning> {
+        &self.warnings
+    }
+
     /// The host, perhaps with a wildcard, whose certificate serves this one, if its clients are to use HTTPS.
     pub fn secured(&self, host: &str) -> Option<&str> {
-        let wildcard = host.split_once('.').map(|(_, rest)| format!("*.{rest}"));
-        let entry =
-            [Some(host), wildcard.as_deref()].into_iter().flatten().find_map(|h| self.certificates.get_key_value(h));
-        entry.map(|(host, _)| host.as_str()).filter(|host| !self.without_tls.contains(*host))
+        let wildcard = wildcard(host);
+        let mut names = [Some(host), wildcard.as_deref()].into_iter().flatten();
+        let (name, _) = names.find_map(|name| self.certificates.get_key_value(name))?;
+        // A younger Ingress of another namespace must not send a host's clients to a certificate of its choice.
+        let by = &self.certified_by[name];
+        let is_imposed = self.owners.of(host).is_some_and(|owner| owner.rank < by.rank && !owner.allows(&by.namespace));
+        (!is_imposed && !self.without_tls.contains(name) && !self.without_tls.contains(host)).then_some(name.as_str())
     }
 }
 
 /// Finds a host by its own name, by a wildcard, or among all names.
 pub fn named<'a, T>(hosts: &'a BTreeMap<String, T>, host: &str) -> Option<&'a T> {
-    let wildcard = || hosts.get(&format!("*.{}", host.split_once('.')?.1));
-    hosts.get(host).or_else(wildcard).or_else(|| hosts.get(""))
+    hosts.get(host).or_else(|| hosts.get(&wildcard(host)?)).or_else(|| hosts.get(""))
 }
 
 /// The name in a Host header: without port and final dot, in lower case.

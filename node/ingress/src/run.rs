@@ -12,7 +12,7 @@ use crate::{
     certificates::Certificates,
     connections::accept,
     constants::{DRAIN_MAX, HANDOVER},
-    follow::Cluster,
+    follow::{Cluster, Planner},
     publish::{self, ProxyAddress},
     state::State,
     status,
@@ -69,17 +69,18 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
     let (http_port, https_port) = (plain.port(), secured.port());
     let proxy = ProxyAddress { node: config.node_name, address: config.address, http_port, https_port };
     let graceful = GracefulShutdown::new();
-    let accepting = async {
+    let serving = async {
         // With half of the rules, clients would be told that there is nothing.
         cluster.wait_synced().await;
-        cluster.plan(&state);
-        tokio::join!(accept(state.clone(), plain, false, &graceful), accept(state.clone(), secured, true, &graceful));
-    };
-    let serving = async {
-        tokio::join!(accepting, cluster.follow(&state), state.pool.tidy(), async {
-            cluster.wait_synced().await;
-            tokio::join!(publish::keep(&client, &proxy), status::keep(&client, &cluster, &proxy.node));
-        });
+        let mut planner = Planner::start(&client, &proxy.node, &cluster, &state).await;
+        tokio::join!(
+            accept(state.clone(), plain, false, &graceful),
+            accept(state.clone(), secured, true, &graceful),
+            cluster.follow(&mut planner, &state),
+            state.pool.tidy(),
+            publish::keep(&client, &proxy),
+            status::keep(&client, &cluster, &proxy.node),
+        );
     };
     let stopping = async {
         stop.await;

@@ -6,13 +6,19 @@ mod bed;
 mod fake;
 mod routes;
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use bed::{ask, eventually, pod, read, Bed};
+use bytes::Bytes;
+use http_body_util::Empty;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use keelstone_ingress::constants::HEADER_READ_TIMEOUT;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
+    time::timeout,
 };
 
 /// An address where nobody listens.
@@ -137,6 +143,56 @@ async fn each_host_has_its_certificate_and_clients_are_sent_to_it() {
     let renewed = secret("a.example");
     eventually("the new certificate", || async { bed.connect_tls("a.example", &renewed).await.is_ok() }).await;
     assert_eq!(ask(&mut open, "a.example", "/").await.code, 200);
+
+    // The API server shows a proxy only single Secrets.
+    let lists: Vec<String> = bed.api.lists().into_iter().filter(|list| list.starts_with("secrets")).collect();
+    let is_narrow = |list: &String| list.contains("metadata.name=") && list.contains("type=kubernetes.io/tls");
+    assert!(lists.len() == 2 && lists.iter().all(is_narrow), "{lists:?}");
+}
+
+#[tokio::test]
+async fn an_ingress_for_the_host_of_another_namespace_gets_an_event() {
+    let bed = Bed::start().await;
+    bed.ingress("a.example", "a", json!({}));
+    let spec = json!({"rules": [{"host": "a.example"}]});
+    let metadata = json!({"namespace": "other", "name": "late", "creationTimestamp": "2026-01-01T00:00:00Z"});
+    let late = bed.api.put("ingresses", json!({"metadata": metadata, "spec": spec}));
+    eventually("an event", || async { !bed.api.all("events").is_empty() }).await;
+    let event = &bed.api.all("events")[0];
+    assert_eq!(event["reason"], "HostAlreadyClaimed");
+    assert_eq!(event["involvedObject"]["uid"], late["metadata"]["uid"]);
+}
+
+#[tokio::test]
+async fn a_connection_without_a_request_is_closed_and_one_with_a_request_is_not() {
+    let bed = Bed::start().await;
+    bed.service("a", &[pod("one").await]);
+    bed.ingress("a.example", "a", json!({}));
+    let (mut silent, mut half) = (bed.connect().await, bed.connect().await);
+    half.write_all(b"PRI * HTTP/2.0").await.unwrap();
+    let io = TokioIo::new(bed.connect().await);
+    let (_unused, http2) = http2::handshake::<_, _, Empty<Bytes>>(TokioExecutor::new(), io).await.unwrap();
+    let http2 = tokio::spawn(http2);
+    eventually("an answer", || async { bed.get("a.example", "/").await.0 == 200 }).await;
+    let mut busy = bed.connect().await;
+    let head = "POST /echo HTTP/1.1\r\nhost: a.example\r\ntransfer-encoding: chunked\r\n\r\n";
+    busy.write_all(head.as_bytes()).await.unwrap();
+    assert_eq!(read(&mut busy).await.code, 200);
+
+    // In steps, so that the client of HTTP/2 answers each ping in time.
+    for _ in 0..=HEADER_READ_TIMEOUT.as_secs() / 5 {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(5)).await;
+        tokio::time::resume();
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    for connection in [&mut silent, &mut half] {
+        let ended = timeout(Duration::from_secs(10), connection.read(&mut [0; 8])).await.expect("it is still open");
+        assert_eq!(ended.unwrap_or_default(), 0);
+    }
+    eventually("the end of HTTP/2", || async { http2.is_finished() }).await;
+    busy.write_all(b"1\r\nx\r\n").await.unwrap();
+    assert!(busy.read(&mut [0; 8]).await.unwrap() > 0);
 }
 
 #[tokio::test]
@@ -161,7 +217,7 @@ async fn a_proxy_that_stops_sends_others_away_and_ends_what_it_has_begun() {
 
     let mut slow = bed.connect().await;
     slow.write_all(b"GET /slow HTTP/1.1\r\nhost: a.example\r\n\r\n").await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
     bed.ask_to_stop();
     eventually("others are sent away", || async { bed.is_ready() == Some(false) }).await;
     assert_eq!(bed.get("a.example", "/").await.0, 200, "some have not heard of it");

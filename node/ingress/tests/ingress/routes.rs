@@ -1,7 +1,8 @@
 //! `routes.txt` has cases (`== TITLE`) of Ingresses, and below each request where it goes.
 //!
-//! An Ingress is its name (`@` and its age), then `host=`, `class=`, `default=SERVICE:PORT` and paths: `/prefix=SERVICE:PORT`, or
-//! with `exact:` before them.
+//! An Ingress is its name (after `NAMESPACE/`, before `@` and its age), then `host=`, `class=`, `default=SERVICE:PORT`, `tls=HOST`,
+//! `share=NAMESPACES`, `redirect=false` and paths: `/prefix=SERVICE:PORT`, or with `exact:` before them. Below `secure HOST` stands
+//! the Secret to whose certificate its clients are sent.
 
 use std::{fmt::Write, sync::Arc};
 
@@ -20,13 +21,17 @@ fn ingress(text: &str) -> Arc<Ingress> {
     let name = words.next().unwrap();
     let (name, age) = name.split_once('@').unwrap_or((name, "1"));
     let created = format!("2026-01-01T00:00:0{age}Z");
-    let metadata = json!({"namespace": "n", "name": name, "creationTimestamp": created});
+    let (namespace, name) = name.split_once('/').unwrap_or(("n", name));
+    let mut metadata = json!({"namespace": namespace, "name": name, "creationTimestamp": created});
     let (mut spec, mut paths, mut host) = (json!({}), Vec::new(), Value::Null);
     for word in words {
         let (key, value) = word.split_once('=').unwrap();
         match key {
             "host" => host = value.into(),
             "class" => spec["ingressClassName"] = value.into(),
+            "tls" => spec["tls"] = json!([{"hosts": [value], "secretName": name}]),
+            "share" => metadata["annotations"]["keelstone.io/share-hosts-with"] = value.into(),
+            "redirect" => metadata["annotations"]["ingress.kubernetes.io/ssl-redirect"] = value.into(),
             "default" => spec["defaultBackend"] = backend(value),
             path => {
                 let exact = path.strip_prefix("exact:");
@@ -62,8 +67,25 @@ fn every_request_goes_where_it_should() {
                 let target = routes.find(&host_name(host), path.split('?').next().unwrap());
                 writeln!(now, "    {}", target.map_or_else(|| "-".to_owned(), ToString::to_string)).unwrap();
             }
+            Some(("secure", host)) => {
+                let routes = Routes::plan(&ingresses, &classes);
+                writeln!(now, "    {}", routes.secured(host).map_or("-", |name| &routes.certificates()[name])).unwrap();
+            }
             _ => {}
         }
     }
     assert_eq!(now, golden, "{now}");
+}
+
+#[test]
+fn no_namespace_crowds_out_the_certificates_of_others() {
+    let classes = [class("keelstone", CONTROLLER, true)];
+    let with = |count: usize| {
+        let many = (0..count).map(|number| ingress(&format!("a/i{number}@1 tls=h{number}.example.com")));
+        Routes::plan(&many.chain([ingress("b/last@2 tls=example.org")]).collect::<Vec<_>>(), &classes)
+    };
+    assert_eq!(with(2_000 - 1).certificates().len(), 2_000);
+    let routes = with(2_000);
+    assert_eq!(routes.certificates().len(), 2_000);
+    assert_eq!(routes.certificates()["example.org"], "b/last");
 }
