@@ -3,6 +3,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use keelstone_env::Env;
 
 use super::{
+    certificates,
     config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig},
     webhook::Webhook,
     Decision, NodeAuthorizer, Rbac,
@@ -131,7 +132,10 @@ impl Authorizer {
     /// The decision of one authorizer; `None`: it is a webhook that has to be asked.
     fn ask(&self, step: &Step, asked: &Attributes) -> Option<Decision> {
         Some(match step {
-            Step::Rbac => self.rbac.authorize(asked),
+            Step::Rbac => match self.rbac.authorize(asked) {
+                decision if decision.allowed => decision,
+                decision => certificates::decide(&self.rbac, &*self.lister, asked).unwrap_or(decision),
+            },
             Step::Always(decision) => decision.clone(),
             Step::Webhook(webhook) => return webhook.known(asked),
             Step::Node => match self.node.decide(asked) {

@@ -48,19 +48,26 @@ ClusterRole keelstone:scheduler
 ClusterRoleBinding keelstone:scheduler
   User system:kube-scheduler
 ClusterRole keelstone:ingress
-  list watch | core | secrets services
+  list watch | core | secrets/ingress services
   list watch | discovery.k8s.io | endpointslices
   list watch | networking.k8s.io | ingresses
   create get list watch | networking.k8s.io | ingressclasses
   patch | networking.k8s.io | ingresses/status
   get | core | nodes
+  create patch | core | events
 ClusterRoleBinding keelstone:ingress
   User system:keelstone-ingress
+  Group keelstone:ingress
 Role kube-system/keelstone:ingress
   create get | core | services
   create delete get patch | discovery.k8s.io | endpointslices
 RoleBinding kube-system/keelstone:ingress
   User system:keelstone-ingress
+  Group keelstone:ingress
+ClusterRoleBinding keelstone:cluster-admins of=cluster-admin
+  Group keelstone:cluster-admins
+ClusterRoleBinding keelstone:kubelet-client of=system:kubelet-api-admin
+  User kube-apiserver-kubelet-client
 ClusterRole system:aggregated-metrics-reader into=view
   get list watch | metrics.k8s.io | nodes pods
 ";

@@ -3,6 +3,7 @@
 
 mod authorizer;
 mod bootstrap;
+mod certificates;
 mod config;
 mod decision;
 mod escalation;

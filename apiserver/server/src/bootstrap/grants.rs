@@ -1,14 +1,22 @@
 //! Grants of earlier releases that are taken back.
 
 use keelstone_access::{user::NODES_GROUP, Lister};
-use keelstone_machinery::status::ApiResult;
-use serde_json::Value;
+use keelstone_machinery::{meta, status::ApiResult};
+use serde_json::{json, Value};
 
 use super::{objects::is_left_alone, ApiCaller};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 const BINDINGS: &str = "clusterrolebindings";
 const NAME: &str = "system:node";
+
+const INGRESS_ROLE: &str = "keelstone:ingress";
+/// The first ingress proxy of a cluster makes this Service, and each proxy keeps one EndpointSlice of it.
+const INGRESS_SERVICE: &str = "/api/v1/namespaces/kube-system/services/keelstone-ingress";
+const INGRESS_SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices\
+                              ?labelSelector=kubernetes.io%2Fservice-name%3Dkeelstone-ingress";
+/// On the EndpointSlice of a proxy that reads only the Secrets that Ingresses name.
+const READS_NAMED_SECRETS: &str = "keelstone.io/reads-named-secrets";
 
 /// Takes the group of all nodes out of the binding `system:node`, by which each node could read every Secret. Only for a
 /// cluster whose masters all have the Node authorizer: the others let nodes in by this binding alone.
@@ -42,4 +50,48 @@ fn is_bound_to_nodes(binding: &Value) -> bool {
 
 fn is_all_nodes(subject: &Value) -> bool {
     subject["kind"] == "Group" && subject["name"] == NODES_GROUP
+}
+
+/// Takes the rule by which ingress proxies could read every Secret out of their role. A proxy of an earlier release lists all
+/// certificates, and serves nothing until it has them: that much is left until the last such proxy has gone. The rule never
+/// comes back, whatever a proxy says of itself later.
+///
+/// Only for a cluster whose masters all know the narrower rights.
+///
+/// # Errors
+/// The API's.
+pub async fn take_back_from_ingress(lister: &dyn Lister, caller: &ApiCaller) -> ApiResult<()> {
+    let rule = |resources: &[&str]| json!({"verbs": ["list", "watch"], "apiGroups": [""], "resources": resources});
+    let (all_secrets, all_certificates) = (rule(&["secrets", "services"]), rule(&["secrets/tls"]));
+    let is_old = |rule: &Value| *rule == all_secrets || *rule == all_certificates;
+    let has_old = |role: &Value| !is_left_alone(role) && role["rules"].as_array().into_iter().flatten().any(is_old);
+    if !lister.get(GROUP, "clusterroles", "", INGRESS_ROLE).is_some_and(|role| has_old(&role)) {
+        return Ok(());
+    }
+    let path = format!("/apis/{GROUP}/v1/clusterroles/{INGRESS_ROLE}");
+    let Some(stored) = caller.read(&path).await?.filter(has_old) else { return Ok(()) };
+    let waits = may_have_old_proxies(caller).await?;
+    let kept = stored["rules"].as_array().into_iter().flatten().filter(|rule| !is_old(rule));
+    let mut role = stored.clone();
+    role["rules"] = kept.chain(waits.then_some(&all_certificates)).cloned().collect();
+    if role == stored {
+        return Ok(());
+    }
+    match caller.update(&path, &role).await {
+        // Another master did it, or the next round does.
+        Err(error) if error.is_conflict() => return Ok(()),
+        Err(error) => return Err(error),
+        Ok(_) if waits => tracing::info!("ingress proxies may read all TLS Secrets until the last one is upgraded"),
+        Ok(_) => tracing::info!(role = INGRESS_ROLE, "the ingress proxies' old grant is taken back"),
+    }
+    Ok(())
+}
+
+async fn may_have_old_proxies(caller: &ApiCaller) -> ApiResult<bool> {
+    let list = caller.read(INGRESS_SLICES).await?.unwrap_or(Value::Null);
+    match list["items"].as_array().filter(|slices| !slices.is_empty()) {
+        Some(slices) => Ok(slices.iter().any(|slice| meta::annotation(slice, READS_NAMED_SECRETS) != Some("true"))),
+        // A proxy has no slice while it restarts.
+        None => Ok(caller.read(INGRESS_SERVICE).await?.is_some()),
+    }
 }

@@ -15,6 +15,8 @@ const LABEL_VALUE: &str = "kube-apiserver";
 const ADDRESS: &str = "keelstone.io/advertise-address";
 /// Set by masters that have the Node authorizer. Others let nodes in by their old grant.
 const NODE_AUTHORIZER: &str = "keelstone.io/node-authorizer";
+/// Set by masters that know the rights `secrets/ingress` and `secrets/tls`. Others let ingress proxies read all Secrets.
+const INGRESS_AUTHORIZER: &str = "keelstone.io/ingress-authorizer";
 
 /// A master's address in the `kubernetes` Service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +34,7 @@ pub struct Masters {
     /// Lease name: the renewal last seen, and when it was first seen.
     seen: BTreeMap<String, (String, Instant)>,
     all_authorize_nodes: bool,
+    all_authorize_ingress: bool,
 }
 
 impl Masters {
@@ -43,6 +46,7 @@ impl Masters {
             address: format!("{}:{}", config.advertise_host, config.advertise_port),
             seen: BTreeMap::new(),
             all_authorize_nodes: false,
+            all_authorize_ingress: false,
         }
     }
 
@@ -60,7 +64,7 @@ impl Masters {
                 "metadata": {
                     "name": name, "namespace": "kube-system",
                     "labels": {LABEL: LABEL_VALUE, "kubernetes.io/hostname": self.name},
-                    "annotations": {ADDRESS: self.address, NODE_AUTHORIZER: "true"},
+                    "annotations": {ADDRESS: self.address, NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true"},
                 },
                 "spec": {"holderIdentity": name, "leaseDurationSeconds": IDENTITY_TTL_S, "renewTime": renewed},
             });
@@ -70,6 +74,7 @@ impl Masters {
         lease["spec"]["leaseDurationSeconds"] = json!(IDENTITY_TTL_S);
         meta::set_annotation(&mut lease, ADDRESS, Some(&self.address));
         meta::set_annotation(&mut lease, NODE_AUTHORIZER, Some("true"));
+        meta::set_annotation(&mut lease, INGRESS_AUTHORIZER, Some("true"));
         meta::set_label(&mut lease, LABEL, Some(LABEL_VALUE));
         caller.update(&path, &lease).await.map(|_| ())
     }
@@ -86,6 +91,7 @@ impl Masters {
         self.seen.retain(|name, _| leases.iter().any(|l| meta::name(l) == name));
         let mut live = Vec::new();
         self.all_authorize_nodes = !leases.is_empty();
+        self.all_authorize_ingress = !leases.is_empty();
         for lease in leases {
             let renewed = lease.pointer("/spec/renewTime").and_then(Value::as_str).unwrap_or_default();
             let seen = self.seen.entry(meta::name(lease).to_owned()).or_insert_with(|| (renewed.to_owned(), now));
@@ -96,6 +102,7 @@ impl Masters {
             if now - seen.1 <= ttl {
                 live.extend(meta::annotation(lease, ADDRESS).and_then(parse_address));
                 self.all_authorize_nodes &= meta::annotation(lease, NODE_AUTHORIZER) == Some("true");
+                self.all_authorize_ingress &= meta::annotation(lease, INGRESS_AUTHORIZER) == Some("true");
             }
         }
         live.sort();
@@ -106,6 +113,11 @@ impl Masters {
     /// True if all masters that were live at the last look have the Node authorizer.
     pub fn all_authorize_nodes(&self) -> bool {
         self.all_authorize_nodes
+    }
+
+    /// True if all masters that were live at the last check let ingress proxies read single Secrets.
+    pub fn all_authorize_ingress(&self) -> bool {
+        self.all_authorize_ingress
     }
 }
 

@@ -100,6 +100,11 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
                         tracing::info!(%error, "the nodes' old grant cannot be taken back yet");
                     }
                 }
+                if masters.all_authorize_ingress() {
+                    if let Err(error) = grants::take_back_from_ingress(&*state.lister, caller).await {
+                        tracing::info!(%error, "the ingress proxies' old grant cannot be taken back yet");
+                    }
+                }
             }
             Err(error) => tracing::info!(%error, "identity leases cannot be read"),
         }

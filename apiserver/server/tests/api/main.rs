@@ -13,6 +13,7 @@ mod fairness;
 mod flow_objects;
 mod golden;
 mod health;
+mod ingress_key;
 mod masters;
 mod network;
 mod odd_requests;

@@ -17,7 +17,7 @@ const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/
 const SECRETS: &str = "/api/v1/secrets";
 
 /// Writes an object as a master would, without one.
-async fn put(kv: &Arc<MemoryKv>, group: &str, resource: &str, key: &str, object: Value) {
+pub async fn put(kv: &Arc<MemoryKv>, group: &str, resource: &str, key: &str, object: Value) {
     let access = StoreAccess::new(Env::os(), kv.clone());
     let resource = GroupResource { group: group.into(), resource: resource.into() };
     EtcdStorage::new(access, StorageConfig::new(resource)).create(key, object, None, false).await.unwrap();
@@ -45,7 +45,7 @@ async fn old_store(annotations: Value) -> Arc<MemoryKv> {
     kv
 }
 
-async fn start(kv: Arc<MemoryKv>) -> TestServer {
+pub async fn start(kv: Arc<MemoryKv>) -> TestServer {
     let running = ApiServer::start(Env::os(), ApiServerConfig::new("m1", TOKEN_KEY), kv.clone()).await.unwrap();
     while !running.is_ready().await {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -53,7 +53,7 @@ async fn start(kv: Arc<MemoryKv>) -> TestServer {
     TestServer { running, kv }
 }
 
-async fn ask(server: &TestServer, method: &str, url: &str, body: &Value) -> (u16, Value) {
+pub async fn ask(server: &TestServer, method: &str, url: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { Bytes::new() } else { Bytes::from(body.to_string()) };
     let request = Request::builder().method(method).uri(url).body(body).unwrap();
     let (code, _, body) = server.send(admin(), request).await;
