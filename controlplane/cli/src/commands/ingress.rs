@@ -9,7 +9,8 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct IngressArguments {
-    /// Names the masters and holds a certificate of the user `system:keelstone-ingress`.
+    /// Names the masters and holds a certificate of the group `keelstone:ingress`, or of the user
+    /// `system:keelstone-ingress`.
     #[arg(long)]
     kubeconfig: PathBuf,
     /// The name of the node [default: the host's name].

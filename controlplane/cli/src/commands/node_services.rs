@@ -1,6 +1,7 @@
-//! The services that run beside the agent, in its process: the service proxy and cluster DNS.
+//! The services that run beside the agent, in its process: the service proxy, network policies and cluster DNS.
 
 use std::{
+    convert::Infallible,
     future::Future,
     net::{IpAddr, Ipv4Addr},
     path::PathBuf,
@@ -10,11 +11,15 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use keelstone_agent::NetworkGate;
-use keelstone_client::Client;
+use k8s_openapi::api::core::v1::Pod;
+use keelstone_agent::{NetworkGate, PolicyCondition};
+use keelstone_client::{Client, Object};
 use keelstone_dns::{DnsConfig, Resolvers};
 use keelstone_env::{contained, Env};
-use keelstone_proxy::{policy::Gate, IpNet, ProxyConfig};
+use keelstone_proxy::{
+    policy::{self, Cause, Gate, StartingPod},
+    IpNet, ProxyConfig,
+};
 
 use super::agent::AgentArguments;
 use crate::{kubeconfig::Credentials, Failure};
@@ -35,7 +40,7 @@ pub struct NodeServices {
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
     /// The certificate of the service proxy and of DNS [default: the node's own, which cannot read the pods of other nodes:
-    /// network policies then have no effect].
+    /// network policies then have no effect, and the Node's condition NetworkPolicyUnavailable says so].
     #[arg(long)]
     services_kubeconfig: Option<PathBuf>,
     /// The resolver in the pods' resolv.conf [default: 10.96.0.10, if this process answers there].
@@ -65,44 +70,81 @@ enum Dns {
     None,
 }
 
-/// Pods wait here for their network policies.
-#[derive(Debug)]
-struct PolicyGate(Gate);
+/// The program that enforces network policies on this node.
+#[derive(Clone, Debug)]
+enum Policies {
+    /// This process, and pods wait at the gate; or nobody, and the gate says why.
+    Own(Gate),
+    /// Another program may.
+    Foreign,
+}
 
 #[async_trait::async_trait]
-impl NetworkGate for PolicyGate {
+impl NetworkGate for Policies {
     async fn cover(&self, namespace: &str, name: &str, addresses: &[IpAddr]) {
-        self.0.cover(namespace, name, addresses).await;
+        if let Self::Own(gate) = self {
+            gate.cover(namespace, name, addresses).await;
+        }
+    }
+
+    async fn admit(&self, pod: &Pod, addresses: &[IpAddr], may_wait_for_masters: bool) -> Result<(), String> {
+        let Self::Own(gate) = self else { return Ok(()) };
+        let labels = &pod.metadata.labels.clone().unwrap_or_default();
+        let (namespace, name) = (pod.namespace(), pod.name());
+        gate.admit(StartingPod { namespace, name, labels, addresses, may_wait_for_masters }).await
+    }
+
+    fn condition(&self) -> Option<PolicyCondition> {
+        let condition = |status, reason, message: &str| PolicyCondition { status, reason, message: message.into() };
+        let Self::Own(gate) = self else {
+            let message =
+                "The agent does not enforce network policies, because another program serves the node's Services.";
+            return Some(condition("Unknown", "LeftToAnotherProgram", message));
+        };
+        match gate.problem() {
+            Some(problem) => Some(condition("True", problem.reason, &problem.message)),
+            None => gate.knows_policies().then(|| condition("False", "Enforced", "Network policies are enforced.")),
+        }
     }
 }
 
 /// The parts that run in this process.
 pub struct Parts {
-    /// The service proxy, with the gate that it shares with the agent.
-    proxy: Option<Gate>,
+    /// The service proxy, and with it network policies.
+    proxy: bool,
+    /// `None` on a node without real pods.
+    policies: Option<Policies>,
     dns: bool,
 }
 
 impl Parts {
     /// This process is the service proxy.
     pub fn proxies(&self) -> bool {
-        self.proxy.is_some()
+        self.proxy
     }
 
     pub fn network_gate(&self) -> Option<Arc<dyn NetworkGate>> {
-        self.proxy.clone().map(|gate| Arc::new(PolicyGate(gate)) as Arc<dyn NetworkGate>)
+        self.policies.clone().map(|policies| Arc::new(policies) as Arc<dyn NetworkGate>)
     }
 }
 
 impl NodeServices {
     /// Looks at the machine for what `auto` means there. A runtime that only pretends has no pods to serve.
     pub fn parts(&self, runtime: &str) -> Parts {
-        let proxy = match self.service_proxy {
-            ServiceProxy::Auto => runtime != "hollow" && may_serve(),
-            ServiceProxy::Nftables => true,
-            ServiceProxy::None => false,
+        let (proxy, policies) = match self.service_proxy {
+            ServiceProxy::Nftables => (true, Some(Policies::Own(Gate::default()))),
+            _ if runtime == "hollow" => (false, None),
+            ServiceProxy::None => (false, Some(Policies::Foreign)),
+            ServiceProxy::Auto if !may_serve() => {
+                let gate = Gate::default();
+                gate.set_problem(Cause::NoServiceProxy, Some(""));
+                gate.open();
+                (false, Some(Policies::Own(gate)))
+            }
+            ServiceProxy::Auto if kube_proxy_serves() => (false, Some(Policies::Foreign)),
+            ServiceProxy::Auto => (true, Some(Policies::Own(Gate::default()))),
         };
-        Parts { proxy: proxy.then(Gate::default), dns: self.dns == Dns::Auto && proxy }
+        Parts { proxy, policies, dns: self.dns == Dns::Auto && proxy }
     }
 
     /// The DNS addresses that pods are told.
@@ -115,7 +157,7 @@ impl NodeServices {
 }
 
 fn may_serve() -> bool {
-    nix::unistd::geteuid().is_root() && nft(&["--version"]) && !kube_proxy_serves()
+    nix::unistd::geteuid().is_root() && nft(&["--version"])
 }
 
 /// Whether kube-proxy has rules here, in its mode nftables or iptables.
@@ -132,6 +174,7 @@ fn nft(arguments: &[&str]) -> bool {
 pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Credentials) -> Result<(), Failure> {
     let services = &arguments.services;
     let given = services.services_kubeconfig.as_deref().map(super::credentials).transpose()?;
+    let given = given.map(|given| Credentials { cluster: nodes_own.cluster.clone(), ..given });
     let credentials = given.as_ref().unwrap_or(nodes_own);
     if parts.dns {
         let client = credentials.client(env)?.named("keelstone-dns");
@@ -154,13 +197,22 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
         let client = credentials.client(env)?.named("keelstone-routes");
         pod_routes(env, client, addresses.clone(), services.cluster_cidr.clone());
     }
-    if let Some(gate) = parts.proxy {
+    if parts.proxy {
         let client = credentials.client(env)?.named("keelstone-proxy");
         let mut config =
             ProxyConfig::new(&arguments.name, services.cluster_cidr.clone(), services.service_cidr.clone());
         config.node_addresses = addresses;
-        config.policies = Some(gate);
+        // They are a part of their own: a proxy that cannot start must not leave pods without isolation.
+        config.policies = None;
+        if let Some(Policies::Own(gate)) = parts.policies.clone() {
+            let (client, node) = (client.clone(), arguments.name.clone());
+            keep(env, "network policies", move || endless(policy::run(client.clone(), node.clone(), gate.clone())));
+        }
         keep(env, "service proxy", move || keelstone_proxy::run(client.clone(), config.clone()));
+    }
+    if let Some(Policies::Own(gate)) = parts.policies {
+        // With the node's own certificate: the other one may be what is wrong.
+        env.spawn(policy::report(nodes_own.client(env)?.named("keelstone-proxy"), arguments.name.clone(), gate));
     }
     Ok(())
 }
@@ -168,12 +220,14 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
 /// Keeps the routes to the pods of other nodes, on the machine with these addresses.
 pub fn pod_routes(env: &Env, client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
     keep(env, "routes to pods", move || {
-        let run = keelstone_proxy::routes::run(client.clone(), own.clone(), cluster.clone());
-        async move {
-            run.await;
-            Ok::<_, std::convert::Infallible>(())
-        }
+        endless(keelstone_proxy::routes::run(client.clone(), own.clone(), cluster.clone()))
     });
+}
+
+/// A part that has no errors.
+async fn endless(part: impl Future<Output = ()>) -> Result<(), Infallible> {
+    part.await;
+    Ok(())
 }
 
 /// Runs a part for as long as the process lives: one that ends or panics begins again after a pause.

@@ -4,7 +4,7 @@ use std::{net::IpAddr, path::PathBuf};
 
 use clap::Args;
 use keelstone_env::Env;
-use keelstone_proxy::{IpNet, NodePorts, PodTraffic, ProxyConfig};
+use keelstone_proxy::{policy, IpNet, NodePorts, PodTraffic, ProxyConfig};
 
 use super::{asked_to_stop, credentials};
 use crate::Failure;
@@ -81,6 +81,9 @@ pub async fn run(arguments: ProxyArguments) -> Result<(), Failure> {
     config.metrics_address = given(arguments.metrics_bind_address);
     if let Some(interface) = arguments.pod_interface {
         config.pods = PodTraffic::Through(interface);
+    }
+    if let Some(gate) = config.policies.clone() {
+        client.env().spawn(policy::report(client.clone(), name, gate));
     }
     tokio::select! {
         biased;
