@@ -43,11 +43,11 @@ pub enum Bug {
     OddObjectStopsInformer,
     /// kubernetes 107457: a restored store hands out revisions that clients have seen before.
     RestoreRewinds,
-    /// Keelstone 0.1.0: the identity that a refused start has left in an empty folder lets the next start vote.
+    /// Keelstone e72fb531: the identity that a refused start has left in an empty folder lets the next start vote.
     EmptyLogVotes,
-    /// Keelstone 0.1.0: a master whose flags name no other founder founds a second cluster after the loss of its disk.
+    /// Keelstone e72fb531: a master whose flags name no other founder founds a second cluster after the loss of its disk.
     FoundsAgain,
-    /// Keelstone 0.1.0: a member votes on an older copy of its folder.
+    /// Keelstone e72fb531: a member votes on an older copy of its folder.
     OldFolderVotes,
 }
 

@@ -37,6 +37,14 @@ pub struct RaftConfig {
     pub members: BTreeMap<u64, MemberInfo>,
     /// Form the cluster from `members` if this member's log is empty. False for one that joins later.
     pub bootstrap: bool,
+    /// Peer addresses of other hosts that may belong to this member's cluster, whatever `members` says. No cluster is
+    /// founded, and no restored one started, beside a cluster that answers there.
+    pub witnesses: Vec<String>,
+    /// A file outside `data_dir` that records this host's membership, so that the loss of `data_dir` does not pass for a
+    /// first start.
+    pub member_record: Option<PathBuf>,
+    /// How long the only founder of a cluster first listens for the members of a cluster that it has forgotten.
+    pub founding_delay: Duration,
     /// The name that this member gives itself once it takes part.
     pub name: String,
     pub client_urls: Vec<String>,
@@ -131,11 +139,18 @@ impl RaftConfig {
             promote_learners: true,
             members,
             bootstrap: true,
+            witnesses: Vec::new(),
+            member_record: None,
+            founding_delay: Duration::ZERO,
             timing: Timing::default(),
             limits: Limits::default(),
             peer_tls: None,
             peer_tls_files: None,
         }
+    }
+
+    pub(crate) fn wal_dir(&self) -> PathBuf {
+        self.data_dir.join("wal")
     }
 
     /// Where snapshots lie while they are received.

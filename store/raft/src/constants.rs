@@ -74,10 +74,12 @@ pub const PROMOTION_LAG_ENTRIES_MAX: u64 = 1_000;
 pub const AUTOPILOT_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a member looks whether what the log says of it is right, and whether it was removed.
 pub const PRESENCE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often the others are asked while a member waits to form a cluster.
+/// How often the others are asked while a member waits to form a cluster or catches up.
 pub const FORMATION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long one of them may take to answer.
 pub const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(1);
+/// Clusters that a recovered or restored member remembers to have succeeded; the oldest is forgotten first.
+pub const PREDECESSORS_MAX: usize = 16;
 /// How long another holder of the data folder may take to let go before the start fails.
 pub const DATA_LOCK_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often the leader compares the members' state hashes.

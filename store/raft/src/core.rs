@@ -6,7 +6,7 @@ use std::{
     io,
     sync::{
         atomic::{AtomicBool, AtomicU64, Ordering},
-        Arc,
+        Arc, PoisonError,
     },
 };
 
@@ -23,10 +23,19 @@ use tokio::{
 
 use crate::{
     leader::{lease_clocks::LeaseClocks, silence::Silence},
-    log::{gate::Gate, outcome::Outcome},
-    state::{state_machine::Progress, transfer::Transfers},
-    transport::{client::Client, peers::Peers},
-    types::{Fatal, Proposal, Raft, StoredMembership, TypeConfig},
+    log::{
+        gate::Gate,
+        log_store::{saved_vote, LogStore},
+        outcome::Outcome,
+    },
+    members::data_dir::DataOwner,
+    state::{
+        repair::StateKeeper,
+        state_machine::{applied_in, Progress},
+        transfer::Transfers,
+    },
+    transport::{client::Client, convert, peers::Peers},
+    types::{log_id, Fatal, LogId, Proposal, Raft, StoredMembership, TypeConfig},
     MemberInfo, RaftConfig, RaftError, RaftStatus,
 };
 
@@ -43,9 +52,19 @@ pub(crate) struct Core {
     pub progress: Arc<Progress>,
     pub clocks: Arc<LeaseClocks>,
     pub status: watch::Sender<RaftStatus>,
-    /// False while this member must not vote or take entries: before it is sure that it never did, and after
-    /// its removal.
+    /// False while this member must not vote or take entries: before its start is checked, and once it has stopped.
     pub takes_part: AtomicBool,
+    /// While this member catches up, it votes only for candidates whose log reaches this entry.
+    pub vote_floor: std::sync::Mutex<Option<LogId>>,
+    /// The other cluster whose member has called this one last; 0 if none has.
+    pub foreign_caller: AtomicU64,
+    /// Random for each start.
+    pub instance: u64,
+    /// The content of the file `member`.
+    pub owner: std::sync::Mutex<DataOwner>,
+    /// Held while that file is written.
+    pub writing_owner: Mutex<()>,
+    pub keeper: Option<StateKeeper>,
     /// The member that was the first to confirm this one's leadership last time.
     pub first_witness: AtomicU64,
     /// Held by the task that changes the membership.
@@ -111,12 +130,53 @@ impl Core {
             status.leader = None;
             status.failed.get_or_insert_with(|| why.to_owned());
         });
+        self.takes_part.store(false, Ordering::Release);
+        self.raft.runtime_config().elect(false);
+    }
+
+    /// Votes and takes entries from now on.
+    ///
+    /// # Errors
+    /// `Stopped` if this member has stopped meanwhile.
+    pub(crate) fn take_part(&self) -> Result<(), RaftError> {
+        // The borrow keeps `fail` from coming in between.
+        let status = self.status.borrow();
+        self.takes_part.store(status.failed.is_none(), Ordering::Release);
+        status.failed.is_none().then_some(()).ok_or(RaftError::Stopped)
+    }
+
+    pub(crate) fn owner(&self) -> DataOwner {
+        self.owner.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Changes the file `member`, durably.
+    pub(crate) async fn update_owner(&self, change: impl FnOnce(&mut DataOwner)) -> Result<(), RaftError> {
+        let _turn = self.writing_owner.lock().await;
+        let mut owner = self.owner();
+        change(&mut owner);
+        if owner != self.owner() {
+            let (env, dir, written) = (self.env.clone(), self.config.data_dir.clone(), owner.clone());
+            self.env.offload(move || written.write(&env, &dir)).await?;
+            *self.owner.lock().unwrap_or_else(PoisonError::into_inner) = owner;
+        }
+        Ok(())
+    }
+
+    /// The term of the vote in the log.
+    pub(crate) fn saved_term(&self) -> io::Result<u64> {
+        Ok(saved_vote(&self.wal)?.map_or(0, |vote| convert::vote_out(&vote).term))
+    }
+
+    /// The last entry that the log or the state has.
+    pub(crate) fn last_log_id(&self) -> io::Result<Option<LogId>> {
+        let last = self.wal.state().last.map(|(index, term)| log_id(term, index));
+        Ok(last.max(LogStore::new(self.wal.clone()).purged()?).max(applied_in(self.mvcc.applied())?.0))
     }
 
     /// Takes part from now on, and forms the cluster of the first members. All of them do so, with the same
     /// membership, which gives the same first entry everywhere.
     pub(crate) async fn initialize(&self) -> Result<(), RaftError> {
-        self.takes_part.store(true, Ordering::Release);
+        self.take_part()?;
         if self.raft.is_initialized().await? {
             return Ok(());
         }

@@ -36,7 +36,7 @@ pub use config::{Limits, MemberInfo, RaftConfig, Timing};
 pub use error::RaftError;
 pub use leader::status::RaftStatus;
 pub use log::seed::seed_log;
-pub use members::data_dir::{lock_data_dir, DataOwner};
+pub use members::data_dir::{has_log, lock_data_dir, DataOwner};
 pub use members::discover::{discover, Discovered};
 pub use members::membership::MemberChanged;
 pub use members::recover::{plan_recovery, recover, Recovery};
@@ -45,4 +45,5 @@ pub use node::RaftNode;
 #[cfg(madsim)]
 pub use runtime::pass_suite;
 pub use state::damage_note::DamageNote;
+pub use state::repair::StateKeeper;
 pub use transport::service::{PeerHandler, PeerService};

@@ -31,17 +31,13 @@ use crate::{
         maintenance,
         proposer::{Pending, Proposer},
     },
-    members::{
-        autopilot,
-        data_dir::{lock_data_dir, DataOwner},
-        features,
-        membership::Seen,
-        presence,
-    },
+    members::{autopilot, data_dir::lock_data_dir, features, membership::Seen, ownership, presence, start_checks},
     peer,
     state::{
-        refill, repair, snapshot, state_check,
-        state_machine::{Progress, StateMachine},
+        refill,
+        repair::{self, StateKeeper},
+        snapshot, state_check,
+        state_machine::{applied_in, Progress, StateMachine},
         transfer::Transfers,
     },
     transport::{
@@ -80,14 +76,28 @@ impl RaftNode {
     /// # Errors
     /// If the log or the state cannot be read, do not belong together, or the configuration is invalid.
     pub async fn start(env: Env, config: RaftConfig, mvcc: Arc<Mvcc>) -> Result<Self, RaftError> {
+        Self::start_with(env, config, mvcc, None).await
+    }
+
+    /// As [`RaftNode::start`]; `keeper` saves a state that differs from the other members' before it is replaced.
+    ///
+    /// # Errors
+    /// As [`RaftNode::start`].
+    pub async fn start_with(
+        env: Env,
+        config: RaftConfig,
+        mvcc: Arc<Mvcc>,
+        keeper: Option<StateKeeper>,
+    ) -> Result<Self, RaftError> {
         let options = openraft_config(&config)?;
         let data_lock = lock_data_dir(&env, &config.data_dir).await?;
-        let owner = DataOwner::new(config.cluster_id, config.id).among(&config.members);
-        let (disk, dir) = (env.clone(), config.data_dir.clone());
-        env.offload(move || owner.claim(&disk, &dir)).await?;
-        let mut wal_options = WalOptions::new(config.data_dir.join("wal"));
+        let mut wal_options = WalOptions::new(config.wal_dir());
         wal_options.segment_bytes_max = config.limits.segment_bytes_max;
         let wal = Wal::open(env.clone(), wal_options).await?;
+        let owner = {
+            let (disk, config, wal, mvcc) = (env.clone(), config.clone(), wal.clone(), Arc::clone(&mvcc));
+            env.offload(move || ownership::take(&disk, &config, &wal, &mvcc)).await?
+        };
         let incoming = config.incoming_dir();
         let leftovers = env.clone();
         env.offload(move || snapshot::remove_leftovers(&leftovers, &incoming)).await?;
@@ -98,6 +108,7 @@ impl RaftNode {
         let log = LogStore::new(wal.clone());
         let mut machine = StateMachine::new(env.clone(), Arc::clone(&mvcc), wal.clone(), Arc::clone(&progress));
         replay(&log, &mut machine).await?;
+        ownership::check_name(&config, &owner, &applied_in(mvcc.applied())?.1)?;
         let clocks = Arc::new(LeaseClocks::new(env.clone(), config.timing.confirmed_max()));
         let observer = Arc::clone(&clocks);
         mvcc.observe_leases(Arc::new(move |event| observer.observe(event)));
@@ -113,8 +124,12 @@ impl RaftNode {
             silence: silence.clone(),
         };
         let raft = Raft::new(config.id, Arc::new(options), network, log, machine).await?;
+        // The metrics show an empty membership until Raft's task has begun, which its first answer proves.
+        raft.with_raft_state(|_| ()).await?;
         let status = watch::Sender::new(RaftStatus { id: config.id, ..RaftStatus::default() });
+        let is_checked = !owner.catching_up && owner.old_members().is_none();
         let core = Arc::new(Core {
+            instance: env.random().next_u64().max(1),
             env,
             config,
             raft,
@@ -128,14 +143,20 @@ impl RaftNode {
             clocks,
             status,
             takes_part: AtomicBool::new(false),
+            vote_floor: Mutex::new(None),
+            foreign_caller: AtomicU64::new(0),
+            owner: Mutex::new(owner),
+            writing_owner: tokio::sync::Mutex::new(()),
+            keeper,
             first_witness: AtomicU64::new(0),
             changing: tokio::sync::Mutex::new(()),
             data_lock: Mutex::new(Some(data_lock)),
         });
-        // A first member without a log must make sure first that it never had one.
-        if !core.config.bootstrap || !core.is_fresh() {
-            core.takes_part.store(true, Ordering::Release);
-        } else if core.config.members.len() == 1 {
+        // All others wait for `start_checks`.
+        let config = &core.config;
+        if !config.bootstrap || !core.is_fresh() {
+            core.takes_part.store(is_checked, Ordering::Release);
+        } else if config.members.len() == 1 && config.witnesses.is_empty() && config.founding_delay.is_zero() {
             core.initialize().await?;
         }
         Ok(Self::spawn(core))
@@ -153,6 +174,7 @@ impl RaftNode {
             env.spawn(proposer.run(queue)),
             env.spawn(lease_expiry::run(Arc::clone(&core))),
             env.spawn(maintenance::run(Arc::clone(&core))),
+            env.spawn(start_checks::run(Arc::clone(&core))),
             env.spawn(presence::run(Arc::clone(&core))),
             env.spawn(autopilot::run(Arc::clone(&core))),
             env.spawn(state_check::run(Arc::clone(&core))),
@@ -452,6 +474,8 @@ fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
         // The log is purged when the state is durable, not when a snapshot was taken.
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
+        // Until `start_checks` has passed.
+        enable_elect: false,
         // A leader sends entries before its own log has them on disk. After a crash it would take up its old term
         // again and give other entries the ids of the entries that it lost and the others have committed.
         enable_leader_restore: Some(false),

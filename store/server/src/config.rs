@@ -60,6 +60,12 @@ pub struct StoreConfig {
     pub initial_cluster: Vec<InitialMember>,
     /// Form the cluster if this member's log is empty. False for a member that is added to a running cluster.
     pub bootstrap: bool,
+    /// Peer addresses of other hosts that may belong to this member's cluster, whatever `initial_cluster` says. No cluster is
+    /// founded, and no restored one started, beside a cluster that answers there.
+    pub witnesses: Vec<String>,
+    /// A file outside `data_dir` that records this host's membership, so that the loss of `data_dir` does not pass for a
+    /// first start.
+    pub member_record: Option<PathBuf>,
     pub data_dir: PathBuf,
     /// `host:port`; port 0 takes a free one.
     pub listen_client: String,
@@ -76,6 +82,8 @@ pub struct StoreConfig {
     pub client_tls: Option<ServerTls>,
     /// TLS between members; plaintext without.
     pub peer_tls: Option<PeerTls>,
+    /// Common names of certificates that the members' authority has signed for clients; the peer listener refuses them.
+    pub non_member_names: Vec<String>,
     /// Where `client_tls` comes from, if from files: they are read again when they change.
     pub client_tls_files: Option<TlsFiles>,
     /// The same for both sides of `peer_tls`.
@@ -124,6 +132,8 @@ impl StoreConfig {
             cluster_token: "keelstone".into(),
             initial_cluster,
             bootstrap: true,
+            witnesses: Vec::new(),
+            member_record: None,
             data_dir: data_dir.into(),
             listen_client: "127.0.0.1:0".into(),
             listen_client_tls: true,
@@ -133,6 +143,7 @@ impl StoreConfig {
             advertise_client_urls: Vec::new(),
             client_tls: None,
             peer_tls: None,
+            non_member_names: Vec::new(),
             client_tls_files: None,
             peer_tls_files: None,
             peer_client_tls_files: None,

@@ -22,6 +22,7 @@ mod members;
 mod metered;
 mod metrics;
 mod ops;
+mod outside_json;
 mod running;
 mod store_server;
 mod upkeep;
@@ -31,7 +32,7 @@ pub use config::{InitialMember, MoreListener, PeerTls, StoreConfig};
 pub use error::StoreError;
 #[cfg(feature = "rocks")]
 pub use keelstone_engine_rocks::{RocksEngine, RocksOptions};
-pub use keelstone_raft::{DataOwner, Recovery, Timing};
+pub use keelstone_raft::{has_log, DataOwner, Recovery, Timing};
 pub use members::member_admin::{AddedMember, MemberAdmin};
 pub use members::recovery::{plan_recovery, recover};
 pub use members::restore::restore_member;

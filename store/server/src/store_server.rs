@@ -11,7 +11,7 @@ use crate::{
     grpc::Services,
     listeners::{client_listener::ClientListener, peer_listener},
     member::{Member, ServiceLimits},
-    members::{identity, peer_probe, quorum},
+    members::{identity, peer_probe, quorum, replaced_state},
     metered::{MeteredDisk, MeteredEngine, MeteredListener, MeteredNet, Meters},
     running::RunningStore,
     upkeep::{auto_compaction, retention, space},
@@ -58,6 +58,9 @@ impl StoreServer {
         let mut raft_config =
             RaftConfig::new(identity.member_id, identity.cluster_id, &config.data_dir, identity.members.clone());
         raft_config.bootstrap = identity.forms;
+        raft_config.witnesses = config.witnesses.clone();
+        raft_config.member_record = config.member_record.clone();
+        raft_config.founding_delay = identity::founding_delay(&config);
         raft_config.name = config.name.clone();
         raft_config.client_urls = advertised(&config, &client_address, client_port);
         raft_config.promote_learners = config.promote_learners;
@@ -67,7 +70,8 @@ impl StoreServer {
         raft_config.limits = config.limits;
         raft_config.peer_tls = config.peer_tls.as_ref().map(|tls| tls.client.clone());
         raft_config.peer_tls_files = config.calling_tls_files().cloned();
-        let raft = RaftNode::start(metered(&env, &meters), raft_config, Arc::clone(&mvcc)).await;
+        let keeper = replaced_state::keeper(&env, &mvcc, &config.data_dir);
+        let raft = RaftNode::start_with(metered(&env, &meters), raft_config, Arc::clone(&mvcc), Some(keeper)).await;
         let raft = raft.map_err(|error| noted(&env, &config, mvcc.is_damaged(), error.into()))?;
 
         let ids = (identity.cluster_id, identity.member_id);
@@ -91,7 +95,7 @@ impl StoreServer {
             serving.push(env.spawn(listener.run(counted(bound), tls.client.clone().filter(|_| wanted.tls))));
         }
         let peer = Box::new(MeteredListener { listener: peer, traffic: Arc::clone(&meters.peers) });
-        let peer_server = peer_listener::serve(&env, &member, peer, tls.peer_server);
+        let peer_server = peer_listener::serve(&env, &member, peer, tls.peer_server, config.non_member_names.clone());
         let mut background = vec![
             env.spawn(end_once_removed(Arc::clone(&member))),
             env.spawn(count_leader_changes(Arc::clone(&member))),

@@ -93,6 +93,18 @@ pub(crate) fn inspect(env: &Env, dir: &Path) -> Result<WalSummary, WalError> {
     Ok(WalSummary { segments: sequences.len(), first: memory.first(), last: memory.last(), purged, torn_bytes })
 }
 
+/// Reads one segment at most: a log that has begun a second one is not blank.
+pub(crate) fn is_blank(env: &Env, dir: &Path) -> Result<bool, WalError> {
+    let paths = if env.disk().exists(dir) { env.disk().list(dir)? } else { Vec::new() };
+    let sequences: Vec<u64> = paths.iter().filter_map(|path| segment::sequence(path)).collect();
+    if sequences != [1] {
+        return Ok(sequences.is_empty());
+    }
+    let mut memory = Memory::default();
+    scan(env, &segment::path(dir, 1), 1, true, &mut memory)?;
+    Ok(memory.last().is_none() && memory.marks.vote.is_none() && memory.marks.purged.is_none())
+}
+
 /// The first entry that is left must not come after a gap.
 fn check_beginning(dir: &Path, memory: &Memory) -> Result<(), WalError> {
     match (memory.first(), &memory.marks.purged) {
@@ -204,6 +216,10 @@ fn replay(
                 memory.check_next(entry.index).map_err(|error| {
                     corrupt(path, frame.payload_at as u64, format!("entries do not follow each other: {error}"))
                 })?;
+            }
+            if let Some((_, term)) = memory.last().filter(|(_, term)| *term > entry.term) {
+                let reason = format!("entry {} has the term {}, after one of term {term}", entry.index, entry.term);
+                return Err(corrupt(path, frame.payload_at as u64, reason));
             }
             let length = u32::try_from(entry.body.len()).unwrap_or(u32::MAX);
             let offset = (frame.payload_at + body_at) as u64;

@@ -26,3 +26,11 @@ pub struct WalSummary {
 pub fn verify(env: &Env, dir: &Path) -> Result<WalSummary, WalError> {
     recovery::inspect(env, dir)
 }
+
+/// Whether the log in `dir` is missing, or never held a vote or an entry; changes nothing. Blocks.
+///
+/// # Errors
+/// As [`verify`].
+pub fn is_blank(env: &Env, dir: &Path) -> Result<bool, WalError> {
+    recovery::is_blank(env, dir)
+}

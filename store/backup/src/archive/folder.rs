@@ -5,6 +5,7 @@ use std::{
 
 use keelstone_env::{Disk, Env};
 
+use super::progress::{progress_path, read_progress};
 use crate::BackupError;
 
 /// A backup's folder: names in, names out. All calls block.
@@ -133,6 +134,26 @@ impl Folder {
 
     pub fn is_owned_by(&self, owner: &str) -> Result<bool, BackupError> {
         Ok(self.disk.read(&self.owner()).map_err(BackupError::at(self.owner()))? == owner.as_bytes())
+    }
+
+    /// Moves the backup of a cluster other than `cluster_id` into a folder of its own below this one, and returns that
+    /// folder. Can be repeated after a crash.
+    pub fn set_aside_other_cluster(&self, cluster_id: u64) -> Result<Option<PathBuf>, BackupError> {
+        let other = read_progress(self)?.map(|said| said.cluster_id).filter(|id| ![0, cluster_id].contains(id));
+        let Some(other) = other else { return Ok(None) };
+        let aside = self.dir.join(format!("cluster-{other:x}"));
+        self.disk.create_dir_durably(&aside).map_err(BackupError::at(&aside))?;
+        let is_backup =
+            |path: &PathBuf| path.extension().is_some_and(|kind| [FULL, CLOSED, OPEN].iter().any(|k| kind == *k));
+        // The progress names the cluster, so it goes last.
+        for path in self.list()?.into_iter().filter(is_backup).chain([progress_path(self)]) {
+            let moved = aside.join(path.file_name().unwrap_or_default());
+            self.disk.rename(&path, &moved).map_err(BackupError::at(&path))?;
+            for dir in [&aside, &self.dir] {
+                self.disk.sync_dir(dir).map_err(BackupError::at(dir))?;
+            }
+        }
+        Ok(Some(aside))
     }
 
     /// Removes all but the newest `keep` full backups, and the segments that only older ones need. Returns how

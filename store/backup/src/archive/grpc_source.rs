@@ -92,19 +92,27 @@ impl GrpcSource {
         Err(failed)
     }
 
-    /// Asks the preferred member, then each of the others once.
+    /// Asks the preferred member, then each of the others once; if none has a leader, again for whatever they have.
     async fn open_snapshot(&self) -> Result<Streaming<pb::SnapshotResponse>, SourceError> {
         let mut tried = 0;
         loop {
             let index = self.preferred.load(Ordering::Relaxed) % self.channels.len();
             // No bound of time: a large store counts its pages first.
-            let request = self.request(pb::SnapshotRequest {});
+            let mut request = self.request(pb::SnapshotRequest {});
+            if tried >= self.channels.len() {
+                request.metadata_mut().remove("hasleader");
+            }
             match MaintenanceClient::new(self.channels[index].clone()).snapshot(request).await {
-                Ok(answers) => return Ok(answers.into_inner()),
+                Ok(answers) => {
+                    if tried >= self.channels.len() {
+                        tracing::warn!("no member has a leader: the snapshot may lack the last acknowledged writes");
+                    }
+                    return Ok(answers.into_inner());
+                }
                 Err(status) => {
                     self.preferred.fetch_add(1, Ordering::Relaxed);
                     tried += 1;
-                    if tried == self.channels.len() {
+                    if tried == 2 * self.channels.len() {
                         return Err(text(&status));
                     }
                 }

@@ -27,7 +27,7 @@ impl Progress {
     }
 }
 
-fn progress_path(folder: &Folder) -> PathBuf {
+pub(super) fn progress_path(folder: &Folder) -> PathBuf {
     folder.dir().join("state.json")
 }
 

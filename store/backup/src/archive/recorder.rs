@@ -200,7 +200,10 @@ impl Recorder {
         if let Some(said) = said.filter(|said| said.cluster_id != 0) {
             if said.cluster_id != cluster_id {
                 let (theirs, ours) = (said.cluster_id, cluster_id);
-                return Err(refused(format!("the folder is a backup of cluster {theirs:x}, not of {ours:x}")));
+                return Err(refused(format!(
+                    "the folder is a backup of cluster {theirs:x}, not of {ours:x}: a restored or recovered cluster needs \
+                     a new folder"
+                )));
             }
         }
         Ok(cluster_id)

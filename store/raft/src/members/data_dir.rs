@@ -6,7 +6,10 @@ use bytes::Bytes;
 use keelstone_env::{DiskLock, Env};
 use prost::Message;
 
-use crate::{constants::DATA_LOCK_TIME_MAX, MemberInfo, RaftError};
+use crate::{
+    constants::{DATA_LOCK_TIME_MAX, PREDECESSORS_MAX},
+    MemberInfo, RaftError,
+};
 
 const FILE: &str = "member";
 const LOCK: &str = "lock";
@@ -28,6 +31,18 @@ pub struct DataOwner {
     /// Absent in what an older release wrote.
     #[prost(message, optional, tag = "5")]
     others: Option<Others>,
+    /// The birth time of the log's folder, which a copy does not keep; 0 if it is not known.
+    #[prost(fixed64, tag = "6")]
+    pub(crate) log_birth_ns: u64,
+    /// The log may lack entries that this member has acknowledged.
+    #[prost(bool, tag = "7")]
+    pub(crate) catching_up: bool,
+    /// From a restore or recovery until the first start: where the old cluster may still run.
+    #[prost(message, optional, tag = "8")]
+    old_members: Option<Others>,
+    /// The clusters that this one has succeeded, oldest first.
+    #[prost(fixed64, repeated, tag = "9")]
+    pub(crate) predecessors: Vec<u64>,
 }
 
 /// The members that a member can ask for the state if it has lost its own, and with it the list of members.
@@ -46,7 +61,32 @@ pub(crate) fn addresses_but(id: u64, members: &BTreeMap<u64, MemberInfo>) -> BTr
 
 impl DataOwner {
     pub fn new(cluster_id: u64, member_id: u64) -> Self {
-        Self { version: VERSION, cluster_id, member_id, removed: false, others: Some(Others::default()) }
+        Self { version: VERSION, cluster_id, member_id, others: Some(Others::default()), ..Self::default() }
+    }
+
+    /// The owner of a folder that a restore or a recovery has made; `old_members` may still run as another cluster.
+    pub fn successor(cluster_id: u64, member_id: u64, old_members: &BTreeMap<u64, MemberInfo>) -> Self {
+        let old_members = Some(Others { peer_addresses: addresses_but(member_id, old_members) });
+        Self { old_members, ..Self::new(cluster_id, member_id) }
+    }
+
+    /// Where the old cluster may still run; `None` unless this is the first start after a restore or a recovery.
+    pub(crate) fn old_members(&self) -> Option<impl Iterator<Item = &String>> {
+        self.old_members.as_ref().map(|old| old.peer_addresses.values())
+    }
+
+    pub(crate) fn forget_old_members(&mut self) {
+        self.old_members = None;
+    }
+
+    /// Makes this owner's cluster the successor of the cluster of `old`, and of all that it has succeeded.
+    pub(crate) fn succeed(&mut self, old: &Self) {
+        for id in old.predecessors.iter().chain([&old.cluster_id]) {
+            if *id != self.cluster_id && !self.predecessors.contains(id) {
+                self.predecessors.push(*id);
+            }
+        }
+        self.predecessors.drain(..self.predecessors.len().saturating_sub(PREDECESSORS_MAX));
     }
 
     /// The same, with the others of `members`.
@@ -59,22 +99,20 @@ impl DataOwner {
         self.others.as_ref().map(|others| &others.peer_addresses)
     }
 
-    /// The same after the cluster has removed it.
-    pub(crate) fn removed(self) -> Self {
-        Self { removed: true, ..self }
-    }
-
     /// Reads whose data lies in `data_dir`; `None` if it was never used. Blocks.
     ///
     /// # Errors
     /// If the file is damaged or of an unknown version.
     pub fn read(env: &Env, data_dir: &Path) -> Result<Option<Self>, RaftError> {
-        let path = data_dir.join(FILE);
-        if !env.disk().exists(&path) {
+        Self::read_file(env, &data_dir.join(FILE))
+    }
+
+    pub(crate) fn read_file(env: &Env, path: &Path) -> Result<Option<Self>, RaftError> {
+        if !env.disk().exists(path) {
             return Ok(None);
         }
         let damaged = |what: &str| RaftError::Fatal(format!("{} {what}", path.display()));
-        let content = Bytes::from(env.disk().read(&path)?);
+        let content = Bytes::from(env.disk().read(path)?);
         let Some((sum, body)) = content.split_at_checked(4) else { return Err(damaged("is too short")) };
         if crc32c::crc32c(body).to_le_bytes() != *sum {
             return Err(damaged("is damaged: its checksum is wrong"));
@@ -88,10 +126,14 @@ impl DataOwner {
 
     /// Writes it, durably. Blocks.
     pub fn write(&self, env: &Env, data_dir: &Path) -> io::Result<()> {
+        self.write_file(env, &data_dir.join(FILE))
+    }
+
+    pub(crate) fn write_file(&self, env: &Env, path: &Path) -> io::Result<()> {
         let body = self.encode_to_vec();
         let mut content = crc32c::crc32c(&body).to_le_bytes().to_vec();
         content.extend(body);
-        env.disk().write_atomically(&data_dir.join(FILE), &content)
+        env.disk().write_atomically(path, &content)
     }
 
     /// Records the other members, durably. Blocks.
@@ -107,12 +149,15 @@ impl DataOwner {
         Ok(())
     }
 
-    /// Writes this owner into a folder that has none.
+    /// Checks that a folder with a log is this owner's, and returns what its file says; writes the file if there is none.
     ///
     /// # Errors
     /// If the folder is another member's, or this member was removed.
-    pub(crate) fn claim(self, env: &Env, data_dir: &Path) -> Result<(), RaftError> {
-        let Some(found) = Self::read(env, data_dir)? else { return Ok(self.write(env, data_dir)?) };
+    pub(crate) fn claim(self, env: &Env, data_dir: &Path) -> Result<Self, RaftError> {
+        let Some(found) = Self::read(env, data_dir)? else {
+            self.write(env, data_dir)?;
+            return Ok(self);
+        };
         let whose = format!("{} holds the data of member {:x}", data_dir.display(), found.member_id);
         if found.removed {
             return Err(RaftError::Fatal(format!(
@@ -127,8 +172,16 @@ impl DataOwner {
                 found.cluster_id, self.member_id, self.cluster_id
             )));
         }
-        Ok(())
+        Ok(found)
     }
+}
+
+/// Whether a member has ever voted or taken an entry in `data_dir`; a start that was refused has done neither. Blocks.
+///
+/// # Errors
+/// If the log is damaged.
+pub fn has_log(env: &Env, data_dir: &Path) -> Result<bool, RaftError> {
+    Ok(!keelstone_wal::is_blank(env, &data_dir.join("wal"))?)
 }
 
 /// Takes the folder for this process, making it if it is missing.
@@ -172,9 +225,21 @@ mod tests {
         DataOwner::new(7, 1).claim(&env, dir.path()).unwrap();
         let other = DataOwner::new(8, 1).claim(&env, dir.path()).unwrap_err();
         assert!(other.to_string().contains("of cluster 7, not of member 1 of cluster 8"), "{other}");
-        DataOwner::new(7, 1).removed().write(&env, dir.path()).unwrap();
+        DataOwner { removed: true, ..DataOwner::new(7, 1) }.write(&env, dir.path()).unwrap();
         let removed = DataOwner::new(7, 1).claim(&env, dir.path()).unwrap_err();
         assert!(removed.to_string().contains("was removed from cluster 7"), "{removed}");
+    }
+
+    #[test]
+    fn a_successor_remembers_its_newest_predecessors_and_never_itself() {
+        let mut owner = DataOwner::new(1, 1);
+        for cluster_id in 2..=PREDECESSORS_MAX as u64 + 2 {
+            let old = std::mem::replace(&mut owner, DataOwner::new(cluster_id, 1));
+            owner.succeed(&old);
+            owner.succeed(&owner.clone());
+        }
+        assert_eq!(owner.predecessors, (2..owner.cluster_id).collect::<Vec<_>>());
+        assert_eq!(owner.predecessors.len(), PREDECESSORS_MAX);
     }
 
     #[test]

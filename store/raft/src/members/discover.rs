@@ -4,12 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use keelstone_env::{ClientTls, Env, TlsFiles};
 
-use crate::{
-    constants::DESCRIBE_TIME_MAX,
-    peer,
-    transport::{convert, peers::Peers},
-    MemberInfo, RaftError,
-};
+use crate::{members::describe::describe, transport::peers::Peers, MemberInfo, RaftError};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -37,19 +32,20 @@ pub async fn discover(
     let mut answered = false;
     loop {
         for (at, address) in (0..).zip(addresses) {
-            let Some(found) = describe(&peers, at, address).await else { continue };
-            answered |= !found.1.is_empty();
-            let (cluster_id, members) = found;
+            // Confirmed: a member that lags might list another as if that one had never been there.
+            let Some(found) = describe(&peers, at, address, true).await else { continue };
+            let members: BTreeMap<_, _> = found.membership.nodes().map(|(id, info)| (*id, info.clone())).collect();
+            answered |= !members.is_empty();
             let own = members.iter().find(|(_, info)| info.peer_urls.iter().any(|url| own_urls.contains(url)));
             let Some((id, info)) = own else { continue };
             if info.level > 0 {
                 return Err(RaftError::Fatal(format!(
                     "member {id:x} with the peer URL {} has taken part before and its data is gone: it must be \
-                     replaced: removed, and added anew",
+                     replaced (`keelstone machines --replace` or `keelstone store member replace`)",
                     info.peer_urls.join(",")
                 )));
             }
-            return Ok(Discovered { cluster_id, member_id: *id, members: members.clone() });
+            return Ok(Discovered { cluster_id: found.cluster_id, member_id: *id, members: members.clone() });
         }
         if env.now() >= deadline {
             return Err(RaftError::Fatal(match answered {
@@ -59,13 +55,4 @@ pub async fn discover(
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-}
-
-async fn describe(peers: &Peers, at: u64, address: &str) -> Option<(u64, BTreeMap<u64, MemberInfo>)> {
-    let mut client = peers.client(at, address).ok()?;
-    // A member that lags might list another as if that one had never been there.
-    let call = client.describe(peer::DescribeRequest { confirmed: true });
-    let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
-    let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;
-    Some((found.cluster_id, membership.nodes().map(|(id, info)| (*id, info.clone())).collect()))
 }

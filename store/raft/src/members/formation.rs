@@ -32,23 +32,8 @@ pub(crate) enum Verdict {
 /// With three members: both others that do not know it, or one that is as new as it is.
 pub(crate) fn judge(cluster_id: u64, members: usize, answers: &BTreeMap<u64, Answer>) -> Verdict {
     let quorum = members / 2 + 1;
-    for (id, answer) in answers {
-        if answer.cluster_id != cluster_id {
-            return Verdict::Refuse(format!(
-                "member {id:x} is of cluster {:x}, this one would be of cluster {cluster_id:x}",
-                answer.cluster_id
-            ));
-        }
-        if answer.knows_us {
-            return Verdict::Refuse(
-                "this member has taken part before and its data is gone: it must be replaced: removed, and \
-                 added anew"
-                    .to_owned(),
-            );
-        }
-        if !answer.young && !answer.lists_us {
-            return Verdict::Refuse("the cluster exists and this member is not one of it: it must be added".to_owned());
-        }
+    if let Some(why) = answers.values().find_map(|answer| objection(cluster_id, answer)) {
+        return Verdict::Refuse(why);
     }
     let young = answers.values().filter(|answer| answer.young).count();
     let enough = if quorum > 1 { members - quorum + 1 } else { 0 };
@@ -57,6 +42,38 @@ pub(crate) fn judge(cluster_id: u64, members: usize, answers: &BTreeMap<u64, Ans
     } else {
         Verdict::Wait
     }
+}
+
+/// Why one answer alone keeps a founder of `cluster_id` out.
+pub(crate) fn objection(cluster_id: u64, answer: &Answer) -> Option<String> {
+    if answer.cluster_id != cluster_id && answer.young {
+        return Some(format!(
+            "another founder would be of cluster {:x}, this one of cluster {cluster_id:x}: give all founders the same \
+             --initial-cluster and token",
+            answer.cluster_id
+        ));
+    }
+    if answer.cluster_id != cluster_id {
+        return Some(cluster_exists(answer.cluster_id));
+    }
+    if answer.knows_us {
+        return Some(
+            "this member has taken part before and its data is gone: it must be replaced (`keelstone machines --replace` \
+             or `keelstone store member replace`)"
+                .to_owned(),
+        );
+    }
+    let is_stranger = !answer.young && !answer.lists_us;
+    is_stranger.then(|| "the cluster exists and this member is not one of it: it must be added".to_owned())
+}
+
+/// The refusal for a founder that has met a member of `cluster_id`.
+pub(crate) fn cluster_exists(cluster_id: u64) -> String {
+    format!(
+        "this member has no data and would found a second cluster beside cluster {cluster_id:x}: if it has lost its data, \
+         replace it (`keelstone machines --replace` or `keelstone store member replace`); for a new cluster, stop the \
+         members of the old one first"
+    )
 }
 
 #[cfg(test)]

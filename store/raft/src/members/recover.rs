@@ -26,6 +26,9 @@ pub struct Recovery {
     pub left_behind: BTreeMap<u64, String>,
     /// The last entry of this member's log. Whatever the old cluster acknowledged beyond it is lost.
     pub last_index: u64,
+    /// The term of that entry. Whatever the old cluster acknowledged in a later term is lost too, so of two logs the one with the
+    /// higher term is the better, however long the other is.
+    pub last_term: u64,
     /// The last entry that this member knows to be committed. Those after it were perhaps never acknowledged; they
     /// are kept.
     pub committed_index: u64,
@@ -50,7 +53,8 @@ pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery
     let found = Found::read(env, data_dir, mvcc).await?;
     let id = found.recovery.member_id;
     // First of all it stops to be a member of the old cluster.
-    let owner = DataOwner::new(env.random().next_u64().max(1), id);
+    let mut owner = DataOwner::successor(env.random().next_u64().max(1), id, &found.members);
+    owner.succeed(&found.owner);
     let (disk, dir) = (env.clone(), data_dir.to_owned());
     env.offload(move || owner.write(&disk, &dir)).await?;
 
@@ -74,6 +78,8 @@ pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery
 struct Found {
     wal: Wal,
     term: u64,
+    owner: DataOwner,
+    members: BTreeMap<u64, MemberInfo>,
     own: MemberInfo,
     recovery: Recovery,
 }
@@ -97,13 +103,16 @@ impl Found {
         let own = members.get(&owner.member_id).cloned().ok_or_else(|| fatal("its member is not of its cluster"))?;
         let vote = state.vote.map(peer::Vote::decode).transpose().map_err(|_| fatal("its vote cannot be read"))?;
         let term = vote.map_or(0, |vote| vote.term).max(state.last.map_or(0, |(_, term)| term));
-        let committed = crate::log::log_store::LogStore::new(wal.clone()).committed()?;
+        let log = crate::log::log_store::LogStore::new(wal.clone());
+        let committed = log.committed()?;
         let committed_index = committed.map_or(0, |log_id| log_id.index()).max(applied.index);
-        let left_behind = members.into_iter().filter(|(id, _)| *id != owner.member_id);
-        let left_behind = left_behind.map(|(id, info)| (id, info.name)).collect();
+        let left_behind = members.iter().filter(|(id, _)| **id != owner.member_id);
+        let left_behind = left_behind.map(|(id, info)| (*id, info.name.clone())).collect();
         let (member_id, cluster_id) = (owner.member_id, owner.cluster_id);
-        let recovery = Recovery { member_id, cluster_id, left_behind, last_index, committed_index };
-        Ok(Self { wal, term, own, recovery })
+        let purged_term = log.purged()?.map_or(0, |log_id| log_id.committed_leader_id().term);
+        let last_term = state.last.map_or(purged_term, |(_, term)| term);
+        let recovery = Recovery { member_id, cluster_id, left_behind, last_index, last_term, committed_index };
+        Ok(Self { wal, term, owner, members, own, recovery })
     }
 }
 

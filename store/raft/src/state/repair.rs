@@ -4,6 +4,7 @@
 
 use std::sync::{atomic::Ordering, Arc, PoisonError};
 
+use futures::future::BoxFuture;
 use keelstone_etcd_api::pb::alarm_request::AlarmAction;
 use keelstone_mvcc::is_quarantined;
 use openraft::async_runtime::WatchReceiver;
@@ -26,12 +27,15 @@ use crate::{
 pub(crate) const DAMAGED: &str = "this member's state is damaged and cannot be repaired in place: start it again, \
      and it takes another member's; if it is the only one, restore a backup";
 
+/// Saves a copy of the member's state. After an error the state stays as it is, and the call is repeated.
+pub type StateKeeper = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut said = false;
+    let (mut said, mut kept) = (false, false);
     loop {
         tokio::time::sleep(QUARANTINE_POLL_INTERVAL).await;
         if !is_in_doubt(&core.mvcc, core.config.id) {
-            said = false;
+            (said, kept) = (false, false);
             continue;
         }
         let is_alone = core.members().len() < 2;
@@ -42,7 +46,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if is_alone {
             continue;
         }
-        match repair(&core).await {
+        match repair(&core, &mut kept).await {
             Ok(index) => tracing::info!(index, "this member's state was replaced"),
             Err(RaftError::Fatal(why)) => {
                 note_damage(&core, &why).await;
@@ -63,11 +67,12 @@ async fn note_damage(core: &Core, why: &str) {
     }
 }
 
-/// Replaces the state, then takes the alarm back; returns the index of the new state.
+/// Replaces the state, then takes the alarm back; returns the index of the new state. `kept` says that the old
+/// state has been saved.
 ///
 /// # Errors
 /// `Fatal` if the damage is such that nothing can be put in its place.
-async fn repair(core: &Core) -> Result<u64, RaftError> {
+async fn repair(core: &Core, kept: &mut bool) -> Result<u64, RaftError> {
     if core.progress.is_renewed.swap(false, Ordering::Relaxed) && !core.mvcc.is_damaged() {
         set_alarm(core, AlarmAction::Deactivate).await?;
         return Ok(core.mvcc.applied().index);
@@ -80,6 +85,11 @@ async fn repair(core: &Core) -> Result<u64, RaftError> {
             core.raft.trigger().transfer_leader(heir).await?;
         }
         return Err(RaftError::Unknown("this member leads; it hands leadership over first".into()));
+    }
+    // A state that can be read and differs may hold writes that the majority has lost.
+    if let Some(keeper) = core.keeper.as_ref().filter(|_| !*kept && !core.mvcc.is_damaged()) {
+        keeper().await.map_err(RaftError::Unknown)?;
+        *kept = true;
     }
     // The leader first, which has applied most.
     let mut others: Vec<_> = status.members.into_iter().filter(|(id, _)| *id != core.config.id).collect();

@@ -60,6 +60,11 @@ impl Peers {
         Ok(Self { env: env.clone(), cluster, tls, clients: Arc::default() })
     }
 
+    /// The same settings with connections of their own.
+    pub(crate) fn unshared(&self) -> Self {
+        Self { clients: Arc::default(), ..self.clone() }
+    }
+
     /// The client for `member` at `address`, which connects when it is first used and again when it must.
     pub(crate) fn client(&self, member: u64, address: &str) -> io::Result<Client> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,10 @@
 //! The service that the other members call.
 
-use std::{path::PathBuf, sync::atomic::Ordering, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{atomic::Ordering, PoisonError},
+    time::Duration,
+};
 
 use futures::{stream::BoxStream, StreamExt};
 use keelstone_env::{
@@ -8,7 +12,7 @@ use keelstone_env::{
     Env,
 };
 use keelstone_mvcc::Command;
-use openraft::raft::{TransferLeaderError, TransferLeaderRequest};
+use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest};
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -34,7 +38,7 @@ use crate::{
         convert::{self, Invalid},
         peers::{CLUSTER_HEADER, MEMBER_HEADER},
     },
-    types::{Snapshot, SnapshotMeta, Vote},
+    types::{Snapshot, SnapshotMeta, TypeConfig, Vote},
     RaftError, RaftNode,
 };
 
@@ -79,6 +83,7 @@ impl PeerHandler {
     pub(crate) fn check_address(&self, cluster: Option<u64>, member: Option<u64>) -> Result<(), Status> {
         let config = &self.node.core().config;
         if cluster != Some(config.cluster_id) {
+            self.node.core().foreign_caller.store(cluster.unwrap_or(0), Ordering::Relaxed);
             return Err(Status::failed_precondition("cluster ID mismatch"));
         }
         if member != Some(config.id) {
@@ -106,6 +111,17 @@ impl PeerHandler {
     fn taking_part<T>(&self, request: Request<T>) -> Result<T, Status> {
         let request = self.check(request)?;
         self.check_part().map(|()| request)
+    }
+
+    /// Reads a request for a vote, and refuses a candidate that lacks entries which this member may have acknowledged.
+    fn candidate(&self, request: Request<peer::VoteRequest>) -> Result<VoteRequest<TypeConfig>, Status> {
+        let request = convert::vote_request_in(self.taking_part(request)?)?;
+        let core = self.node.core();
+        let floor = *core.vote_floor.lock().unwrap_or_else(PoisonError::into_inner);
+        if core.owner().catching_up && request.last_log_id < floor {
+            return Err(Status::unavailable("another member has more of the log"));
+        }
+        Ok(request)
     }
 
     /// Answers a call that came over a line.
@@ -223,13 +239,13 @@ async fn next_part(parts: &mut Streaming<peer::SnapshotRequest>) -> Result<Optio
 #[tonic::async_trait]
 impl Peer for PeerHandler {
     async fn vote(&self, request: Request<peer::VoteRequest>) -> Result<Response<peer::VoteResponse>, Status> {
-        let request = convert::vote_request_in(self.taking_part(request)?)?;
+        let request = self.candidate(request)?;
         let response = self.node.core().raft.vote(request).await.map_err(unavailable)?;
         Ok(Response::new(convert::vote_response_out(&response)))
     }
 
     async fn pre_vote(&self, request: Request<peer::VoteRequest>) -> Result<Response<peer::VoteResponse>, Status> {
-        let request = convert::vote_request_in(self.taking_part(request)?)?;
+        let request = self.candidate(request)?;
         let response = self.node.core().raft.pre_vote(request).await.map_err(unavailable)?;
         Ok(Response::new(convert::vote_response_out(&response)))
     }
@@ -313,20 +329,10 @@ impl Peer for PeerHandler {
         &self,
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
-        let core = self.node.core();
         if request.into_inner().confirmed {
             self.node.read_index().await.map_err(unavailable)?;
         }
-        let applied = core.mvcc.applied();
-        let membership = peer::StoredMembership::decode(applied.membership).map_err(unavailable)?;
-        Ok(Response::new(peer::DescribeResponse {
-            cluster_id: core.config.cluster_id,
-            member_id: core.config.id,
-            fresh: core.is_fresh(),
-            applied: applied.index,
-            membership: Some(membership),
-            logged_membership: Some(convert::stored_membership_out(&core.logged_membership())),
-        }))
+        self.node.core().description().map(Response::new).map_err(unavailable)
     }
 
     async fn change_members(
@@ -381,11 +387,11 @@ pub(crate) fn seconds(duration: Duration) -> i64 {
 
 /// Readable append requests of a stream, up to the first that is not.
 trait MapWhileValid {
-    fn map_while_valid(self) -> BoxStream<'static, openraft::raft::AppendEntriesRequest<crate::types::TypeConfig>>;
+    fn map_while_valid(self) -> BoxStream<'static, openraft::raft::AppendEntriesRequest<TypeConfig>>;
 }
 
 impl MapWhileValid for Streaming<peer::AppendRequest> {
-    fn map_while_valid(self) -> BoxStream<'static, openraft::raft::AppendEntriesRequest<crate::types::TypeConfig>> {
+    fn map_while_valid(self) -> BoxStream<'static, openraft::raft::AppendEntriesRequest<TypeConfig>> {
         futures::stream::unfold(self, |mut stream| async move {
             let request = stream.message().await.ok()??;
             match convert::append_in(request) {

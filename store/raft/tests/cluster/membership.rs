@@ -127,6 +127,20 @@ fn a_member_that_lost_its_data_takes_no_part_until_it_is_replaced() {
 }
 
 #[test]
+fn a_lone_founder_that_is_called_by_another_cluster_founds_none() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let lost = cluster.follower();
+    cluster.member(lost).crash();
+    cluster.wipe(lost);
+    let config = cluster.member(lost).config_mut();
+    config.members.retain(|id, _| *id == lost);
+    (config.cluster_id, config.founding_delay) = (8, 4 * config.timing.election_timeout());
+    cluster.member(lost).start();
+    let node = cluster.member(lost).node();
+    eventually("it is refused", || node.status().failed.is_some_and(|why| why.contains("beside cluster 7")));
+}
+
+#[test]
 fn a_member_that_lags_lets_nobody_in_again_who_lost_its_data() {
     let mut cluster = Cluster::start(3, Limits::default());
     let through = cluster.leader();

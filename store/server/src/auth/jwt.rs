@@ -87,7 +87,7 @@ fn encode(value: &Value) -> String {
 }
 
 fn decode(part: &str) -> Option<Value> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+    crate::outside_json::read(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 #[cfg(test)]

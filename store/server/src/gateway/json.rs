@@ -5,6 +5,8 @@ use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, Kind, Me
 use serde_json::Value;
 use tonic::{Code, Status};
 
+use crate::outside_json;
+
 /// A gRPC method as its descriptor has it.
 #[derive(Clone, Debug)]
 pub struct Shape {
@@ -42,7 +44,7 @@ pub fn shape(pool: &DescriptorPool, method: &str) -> Option<Shape> {
 /// `InvalidArgument` with the mistake and its position. The texts differ from those of Go's decoder.
 pub fn decode(shape: &MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Status> {
     let refused = |error: serde_json::Error| Status::invalid_argument(error.to_string());
-    let mut value: Value = serde_json::from_slice(text).map_err(refused)?;
+    let mut value = outside_json::read(text).map_err(refused)?;
     prune(&mut value, shape);
     // After pruning, only the name of an enumeration's value can be unknown: an error, as with Go's decoder.
     let options = DeserializeOptions::new().deny_unknown_fields(true);

@@ -10,17 +10,18 @@ use keelstone_env::{incoming, Calls, Env, GrpcStream, Listener, TlsAcceptor};
 use keelstone_raft::RaftNode;
 use tokio::task::JoinHandle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use tonic::service::Routes;
+use tonic::{service::Routes, transport::server::Connected};
 use tower::Service;
 
 use crate::{constants::*, listeners::connection, member::Member};
 
-/// Serves the other members until this one has stopped.
+/// Serves the other members until this one has stopped; certificates with one of `refused_names` are turned away.
 pub(crate) fn serve(
     env: &Env,
     member: &Arc<Member>,
     listener: Box<dyn Listener>,
     tls: Option<Arc<dyn TlsAcceptor>>,
+    refused_names: Vec<String>,
 ) -> JoinHandle<()> {
     let stop = member.peers_stopping.clone();
     let routes = Routes::new(member.raft.peer_service()).prepare();
@@ -36,6 +37,9 @@ pub(crate) fn serve(
                 next = accepted.next() => next,
             };
             let Some(Ok(stream)) = next else { break };
+            if stream.connect_info().identity.is_some_and(|peer| refused_names.contains(&peer.common_name)) {
+                continue;
+            }
             connections.spawn(serve_one(raft.clone(), routes.clone(), stream, stop.clone()));
         }
         connections.close();

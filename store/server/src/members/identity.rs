@@ -1,9 +1,12 @@
 //! Ids of the cluster and its members, and the addresses in their URLs.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
-use keelstone_env::{ClientTls, Env};
-use keelstone_raft::{discover, DataOwner, MemberInfo};
+use keelstone_env::{
+    bug::{self, Bug},
+    ClientTls, Env,
+};
+use keelstone_raft::{discover, has_log, DataOwner, MemberInfo, RaftError};
 use sha2::{Digest, Sha256};
 
 use crate::{constants::JOIN_TIME_MAX, StoreConfig, StoreError};
@@ -48,14 +51,46 @@ pub(crate) fn derive(config: &StoreConfig) -> Result<Identity, StoreError> {
     Ok(Identity { cluster_id: first_u64(&parts), member_id, members, forms: true })
 }
 
-/// The member's identity: from its data folder; else, in a new cluster, from its configuration, or, in a running one,
+/// The member's identity: from its data folder if that has a log; else, in a new cluster, from its configuration, or, in a running one,
 /// from the other members.
 pub(crate) async fn resolve(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
     let (disk, dir) = (env.clone(), config.data_dir.clone());
-    match env.offload(move || DataOwner::read(&disk, &dir)).await? {
-        Some(owner) => of_data(config, &owner),
-        None if config.bootstrap => derive(config),
-        None => join(env, config).await,
+    let read = move || Ok::<_, RaftError>((has_log(&disk, &dir)?, DataOwner::read(&disk, &dir)?));
+    match env.offload(read).await? {
+        // A file that a refused start has left, or that has outlived the log, gives nobody the right to vote.
+        (has_log, Some(owner)) if has_log || bug::planted(Bug::EmptyLogVotes) => of_data(config, &owner),
+        // Older releases did not always write that file.
+        (true, _) if config.bootstrap => derive(config),
+        (false, _) if config.bootstrap => found(env, config),
+        _ => join(env, config).await,
+    }
+}
+
+/// The identity of a founder. A founder that is alone needs to agree with nobody, so its cluster gets a random id: if the
+/// same flags found a cluster again, the members of the first one do not take it for theirs.
+fn found(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
+    let mut identity = derive(config)?;
+    if identity.members.len() == 1 && !bug::planted(Bug::FoundsAgain) {
+        identity.cluster_id = env.random().next_u64().max(1);
+    }
+    Ok(identity)
+}
+
+/// The id of a cluster that is restored from a state with `state_hash`. It differs from the id of the old cluster, whose
+/// members must not reach the new ones, and from that of members which were restored from another backup.
+pub(crate) fn restored_cluster_id(derived: &Identity, revision: i64, state_hash: u64) -> u64 {
+    first_u64(&[&derived.cluster_id.to_be_bytes(), &revision.to_be_bytes(), &state_hash.to_be_bytes()])
+}
+
+/// How long a founder that is alone listens for members that it has forgotten: within two election time-outs their leader
+/// or a candidate calls. On a loopback address, where tests start thousands of stores, no other machine can.
+pub(crate) fn founding_delay(config: &StoreConfig) -> Duration {
+    let is_local = |address: String| {
+        address.starts_with("localhost:") || address.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback())
+    };
+    match config.initial_cluster.iter().filter_map(|member| host_port(&member.peer_url)).all(is_local) {
+        true => Duration::ZERO,
+        false => 2 * config.timing.election_timeout(),
     }
 }
 
@@ -89,7 +124,9 @@ async fn join(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
     if own_urls.is_empty() {
         return Err(StoreError::Config(format!("member {:?} is not in the initial cluster", config.name)));
     }
-    let addresses: Vec<String> = others.iter().filter_map(|member| host_port(&member.peer_url)).collect();
+    let mut addresses: Vec<String> = others.iter().filter_map(|member| host_port(&member.peer_url)).collect();
+    let more: Vec<String> = config.witnesses.iter().filter(|witness| !addresses.contains(witness)).cloned().collect();
+    addresses.extend(more);
     let tls = config.peer_tls.as_ref().map(|tls| ClientTls { alpn: vec!["h2".into()], ..tls.client.clone() });
     let tls = tls.as_ref().map(|tls| (tls, config.calling_tls_files()));
     let found = discover(env, tls, &addresses, &own_urls, JOIN_TIME_MAX).await?;
@@ -146,6 +183,9 @@ mod tests {
         let first = resolve(&env, &config).await.unwrap();
         assert!(first.forms);
         let (cluster_id, member_id) = (first.cluster_id, first.member_id);
+        DataOwner::new(cluster_id, 5).write(&env, dir.path()).unwrap();
+        assert_eq!(resolve(&env, &config).await.unwrap().member_id, member_id, "without a log the file says nothing");
+        keelstone_raft::seed_log(&env, dir.path(), member_id, first.members.clone()).await.unwrap();
         DataOwner::new(cluster_id, member_id).write(&env, dir.path()).unwrap();
         assert!(resolve(&env, &config).await.unwrap().forms, "it may have stopped before there was a cluster");
         // Since then it has moved, or the flags have another token.

@@ -26,7 +26,8 @@ impl Interceptor for WithToken {
 
 /// An operator's client for a cluster's membership: it works from outside, through any member that answers.
 pub struct MemberAdmin {
-    clients: Vec<Client>,
+    /// By endpoint.
+    clients: Vec<(String, Client)>,
 }
 
 /// A member that was added and is to be started now.
@@ -57,7 +58,8 @@ impl MemberAdmin {
             let address = endpoint.trim_start_matches("http://").trim_start_matches("https://");
             let options = ChannelOptions { tls: tls.clone(), ..ChannelOptions::default() };
             let channel = channel(env, address, options);
-            let client = channel.map(|channel| ClusterClient::with_interceptor(channel, token.clone()));
+            let client =
+                channel.map(|channel| (endpoint.clone(), ClusterClient::with_interceptor(channel, token.clone())));
             client.map_err(|error| StoreError::Config(format!("{endpoint}: {error}")))
         };
         Ok(Self { clients: endpoints.iter().map(client).collect::<Result<_, _>>()? })
@@ -185,15 +187,18 @@ impl MemberAdmin {
         R: std::future::Future<Output = Result<tonic::Response<T>, Status>>,
     {
         let mut last = StoreError::Config("no endpoint was given".to_owned());
-        for client in &self.clients {
+        for (endpoint, client) in &self.clients {
             match call(client.clone()).await {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => {
                     let reached = status.code() != Code::Unavailable || std::error::Error::source(&status).is_none();
-                    last = StoreError::Refused(status.message().to_owned());
                     if reached {
-                        return Err(last);
+                        return Err(StoreError::Refused(status.message().to_owned()));
                     }
+                    last = StoreError::Refused(format!(
+                        "no member answers at {endpoint} ({}): name the members with --endpoints",
+                        status.message()
+                    ));
                 }
             }
         }

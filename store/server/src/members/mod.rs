@@ -6,5 +6,6 @@ pub(crate) mod member_admin;
 pub(crate) mod peer_probe;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
+pub(crate) mod replaced_state;
 pub(crate) mod restore;
 pub(crate) mod state_folder;

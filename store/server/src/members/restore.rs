@@ -4,12 +4,13 @@ use keelstone_backup::BackupError;
 use keelstone_engine::Engine;
 use keelstone_env::Env;
 use keelstone_mvcc::{Applied, Mvcc, MvccOptions};
+use keelstone_raft::{DataOwner, RaftError};
 
 use crate::{members::identity, StoreConfig, StoreError};
 
 /// Makes the data of one first member of a NEW cluster: `fill` puts the state into the empty store, at the
 /// place in the new log that it is given. Each first member is made in this way, from the same source and with
-/// the same `initial_cluster` and `cluster_token`; started afterwards, they form the cluster.
+/// the same `initial_cluster` and `cluster_token`; started afterwards, with whatever flags, they form the cluster.
 ///
 /// # Errors
 /// If the configuration is wrong, `config.data_dir` or `engine` already hold something, or `fill` fails; the
@@ -25,6 +26,14 @@ pub async fn restore_member<T: Send + 'static>(
     if !mvcc.applied().log_id.is_empty() {
         return Err(StoreError::Config("the engine's folder already holds a store".into()));
     }
-    let applied = keelstone_raft::seed_log(env, &config.data_dir, identity.member_id, identity.members).await?;
-    Ok(env.offload(move || fill(&mvcc, applied)).await?)
+    let applied = keelstone_raft::seed_log(env, &config.data_dir, identity.member_id, identity.members.clone()).await?;
+    let (disk, dir) = (env.clone(), config.data_dir.clone());
+    env.offload(move || {
+        let filled = fill(&mvcc, applied)?;
+        let cluster_id = identity::restored_cluster_id(&identity, mvcc.revision(), mvcc.state_hash().1);
+        let owner = DataOwner::successor(cluster_id, identity.member_id, &identity.members);
+        owner.write(&disk, &dir).map_err(RaftError::from)?;
+        Ok(filled)
+    })
+    .await
 }

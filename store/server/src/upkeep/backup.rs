@@ -3,7 +3,7 @@
 use std::sync::{Arc, PoisonError};
 
 use keelstone_backup::{
-    archive::{MvccSource, Progress, Recorder, RecorderOptions},
+    archive::{Folder, MvccSource, Progress, Recorder, RecorderOptions},
     etcd::About,
     BackupError,
 };
@@ -17,6 +17,11 @@ use crate::{
 /// not end because a disk was full for a while. It rests while the state is damaged, and goes on with a full backup of
 /// the repaired one.
 pub(crate) async fn keep(member: Arc<Member>, options: RecorderOptions) {
+    tokio::select! {
+        biased;
+        () = member.stopping.cancelled() => return,
+        () = set_aside_old_backup(&member, &options) => {}
+    }
     let mut was_damaged = false;
     loop {
         let ended = match member.state() {
@@ -34,6 +39,21 @@ pub(crate) async fn keep(member: Arc<Member>, options: RecorderOptions) {
             () = member.stopping.cancelled() => return,
             () = tokio::time::sleep(BACKUP_RETRY_PAUSE) => {}
         }
+    }
+}
+
+/// After a restore or a recovery the folder holds the backup of the old cluster. It stays in its place until the new one has
+/// a leader: the other members may still have to be restored from it.
+async fn set_aside_old_backup(member: &Member, options: &RecorderOptions) {
+    let (folder, cluster_id) = (Folder::new(&member.env, &options.dir), member.cluster_id);
+    // An error means that Raft has stopped.
+    if member.status_watch().wait_for(|status| status.leader.is_some()).await.is_err() {
+        return;
+    }
+    match member.env.offload(move || folder.set_aside_other_cluster(cluster_id)).await {
+        Ok(None) => {}
+        Ok(Some(aside)) => tracing::warn!(to = %aside.display(), "the backup of an earlier cluster was moved aside"),
+        Err(error) => tracing::error!(%error, "the backup of an earlier cluster could not be moved aside"),
     }
 }
 

@@ -169,3 +169,22 @@ async fn certificates_and_authorities_are_replaced_while_three_members_run() {
     assert_eq!(third.range(get("a")).await.unwrap().kvs[0].value, "3");
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clients_certificate_does_not_open_the_peer_port() {
+    let authority = Authority::new();
+    let cluster = Cluster::start_with(1, |config| {
+        config.peer_tls = Some(PeerTls { server: authority.server("m0"), client: authority.client("m0") });
+        config.non_member_names = vec!["store-client".into()];
+    })
+    .await;
+    let (env, address) = (Env::os(), [cluster.config(0).listen_peer.clone()]);
+    let own_urls = ["https://127.0.0.1:1".to_owned()];
+    for (name, said) in [("m1", "add it first"), ("store-client", "no member of a cluster with a leader answers")] {
+        let tls = ClientTls { alpn: vec!["h2".into()], ..authority.client(name) };
+        let asked = keelstone_raft::discover(&env, Some((&tls, None)), &address, &own_urls, Duration::from_secs(1));
+        let error = asked.await.unwrap_err().to_string();
+        assert!(error.contains(said), "{name}: {error}");
+    }
+    cluster.stop_all().await;
+}

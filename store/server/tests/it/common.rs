@@ -85,6 +85,10 @@ impl Cluster {
         self.members[index] = Some(running);
     }
 
+    pub fn config(&self, index: usize) -> &StoreConfig {
+        &self.configs[index]
+    }
+
     pub async fn stop(&mut self, index: usize) {
         self.members[index].take().unwrap().shutdown().await;
     }

@@ -132,5 +132,12 @@ async fn a_planted_difference_ends_watches_and_is_repaired() {
     };
     let found = tokio::time::timeout(Duration::from_secs(REPAIR_S_MAX), repaired).await.unwrap();
     assert_eq!(found.kvs[0].value, "right");
+
+    // The majority may be the one that has lost a write.
+    let (disk, index) = (Env::os(), cluster.running().position(|member| member.member_id() == damaged.member_id()));
+    let files = disk.disk().list(&cluster.config(index.unwrap()).data_dir).unwrap();
+    let kept = files.iter().find(|file| file.to_string_lossy().contains("/replaced-")).expect("the old state is kept");
+    keelstone_backup::etcd::EtcdFile::open(&**disk.disk(), kept, false).unwrap();
+    assert!(disk.disk().read(kept).unwrap().windows(5).any(|bytes| bytes == b"wrong"));
     cluster.stop_all().await;
 }

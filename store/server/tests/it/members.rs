@@ -187,3 +187,31 @@ async fn a_folder_is_of_one_process_and_one_member() {
     assert_eq!((same.cluster_id(), same.member_id()), ids);
     same.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_founder_that_has_lost_its_machine_founds_nothing_beside_its_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(3).await;
+    cluster.members[1].as_ref().unwrap().kv().put(put("a", "1")).await.unwrap();
+    let old_id = cluster.members[0].as_ref().unwrap().cluster_id();
+    cluster.stop(0).await;
+    let alone =
+        |folder: &str| StoreConfig::new("m0", cluster.config(0).initial_cluster[..1].to_vec(), dir.path().join(folder));
+
+    let witnesses = vec![cluster.config(1).listen_peer.clone(), cluster.config(2).listen_peer.clone()];
+    let refused = start(StoreConfig { witnesses, ..alone("first") }).await.unwrap();
+    let why = tokio::time::timeout(Duration::from_secs(20), refused.ended()).await.expect("it is refused");
+    assert!(why.contains(&format!("a second cluster beside cluster {old_id:x}")), "{why}");
+    assert_eq!(refused.status().last_index, 0);
+    refused.shutdown().await;
+
+    // Where nobody can warn it, the same flags never make the same cluster twice.
+    let mut ids = Vec::new();
+    for folder in ["second", "third"] {
+        let founded = start(alone(folder)).await.unwrap();
+        ids.push(founded.cluster_id());
+        founded.shutdown().await;
+    }
+    assert_ne!(ids[0], ids[1]);
+    cluster.stop_all().await;
+}

@@ -1,0 +1,104 @@
+//! What members say of themselves when they are asked, before or beside Raft.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+
+use crate::{
+    constants::DESCRIBE_TIME_MAX,
+    core::Core,
+    peer,
+    transport::{convert, peers::Peers},
+    types::{LogId, StoredMembership},
+    MemberInfo, RaftError,
+};
+
+/// A member's answer about itself.
+pub(crate) struct Description {
+    pub address: String,
+    pub cluster_id: u64,
+    pub member_id: u64,
+    /// The member has no log, or has applied nothing but the first entry.
+    pub young: bool,
+    /// As of its applied index.
+    pub membership: StoredMembership,
+    /// As of the end of its log.
+    pub logged: StoredMembership,
+    pub term: u64,
+    pub last_log_id: Option<LogId>,
+    pub catching_up: bool,
+    pub instance: u64,
+    pub predecessors: Vec<u64>,
+}
+
+/// Asks whoever listens at `address`; `key` names the connection among `peers`. With `confirmed` only a member of a cluster
+/// with a leader answers, and with all that is committed.
+pub(crate) async fn describe(peers: &Peers, key: u64, address: &str, confirmed: bool) -> Option<Description> {
+    let mut client = peers.client(key, address).ok()?;
+    let call = client.describe(peer::DescribeRequest { confirmed });
+    let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
+    let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;
+    // An older release leaves out the end of its log and the membership there.
+    let logged = found.logged_membership.map(convert::stored_membership_in).transpose().ok()?.unwrap_or_default();
+    let applied = (found.applied > 0).then(|| crate::types::log_id(0, found.applied));
+    Some(Description {
+        address: address.to_owned(),
+        cluster_id: found.cluster_id,
+        member_id: found.member_id,
+        young: found.fresh || found.applied == 0,
+        membership,
+        logged,
+        term: found.term,
+        last_log_id: found.last_log_id.map(convert::log_id_in).or(applied),
+        catching_up: found.catching_up,
+        instance: found.instance,
+        predecessors: found.predecessors,
+    })
+}
+
+impl Core {
+    /// This member's own answer.
+    pub(crate) fn description(&self) -> Result<peer::DescribeResponse, RaftError> {
+        let applied = self.mvcc.applied();
+        let membership = peer::StoredMembership::decode(applied.membership).map_err(std::io::Error::other)?;
+        let owner = self.owner();
+        // A recovery by mistake must not end the old cluster: its first start is refused if that still has a leader.
+        let predecessors = if owner.old_members().is_none() { owner.predecessors.clone() } else { Vec::new() };
+        Ok(peer::DescribeResponse {
+            cluster_id: self.config.cluster_id,
+            member_id: self.config.id,
+            fresh: self.is_fresh(),
+            applied: applied.index,
+            membership: Some(membership),
+            logged_membership: Some(convert::stored_membership_out(&self.logged_membership())),
+            term: self.saved_term()?,
+            last_log_id: self.last_log_id()?.as_ref().map(convert::log_id_out),
+            catching_up: owner.catching_up,
+            instance: self.instance,
+            predecessors,
+        })
+    }
+
+    /// Asks `members` at the same time; the result has those that answered, by the id under which they were asked.
+    pub(crate) async fn describe_members(&self, members: &BTreeMap<u64, MemberInfo>) -> BTreeMap<u64, Description> {
+        let asked = members
+            .iter()
+            .map(|(id, info)| async move { Some((*id, describe(&self.peers, *id, &info.peer_address, false).await?)) });
+        futures::future::join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The same for all other members that the flags or the log name.
+    pub(crate) async fn describe_others(&self) -> BTreeMap<u64, Description> {
+        let mut members = self.config.members.clone();
+        members.extend(self.logged_membership().nodes().map(|(id, info)| (*id, info.clone())));
+        members.remove(&self.config.id);
+        self.describe_members(&members).await
+    }
+
+    /// Asks hosts that need not be members, over connections that end with the answers.
+    pub(crate) async fn describe_hosts(&self, addresses: &[String], confirmed: bool) -> Vec<Description> {
+        let peers = self.peers.unshared();
+        let asked = (0..).zip(addresses).map(|(key, address)| describe(&peers, key, address, confirmed));
+        futures::future::join_all(asked).await.into_iter().flatten().collect()
+    }
+}
