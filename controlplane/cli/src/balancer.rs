@@ -1,14 +1,15 @@
 //! A small TCP balancer for one machine: hands each connection to a master whose `/readyz` answers 200; if no master
 //! is ready (quorum is lost), to a master that answers at all and so can serve from memory. A master that refuses, or
 //! sends nothing while it is asked (frozen), counts as dead. Connections to a dead master, or to one that is not ready
-//! while another is, are cut, so that clients come back through a better one.
+//! while another is, are cut, so that clients come back through a better one. A master of another cluster than most
+//! masters gets no connection.
 
 use std::{
     collections::BTreeMap,
     io,
     sync::{
         atomic::{AtomicBool, Ordering},
-        Arc,
+        Arc, Mutex, PoisonError,
     },
     time::Duration,
 };
@@ -47,8 +48,16 @@ pub async fn run(env: Env, config: BalancerConfig) -> io::Result<()> {
     let listener = env.net().bind(&config.listen).await?;
     let (sender, all) = watch::channel(config.masters.iter().map(|master| (master.clone(), Health::Dead)).collect());
     let heard: Arc<Heard> = Arc::new(config.masters.iter().map(|master| (master.clone(), false.into())).collect());
+    let clusters = Arc::new(Clusters::new(&config.masters));
     for master in &config.masters {
-        env.spawn(check_forever(env.clone(), tls.clone(), master.clone(), sender.clone(), heard.clone()));
+        env.spawn(check_forever(
+            env.clone(),
+            tls.clone(),
+            master.clone(),
+            sender.clone(),
+            heard.clone(),
+            clusters.clone(),
+        ));
     }
     let mut turn = 0_usize;
     loop {
@@ -68,6 +77,8 @@ pub async fn run(env: Env, config: BalancerConfig) -> io::Result<()> {
 /// The result of a master's last checks; better is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Health {
+    /// Of another cluster.
+    Foreign,
     Dead,
     /// It answers, but not that it is ready.
     Unready,
@@ -78,22 +89,45 @@ type Healths = BTreeMap<String, Health>;
 /// For each master, whether it has sent a client something since its check last looked.
 type Heard = BTreeMap<String, AtomicBool>;
 
+/// The cluster that each master has named last.
+struct Clusters(Mutex<BTreeMap<String, Option<String>>>);
+
+impl Clusters {
+    fn new(masters: &[String]) -> Self {
+        Self(Mutex::new(masters.iter().map(|master| (master.clone(), None)).collect()))
+    }
+
+    /// Notes the cluster that `master` names, if it names one; true if most masters are of another.
+    fn is_foreign(&self, master: &str, named: Option<&String>) -> bool {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(named) = named {
+            all.insert(master.to_owned(), Some(named.clone()));
+        }
+        let Some(Some(own)) = all.get(master) else { return false };
+        let of_most = |uid: &String| all.values().flatten().filter(|other| *other == uid).count() > all.len() / 2;
+        all.values().flatten().any(|uid| uid != own && of_most(uid))
+    }
+}
+
 async fn check_forever(
     env: Env,
     tls: Arc<dyn TlsConnector>,
     master: String,
     all: watch::Sender<Healths>,
     heard: Arc<Heard>,
+    clusters: Arc<Clusters>,
 ) {
     let mut failures = CHECK_FAILURES_MAX;
     loop {
         let check = tokio::select! {
             biased;
-            answer = probe::get(&env, &*tls, &master, "/readyz", Duration::from_millis(CHECK_MS_MAX)) => answer,
+            answer = probe::exchange(&env, &*tls, &master, "/readyz", Duration::from_millis(CHECK_MS_MAX)) => answer,
             () = silence(&heard[&master]) => Err(io::ErrorKind::TimedOut.into()),
         };
-        failures = if matches!(check, Ok((200, _))) { 0 } else { failures.saturating_add(1) };
+        failures = if check.as_ref().is_ok_and(|answer| answer.code == 200) { 0 } else { failures.saturating_add(1) };
+        let is_foreign = clusters.is_foreign(&master, check.as_ref().ok().and_then(|answer| answer.cluster.as_ref()));
         let now = match (failures < CHECK_FAILURES_MAX, check) {
+            _ if is_foreign => Health::Foreign,
             (true, _) => Health::Ready,
             (false, Ok(_)) => Health::Unready,
             (false, Err(_)) => Health::Dead,
@@ -126,7 +160,7 @@ fn order(all: &Healths, turn: usize) -> Vec<String> {
     let count = order.len().max(1);
     order.rotate_left(turn % count);
     order.sort_by_key(|(_, health)| std::cmp::Reverse(*health));
-    order.into_iter().map(|(master, _)| master.clone()).collect()
+    order.into_iter().filter(|(_, health)| *health != Health::Foreign).map(|(master, _)| master.clone()).collect()
 }
 
 /// Resolves once a connection to `master` is better cut.
@@ -185,6 +219,17 @@ mod tests {
             heard.store(true, Ordering::Relaxed);
         }
         assert!(timeout(Duration::from_millis(2 * SILENCE_MS_MAX), silent).await.is_ok());
+    }
+
+    #[test]
+    fn a_master_of_another_cluster_than_most_gets_no_connection() {
+        let clusters = Clusters::new(&["a", "b", "c"].map(str::to_owned));
+        let names = |master, uid: &str| clusters.is_foreign(master, Some(&uid.to_owned()));
+        assert!(!names("a", "second") && !names("b", "first"), "one word against another");
+        assert!(!names("c", "first") && names("a", "second"));
+        assert!(clusters.is_foreign("a", None), "while it restarts");
+        assert!(!names("a", "first"), "it was replaced");
+        assert_eq!(order(&healths(&[Health::Foreign, Health::Dead]), 0), ["b"]);
     }
 
     #[test]

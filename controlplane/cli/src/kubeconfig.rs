@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_client::{Client, TcpOptions, TcpTransport};
+use keelstone_client::{Client, ClusterPin, TcpOptions, TcpTransport};
 use keelstone_env::{ClientTls, Env};
 use serde_json::{json, Value};
 
@@ -52,6 +52,8 @@ pub struct Credentials {
     pub ca: String,
     pub certificate: String,
     pub key: String,
+    /// The cluster that all clients with these credentials stay with.
+    pub cluster: ClusterPin,
 }
 
 impl Credentials {
@@ -79,7 +81,7 @@ impl Credentials {
             identity: Some((self.certificate.clone(), self.key.clone())),
             alpn: vec!["h2".into(), "http/1.1".into()],
         };
-        TcpOptions::new(self.masters.clone()).tls(tls)
+        TcpOptions { cluster: self.cluster.clone(), ..TcpOptions::new(self.masters.clone()).tls(tls) }
     }
 
     /// Reads a kubeconfig with embedded data, as [`Kubeconfig::to_yaml`] writes it.
@@ -110,6 +112,7 @@ impl Credentials {
             ca,
             certificate: decode(&user["user"]["client-certificate-data"], "client-certificate-data")?,
             key: decode(&user["user"]["client-key-data"], "client-key-data")?,
+            cluster: ClusterPin::default(),
         })
     }
 }

@@ -24,12 +24,33 @@ pub async fn get(
     path: &str,
     limit: Duration,
 ) -> io::Result<(u16, String)> {
+    exchange(env, tls, address, path, limit).await.map(|answer| (answer.code, answer.body))
+}
+
+/// An API server's answer.
+pub struct Answer {
+    pub code: u16,
+    /// The uid of the server's cluster, if it says one.
+    pub cluster: Option<String>,
+    pub body: String,
+}
+
+/// As [`get`], with the server's cluster.
+pub async fn exchange(
+    env: &Env,
+    tls: &dyn TlsConnector,
+    address: &str,
+    path: &str,
+    limit: Duration,
+) -> io::Result<Answer> {
     let exchange = async {
         let (host, port) = split(address)?;
         let io = env.net().connect(host, port).await?;
         let mut io = tls.connect(io, host).await?.io;
         // HTTP/1.0: the body ends with the connection and is never chunked.
-        let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n\r\n");
+        let request = format!(
+            "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\nKeelstone-Cluster: *\r\n\r\n"
+        );
         io.write_all(request.as_bytes()).await?;
         io.flush().await?;
         let mut answer = Vec::new();
@@ -44,10 +65,11 @@ pub async fn get(
     timeout(limit, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-fn parse(answer: &[u8]) -> io::Result<(u16, String)> {
+fn parse(answer: &[u8]) -> io::Result<Answer> {
     let text = String::from_utf8_lossy(answer);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let code = head.split(' ').nth(1).and_then(|c| c.parse().ok());
     let code = code.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an HTTP answer"))?;
-    Ok((code, body.to_owned()))
+    let cluster = head.lines().find_map(|line| line.strip_prefix("keelstone-cluster: ")).filter(|uid| *uid != "*");
+    Ok(Answer { code, cluster: cluster.map(str::to_owned), body: body.to_owned() })
 }

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
-use keelstone_client::{CancellationToken, Client, LeaderConfig, SharedObjects, TcpOptions};
+use keelstone_client::{CancellationToken, Client, ClusterPin, LeaderConfig, SharedObjects, TcpOptions};
 use keelstone_controllers::ControllersConfig;
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env};
@@ -90,11 +90,23 @@ impl Master {
         let stop = CancellationToken::new();
         let parts = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(parts.clone())));
-        let candidate = Candidate { env: env.clone(), name, stop: stop.clone(), election: config.election, parts };
+        let cluster = ClusterPin::default();
+        let candidate = Candidate {
+            env: env.clone(),
+            name,
+            stop: stop.clone(),
+            election: config.election,
+            parts,
+            api: &api,
+            cluster: cluster.clone(),
+        };
         let objects = SharedObjects::default();
-        let scheduler_client = component(&env, &config.masters, config.scheduler_tls, SCHEDULER)?.sharing(&objects);
-        let controllers_client =
-            component(&env, &config.masters, config.controllers_tls, CONTROLLERS)?.sharing(&objects);
+        let component = |tls, name| {
+            let options = TcpOptions { tls, cluster: cluster.clone(), ..TcpOptions::new(config.masters.clone()) };
+            Client::tcp(&env, options).map(|client| client.named(name).sharing(&objects))
+        };
+        let scheduler_client = component(config.scheduler_tls, SCHEDULER)?;
+        let controllers_client = component(config.controllers_tls, CONTROLLERS)?;
         let (scheduler, controllers) = (config.scheduler, config.controllers);
         let parts = vec![
             candidate.stand(SCHEDULER, &store, scheduler_client, move |context| {
@@ -132,12 +144,6 @@ impl Master {
     }
 }
 
-fn component(env: &Env, masters: &[String], tls: Option<ClientTls>, name: &str) -> std::io::Result<Client> {
-    let mut options = TcpOptions::new(masters.to_vec());
-    options.tls = tls;
-    Ok(Client::tcp(env, options)?.named(name))
-}
-
 /// The health checks and metrics that this master's API server reports for the parts beside it.
 struct LeadingParts(Parts);
 
@@ -151,15 +157,17 @@ impl Companions for LeadingParts {
     }
 }
 
-struct Candidate {
+struct Candidate<'a> {
     env: Env,
     name: String,
     stop: CancellationToken,
     election: Election,
     parts: Parts,
+    api: &'a RunningApiServer,
+    cluster: ClusterPin,
 }
 
-impl Candidate {
+impl Candidate<'_> {
     /// Runs `work` whenever this master holds the lease of that name in kube-system.
     fn stand<W, F>(&self, lease: &str, store: &RunningStore, client: Client, work: W) -> JoinHandle<()>
     where
@@ -173,7 +181,14 @@ impl Candidate {
         config.retry_period = self.election.retry_period;
         let raft = store.raft().clone();
         let (stop, parts) = (self.stop.clone(), self.parts.clone());
+        let (cluster, cluster_uid) = (self.cluster.clone(), self.api.cluster_uid());
         self.env.spawn(async move {
+            // The cluster is that of this master, whichever master answers first.
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                uid = cluster_uid => cluster.set(&uid),
+            }
             let mut status = raft.status_watch();
             // A wait that fails means that the store is stopping.
             let _ = status.wait_for(|s| s.leader.is_some()).await;

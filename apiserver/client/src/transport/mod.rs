@@ -1,5 +1,6 @@
 //! How requests reach an API server.
 
+mod cluster_pin;
 mod in_process;
 mod master;
 mod streams;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use thiserror::Error;
 
+pub use cluster_pin::ClusterPin;
 pub use in_process::InProcess;
 pub use tcp::{Credentials, TcpOptions, TcpTransport};
 

@@ -13,7 +13,7 @@ use http::{header, HeaderValue, Request, Response, StatusCode, Uri};
 use keelstone_env::{ClientTls, Env};
 use tokio::time::Instant;
 
-use super::{master::Master, Body, Transport, TransportError};
+use super::{master::Master, Body, ClusterPin, Transport, TransportError};
 use crate::{
     client::{copy, is_mutating},
     constants::{
@@ -44,6 +44,8 @@ pub struct TcpOptions {
     pub connect_timeout: Duration,
     /// Without HTTP/2's pings: how long a read waits for one master before it asks the next.
     pub read_attempt_timeout: Duration,
+    /// The cluster to stay with; clients of one process share it.
+    pub cluster: ClusterPin,
 }
 
 impl TcpOptions {
@@ -55,6 +57,7 @@ impl TcpOptions {
             http2_plain: false,
             connect_timeout: Duration::from_millis(CONNECT_MS_MAX),
             read_attempt_timeout: Duration::from_millis(READ_ATTEMPT_MS_MAX),
+            cluster: ClusterPin::default(),
         }
     }
 
@@ -83,6 +86,7 @@ struct Shared {
     masters: Vec<Arc<Master>>,
     current: AtomicUsize,
     authorization: Option<HeaderValue>,
+    cluster: ClusterPin,
     read_attempt_timeout: Duration,
     patience: u32,
     probing: AtomicBool,
@@ -136,6 +140,7 @@ impl TcpTransport {
             masters: masters.collect::<io::Result<_>>()?,
             current: AtomicUsize::new(0),
             authorization,
+            cluster: options.cluster,
             read_attempt_timeout: options.read_attempt_timeout,
             patience,
             probing: AtomicBool::new(false),
@@ -194,10 +199,19 @@ impl Shared {
         let mut request = Request::new(Bytes::new());
         *request.uri_mut() = Uri::from_static("/readyz");
         self.authorize(&mut request);
-        let probe = self.masters[index].send(request);
+        let probe = self.send_to(index, request);
         let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS) * self.patience, probe).await;
         // A 404 or 403 comes from a server that is at least alive and well enough to say so.
         matches!(answer, Ok(Ok(response)) if !response.status().is_server_error())
+    }
+
+    /// Sends a request that only a master of this client's cluster carries out.
+    async fn send_to(&self, index: usize, mut request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        let master = &self.masters[index];
+        self.cluster.add_to(request.headers_mut());
+        let (head, body) = master.send(request).await?.into_parts();
+        self.cluster.check(&self.env, &master.address, &head).await.map_err(TransportError::NotSent)?;
+        Ok(Response::from_parts(head, body))
     }
 
     fn authorize(&self, request: &mut Request<Bytes>) {
@@ -219,7 +233,7 @@ impl Shared {
     async fn attempt(&self, index: usize, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
         let safe = !is_mutating(request.method());
         let mut watchdog = Watchdog { shared: self, index, since: self.env.now(), answered: false };
-        let sending = self.masters[index].send(request);
+        let sending = self.send_to(index, request);
         let result = if safe && self.masters.len() > 1 {
             match tokio::time::timeout(self.read_attempt_timeout, sending).await {
                 Ok(result) => result,

@@ -10,6 +10,7 @@ use keelstone_agent::{
     },
     Agent, AgentClock, AgentConfig, Capacity, Logind, Reserved, Settings, ShutdownSettings, Threshold,
 };
+use keelstone_client::ClusterPin;
 use keelstone_controllers::load_balancer::plan::ANNOUNCES;
 use keelstone_env::{Env, ServerTls};
 
@@ -120,7 +121,10 @@ pub struct AgentArguments {
 
 pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     let env = Env::os();
-    let credentials = credentials(&arguments.kubeconfig)?;
+    let pin = arguments.root_dir.join("cluster-uid");
+    let cluster =
+        ClusterPin::in_file(&env, pin.clone()).map_err(|e| Failure::Usage(format!("{}: {e}", pin.display())))?;
+    let credentials = Credentials { cluster, ..credentials(&arguments.kubeconfig)? };
     let parts = arguments.services.parts(&arguments.runtime);
     let config = config(&arguments, &credentials, &parts)?;
     let client = credentials.agent_client(&env, config.lease_renew_period)?;
