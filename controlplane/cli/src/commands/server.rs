@@ -8,12 +8,20 @@ use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, Con
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_master::{Election, Master, MasterConfig, MasterError};
-use keelstone_store_server::{InitialMember, PeerTls, StoreConfig, StoreServer};
+use keelstone_store_server::{PeerTls, StoreConfig, StoreServer};
 
 use super::{
-    access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, duration, encryption,
-    leading::scheduler_config, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments,
-    node_services::pod_routes, perturbation, stop_within, store::open_state, store_ended, PkiFolder,
+    access::AccessArguments,
+    admission, asked_to_stop,
+    audit::AuditArguments,
+    duration, encryption,
+    leading::scheduler_config,
+    load_balancer::LoadBalancerArguments,
+    node_ipam::NodeIpamArguments,
+    node_services::pod_routes,
+    perturbation, stop_within,
+    store::{initial_members, log_dir, open_state},
+    store_ended, PkiFolder,
 };
 use crate::Failure;
 
@@ -29,7 +37,7 @@ pub struct ServerArguments {
     /// The folder of the master's data.
     #[arg(long)]
     data_dir: PathBuf,
-    /// A folder with ca.crt, ca.key (for masters that sign certificates), store-ca.crt, sa.key, NAME.crt/.key, NAME-store.crt/.key, kubelet-client.crt/.key, scheduler.crt/.key, controller-manager.crt/.key.
+    /// A folder with ca.crt, ca.key (for masters that sign certificates), store-ca.crt, sa.key, NAME.crt/.key, NAME-store.crt/.key, kubelet-client.crt/.key, scheduler.crt/.key, controller-manager.crt/.key, and optionally front-proxy-ca.crt, front-proxy-client.crt/.key.
     #[arg(long)]
     pki_dir: PathBuf,
     /// Where the API is served, as host:port.
@@ -125,7 +133,7 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     if let Some(tls) = nodes {
         let client = Client::tcp(&env, TcpOptions::new(masters).tls(tls))?.named("keelstone-routes");
         let own = master.api().address().and_then(|address| address.parse::<SocketAddr>().ok());
-        pod_routes(&env, client, own.iter().map(SocketAddr::ip).collect(), Vec::new());
+        pod_routes(&env, client, own.iter().map(SocketAddr::ip).collect(), arguments.node_ipam.cluster_cidr());
     }
     state.discard_damaged().await;
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
@@ -153,6 +161,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     api.listen = Some(arguments.listen.clone());
     api.tls = Some(pki.server(&arguments.name, "ca", false)?);
     api.node_client = Some(pki.client("kubelet-client", "ca")?);
+    api.front_proxy = pki.front_proxy()?;
     api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     api.node_port_range = arguments.service_node_port_range;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
@@ -195,19 +204,14 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
 }
 
 fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<StoreConfig, Failure> {
-    let with_scheme: Vec<String> = arguments
-        .initial_cluster
-        .split(',')
-        .map(|member| match member.split_once('=') {
-            Some((name, address)) if !address.contains("://") => format!("{name}=https://{address}"),
-            _ => member.to_owned(),
-        })
-        .collect();
-    let members = InitialMember::parse_list(&with_scheme.join(",")).map_err(|e| Failure::Usage(e.to_string()))?;
+    let members = initial_members(&arguments.initial_cluster)?;
     if !members.iter().any(|m| m.name == arguments.name) {
         return Err(Failure::Usage(format!("--initial-cluster does not name {}", arguments.name)));
     }
-    let mut store = StoreConfig::new(&arguments.name, members, arguments.data_dir.join("store"));
+    let mut store = StoreConfig::new(&arguments.name, members, log_dir(&Env::os(), &arguments.data_dir));
+    store.witnesses = witnesses(&arguments.masters, &store.listen_peer);
+    store.member_record = Some(arguments.pki_dir.join(format!("{}.member", arguments.name)));
+    store.non_member_names = vec!["store-client".into()];
     store.bootstrap = arguments.initial_cluster_state == "new";
     store.listen_client.clone_from(&arguments.listen_store_client);
     store.history_retention = arguments.history_retention;
@@ -219,4 +223,12 @@ fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<Stor
     store.peer_tls =
         Some(PeerTls { server: pki.server(&own, "store-ca", true)?, client: pki.client(&own, "store-ca")? });
     Ok(store)
+}
+
+/// The peer addresses of the other `masters`, on the port of this one's. `--masters` names all masters, also where
+/// `--initial-cluster` names only the founders that are left.
+fn witnesses(masters: &[String], own_peer: &str) -> Vec<String> {
+    let Some((_, port)) = own_peer.rsplit_once(':') else { return Vec::new() };
+    let peers = masters.iter().filter_map(|master| Some(format!("{}:{port}", master.rsplit_once(':')?.0)));
+    peers.filter(|peer| peer != own_peer).collect()
 }

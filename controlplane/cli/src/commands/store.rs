@@ -7,7 +7,7 @@ use clap::{Args, Parser};
 use keelstone_engine::Engine;
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
 use keelstone_env::Env;
-use keelstone_store_server::{StateFolder, StoreConfig};
+use keelstone_store_server::{InitialMember, StateFolder, StoreConfig};
 
 use super::store_tools::{self, StoreTool};
 use crate::{private, Failure};
@@ -38,6 +38,25 @@ impl StoreArguments {
 pub async fn run_tool(arguments: StoreArguments) -> Result<(), Failure> {
     let program = std::iter::once("keelstone store".to_owned());
     store_tools::run(ToolArguments::parse_from(program.chain(arguments.arguments)).tool).await
+}
+
+/// The folder of the log and the file `member`: a master has them in `store`, a member of the store alone and a restore
+/// without `--for-server` in `data_dir` itself.
+pub fn log_dir(env: &Env, data_dir: &Path) -> PathBuf {
+    let of_master = data_dir.join("store");
+    match env.disk().exists(&data_dir.join("wal")) && !env.disk().exists(&of_master.join("wal")) {
+        true => data_dir.to_owned(),
+        false => of_master,
+    }
+}
+
+/// Reads `name=address,...`; the addresses of masters may come without `https://`.
+pub fn initial_members(list: &str) -> Result<Vec<InitialMember>, Failure> {
+    let mut members = InitialMember::parse_list(list).map_err(|e| Failure::Usage(e.to_string()))?;
+    for member in members.iter_mut().filter(|member| !member.peer_url.contains("://")) {
+        member.peer_url = format!("https://{}", member.peer_url);
+    }
+    Ok(members)
 }
 
 /// Opens the engine in `<data_dir>/engine`.

@@ -100,6 +100,17 @@ pub fn fails(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
+/// The errors of a server that must refuse to run.
+pub fn refuses(arguments: &[&str]) -> String {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut command = keelstone(arguments);
+    command.env("KEELSTONE_LOG", "error").stdout(Stdio::null()).stderr(log.reopen().unwrap());
+    let ended = Running::spawn(&mut command).wait();
+    let said = std::fs::read_to_string(log.path()).unwrap();
+    assert_eq!(ended.code(), Some(1), "{said}");
+    said
+}
+
 /// An address that was free a moment ago.
 pub fn free_address() -> String {
     format!("127.0.0.1:{}", ports::free_ports(1)[0])

@@ -7,8 +7,10 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod damage;
+mod identity;
 mod masters;
 mod released;
+mod restore;
 mod site;
 mod space;
 mod upgrade;

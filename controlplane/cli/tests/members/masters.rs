@@ -18,7 +18,7 @@ use tokio::{
     runtime::Runtime,
 };
 
-use crate::common::{eventually, fails, free_address, ok, run, Running};
+use crate::common::{eventually, fails, free_address, ok, refuses, run, Running};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -45,13 +45,30 @@ impl Cluster {
     }
 
     /// A port of a master, by its number and the port's name.
-    fn port(&self, master: usize, name: &str) -> u16 {
+    pub fn port(&self, master: usize, name: &str) -> u16 {
         let spec: Value = serde_json::from_str(&fs::read_to_string(self.path("cluster.json")).unwrap()).unwrap();
         spec["masters"][master][name].as_u64().and_then(|port| port.try_into().ok()).unwrap()
     }
 
+    /// Ends these parts by SIGKILL.
+    pub fn kill(&self, names: &[&str]) {
+        ok(&[&["kill", "--dir", self.dir.path().to_str().unwrap()], names].concat());
+    }
+
+    /// The flags that lead a tool to a master's member of the store.
+    pub fn store_flags(&self, master: usize) -> Vec<String> {
+        let file = |flag: &str, name: &str| format!("--{flag}={}", self.path("pki").join(name).display());
+        let endpoints = format!("--endpoints=127.0.0.1:{}", self.port(master, "store_client_port"));
+        vec![
+            endpoints,
+            file("cacert", "store-ca.crt"),
+            file("cert", "store-client.crt"),
+            file("key", "store-client.key"),
+        ]
+    }
+
     /// The command line of a part that runs, without the program.
-    fn arguments(&self, name: &str) -> Vec<String> {
+    pub fn arguments(&self, name: &str) -> Vec<String> {
         let started = fs::read_to_string(self.path("pids").join(format!("{name}.pid"))).unwrap();
         let pid = serde_json::from_str::<Value>(&started).unwrap()["pid"].clone();
         let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
@@ -77,7 +94,7 @@ impl Cluster {
         self.runtime.block_on(limited).ok().and_then(Result::ok).unwrap_or_default()
     }
 
-    fn creates(&self, master: usize, name: &str) -> bool {
+    pub fn creates(&self, master: usize, name: &str) -> bool {
         let object = format!(r#"{{"apiVersion":"v1","kind":"ConfigMap","metadata":{{"name":"{name}"}}}}"#);
         self.ask(master, "POST", CONFIG_MAPS, &object).contains(" 201 ")
     }
@@ -92,7 +109,7 @@ impl Cluster {
     }
 
     /// Whether all three answer with the same objects, `name` among them.
-    fn agree(&self, name: &str) -> bool {
+    pub fn agree(&self, name: &str) -> bool {
         let [first, second, third] = [0, 1, 2].map(|master| self.objects(master));
         first == second && second == third && first.is_some_and(|objects| objects.to_string().contains(name))
     }
@@ -115,21 +132,17 @@ fn a_master_whose_disk_is_lost_is_replaced() {
     let cluster = Cluster::up_in(TempDir::new().unwrap());
     assert!(cluster.creates(2, "before"));
     let mut arguments = cluster.arguments("m3");
-    ok(&["kill", "--dir", cluster.dir.path().to_str().unwrap(), "m3"]);
+    cluster.kill(&["m3"]);
     fs::remove_dir_all(cluster.path("m3")).unwrap();
 
-    let store = format!("127.0.0.1:{}", cluster.port(0, "store_client_port"));
-    let pki = ["store-ca.crt", "store-client.crt", "store-client.key"].map(|name| cluster.path("pki").join(name));
-    let [ca, certificate, key] = pki.each_ref().map(|path| path.to_str().unwrap());
-    let tls = ["--cacert", ca, "--cert", certificate, "--key", key];
-    let replace = [&["store", "member", "--endpoints", &store][..], &tls, &["replace", "m3"]].concat();
+    let store = cluster.store_flags(0);
+    let replace = [&["store", "member", "replace", "m3"], &words(&store)[..]].concat();
     // Until it has been silent for a moment it counts as answering.
     eventually("the lost master's member is replaced", || run(&replace).status.success());
     assert!(cluster.creates(0, "meanwhile"));
 
     arguments.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let successor = Running::start(&arguments);
+    let successor = Running::start(&words(&arguments));
     eventually("all three answer with the same objects", || cluster.agree("meanwhile"));
     assert!(cluster.creates(2, "after"));
 
@@ -137,6 +150,50 @@ fn a_master_whose_disk_is_lost_is_replaced() {
     successor.signal(Signal::SIGTERM);
     start(cluster.dir.path());
     eventually("they still do", || cluster.agree("after"));
+}
+
+pub fn words(arguments: &[String]) -> Vec<&str> {
+    arguments.iter().map(String::as_str).collect()
+}
+
+/// Gives `flag` another value, and returns the old one.
+pub fn replace_value(arguments: &mut [String], flag: &str, value: impl FnOnce(&str) -> String) -> String {
+    let at = arguments.iter().position(|argument| argument == flag).unwrap() + 1;
+    let new = value(&arguments[at]);
+    std::mem::replace(&mut arguments[at], new)
+}
+
+#[test]
+fn a_master_founds_no_second_cluster_by_mistake_and_no_agent_follows_one() {
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let (kubeconfig, root) = (cluster.path("kubeconfig"), cluster.path("w1"));
+    let port = free_address().rsplit_once(':').unwrap().1.to_owned();
+    let (kubeconfig, root) = (kubeconfig.to_str().unwrap(), root.to_str().unwrap());
+    let files = ["--kubeconfig", kubeconfig, "--root-dir", root, "--runtime", "hollow"];
+    let agent = [&["agent", "--name", "w1", "--address", "127.0.0.1", "--port", &port][..], &files].concat();
+    let has_node = |master| cluster.get(master, "/api/v1/nodes/w1").is_some_and(|node| node["kind"] == "Node");
+    let running = Running::start(&agent);
+    eventually("the node registers", || has_node(0));
+    eventually("the master has recorded its membership", || cluster.path("pki/m1.member").exists());
+
+    // The flags of a founder whose fellows have all been replaced.
+    let mut arguments = cluster.arguments("m1");
+    replace_value(&mut arguments, "--initial-cluster", |all| all.split(',').next().unwrap().to_owned());
+    cluster.kill(&["m1", "m2", "m3"]);
+    drop(running);
+    fs::remove_dir_all(cluster.path("m1")).unwrap();
+    assert!(refuses(&words(&arguments)).contains("To found a new, empty cluster, remove"));
+
+    fs::remove_file(cluster.path("pki/m1.member")).unwrap();
+    let _second = Running::start(&words(&arguments));
+    eventually("the new cluster takes writes", || cluster.creates(0, "second"));
+    let running = Running::start(&agent);
+    std::thread::sleep(Duration::from_secs(3));
+    assert!(!has_node(0), "the agent has gone over to another cluster");
+    drop(running);
+    fs::remove_file(cluster.path("w1/cluster-uid")).unwrap();
+    let _running = Running::start(&agent);
+    eventually("the node moves on purpose", || has_node(0));
 }
 
 /// The answer of a server without TLS; nothing if there is none.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::common::{free_address, run, Running};
+use crate::common::{free_address, refuses, run, Running};
 
 /// Where a member lives.
 pub struct MemberSite {
@@ -31,11 +31,20 @@ impl MemberSite {
 
     /// With variables.
     pub fn start_with(&self, variables: &[(&str, &str)], how: &[&str]) -> Running {
+        self.with_flags(how, |flags| Running::start_with(variables, flags))
+    }
+
+    /// The errors of a start that must be refused.
+    pub fn refused(&self, how: &[&str]) -> String {
+        self.with_flags(how, refuses)
+    }
+
+    fn with_flags<T>(&self, how: &[&str], start: impl FnOnce(&[&str]) -> T) -> T {
         let client = format!("http://{}", self.client);
         let member = ["store", "--name", &self.name, "--data-dir", self.data()];
         let clients = ["--listen-client-urls", &client, "--advertise-client-urls", &client];
         let peers = ["--listen-peer-urls", &self.peer, "--initial-advertise-peer-urls", &self.peer];
-        Running::start_with(variables, &[&member[..], &clients[..], &peers[..], how].concat())
+        start(&[&member[..], &clients[..], &peers[..], how].concat())
     }
 
     /// The first member of a cluster.

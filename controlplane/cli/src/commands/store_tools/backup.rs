@@ -51,6 +51,8 @@ impl BackupPolicy {
 
 /// How often the progress of a backup is told.
 const TELL_INTERVAL: Duration = Duration::from_secs(60);
+/// A backup that runs says every second how far it is. After this time, what it knew of the store says nothing.
+const STALE_S: u64 = 60;
 
 pub async fn run(arguments: BackupArguments) -> Result<(), Failure> {
     let env = Env::os();
@@ -93,5 +95,10 @@ fn text(env: &Env, said: &Progress) -> String {
     let behind_s = now_ms.saturating_sub(said.unix_ms) / 1000;
     let (revision, behind) = (said.revision, said.behind_revisions());
     let error = said.error.as_ref().map(|error| format!("; the store does not answer: {error}")).unwrap_or_default();
+    if behind_s > STALE_S {
+        return format!(
+            "complete up to revision {revision}, {behind_s} s ago; the store may be far ahead of it{error}"
+        );
+    }
     format!("complete up to revision {revision}, {behind} revisions behind, complete {behind_s} s ago{error}")
 }

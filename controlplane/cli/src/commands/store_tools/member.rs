@@ -1,9 +1,11 @@
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use keelstone_env::Env;
-use keelstone_store_server::{AddedMember, MemberAdmin};
+use keelstone_store_server::{has_log, AddedMember, MemberAdmin};
 
 use super::client::ClientFlags;
-use crate::Failure;
+use crate::{commands::store::log_dir, Failure};
 
 #[derive(Args)]
 pub struct MemberArguments {
@@ -27,7 +29,13 @@ enum MemberCommand {
         learner: bool,
     },
     /// Lets a member in that is about to start with an empty folder: a new one, or the successor of one that had its name.
-    Join { name: String, peer_url: String },
+    Join {
+        name: String,
+        peer_url: String,
+        /// The member's folder: if it holds a log, the member has joined already and nothing is done.
+        #[arg(long)]
+        data_dir: Option<PathBuf>,
+    },
     /// Removes a member for good.
     Remove { member: String },
     /// Changes the URL by which the others reach a member.
@@ -56,7 +64,10 @@ pub async fn run(arguments: MemberArguments) -> Result<(), Failure> {
             }
         }
         MemberCommand::Add { name, peer_url, learner } => say(&name, &admin.add(&name, &peer_url, learner).await?),
-        MemberCommand::Join { name, peer_url } => {
+        MemberCommand::Join { name, data_dir: Some(dir), .. } if has_log(&env, &log_dir(&env, &dir))? => {
+            println!("{name} has its data in {} already", dir.display());
+        }
+        MemberCommand::Join { name, peer_url, .. } => {
             admin.join(&name, &peer_url).await?;
             println!("{name} may start");
         }

@@ -4,11 +4,14 @@ use clap::Args;
 use keelstone_env::Env;
 use keelstone_store_server::{plan_recovery, recover, Recovery};
 
-use crate::{commands::store::open_engine, Failure};
+use crate::{
+    commands::store::{log_dir, open_engine},
+    Failure,
+};
 
 #[derive(Args)]
 pub struct RecoverArguments {
-    /// The folder of the remaining member with the highest last entry.
+    /// The folder of the remaining member whose last entry has the highest term, and then the highest number.
     #[arg(long)]
     data_dir: PathBuf,
     /// Do it. Without this flag the command only says which writes may be lost.
@@ -18,12 +21,10 @@ pub struct RecoverArguments {
 
 pub async fn run(arguments: RecoverArguments) -> Result<(), Failure> {
     let (env, data_dir) = (Env::os(), arguments.data_dir);
-    // A master has its log and its engine in two folders; a member of the store alone in one.
-    let log_dir =
-        [data_dir.join("store"), data_dir.clone()].into_iter().find(|dir| env.disk().exists(&dir.join("wal")));
-    let Some(log_dir) = log_dir else {
+    let log_dir = log_dir(&env, &data_dir);
+    if !env.disk().exists(&log_dir.join("wal")) {
         return Err(Failure::Usage(format!("{} holds no member's data", data_dir.display())));
-    };
+    }
     let in_use = |(Failure::Usage(error) | Failure::Failed(error))| {
         let dir = data_dir.display();
         Failure::Failed(format!("{dir} cannot be opened; is it in use by a member that runs? {error}"))
@@ -43,11 +44,15 @@ pub async fn run(arguments: RecoverArguments) -> Result<(), Failure> {
 
 fn say(found: &Recovery) {
     println!("member {:x} of cluster {:x}", found.member_id, found.cluster_id);
-    println!("last entry {}, known to be committed up to {}", found.last_index, found.committed_index);
+    let Recovery { last_index, last_term, committed_index, .. } = found;
+    println!("last entry {last_index}, known to be committed up to {committed_index}");
+    println!(
+        "the last entry is of term {last_term}; a member with a higher term has more, even with a lower last entry"
+    );
     for (id, name) in &found.left_behind {
         println!("left behind: {id:x} {}", super::named(name));
     }
-    println!("LOST: whatever the cluster acknowledged after entry {}. Clients may have seen it.", found.last_index);
+    println!("LOST: whatever the cluster acknowledged after entry {last_index} or after term {last_term}. Clients may have seen it.");
     if found.committed_index < found.last_index {
         let first = found.committed_index + 1;
         println!("Entries {first} to {} may never have been acknowledged; they are kept.", found.last_index);

@@ -9,10 +9,13 @@ use keelstone_backup::{
 };
 use keelstone_env::Env;
 use keelstone_mvcc::{Applied, Mvcc};
-use keelstone_store_server::{flags::table, restore_member, InitialMember, StoreConfig};
+use keelstone_store_server::{flags::table, restore_member, StoreConfig};
 use time::{format_description::well_known::Rfc3339, OffsetDateTime};
 
-use crate::{commands::store::open_engine, Failure};
+use crate::{
+    commands::store::{initial_members, open_engine},
+    Failure,
+};
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("source").required(true).args(["file", "from"])))]
@@ -31,16 +34,16 @@ pub struct RestoreArguments {
     /// The folder to make for the member's data; must not exist.
     #[arg(long, default_value = "default.etcd")]
     data_dir: PathBuf,
-    /// Lay the folder out for `keelstone server` (a whole master) instead of `keelstone store`.
+    /// Lay the folder out as `keelstone server` does; it takes either layout.
     #[arg(long)]
     for_server: bool,
     /// This member's name; one of --initial-cluster.
     #[arg(long, default_value = "default")]
     name: String,
-    /// All members of the new cluster: name=url,name=url,...
+    /// All members of the new cluster: name=url,name=url,...; for masters name=host:port,...
     #[arg(long, default_value = "default=http://localhost:2380")]
     initial_cluster: String,
-    /// As etcd's: another token than the old cluster's gives the new cluster another id.
+    /// As etcd's; the same for all members. It tells two restores of one backup apart.
     #[arg(long)]
     initial_cluster_token: Option<String>,
     /// Accepted for etcdctl's sake; must be this member's URL in --initial-cluster.
@@ -93,7 +96,7 @@ impl RestoreArguments {
     }
 
     fn config(&self, store_dir: &Path) -> Result<StoreConfig, Failure> {
-        let members = InitialMember::parse_list(&self.initial_cluster).map_err(|e| Failure::Usage(e.to_string()))?;
+        let members = initial_members(&self.initial_cluster)?;
         let own = members.iter().find(|member| member.name == self.name);
         let Some(own) = own else {
             return Err(Failure::Usage(format!("--initial-cluster does not name {}", self.name)));
@@ -123,7 +126,7 @@ fn default_of(flag: &str) -> &'static str {
 pub async fn run(arguments: RestoreArguments, revisions: Revisions) -> Result<(), Failure> {
     let env = Env::os();
     if env.disk().exists(&arguments.data_dir) {
-        return Err(Failure::Usage(format!("{} is there already", arguments.data_dir.display())));
+        return Err(Failure::Usage(format!("{} is there already: move it away first", arguments.data_dir.display())));
     }
     let (target, epoch) = (arguments.target()?, arguments.epoch(revisions));
     let mut part = arguments.data_dir.as_os_str().to_owned();
