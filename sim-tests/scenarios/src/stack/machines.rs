@@ -13,7 +13,7 @@ use keelstone_agent::runtime::{
 };
 use keelstone_checkers::{
     identity::{self, Ran},
-    untouched::Sample,
+    untouched::{Crash, Sample},
     Violation,
 };
 use keelstone_world::EPOCH_UNIX_S;
@@ -31,12 +31,22 @@ pub struct Running {
     pub container: String,
 }
 
+impl Running {
+    /// As samples name it: ids are unique only on their node.
+    fn process(&self) -> String {
+        format!("{} on {}", self.container, self.node)
+    }
+}
+
+fn unix_ns(now: Duration) -> i64 {
+    (Duration::from_secs(EPOCH_UNIX_S) + now).as_nanos() as i64
+}
+
 /// The containers that run on all machines at this simulated time.
 fn running_at(workers: &[Worker], now: Duration) -> Vec<Running> {
-    let now_ns = (Duration::from_secs(EPOCH_UNIX_S) + now).as_nanos() as i64;
     let mut all = Vec::new();
     for worker in workers {
-        for sandbox in worker.machine.sandboxes(now_ns) {
+        for sandbox in worker.machine.sandboxes(unix_ns(now)) {
             let running = sandbox.containers.into_iter().filter(|c| matches!(c.phase, ContainerPhase::Running));
             let (node, pod) = (&worker.node, &sandbox.pod);
             all.extend(running.map(|c| Running { node: node.clone(), pod: pod.clone(), container: c.id }));
@@ -68,10 +78,21 @@ pub fn check_identities(workers: &[Worker], now: Duration) -> Result<(), Violati
 /// The containers of each pod at this moment.
 pub fn sample(workers: &[Worker]) -> Sample {
     let mut sample = Sample { at_us: moment_us(), ..Sample::default() };
-    for Running { node, pod, container } in running(workers) {
-        sample.pods.entry(pod.uid).or_default().insert(format!("{container} on {node}"));
+    for running in running(workers) {
+        sample.pods.entry(running.pod.uid.clone()).or_default().insert(running.process());
     }
     sample
+}
+
+/// Ends a container with an error. Its agent has `within` to start it again.
+pub fn crash(workers: &[Worker], running: &Running, within: Duration) -> Crash {
+    let now_ns = unix_ns(turmoil::sim_elapsed().unwrap_or_default());
+    for worker in workers.iter().filter(|worker| worker.node == running.node) {
+        worker.machine.crash(&running.container, now_ns);
+    }
+    let at_us = moment_us();
+    let replaced_by_us = at_us + within.as_micros() as u64;
+    Crash { at_us, pod: running.pod.uid.clone(), process: running.process(), replaced_by_us }
 }
 
 /// Every container that was ever started, by its pod's uid.
@@ -113,6 +134,10 @@ fn real(id: &str) -> &str {
 impl Runtime for Noting {
     fn name(&self) -> &'static str {
         self.runtime.name()
+    }
+
+    fn outlives_agent(&self) -> bool {
+        true
     }
 
     async fn version(&self) -> Result<String, RuntimeError> {

@@ -1,19 +1,22 @@
 //! (17) When nothing is asked for, nobody writes: neither the processes that brought the state about, nor processes
 //! that start then and know nothing of it. (18) Pods run on meanwhile, also while all masters are away.
+//! Containers that crash without masters are started again, also by an agent that has never seen a master.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
+use keelstone_agent::constants::{OBSERVE_EVERY_MS, REFRESH_WAIT_S_MAX, RESUME_WAIT_S};
 use keelstone_checkers::{
     objects::{self, text, Change},
     rest,
-    untouched::{self, Away},
+    untouched::{self, Away, Sample},
     Violation,
 };
+use keelstone_env::Random;
 
-use super::{machines, settle, Scenario};
+use super::{fault_hosts, machines, settle, Scenario};
 use crate::clock::moment_us;
 
 /// Events and retries that were due have come after this.
@@ -22,6 +25,9 @@ const BEFORE_REST: Duration = Duration::from_secs(6);
 const REST: Duration = Duration::from_secs(8);
 /// All masters are away for so long; their leases, and the nodes' patience, outlast it.
 const MASTERS_AWAY: Duration = Duration::from_secs(3);
+/// An agent notices a crash, waits for the API, and starts the container.
+const RESTART_WITHIN: Duration = Duration::from_millis(OBSERVE_EVERY_MS + REFRESH_WAIT_S_MAX * 1_000 + 400);
+const AGENTS_AWAY: Duration = Duration::from_millis(400);
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// The Service of the masters themselves. A master that starts takes all of them for living until it has waited for their leases.
 const MASTERS_SERVICE: &str = "default/kubernetes";
@@ -30,7 +36,7 @@ const MASTERS_SERVICE: &str = "default/kubernetes";
 const ADDRESSES: [&str; 2] = ["serviceips", "ipaddresses"];
 
 /// # Errors
-/// Any write, and a container that did not run on.
+/// Any write, a container that did not run on, and one that was not restarted.
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     tokio::time::sleep(BEFORE_REST).await;
     settle::read_log(scenario).await?;
@@ -43,16 +49,50 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     for master in &scenario.masters {
         scenario.shared.ask_outage(master, MASTERS_AWAY);
     }
-    let back = tokio::time::Instant::now() + MASTERS_AWAY;
-    while tokio::time::Instant::now() < back {
-        tokio::time::sleep(LOOK_INTERVAL).await;
-        samples.push(machines::sample(&scenario.workers));
-    }
+    watch_machines(scenario, MASTERS_AWAY, &mut samples).await;
     scenario.shared.saw("masters_restarted");
     settle::settled(scenario).await?;
     nobody_writes(scenario, before).await?;
     samples.push(machines::sample(&scenario.workers));
-    untouched::check(&samples, &Away { start_us, end_us: moment_us(), leaving: BTreeSet::new() })
+    untouched::check(&samples, &Away { start_us, end_us: moment_us(), leaving: BTreeSet::new() })?;
+    crash_without_masters(scenario).await?;
+    settle::settled(scenario).await?;
+    settle::read_log(scenario).await
+}
+
+/// Some containers crash under the agents that started them, the others while these agents are replaced.
+async fn crash_without_masters(scenario: &Scenario) -> Result<(), Violation> {
+    let workers = &scenario.workers;
+    // The Deployment's pods are restarted whatever their exit code, and need a token and a ConfigMap.
+    let mut early = machines::running(workers);
+    early.retain(|running| running.pod.namespace == "default");
+    let late = early.split_off(scenario.random("crashes").below(early.len() as u64 + 1) as usize);
+    let resumed_within = AGENTS_AWAY + Duration::from_secs(RESUME_WAIT_S) + RESTART_WITHIN;
+    let mut samples = vec![machines::sample(workers)];
+    let start_us = moment_us();
+    for master in &scenario.masters {
+        scenario.shared.ask_outage(master, RESTART_WITHIN + resumed_within + 10 * LOOK_INTERVAL);
+    }
+    watch_machines(scenario, LOOK_INTERVAL, &mut samples).await;
+    let mut crashes: Vec<_> = early.iter().map(|running| machines::crash(workers, running, RESTART_WITHIN)).collect();
+    watch_machines(scenario, RESTART_WITHIN, &mut samples).await;
+    for host in fault_hosts().workers {
+        scenario.shared.ask_outage(&host, AGENTS_AWAY);
+    }
+    watch_machines(scenario, LOOK_INTERVAL, &mut samples).await;
+    crashes.extend(late.iter().map(|running| machines::crash(workers, running, resumed_within)));
+    watch_machines(scenario, resumed_within, &mut samples).await;
+    crashes.iter().for_each(|_| scenario.shared.saw("crashed_without_masters"));
+    untouched::check_with_crashes(&samples, &Away { start_us, end_us: moment_us(), leaving: BTreeSet::new() }, &crashes)
+}
+
+/// Samples the machines until just after this time has passed.
+async fn watch_machines(scenario: &Scenario, lasting: Duration, samples: &mut Vec<Sample>) {
+    let end = tokio::time::Instant::now() + lasting;
+    while tokio::time::Instant::now() <= end {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+        samples.push(machines::sample(&scenario.workers));
+    }
 }
 
 /// Nor has anybody since the log had so many events.
