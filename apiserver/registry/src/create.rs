@@ -83,8 +83,11 @@ impl ResourceStore {
         }
         meta::set_uid(&mut object, &self.env.random().uuid());
         meta::set_creation_timestamp(&mut object, &self.now());
-        strategy::prepare_new(&*self.resource, &self.context(request), &mut object);
-        self.invalid_if_any(&object, strategy::check_new(&*self.resource, &object))?;
+        let context = self.context(request);
+        strategy::prepare_new(&*self.resource, &context, &mut object);
+        let mut causes = strategy::check_new(&*self.resource, &object);
+        self.resource.validate_writer(&context, &object, None, &mut causes);
+        self.invalid_if_any(&object, causes)?;
         Ok(object)
     }
 

@@ -67,6 +67,14 @@ impl ResourceStore {
         Ok(Deleted { object, gone })
     }
 
+    /// Removes an object that cannot be read: at once, as nothing is known of its finalizers and its grace period.
+    ///
+    /// # Errors
+    /// 404; 409 if the object can be read.
+    pub async fn delete_unreadable(&self, namespace: &str, name: &str, dry_run: bool) -> ApiResult<()> {
+        self.storage.delete_unreadable(&self.key(namespace, name)?, dry_run).await
+    }
+
     /// Deletes every object that `params` select. An object that is gone by then is no error.
     pub async fn delete_collection(
         &self,

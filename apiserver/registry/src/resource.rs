@@ -1,4 +1,4 @@
-use std::{ops::Deref, sync::Arc};
+use std::{collections::BTreeSet, ops::Deref, sync::Arc};
 
 use keelstone_machinery::{field::Causes, gvk::GroupResource, schema::Schema, ResourceInfo};
 use keelstone_storage::Convert;
@@ -81,6 +81,9 @@ pub trait Resource: Send + Sync + 'static {
     fn validate_again(&self, _context: &WriteContext, new: &Value, old: &Value, causes: &mut Causes) {
         newly_wrong(self, new, old, causes);
     }
+
+    /// Errors that depend on who writes. `old` is the stored object of an update.
+    fn validate_writer(&self, _context: &WriteContext, _new: &Value, _old: Option<&Value>, _causes: &mut Causes) {}
 
     /// Errors of an update; `validate_again` has run already.
     fn validate_update(&self, _new: &Value, _old: &Value, _causes: &mut Causes) {}
@@ -212,7 +215,13 @@ pub fn newly_wrong(resource: &(impl Resource + ?Sized), new: &Value, old: &Value
     if !found.is_empty() {
         resource.validate(old, &mut known);
     }
-    found.into_vec().into_iter().filter(|cause| !known.list().contains(cause)).for_each(|cause| causes.push(cause));
+    // An error that the list leaves out may be a new one.
+    if !found.is_complete() {
+        return causes.extend(found);
+    }
+    let known: BTreeSet<_> = known.list().iter().map(|cause| (&cause.field, &cause.message)).collect();
+    let new = found.into_vec().into_iter().filter(|cause| !known.contains(&(&cause.field, &cause.message)));
+    new.for_each(|cause| causes.push(cause));
 }
 
 /// Where the objects of a resource are that has none of its own.

@@ -8,7 +8,7 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
     validation, ResourceInfo,
 };
-use keelstone_storage::{Convert, ListPage, Storage, StoredObject, WatchEvents};
+use keelstone_storage::{Convert, ListPage, Storage, StoredObject, Unreadable, WatchEvents};
 use serde_json::Value;
 
 use crate::{query, ListParams, SharedResource, WriteContext, WriteRequest};
@@ -82,6 +82,11 @@ impl ResourceStore {
     pub fn list_bytes(&self, namespace: &str, limit: Option<usize>) -> usize {
         let prefix = self.prefix(namespace).unwrap_or_default();
         self.storage.list_bytes(&prefix, limit.unwrap_or(usize::MAX))
+    }
+
+    /// The first `objects_max` objects of a namespace, or of all with an empty `namespace`, that cannot be read.
+    pub fn unreadable(&self, namespace: &str, objects_max: usize) -> Vec<Unreadable> {
+        self.prefix(namespace).map(|prefix| self.storage.unreadable(&prefix, objects_max)).unwrap_or_default()
     }
 
     /// Watches the objects of a namespace, or of all with an empty `namespace`.

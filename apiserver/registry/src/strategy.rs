@@ -64,6 +64,7 @@ pub fn check_change(resource: &dyn Resource, context: &WriteContext, new: &Value
     }
     resource.validate_again(context, new, old, &mut causes);
     resource.validate_update_of(context, new, old, &mut causes);
+    resource.validate_writer(context, new, Some(old), &mut causes);
     causes
 }
 

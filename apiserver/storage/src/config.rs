@@ -1,11 +1,14 @@
 use std::sync::Arc;
 
 use keelstone_etcd_api::mvccpb::{self, KeyValue};
-use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
+use keelstone_machinery::{
+    gvk::GroupResource,
+    status::{ApiResult, ApiStatus},
+};
 use serde_json::Value;
 
 use crate::{
-    change::Change, constants::ROOT, encryption::Keys, envelope, error::corrupt, selection::Selectable, StoredObject,
+    change::Change, constants::ROOT, encryption::Keys, envelope, selection::Selectable, StoredObject, Unreadable,
 };
 
 /// Applied to every object that is read: fills the defaults of fields that are newer than the object.
@@ -17,6 +20,8 @@ type Field = Arc<dyn Fn(&Value, &str) -> Option<String> + Send + Sync>;
 #[derive(Clone)]
 pub struct StorageConfig {
     pub resource: GroupResource,
+    /// The version in which messages name the path of an object.
+    version: &'static str,
     pub decorate: Option<Decorate>,
     fields: &'static [&'static str],
     field: Option<Field>,
@@ -28,7 +33,13 @@ pub struct StorageConfig {
 
 impl StorageConfig {
     pub fn new(resource: GroupResource) -> Self {
-        Self { resource, decorate: None, fields: &[], field: None, is_optional: false, keys: None }
+        Self { resource, version: "v1", decorate: None, fields: &[], field: None, is_optional: false, keys: None }
+    }
+
+    /// For a resource that is served in another version than v1.
+    #[must_use]
+    pub fn with_version(self, version: &'static str) -> Self {
+        Self { version, ..self }
     }
 
     #[must_use]
@@ -63,13 +74,28 @@ impl StorageConfig {
     }
 
     /// Reads an object as stored under `root` + its relative key.
-    pub(crate) fn decode(&self, root: &str, kv: &KeyValue) -> ApiResult<StoredObject> {
+    pub(crate) fn decode(&self, root: &str, kv: &KeyValue) -> Result<StoredObject, Unreadable> {
         let full = String::from_utf8_lossy(&kv.key);
         let key = full.strip_prefix(root).unwrap_or(&full);
         let opened = envelope::open(self.keys.as_deref(), &full, &kv.value);
         match opened {
             Ok((value, is_stale)) => Ok(self.stored(key, kv.mod_revision, value).sealed_anew(is_stale)),
-            Err(error) => corrupt(&full, &error),
+            Err(error) => {
+                let (path, may_be_intact) = (self.path(key), error.may_be_intact());
+                let unreadable = Unreadable { key: key.to_owned(), path, error: error.to_string(), may_be_intact };
+                tracing::error!(key = %full, error = %unreadable, "a stored object cannot be read");
+                Err(unreadable)
+            }
+        }
+    }
+
+    /// The path of an object in the API.
+    fn path(&self, key: &str) -> String {
+        let (GroupResource { group, resource }, version) = (&self.resource, self.version);
+        let base = if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
+        match key.split_once('/') {
+            Some((namespace, name)) => format!("{base}/namespaces/{namespace}/{resource}/{}", escaped(name)),
+            None => format!("{base}/{resource}/{}", escaped(key)),
         }
     }
 
@@ -83,16 +109,30 @@ impl StorageConfig {
         StoredObject::with_selectable(key, revision, value, selectable)
     }
 
-    /// Reads one event of the store. `None` for the deletion of a key whose last state is not known any more.
+    /// Reads one event of the store. `None` for the deletion of a key whose last state is not known any more, and for a
+    /// damaged state.
+    ///
+    /// # Errors
+    /// 410, so that the watcher lists again, for a change that it must not miss and that cannot be shown.
     pub(crate) fn decode_event(&self, root: &str, event: &mvccpb::Event) -> ApiResult<Option<Change>> {
         let Some(kv) = &event.kv else { return Ok(None) };
-        let old = match &event.prev_kv {
-            Some(prev) => Some(self.decode(root, prev)?),
-            None => None,
-        };
+        let expired = |_| ApiStatus::expired("an object that cannot be read has changed: list again");
+        let old = event.prev_kv.as_ref().map(|prev| self.decode(root, prev)).transpose();
         if event.r#type == i32::from(mvccpb::event::EventType::Delete) {
-            return Ok(old.map(|old| Change::new(kv.mod_revision, None, Some(old))));
+            return Ok(old.map_err(expired)?.map(|old| Change::new(kv.mod_revision, None, Some(old))));
         }
-        Ok(Some(Change::new(kv.mod_revision, Some(self.decode(root, kv)?), old)))
+        match self.decode(root, kv) {
+            Ok(new) => Ok(Some(Change::new(kv.mod_revision, Some(new), old.unwrap_or_default()))),
+            Err(unreadable) if unreadable.may_be_intact => Err(expired(unreadable)),
+            Err(_) => Ok(None),
+        }
     }
+}
+
+/// A name as part of a URL that an administrator pastes into a shell: the names of roles may have any character.
+fn escaped(name: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte);
+    name.bytes()
+        .map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .collect()
 }

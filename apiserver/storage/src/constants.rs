@@ -76,6 +76,14 @@ pub const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 /// The largest object that may be stored, in bytes of its stored form (the store's limit is 1.5 MiB).
 pub const OBJECT_BYTES_MAX: usize = 1_400_000;
 
+/// The levels that the reader of stored objects takes. Only an object that is deeper than a request body already, as
+/// earlier releases stored them, may be written with so many.
+pub const READ_DEPTH_MAX: usize = 127;
+
+/// The objects of one resource that may be left out because they cannot be decrypted. With more, its lists and watches
+/// are a 503, and the server is not ready.
+pub const UNDECRYPTABLE_OBJECTS_MAX: usize = 1;
+
 /// Most objects are smaller than this, so that a buffer of this size need not grow while one is encoded.
 pub const OBJECT_BYTES_USUAL: usize = 4 << 10;
 

@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use crate::{
     constants::CONVERTED_AT_ONCE_OBJECTS_MAX, Freshness, ListOptions, ListPage, Outcome, Preconditions, Predicate,
-    Storage, StorageConfig, StoredObject, Update, Verdict, WatchEvent, WatchEvents, WatchOptions, WatchStart,
+    Storage, StorageConfig, StoredObject, Unreadable, Update, Verdict, WatchEvent, WatchEvents, WatchOptions,
+    WatchStart,
 };
 
 /// Brings objects of one kind from any of its versions to another.
@@ -147,6 +148,18 @@ impl Storage for ConvertedStorage {
 
     async fn revision(&self) -> ApiResult<i64> {
         self.stored.revision().await
+    }
+
+    fn is_cached(&self) -> bool {
+        self.stored.is_cached()
+    }
+
+    fn unreadable(&self, prefix: &str, objects_max: usize) -> Vec<Unreadable> {
+        self.stored.unreadable(prefix, objects_max)
+    }
+
+    async fn delete_unreadable(&self, key: &str, dry_run: bool) -> ApiResult<()> {
+        self.stored.delete_unreadable(key, dry_run).await
     }
 }
 

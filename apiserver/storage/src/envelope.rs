@@ -4,7 +4,9 @@
 
 use bytes::Bytes;
 use keelstone_env::Random;
-use serde_json::{Map, Value};
+use keelstone_machinery::{constants::BODY_DEPTH_MAX, meta, readable};
+use serde::Deserialize;
+use serde_json::{value::RawValue, Map, Value};
 
 use crate::encryption::{key_name, Keys};
 
@@ -23,12 +25,19 @@ pub enum EnvelopeError {
     Magic,
     #[error("stored object has envelope version {0}, which this server does not know")]
     Version(u8),
-    #[error("stored object is not JSON: {0}")]
+    #[error("stored object is not JSON that can be read: {0}")]
     Json(String),
     #[error("stored object is encrypted with the key {0:?}, which this server was not given")]
     Key(String),
-    #[error("stored object was encrypted, and has been changed since")]
+    #[error("stored object was encrypted with another key of the same name, or has been changed since")]
     Damaged,
+}
+
+impl EnvelopeError {
+    /// Whether a server with another key, or of a later release, may be able to read the object.
+    pub fn may_be_intact(&self) -> bool {
+        matches!(self, Self::Version(_) | Self::Key(_) | Self::Damaged)
+    }
 }
 
 /// [`encode`], sealed if there are keys for it. `store_key` is the object's key in the store.
@@ -59,7 +68,7 @@ pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value
     let name = sealed.map(|sealed| key_name(sealed).ok_or(EnvelopeError::Damaged)).transpose()?.map(|(name, _)| name);
     let is_stale = keys.is_some_and(|keys| !keys.are_current(name));
     let object = match (sealed, keys) {
-        (None, _) => decode(bytes)?,
+        (None, _) => decode(bytes).inspect(|_| keys.into_iter().for_each(|keys| keys.note_clear_text(store_key)))?,
         (Some(sealed), Some(keys)) => decode(&keys.open(store_key, sealed)?)?,
         (Some(_), None) => return Err(EnvelopeError::Key(name.unwrap_or_default().to_owned())),
     };
@@ -80,10 +89,55 @@ pub fn encode(object: &Value) -> Bytes {
 pub fn decode(bytes: &[u8]) -> Result<Value, EnvelopeError> {
     let rest = bytes.strip_prefix(MAGIC).ok_or(EnvelopeError::Magic)?;
     match rest.split_first() {
-        Some((&VERSION_JSON, json)) => serde_json::from_slice(json).map_err(|e| EnvelopeError::Json(e.to_string())),
+        Some((&VERSION_JSON, json)) => decode_json(json).map_err(EnvelopeError::Json),
         Some((&version, _)) => Err(EnvelopeError::Version(version)),
         None => Err(EnvelopeError::Magic),
     }
+}
+
+/// Earlier releases stored managedFields of any depth. They say who owns a field, not what the object is: an object is
+/// read without those that are too deep, rather than not at all.
+fn decode_json(json: &[u8]) -> Result<Value, String> {
+    let json = std::str::from_utf8(json).map_err(|error| error.to_string())?;
+    let read = parse(json);
+    let fit = |object: &Value| readable::check(&object["metadata"]["managedFields"], BODY_DEPTH_MAX - 2).is_ok();
+    if read.as_ref().is_ok_and(fit) {
+        return read;
+    }
+    let Some(Ok(mut object)) = without_managed_fields(json).as_deref().map(parse) else { return read };
+    meta::set(&mut object, "managedFields", Value::Null);
+    let (kind, namespace, name) = (meta::kind(&object), meta::namespace(&object), meta::name(&object));
+    tracing::warn!(kind, namespace, name, "a stored object is read without its managedFields, which cannot be read");
+    Ok(object)
+}
+
+fn parse(json: &str) -> Result<Value, String> {
+    // Within a string the quotes would be escaped.
+    if json.contains(readable::RESERVED_KEY) && json.contains(&format!("{{\"{}\":", readable::RESERVED_KEY)) {
+        return Err(readable::Fault::ReservedKey.to_string());
+    }
+    serde_json::from_str(json).map(Value::Object).map_err(|error| match error.to_string() {
+        // The others quote the value, which may be secret.
+        text if error.is_syntax() || error.is_eof() => text,
+        _ => "it is no map".to_owned(),
+    })
+}
+
+/// The text with null for its managedFields. serde_json passes over raw values and unknown fields without recursion.
+fn without_managed_fields(json: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Object<'a> {
+        #[serde(borrow)]
+        metadata: Metadata<'a>,
+    }
+    #[derive(Deserialize)]
+    struct Metadata<'a> {
+        #[serde(borrow, rename = "managedFields")]
+        managed_fields: &'a RawValue,
+    }
+    let part = serde_json::from_str::<Object>(json).ok()?.metadata.managed_fields.get();
+    let start = part.as_ptr().addr() - json.as_ptr().addr();
+    Some([&json[..start], "null", &json[start + part.len()..]].concat())
 }
 
 /// True if both are the same but for the resourceVersion.

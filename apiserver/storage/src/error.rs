@@ -1,5 +1,5 @@
 use keelstone_etcd_api::ApiError;
-use keelstone_machinery::status::{ApiResult, ApiStatus, Cause, Details};
+use keelstone_machinery::status::{ApiStatus, Cause, Details};
 use keelstone_store_client::KvError;
 
 /// How a store call failed, after all its retries.
@@ -92,10 +92,4 @@ pub fn too_old_resource_version(wanted: i64, oldest: i64) -> ApiStatus {
 /// The answer to an exact list at a revision that has been compacted.
 pub fn compacted_list() -> ApiStatus {
     ApiStatus::expired("The resourceVersion for the provided list is too old.")
-}
-
-/// An object in the store that this server cannot read.
-pub fn corrupt<T>(key: &str, error: &dyn std::fmt::Display) -> ApiResult<T> {
-    tracing::error!(key, %error, "a stored object cannot be read");
-    Err(ApiStatus::internal(format!("unable to read the stored object {key}: {error}")))
 }

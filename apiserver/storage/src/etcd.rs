@@ -2,19 +2,21 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use keelstone_etcd_api::{pb, ApiError};
+use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
 use keelstone_machinery::{
+    constants::BODY_DEPTH_MAX,
     gvk::GroupResource,
+    readable::{self, Fault},
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
 
 use crate::{
     access::{revision_of, CasOutcome, Change as Write, Deadline, StoreAccess},
-    constants::{OBJECT_BYTES_MAX, UPDATE_TRIES_MAX},
+    constants::{OBJECT_BYTES_MAX, READ_DEPTH_MAX, UNDECRYPTABLE_OBJECTS_MAX, UPDATE_TRIES_MAX},
     envelope,
     error::{compacted_list, too_large_resource_version, StoreError},
-    etcd_watch,
+    etcd_list, etcd_watch,
     own_writes::{OwnWrite, OwnWrites},
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StorageConfig, StoredObject, Update, Verdict,
     WatchEvents, WatchOptions,
@@ -57,17 +59,28 @@ impl EtcdStorage {
         serializable: bool,
         known: Option<StoredObject>,
     ) -> ApiResult<(Option<StoredObject>, i64)> {
-        let request =
-            pb::RangeRequest { key: Bytes::from(self.full_key(key)), serializable, limit: 1, ..Default::default() };
-        let answer = self.access.range(deadline, request).await?;
-        let object = match answer.kvs.first() {
+        let (stored, revision) = self.read_bytes(deadline, key, serializable).await?;
+        let object = match stored {
             Some(kv) => match known.filter(|known| known.revision() == kv.mod_revision) {
                 Some(known) => Some(known),
-                None => Some(self.config.decode(&self.root, kv)?),
+                None => Some(self.config.decode(&self.root, &kv)?),
             },
             None => None,
         };
-        Ok((object, revision_of(&answer.header)))
+        Ok((object, revision))
+    }
+
+    /// The key as the store has it, or `None`; and the store's revision.
+    async fn read_bytes(
+        &self,
+        deadline: Deadline,
+        key: &str,
+        serializable: bool,
+    ) -> ApiResult<(Option<KeyValue>, i64)> {
+        let request =
+            pb::RangeRequest { key: Bytes::from(self.full_key(key)), serializable, limit: 1, ..Default::default() };
+        let answer = self.access.range(deadline, request).await?;
+        Ok((answer.kvs.into_iter().next(), revision_of(&answer.header)))
     }
 
     pub(crate) async fn get_known(
@@ -132,13 +145,16 @@ impl EtcdStorage {
             if keeps {
                 return Ok(Outcome::Unchanged(current));
             }
+            if let Verdict::Write { object, .. } = &verdict {
+                check_readable(object, current.as_ref())?;
+            }
             if dry_run {
                 return Ok(self.dry_outcome(key, current, verdict));
             }
             match self.try_write(self.access.deadline(), key, current.as_ref(), verdict).await? {
                 Ok(outcome) => return Ok(outcome),
                 Err(newer) => {
-                    current = newer;
+                    current = newer.map(|kv| self.config.decode(&self.root, &kv)).transpose()?;
                     stale = false;
                 }
             }
@@ -164,7 +180,7 @@ impl EtcdStorage {
         key: &str,
         current: Option<&StoredObject>,
         verdict: Verdict,
-    ) -> ApiResult<Result<Outcome, Option<StoredObject>>> {
+    ) -> ApiResult<Result<Outcome, Option<KeyValue>>> {
         let expected = current.map_or(0, StoredObject::revision);
         let full_key = self.full_key(key);
         let (write, object) = match verdict {
@@ -196,16 +212,22 @@ impl EtcdStorage {
                 (None, Some(old)) => Outcome::Deleted(old.at_revision(revision)),
                 (None, None) => Outcome::Unchanged(None),
             })),
-            CasOutcome::Lost { current } => Ok(Err(match &current {
-                Some(kv) => Some(self.config.decode(&self.root, kv)?),
-                None => None,
-            })),
+            CasOutcome::Lost { current } => Ok(Err(current)),
         }
     }
+}
 
-    pub(crate) async fn list_at(&self, prefix: &str, options: &ListOptions) -> ApiResult<ListPage> {
-        crate::etcd_list::list(self, prefix, options).await
-    }
+/// Every write passes here, whatever has made its object: what is stored can be read back, and sent back as a body. An
+/// object that an earlier release stored deeper than that can still be changed, or its finalizers could never go.
+fn check_readable(object: &Value, current: Option<&StoredObject>) -> ApiResult<()> {
+    let was_deep = || current.is_some_and(|old| readable::check(old.value(), BODY_DEPTH_MAX) == Err(Fault::TooDeep));
+    let checked = match readable::check(object, BODY_DEPTH_MAX) {
+        Err(Fault::TooDeep) if was_deep() => readable::check(object, READ_DEPTH_MAX),
+        checked => checked,
+    };
+    checked.map_err(|fault| {
+        ApiStatus::unprocessable(format!("the object, with its managedFields, cannot be stored: {fault}"))
+    })
 }
 
 fn too_large(bytes: usize) -> ApiStatus {
@@ -245,8 +267,9 @@ impl Storage for EtcdStorage {
     async fn create(&self, key: &str, object: Value, ttl_s: Option<i64>, dry_run: bool) -> ApiResult<StoredObject> {
         let deadline = self.access.deadline();
         let exists = || ApiStatus::already_exists(&self.config.resource, Self::name(key));
+        check_readable(&object, None)?;
         if dry_run {
-            return match self.read(deadline, key, false, None).await?.0 {
+            return match self.read_bytes(deadline, key, false).await?.0 {
                 Some(_) => Err(exists()),
                 None => Ok(self.config.stored(key, 0, object)),
             };
@@ -262,11 +285,11 @@ impl Storage for EtcdStorage {
     }
 
     async fn list(&self, prefix: &str, options: ListOptions) -> ApiResult<ListPage> {
-        self.list_at(prefix, &options).await
+        etcd_list::list_checked(self, prefix, &options, UNDECRYPTABLE_OBJECTS_MAX).await
     }
 
     async fn watch(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
-        etcd_watch::watch(self, prefix, options).await
+        etcd_watch::watch(self, prefix, options, UNDECRYPTABLE_OBJECTS_MAX).await
     }
 
     async fn update(
@@ -281,6 +304,22 @@ impl Storage for EtcdStorage {
 
     async fn revision(&self) -> ApiResult<i64> {
         Ok(self.access.revision(self.access.deadline()).await?)
+    }
+
+    async fn delete_unreadable(&self, key: &str, dry_run: bool) -> ApiResult<()> {
+        let deadline = self.access.deadline();
+        let kv = self.read_bytes(deadline, key, false).await?.0.ok_or_else(|| self.not_found(key))?;
+        if self.config.decode(&self.root, &kv).is_ok() {
+            let text = "the object can be read: delete it in the ordinary way";
+            return Err(ApiStatus::conflict(&self.config.resource, Self::name(key), text));
+        }
+        if dry_run {
+            return Ok(());
+        }
+        match self.access.compare_and_set(deadline, &self.full_key(key), kv.mod_revision, &Write::Delete).await? {
+            CasOutcome::Done { .. } => Ok(()),
+            CasOutcome::Lost { .. } => Err(ApiStatus::conflict_modified(&self.config.resource, Self::name(key))),
+        }
     }
 }
 

@@ -9,14 +9,32 @@ use crate::{
     continue_token::ContinueToken,
     error::{too_large_resource_version, StoreError},
     etcd::range_error,
-    EtcdStorage, Freshness, ListOptions, ListPage, StoredObject,
+    unreadable, EtcdStorage, Freshness, ListOptions, ListPage, Unreadable,
 };
 
-/// Lists one page: all range calls after the first are at the first one's revision.
-pub async fn list(storage: &EtcdStorage, prefix: &str, options: &ListOptions) -> ApiResult<ListPage> {
+/// Lists one page, which leaves out at most `undecryptable_max` objects that may be intact.
+pub async fn list_checked(
+    storage: &EtcdStorage,
+    prefix: &str,
+    options: &ListOptions,
+    undecryptable_max: usize,
+) -> ApiResult<ListPage> {
+    let mut left_out = Vec::new();
+    let page = list(storage, prefix, options, &mut left_out).await?;
+    unreadable::check(&left_out, undecryptable_max).map(|()| page)
+}
+
+/// Lists one page: all range calls after the first are at the first one's revision. Objects that cannot be read go into
+/// `left_out`.
+pub async fn list(
+    storage: &EtcdStorage,
+    prefix: &str,
+    options: &ListOptions,
+    left_out: &mut Vec<Unreadable>,
+) -> ApiResult<ListPage> {
     let deadline = storage.access.deadline();
     if let Some(key) = options.predicate.key().filter(|_| options.continue_token.is_empty()) {
-        return list_one(storage, deadline, prefix, key, options).await;
+        return list_one(storage, deadline, prefix, key, options, left_out).await;
     }
     let mut reader = Reader::start(storage, deadline, prefix, options)?;
     let mut page = ListPage::default();
@@ -26,9 +44,10 @@ pub async fn list(storage: &EtcdStorage, prefix: &str, options: &ListOptions) ->
         let mut used: i64 = 0;
         for kv in &answer.kvs {
             used += 1;
-            let object = storage.config.decode(&storage.root, kv)?;
-            if options.predicate.matches(&object) {
-                page.objects.push(object.encoded());
+            match storage.config.decode(&storage.root, kv) {
+                Ok(object) if options.predicate.matches(&object) => page.objects.push(object.encoded()),
+                Ok(_) => {}
+                Err(unreadable) => left_out.push(unreadable),
             }
             if options.limit > 0 && page.objects.len() == options.limit {
                 break;
@@ -59,6 +78,7 @@ async fn list_one(
     prefix: &str,
     key: &str,
     options: &ListOptions,
+    left_out: &mut Vec<Unreadable>,
 ) -> ApiResult<ListPage> {
     let full_key = format!("{}{key}", storage.root);
     let mut request = pb::RangeRequest { key: Bytes::from(full_key), limit: 1, ..Default::default() };
@@ -69,9 +89,12 @@ async fn list_one(
     check_not_older(options.freshness, revision)?;
     let mut page = ListPage { revision: if wanted > 0 { wanted } else { revision }, ..ListPage::default() };
     for kv in &answer.kvs {
-        let object: StoredObject = storage.config.decode(&storage.root, kv)?;
-        if object.key().starts_with(prefix) && options.predicate.matches(&object) {
-            page.objects.push(object);
+        match storage.config.decode(&storage.root, kv) {
+            Ok(object) if object.key().starts_with(prefix) && options.predicate.matches(&object) => {
+                page.objects.push(object)
+            }
+            Ok(_) => {}
+            Err(unreadable) => left_out.push(unreadable),
         }
     }
     Ok(page)

@@ -11,6 +11,7 @@ use crate::{
     access::{prefix_end, revision_of},
     constants::BOOKMARK_INTERVAL,
     error::too_old_resource_version,
+    etcd_list::list_checked,
     EtcdStorage, Freshness, ListOptions, Predicate, StorageConfig, StoredObject, WatchEvent, WatchEvents, WatchOptions,
     WatchStart,
 };
@@ -23,9 +24,14 @@ pub(crate) struct Beginning {
     pub marked: bool,
 }
 
-/// Opens a watch of the store itself.
-pub(crate) async fn watch(storage: &EtcdStorage, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
-    let beginning = begin(storage, prefix, &options).await?;
+/// Opens a watch of the store itself. Its first state leaves out at most `undecryptable_max` objects that may be intact.
+pub(crate) async fn watch(
+    storage: &EtcdStorage,
+    prefix: &str,
+    options: WatchOptions,
+    undecryptable_max: usize,
+) -> ApiResult<WatchEvents> {
+    let beginning = begin(storage, prefix, &options, undecryptable_max).await?;
     let full = format!("{}{prefix}", storage.root);
     let request = pb::WatchCreateRequest {
         range_end: prefix_end(&full),
@@ -50,7 +56,12 @@ pub(crate) async fn watch(storage: &EtcdStorage, prefix: &str, options: WatchOpt
     Ok(events(source, beginning, options, now, Arc::new(move || env.now())))
 }
 
-async fn begin(storage: &EtcdStorage, prefix: &str, options: &WatchOptions) -> ApiResult<Beginning> {
+async fn begin(
+    storage: &EtcdStorage,
+    prefix: &str,
+    options: &WatchOptions,
+    undecryptable_max: usize,
+) -> ApiResult<Beginning> {
     let (freshness, marked) = match options.start {
         WatchStart::After(revision) => return Ok(Beginning { initial: Vec::new(), revision, marked: false }),
         WatchStart::Now => {
@@ -64,7 +75,7 @@ async fn begin(storage: &EtcdStorage, prefix: &str, options: &WatchOptions) -> A
         WatchStart::StateThenBookmark(Some(revision)) => (Freshness::NotOlderThan(revision), true),
     };
     let list = ListOptions { freshness, predicate: options.predicate.clone(), ..ListOptions::default() };
-    let page = storage.list_at(prefix, &list).await?;
+    let page = list_checked(storage, prefix, &list, undecryptable_max).await?;
     Ok(Beginning { initial: page.objects, revision: page.revision, marked })
 }
 

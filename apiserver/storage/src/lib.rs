@@ -26,9 +26,10 @@ mod predicate;
 mod selection;
 mod storage;
 pub mod testing;
+mod unreadable;
 
 pub use access::StoreAccess;
-pub use cache::{CachedStorage, Cacher, Observe};
+pub use cache::{CacheHealth, CachedStorage, Cacher, Observe};
 pub use compactor::{compact_forever, Compactor};
 pub use config::{Decorate, StorageConfig};
 pub use converted::{Convert, ConvertedStorage};
@@ -41,6 +42,7 @@ pub use storage::{
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, Update, Verdict, WatchEvent, WatchEvents,
     WatchOptions, WatchStart,
 };
+pub use unreadable::{Unreadable, UNSAFE_DELETE_OPTION};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

@@ -9,7 +9,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{Predicate, StoredObject};
+use crate::{Predicate, StoredObject, Unreadable};
 
 /// How fresh a read must be: `resourceVersion` and `resourceVersionMatch` as the registry understood them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -209,4 +209,23 @@ pub trait Storage: Send + Sync + 'static {
 
     /// The store's current revision, confirmed by a quorum.
     async fn revision(&self) -> ApiResult<i64>;
+
+    /// False while a read at [`Freshness::Any`] is not answered from memory.
+    fn is_cached(&self) -> bool {
+        false
+    }
+
+    /// The first `objects_max` objects under `prefix` that cannot be read, as far as that is known without asking the
+    /// store. Lists leave them out, or have the last state that could be read.
+    fn unreadable(&self, _prefix: &str, _objects_max: usize) -> Vec<Unreadable> {
+        Vec::new()
+    }
+
+    /// Removes an object that cannot be read.
+    ///
+    /// # Errors
+    /// 404; 409 if the object can be read.
+    async fn delete_unreadable(&self, _key: &str, _dry_run: bool) -> ApiResult<()> {
+        Err(ApiStatus::method_not_allowed())
+    }
 }

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use keelstone_env::fault::{self, Point, Sight};
 use keelstone_env::Env;
 use keelstone_etcd_api::{mvccpb, pb, ApiError};
-use keelstone_machinery::gvk::GroupResource;
+use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::{
     sync::{watch, Semaphore},
@@ -50,6 +50,15 @@ pub(crate) struct Shared {
     open: watch::Sender<Option<i64>>,
     /// Places for pieces of states that watchers have taken out of a cache.
     pub pieces: Arc<Semaphore>,
+}
+
+/// What an operator has to know of one resource's cache.
+#[derive(Clone, Debug)]
+pub struct CacheHealth {
+    pub resource: GroupResource,
+    pub unreadable_objects: usize,
+    /// Objects in clear text or under another key than the first, where the resource is encrypted; `None` where not.
+    pub objects_to_encrypt: Option<usize>,
 }
 
 /// Why a feed ended.
@@ -154,6 +163,31 @@ impl Cacher {
             .collect()
     }
 
+    /// Checks that this server has the keys of the resources that it cannot do without.
+    ///
+    /// # Errors
+    /// The 503 that the lists of one of them get.
+    pub fn check_keys(&self) -> ApiResult<()> {
+        let resources = self.shared.resources();
+        resources.values().filter(|cache| !cache.config.is_optional).try_for_each(|cache| cache.read().check_keys())
+    }
+
+    /// The health of all caches, in the order of their keys in the store.
+    pub fn health(&self) -> Vec<CacheHealth> {
+        // The feed must not wait while objects are counted.
+        let caches: Vec<_> = self.shared.resources().values().cloned().collect();
+        let health = |cache: &Arc<ResourceCache>| {
+            let (config, state) = (&cache.config, cache.read());
+            let stale = |_| state.objects_under("", "").filter(|object| object.is_stale()).count();
+            CacheHealth {
+                resource: config.resource.clone(),
+                unreadable_objects: state.unreadable_under("").count(),
+                objects_to_encrypt: config.keys.as_ref().map(stale),
+            }
+        };
+        caches.iter().map(health).collect()
+    }
+
     /// Everything up to this revision is in the caches.
     pub fn revision(&self) -> i64 {
         *self.shared.revision.borrow()
@@ -192,10 +226,7 @@ impl Shared {
             let Some((root, cache)) = root_of(&kv.key).and_then(|root| resources.get_key_value(root)) else {
                 continue;
             };
-            match Written::read(cache, event) {
-                Ok(one) => written.entry(root).or_default().push(one),
-                Err(_) => self.refill(cache),
-            }
+            written.entry(root).or_default().push(Written::read(cache, event));
         }
         for (root, written) in written {
             if let Some(cache) = resources.get(root) {

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::resource::ResourceCache;
-use crate::{access::StoreAccess, constants::FILL_RETRY_PAUSE, etcd::EtcdStorage, ListOptions};
+use crate::{access::StoreAccess, constants::FILL_RETRY_PAUSE, etcd::EtcdStorage, etcd_list, ListOptions};
 
 /// Loads a resource until it succeeds. The feed must be open before the list is read, so that no change falls
 /// between the two: `feed_open` becomes the revision at which it was opened.
@@ -15,9 +15,10 @@ pub async fn fill(access: Arc<StoreAccess>, cache: Arc<ResourceCache>, mut feed_
             return;
         }
         let generation = cache.fill_generation();
-        match direct.list_at("", &ListOptions::default()).await {
+        let mut unreadable = Vec::new();
+        match etcd_list::list(&direct, "", &ListOptions::default(), &mut unreadable).await {
             Ok(page) => {
-                if cache.end_fill(generation, page.objects, page.revision) {
+                if cache.end_fill(generation, page.objects, unreadable, page.revision) {
                     tracing::debug!(resource = %cache.config.resource, revision = page.revision, "the cache is filled");
                     return;
                 }

@@ -17,6 +17,6 @@ mod trim;
 mod watch;
 mod watchers;
 
-pub use feed::Cacher;
+pub use feed::{CacheHealth, Cacher};
 pub use resource::Observe;
 pub use storage::CachedStorage;

@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use super::{changes::Changes, watchers::Watchers};
 use crate::{
     change::Change,
-    constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX},
+    constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX, UNDECRYPTABLE_OBJECTS_MAX},
     own_writes::OwnWrites,
-    StorageConfig, StoredObject,
+    unreadable, StorageConfig, StoredObject, Unreadable,
 };
 
 /// The cache of one resource: its objects and the newest changes.
@@ -25,11 +25,11 @@ pub struct ResourceCache {
     state: RwLock<State>,
 }
 
-/// The state of a key after a write: its newest object, or none.
+/// The state of a key after a write: its newest object, none, or one that cannot be read.
 pub struct Written {
     pub key: Box<str>,
     pub revision: i64,
-    pub object: Option<StoredObject>,
+    pub object: Result<Option<StoredObject>, Unreadable>,
 }
 
 /// A callback that is told of every change of a cached object, by its key and its new state (`None`: it is gone),
@@ -39,6 +39,11 @@ pub type Observe = Arc<dyn Fn(&str, Option<&Value>) + Send + Sync>;
 #[derive(Default)]
 pub struct State {
     objects: BTreeMap<Box<str>, StoredObject>,
+    /// The keys whose newest state cannot be read. `objects` keeps the state before, if there was one: watchers must not
+    /// take the object for deleted.
+    unreadable: BTreeMap<Box<str>, Unreadable>,
+    /// Too many of them cannot be decrypted.
+    lacks_key: bool,
     changes: Changes,
     pub watchers: Watchers,
     /// The objects are the state at this revision: that of their fill, or of their last change, or up to which they
@@ -66,26 +71,26 @@ pub struct State {
 
 impl Written {
     /// Reads an event of the store. What the key was before is in the cache.
-    pub fn read(cache: &ResourceCache, event: &mvccpb::Event) -> ApiResult<Self> {
+    pub fn read(cache: &ResourceCache, event: &mvccpb::Event) -> Self {
         let kv = event.kv.clone().unwrap_or_default();
         let full = String::from_utf8_lossy(&kv.key);
         let key: Box<str> = full.strip_prefix(&cache.root).unwrap_or(&full).into();
         let is_deletion = event.r#type == i32::from(mvccpb::event::EventType::Delete);
         let object = match cache.own_writes.take(&kv.key, &kv.value) {
-            _ if is_deletion => None,
-            Some(write) => Some(write.stored(&cache.config, &key, kv.mod_revision)),
-            None => Some(cache.config.decode(&cache.root, &kv)?),
+            _ if is_deletion => Ok(None),
+            Some(write) => Ok(Some(write.stored(&cache.config, &key, kv.mod_revision))),
+            None => cache.config.decode(&cache.root, &kv).map(Some),
         };
-        Ok(Self { key, revision: kv.mod_revision, object })
+        Self { key, revision: kv.mod_revision, object }
     }
 
     /// The same as it is kept.
     fn encoded(self) -> Self {
-        Self { object: self.object.map(|object| object.encoded()), ..self }
+        Self { object: self.object.map(|object| object.as_ref().map(StoredObject::encoded)), ..self }
     }
 
     fn bytes(&self) -> usize {
-        size_of::<Self>() + self.key.len() + self.object.as_ref().map_or(0, StoredObject::bytes)
+        size_of::<Self>() + self.key.len() + self.object.iter().flatten().map(StoredObject::bytes).sum::<usize>()
     }
 }
 
@@ -141,6 +146,36 @@ impl State {
         self.filled
     }
 
+    /// The objects that cannot be read and whose key begins with `prefix`.
+    pub fn unreadable_under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Unreadable> {
+        let from = self.unreadable.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, unreadable)| unreadable)
+    }
+
+    /// So many objects cannot be decrypted that the others must not be shown as all there are.
+    pub fn lacks_key(&self) -> bool {
+        self.lacks_key
+    }
+
+    /// # Errors
+    /// 503 if the cache [lacks a key](Self::lacks_key).
+    pub fn check_keys(&self) -> ApiResult<()> {
+        unreadable::check(self.unreadable.values().take_while(|_| self.lacks_key), UNDECRYPTABLE_OBJECTS_MAX)
+    }
+
+    /// Lists are answered from this cache.
+    pub fn is_usable(&self) -> bool {
+        self.filled && !self.lacks_key
+    }
+
+    /// Follows a change of `unreadable`. Watchers end when a key is lacking, and try another server.
+    fn judge_keys(&mut self) {
+        self.lacks_key = unreadable::check(self.unreadable.values(), UNDECRYPTABLE_OBJECTS_MAX).is_err();
+        if self.lacks_key {
+            self.watchers.wake_all_at(self.changes.next());
+        }
+    }
+
     /// No more changes will come.
     pub fn closed(&self) -> bool {
         self.closed
@@ -182,14 +217,24 @@ impl State {
         if written.revision <= self.fill_revision {
             return;
         }
+        self.revision = self.revision.max(written.revision);
+        let object = match written.object {
+            Ok(object) => object,
+            Err(unreadable) => {
+                self.unreadable.insert(written.key, unreadable);
+                return self.judge_keys();
+            }
+        };
+        if self.unreadable.remove(&written.key).is_some() {
+            self.judge_keys();
+        }
         // Its tree is still there, unless it waited for the end of a fill.
-        self.tell(&written.key, written.object.as_ref());
-        let new = written.object.as_ref().map(StoredObject::encoded);
+        self.tell(&written.key, object.as_ref());
+        let new = object.as_ref().map(StoredObject::encoded);
         let old = match &new {
             Some(object) => self.objects.insert(written.key, object.clone()),
             None => self.objects.remove(&written.key),
         };
-        self.revision = self.revision.max(written.revision);
         if old.is_some() || new.is_some() {
             let change = Change::new(written.revision, new, old);
             self.watchers.wake(self.changes.next(), &change);
@@ -336,7 +381,13 @@ impl ResourceCache {
     /// The changes between the old state and the new one are not known here, so all watchers end. They go on after the
     /// last event that they saw: the store serves the changes that it still has, or says that they are gone, and then
     /// clients list.
-    pub fn end_fill(&self, generation: u64, objects: Vec<StoredObject>, revision: i64) -> bool {
+    pub fn end_fill(
+        &self,
+        generation: u64,
+        objects: Vec<StoredObject>,
+        unreadable: Vec<Unreadable>,
+        revision: i64,
+    ) -> bool {
         let mut state = self.write();
         if state.fill_generation != generation || std::mem::take(&mut state.overflowed) {
             return false;
@@ -345,6 +396,8 @@ impl ResourceCache {
         state.pending_bytes = 0;
         state.forget_changes(revision);
         state.replace(objects);
+        state.unreadable = unreadable.into_iter().map(|object| (object.key.as_str().into(), object)).collect();
+        state.judge_keys();
         state.revision = revision;
         state.fill_revision = revision;
         state.filled = true;
@@ -370,7 +423,7 @@ mod tests {
     }
 
     fn end_fill(cache: &ResourceCache, objects: Vec<StoredObject>, revision: i64) -> bool {
-        cache.end_fill(cache.fill_generation(), objects, revision)
+        cache.end_fill(cache.fill_generation(), objects, Vec::new(), revision)
     }
 
     fn object(key: &str, revision: i64) -> StoredObject {
@@ -378,11 +431,11 @@ mod tests {
     }
 
     fn put(key: &str, revision: i64) -> Written {
-        Written { key: key.into(), revision, object: Some(object(key, revision)) }
+        Written { key: key.into(), revision, object: Ok(Some(object(key, revision))) }
     }
 
     fn delete(key: &str, revision: i64) -> Written {
-        Written { key: key.into(), revision, object: None }
+        Written { key: key.into(), revision, object: Ok(None) }
     }
 
     fn shown<'a>(objects: impl Iterator<Item = &'a StoredObject>) -> Vec<String> {
@@ -537,7 +590,7 @@ mod tests {
         let cache = cache();
         let before = cache.fill_generation();
         assert!(!cache.begin_fill(0), "one task is at it already");
-        assert!(!cache.end_fill(before, Vec::new(), 5));
+        assert!(!cache.end_fill(before, Vec::new(), Vec::new(), 5));
         assert!(end_fill(&cache, Vec::new(), 7));
         assert!(cache.begin_fill(0));
     }

@@ -11,12 +11,12 @@ use tokio::time::timeout;
 
 use super::{feed::Shared, resource::ResourceCache, watch};
 use crate::{
-    constants::{FRESHNESS_WAIT, OPERATION_TIMEOUT},
+    constants::{FRESHNESS_WAIT, OPERATION_TIMEOUT, UNDECRYPTABLE_OBJECTS_MAX},
     continue_token::ContinueToken,
     error::{too_large_resource_version, StoreError},
     etcd::EtcdStorage,
-    Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StoredObject, Update, WatchEvents, WatchOptions,
-    WatchStart,
+    etcd_list, etcd_watch, Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StoredObject, Unreadable,
+    Update, WatchEvents, WatchOptions, WatchStart,
 };
 
 /// Storage that answers lists and watches from a watch cache, and asks the store where the cache cannot.
@@ -164,8 +164,11 @@ impl Storage for CachedStorage {
             return self.direct.get_known(key, freshness, known).await;
         }
         let name = key.rsplit('/').next().unwrap_or(key);
-        let object = self.cache.read().object(key).cloned();
-        object.ok_or_else(|| ApiStatus::not_found(self.group_resource(), name))
+        let state = self.cache.read();
+        if let Some(unreadable) = state.unreadable_under(key).next().filter(|unreadable| unreadable.key == key) {
+            return Err(unreadable.clone().into());
+        }
+        state.object(key).cloned().ok_or_else(|| ApiStatus::not_found(self.group_resource(), name))
     }
 
     async fn list(&self, prefix: &str, options: ListOptions) -> ApiResult<ListPage> {
@@ -194,6 +197,18 @@ impl Storage for CachedStorage {
     async fn revision(&self) -> ApiResult<i64> {
         self.direct.revision().await
     }
+
+    fn is_cached(&self) -> bool {
+        self.cache.read().is_usable()
+    }
+
+    fn unreadable(&self, prefix: &str, objects_max: usize) -> Vec<Unreadable> {
+        self.cache.read().unreadable_under(prefix).take(objects_max).cloned().collect()
+    }
+
+    async fn delete_unreadable(&self, key: &str, dry_run: bool) -> ApiResult<()> {
+        self.direct.delete_unreadable(key, dry_run).await
+    }
 }
 
 impl CachedStorage {
@@ -206,19 +221,35 @@ impl CachedStorage {
     }
 
     async fn list_page(&self, prefix: &str, options: ListOptions) -> ApiResult<ListPage> {
+        self.cache.read().check_keys()?;
         if !options.continue_token.is_empty() {
             return match self.later_page(prefix, &options)? {
                 Some(page) => Ok(page),
-                None => self.direct.list(prefix, options).await,
+                None => self.list_direct(prefix, &options).await,
             };
         }
         if self.fresh(options.freshness).await? {
+            self.cache.read().check_keys()?;
             return Ok(self.first_page(prefix, &options));
         }
-        self.direct.list(prefix, options).await
+        self.list_direct(prefix, &options).await
+    }
+
+    async fn list_direct(&self, prefix: &str, options: &ListOptions) -> ApiResult<ListPage> {
+        etcd_list::list_checked(&self.direct, prefix, options, self.undecryptable_max()).await
+    }
+
+    /// One read sees only a part of the resource. Only a filled cache knows that an object is alone in being undecryptable.
+    fn undecryptable_max(&self) -> usize {
+        if self.cache.read().is_usable() {
+            UNDECRYPTABLE_OBJECTS_MAX
+        } else {
+            0
+        }
     }
 
     async fn open_watch(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
+        self.cache.read().check_keys()?;
         let freshness = match options.start {
             WatchStart::After(revision) => {
                 let usable = {
@@ -239,6 +270,6 @@ impl CachedStorage {
         if self.fresh(freshness).await? {
             return Ok(watch::with_state(self, prefix, options));
         }
-        self.direct.watch(prefix, options).await
+        etcd_watch::watch(&self.direct, prefix, options, self.undecryptable_max()).await
     }
 }

@@ -28,13 +28,13 @@ mod tests {
         let resource = GroupResource { group: String::new(), resource: resource.into() };
         let cache = Arc::new(ResourceCache::new(StorageConfig::new(resource)));
         cache.begin_fill(0);
-        assert!(cache.end_fill(cache.fill_generation(), Vec::new(), 1));
+        assert!(cache.end_fill(cache.fill_generation(), Vec::new(), Vec::new(), 1));
         cache
     }
 
     fn put(cache: &ResourceCache, revision: i64, bytes: usize) {
         let object = StoredObject::new("a", revision, json!({"data": "x".repeat(bytes)}));
-        cache.apply(vec![Written { key: "a".into(), revision, object: Some(object) }]);
+        cache.apply(vec![Written { key: "a".into(), revision, object: Ok(Some(object)) }]);
     }
 
     #[test]

@@ -42,7 +42,7 @@ enum Step {
     CaughtUp(i64),
     /// Everything was passed on, and the cache is closed.
     Drained,
-    /// The watcher was too slow.
+    /// The watcher was too slow, or the cache lacks a key.
     Lost,
 }
 
@@ -75,6 +75,9 @@ impl Cursor {
         // The feed's revision is read first: the changes read after it are all that there are up to it.
         let feed = *self.shared.revision.borrow();
         let state = self.cache.read();
+        if state.lacks_key() {
+            return Step::Lost;
+        }
         // The changes that did not wake the watcher are passed over; they may be gone by now.
         self.sequence = self.sequence.max(self.watcher.due().min(state.changes().next()));
         let Some(changes) = state.changes().from(self.sequence) else { return Step::Lost };

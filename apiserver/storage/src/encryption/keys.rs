@@ -1,6 +1,8 @@
 //! Seals values: AES-256-GCM with a key of each value's own, derived from the secret and a random salt, so that one secret
 //! serves for any number of writes. A value opens only under the key of the store at which it was written.
 
+use std::sync::Once;
+
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_env::Random;
 use ring::{
@@ -18,6 +20,7 @@ const PURPOSE: &[&[u8]] = &[b"keelstone stored value"];
 pub struct Keys {
     /// The first one is for writes, all are for reads.
     providers: Vec<Provider>,
+    clear_text_warning: Once,
 }
 
 #[derive(Debug)]
@@ -70,7 +73,7 @@ impl Keys {
         if providers.is_empty() {
             return Err("a rule has no provider with a key".into());
         }
-        let keys = Self { providers };
+        let keys = Self { providers, clear_text_warning: Once::new() };
         let names: Vec<&str> = keys.iter().map(|key| &*key.name).collect();
         match names.iter().enumerate().find(|(i, name)| names[..*i].contains(name)) {
             Some((_, name)) => Err(format!("two keys are called {name}")),
@@ -95,6 +98,20 @@ impl Keys {
     /// Whether new values are sealed.
     pub fn seals(&self) -> bool {
         self.for_writes().is_some()
+    }
+
+    /// Warns, once, of a value in clear text where no provider `identity` allows one. Kubernetes refuses to read it; here
+    /// that would lock the data of configurations that have always worked.
+    pub(crate) fn note_clear_text(&self, store_key: &str) {
+        if self.providers.iter().all(|provider| matches!(provider, Provider::Key(_))) {
+            self.clear_text_warning.call_once(|| {
+                tracing::warn!(
+                    key = store_key,
+                    "an object is stored in clear text, although its encryption rule has no provider identity: have \
+                     the resource written again with a StorageVersionMigration"
+                );
+            });
+        }
     }
 
     /// Whether a value would be written like this now. `name` is that of its key; `None`: it is plain.

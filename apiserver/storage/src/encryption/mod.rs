@@ -82,6 +82,17 @@ impl Encryption {
         let rule = self.0.iter().find(|rule| rule.resources.iter().any(|pattern| names(pattern, resource)))?;
         Some(rule.keys.clone())
     }
+
+    /// The names in the rules that mean none of the `built_in` resources, and cannot mean a custom one: the group of that
+    /// has a dot, and is not built in.
+    pub fn unknown_names(&self, built_in: &[GroupResource]) -> Vec<&str> {
+        let is_known = |pattern: &&str| {
+            let group = pattern.split_once('.').map_or("", |(_, group)| group);
+            let may_be_custom = group.contains('.') && built_in.iter().all(|resource| resource.group != group);
+            may_be_custom || built_in.iter().any(|resource| names(pattern, resource))
+        };
+        self.0.iter().flat_map(|rule| &rule.resources).map(String::as_str).filter(|name| !is_known(name)).collect()
+    }
 }
 
 fn rule(rule: DocumentRule) -> Result<Rule, String> {
@@ -168,5 +179,15 @@ mod tests {
             assert!(error.contains(said), "{error}");
         }
         assert!(Encryption::parse("apiVersion: v1\nkind: Pod\n").unwrap_err().contains("v1, Kind=Pod is not known"));
+    }
+
+    #[test]
+    fn names_that_can_mean_no_resource_are_found() {
+        let built_in = [("", "secrets"), ("apps", "deployments"), ("storage.k8s.io", "storageclasses")]
+            .map(|(group, resource)| GroupResource { group: group.into(), resource: resource.into() });
+        let known = "secrets, deployments.apps, '*.apps', '*.', '*.*', things.example.org";
+        let unknown = ["secret", "Secrets", "deployments", "secrets.v1", "storageclass.storage.k8s.io"];
+        let rule = format!("- {{resources: [{known}, {}], providers: [identity: {{}}]}}", unknown.join(", "));
+        assert_eq!(parse(&rule).unwrap().unknown_names(&built_in), unknown);
     }
 }
