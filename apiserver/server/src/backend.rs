@@ -111,7 +111,8 @@ impl Backend {
     /// Passes on a request, and its answer. If the answer changes the protocol, the two connections are joined.
     ///
     /// # Errors
-    /// The reason if there is no answer.
+    /// The reason if there is no answer, or one that neither changes the protocol as asked nor is an error: a client
+    /// would follow a redirect with its credentials.
     pub async fn pass_on(
         &self,
         state: &Arc<State>,
@@ -120,6 +121,9 @@ impl Backend {
     ) -> Result<Response<Body>, String> {
         let answer = self.send(&state.env, request).await?;
         if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+            if upgrade.is_some() && answer.status() < StatusCode::BAD_REQUEST {
+                return Err(format!("invalid upgrade response: status code {}", answer.status().as_u16()));
+            }
             return Ok(passed_back(answer));
         }
         let client = upgrade.ok_or("it changes the protocol although nobody asked for that")?;

@@ -61,6 +61,9 @@ pub struct ApiServerConfig {
     pub encryption: Encryption,
     /// How this server shows itself to node agents when it fetches logs; `None`: logs cannot be fetched.
     pub node_client: Option<ClientTls>,
+    /// How this server shows itself to aggregated API servers, with `ca` as the authority of that certificate; `None`: with
+    /// the certificate of `node_client`.
+    pub front_proxy: Option<ClientTls>,
     /// The plan of the requests that are disturbed on purpose; `None`: none are.
     pub perturbation: Option<Plan>,
     /// The audit log of requests; `None`: no log is written.
@@ -119,6 +122,7 @@ impl ApiServerConfig {
             admission: AdmissionConfig::default(),
             encryption: Encryption::default(),
             node_client: None,
+            front_proxy: None,
             perturbation: None,
             audit: None,
             audit_webhook: None,

@@ -6,11 +6,14 @@
 //! Nodes, masters and the control plane have places of their own. They are known by their certificates and not by their
 //! addresses: behind a balancer, and on a machine with several nodes, many share one. All others are counted by the
 //! address that they come from, which has room for those behind a balancer and not for everything.
+//!
+//! Clients without credentials can take none of these places: until a request on it has been authenticated, a connection
+//! has a place of a third kind, or stays a newcomer.
 
 use std::{
     collections::BTreeMap,
     future::Future,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use keelstone_access::{
@@ -25,7 +28,7 @@ use tokio::{
 
 use crate::constants::{
     ADDRESS_CONNECTIONS_MAX, CONNECTIONS_MAX, FIRST_REQUEST_TIMEOUT, MEMBER_CONNECTIONS_MAX, NEWCOMERS_MAX,
-    NEWCOMER_TIME_MIN, OTHERS_CONNECTIONS_MAX,
+    NEWCOMER_TIME_MIN, OTHERS_CONNECTIONS_MAX, UNAUTHENTICATED_CONNECTIONS_MAX,
 };
 
 /// The users that the cluster needs beside nodes and administrators.
@@ -38,6 +41,8 @@ enum Holder {
     Member(String),
     /// Another client, by the address.
     Address(String),
+    /// All clients that have shown no good credentials.
+    Unauthenticated,
 }
 
 /// Numbers of connections; pure.
@@ -64,6 +69,7 @@ impl Counts {
             && match holder {
                 Holder::Member(_) => held < MEMBER_CONNECTIONS_MAX,
                 Holder::Address(_) => held < ADDRESS_CONNECTIONS_MAX && self.others < OTHERS_CONNECTIONS_MAX,
+                Holder::Unauthenticated => held < UNAUTHENTICATED_CONNECTIONS_MAX,
             }
     }
 
@@ -80,8 +86,12 @@ impl Counts {
 }
 
 /// Whether a user is a node, a master or another part of the control plane, whose places others cannot fill.
-fn is_member(user: &User) -> bool {
+pub fn is_member(user: &User) -> bool {
     user.in_group(MASTERS) || user.in_group(NODES_GROUP) || CONTROL_PLANE.contains(&user.name.as_str())
+}
+
+fn member_of(certificate: Option<&Identity>) -> Option<Holder> {
+    certificate.map(User::from_certificate).filter(is_member).map(|user| Holder::Member(user.name))
 }
 
 struct Newcomer {
@@ -111,7 +121,7 @@ pub struct Connection {
     connections: Connections,
     id: u64,
     address: String,
-    holder: OnceLock<Holder>,
+    holder: Mutex<Option<Holder>>,
 }
 
 impl Connections {
@@ -154,7 +164,7 @@ impl Connections {
         let id = inner.arrived;
         inner.newcomers.insert(id, Newcomer { arrived: now, stays: sender, _room: room });
         let address = peer.rsplit_once(':').map_or(peer, |(ip, _)| ip).to_owned();
-        let connection = Connection { connections: self.clone(), id, address, holder: OnceLock::new() };
+        let connection = Connection { connections: self.clone(), id, address, holder: Mutex::default() };
         let closed = async move {
             if let Ok(Ok(())) = timeout_at(now + FIRST_REQUEST_TIMEOUT, stays).await {
                 std::future::pending::<()>().await;
@@ -170,19 +180,34 @@ impl Connection {
         &self.address
     }
 
-    /// A request has come: the connection needs a place. False if all places are taken.
-    pub fn settle(&self, certificate: Option<&Identity>) -> bool {
-        if self.holder.get().is_some() {
-            return true;
+    /// A request has come, of which only the certificate is known yet: the connection gets a place if there is one.
+    pub fn begin(&self, certificate: Option<&Identity>) {
+        let mut holder = self.holder();
+        if holder.is_none() {
+            self.take_place(&mut holder, member_of(certificate).into_iter().chain([Holder::Unauthenticated]));
         }
-        let user = certificate.map(User::from_certificate).filter(is_member);
-        let member = user.map(|user| Holder::Member(user.name));
+    }
+
+    /// A request has been authenticated: the connection needs a place among those of users. False if all are taken.
+    pub fn settle(&self, certificate: Option<&Identity>) -> bool {
+        let mut holder = self.holder();
+        matches!(*holder, Some(Holder::Member(_) | Holder::Address(_)))
+            || self.take_place(
+                &mut holder,
+                member_of(certificate).into_iter().chain([Holder::Address(self.address.clone())]),
+            )
+    }
+
+    fn holder(&self) -> MutexGuard<'_, Option<Holder>> {
+        self.holder.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Moves to a place of the first of `wanted` that has room. False if none has.
+    fn take_place(&self, holder: &mut Option<Holder>, wanted: impl IntoIterator<Item = Holder>) -> bool {
         let mut inner = self.connections.lock();
-        let Some(holder) = inner.counts.take(member.into_iter().chain([Holder::Address(self.address.clone())])) else {
-            return false;
-        };
-        if let Err(holder) = self.holder.set(holder) {
-            inner.counts.give_back(&holder);
+        let Some(new) = inner.counts.take(wanted) else { return false };
+        if let Some(old) = holder.replace(new) {
+            inner.counts.give_back(&old);
         }
         if let Some(newcomer) = inner.newcomers.remove(&self.id) {
             // A connection that is closing already needs no word.
@@ -194,10 +219,11 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        let holder = self.holder().take();
         let mut inner = self.connections.lock();
         inner.newcomers.remove(&self.id);
-        if let Some(holder) = self.holder.get() {
-            inner.counts.give_back(holder);
+        if let Some(holder) = holder {
+            inner.counts.give_back(&holder);
         }
     }
 }

@@ -60,6 +60,8 @@ pub const NEWCOMER_TIME_MIN: Duration = Duration::from_secs(2);
 /// requests on more are a 429. When the other masters are away, one master has the connections of all nodes.
 pub const CONNECTIONS_MAX: usize = 32_768;
 pub const OTHERS_CONNECTIONS_MAX: usize = 3072;
+/// Connections on which no request has been authenticated. Further ones are answered too, but stay newcomers.
+pub const UNAUTHENTICATED_CONNECTIONS_MAX: usize = 1024;
 /// Connections of one node, master or other part of the cluster; further ones count as connections of other clients.
 pub const MEMBER_CONNECTIONS_MAX: usize = 256;
 /// Connections of other clients that come from one address, which may be a balancer's.
@@ -76,6 +78,8 @@ pub const WARNINGS_MAX: usize = 64;
 pub const WARNING_BYTES_MAX: usize = 4096;
 /// The characters of a warning that are left when not all warnings fit.
 pub const WARNING_CHARS_CUT: usize = 256;
+/// The unreadable objects that the warnings of one answer name.
+pub const UNREADABLE_NAMED_MAX: usize = 5;
 /// How long a readiness check waits for the store.
 pub const READY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a stopping server waits for requests that are under way.
@@ -102,6 +106,8 @@ pub const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(10);
 pub const SOCKET_MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// Pages that are passed on and whose links lead through this server; larger ones stay as they are.
 pub const HTML_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// A page whose links would make it larger than this stays as it is.
+pub const HTML_REWRITTEN_BYTES_MAX: usize = 2 * HTML_BYTES_MAX;
 /// The usage that an agent has reported for its node is good for this long; the agent measures every 10 seconds.
 pub const USAGE_KEPT: Duration = Duration::from_secs(8);
 /// Agents that are asked for their usage at one time for one request, and how long one may take.
@@ -153,7 +159,7 @@ pub const WEBHOOK_TLS_CLIENTS_MAX: usize = 256;
 pub const WEBHOOK_ENDPOINTS_TRIED_MAX: usize = 3;
 /// How long a conversion webhook has for its answer.
 pub const CONVERSION_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a write waits at the start until the configured webhooks are known, and how often it looks.
+/// How long a write waits at the start until webhooks and the other rules of admission are known, and how often it checks.
 pub const WEBHOOKS_KNOWN_WAIT: Duration = Duration::from_secs(8);
 pub const WEBHOOKS_KNOWN_POLL: Duration = Duration::from_millis(20);
 /// How often other API servers are asked whether they are well, and how long each has for its answer.
@@ -184,3 +190,5 @@ pub const OTHERS_DOCUMENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A Service that asks for no certain address gets one of the first 2 to the power of this number in a range.
 pub const RANGE_CHOSEN_BITS_MAX: u8 = 24;
+/// How often a starting master checks whether its API server knows the cluster's uid yet.
+pub const CLUSTER_UID_POLL_INTERVAL: Duration = Duration::from_millis(20);

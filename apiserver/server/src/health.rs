@@ -37,6 +37,11 @@ impl LastFailures {
 
 const ENDPOINTS: [&str; 3] = ["healthz", "livez", "readyz"];
 
+/// Whether a path is that of `/healthz`, `/livez` or `/readyz` as a whole.
+pub fn is_probe(path: &str) -> bool {
+    path.strip_prefix('/').is_some_and(|name| ENDPOINTS.contains(&name))
+}
+
 /// The answer to a GET of a health path; `None` for any other path. An anonymous client does not learn why a check
 /// fails.
 pub async fn answer(state: &State, path: &str, query: &Query, user: &User) -> Option<Response<Body>> {
@@ -96,7 +101,7 @@ pub(crate) async fn store(state: &State) -> Result<(), String> {
 fn caches(state: &State) -> Result<(), String> {
     let unfilled = state.cacher.unfilled();
     if unfilled.is_empty() {
-        return Ok(());
+        return state.cacher.check_keys().map_err(|error| error.message);
     }
     let names: Vec<String> = unfilled.iter().map(ToString::to_string).collect();
     Err(format!("{} informers not started yet: {}", names.len(), names.join(", ")))

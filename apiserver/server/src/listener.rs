@@ -3,33 +3,26 @@
 use std::sync::Arc;
 
 use http_body_util::BodyExt;
-use hyper::{body::Incoming, service::service_fn, Request, Response};
+use hyper::{body::Incoming, service::service_fn, Request};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::{conn::auto, graceful::GracefulShutdown},
 };
 use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream};
-use keelstone_machinery::status::ApiStatus;
 use tokio::{
     sync::{watch, Notify},
     time::timeout,
 };
 
 use crate::{
-    body::Body,
     connections::{Connection, Connections},
     constants::{
-        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, RETRY_AFTER_S, SHUTDOWN_TIMEOUT,
-        STREAMS_PER_CONNECTION_MAX,
+        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, SHUTDOWN_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
     },
-    respond,
     serve::{serve, Caller},
     state::State,
     unread,
 };
-
-/// The paths that say whether the server lives and is ready.
-const PROBES: [&str; 3] = ["/healthz", "/livez", "/readyz"];
 
 /// Accepts connections until `stop` says true, then gives open requests a moment to end.
 pub async fn run(
@@ -77,12 +70,6 @@ pub async fn run(
     }
 }
 
-/// The answer to a request on a connection without a place.
-fn full_up() -> Response<Body> {
-    let text = "Too many connections, please try again later.";
-    respond::status(&ApiStatus::too_many_requests(text, RETRY_AFTER_S), respond::Style::default())
-}
-
 async fn connection(
     state: Arc<State>,
     io: BoxedIo,
@@ -104,16 +91,12 @@ async fn connection(
     // It is free once the connection has ended, also where that speaks another protocol by then.
     let permit = Arc::new(permit);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        // A question for this server's health is always answered, or a balancer would take it for dead.
-        let is_admitted = permit.settle(certificate.as_ref()) || PROBES.contains(&request.uri().path());
+        permit.begin(certificate.as_ref());
         request.extensions_mut().insert(permit.clone());
         let (state, late) = (state.clone(), late.clone());
         let caller = Caller::Connection { certificate: certificate.clone() };
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
-            if !is_admitted {
-                return Ok(full_up());
-            }
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
             let env = state.env.clone();
             Ok::<_, std::convert::Infallible>(unread::in_time(&env, serve(state, caller, request).await, &late))

@@ -6,6 +6,7 @@ use std::{
 };
 
 use keelstone_machinery::ResourceInfo;
+use keelstone_storage::CacheHealth;
 
 use crate::{flow::Flow, request_info::RequestInfo};
 
@@ -102,6 +103,19 @@ impl Metrics {
         flow.render(&mut out);
         out
     }
+}
+
+/// Writes the gauges of stored objects that need an operator.
+pub fn render_stored(caches: &[CacheHealth], out: &mut String) {
+    let mut gauge = |name: &str, value: fn(&CacheHealth) -> Option<usize>| {
+        // Writing to a String cannot fail.
+        let _ = writeln!(out, "# TYPE {name} gauge");
+        for (resource, count) in caches.iter().filter_map(|cache| Some((&cache.resource, value(cache)?))) {
+            let _ = writeln!(out, "{name}{{group={:?},resource={:?}}} {count}", resource.group, resource.resource);
+        }
+    };
+    gauge("keelstone_storage_unreadable_objects", |cache| Some(cache.unreadable_objects));
+    gauge("keelstone_storage_objects_to_encrypt", |cache| cache.objects_to_encrypt);
 }
 
 impl Labels {

@@ -50,6 +50,7 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
         "/metrics" => {
             let companions = state.companions.get().map(|companions| companions.metrics());
             let mut text = state.metrics.render(&state.flow) + &companions.unwrap_or_default();
+            crate::metrics::render_stored(&state.cacher.health(), &mut text);
             state.webhooks.render(&mut text);
             state.audit.iter().for_each(|audit| audit.render(&mut text));
             Ok(respond::text(StatusCode::OK, text))

@@ -7,6 +7,7 @@ use http::{header, HeaderMap, Method, Request, Response};
 use hyper::upgrade::OnUpgrade;
 use keelstone_access::{
     authn::{impersonated_user, impersonation_checks},
+    user::ALL_UNAUTHENTICATED,
     Attributes, User,
 };
 use keelstone_env::Identity;
@@ -17,11 +18,12 @@ use crate::{
     aggregation,
     backend::Upgrade,
     body::{self, Body},
+    cluster_uid::{Expectation, CLUSTER_HEADER},
     connections::Connection,
-    constants::REQUEST_TIMEOUT,
+    constants::{REQUEST_TIMEOUT, RETRY_AFTER_S},
     context::Context,
     flow::Class,
-    handlers,
+    handlers, health,
     metrics::Labels,
     paths, perturb,
     query::Query,
@@ -41,7 +43,21 @@ pub enum Caller {
 }
 
 /// Answers one request. Never fails: every error becomes a Status.
-pub async fn serve(state: Arc<State>, caller: Caller, request: Request<Body>) -> Response<Body> {
+pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>) -> Response<Body> {
+    let expected = request.headers_mut().remove(CLUSTER_HEADER);
+    let cluster = expected.map(|expected| Expectation::new(&state, expected));
+    let mut response = match cluster.as_ref().map_or(Ok(()), Expectation::check) {
+        Ok(()) => serve_here(state.clone(), caller, request).await,
+        Err(refusal) => respond::status(&refusal, respond::Style::default()),
+    };
+    if let Some(cluster) = cluster {
+        cluster.answer(&mut response);
+    }
+    response
+}
+
+/// Answers a request that is meant for this cluster.
+async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -> Response<Body> {
     let started = state.env.now();
     let (mut head, body) = request.into_parts();
     let query = Query::parse(head.uri.query().unwrap_or_default());
@@ -167,6 +183,15 @@ async fn authenticate(state: &State, caller: &Caller, context: &Context) -> ApiR
             let authenticator = &state.authenticator;
             let user = authenticator.authenticate(certificate.as_ref(), authorization, context.now_unix_s).await?;
             authenticator.check_anonymous(&user, &context.info.path)?;
+            let has_place = |connection: &Arc<Connection>| connection.settle(certificate.as_ref());
+            let is_admitted = user.in_group(ALL_UNAUTHENTICATED) || context.connection.as_ref().is_none_or(has_place);
+            // A question for this server's health is always answered, or a balancer would take it for dead.
+            if !is_admitted && !health::is_probe(&context.info.path) {
+                return Err(ApiStatus::too_many_requests(
+                    "Too many connections, please try again later.",
+                    RETRY_AFTER_S,
+                ));
+            }
             Ok(user)
         }
     }
@@ -191,12 +216,22 @@ async fn answer(
     body: Body,
     takes_seat: bool,
 ) -> ApiResult<Response<Body>> {
+    let has_roles = state.is_bootstrapped() && state.required_caches.has_roles();
     let decision = state.authorizer.authorize_fresh(attributes).await;
     if let Some(trail) = &context.trail {
         trail.annotate("authorization.k8s.io/decision", if decision.allowed { "allow" } else { "forbid" });
         trail.annotate("authorization.k8s.io/reason", &decision.reason);
     }
-    decision.check(attributes)?;
+    match decision.check(attributes) {
+        Err(refusal) if has_roles => return Err(refusal),
+        // The role that is missing lets everybody ask.
+        Err(_) if context.info.is_read() && health::is_probe(&context.info.path) => {}
+        Err(refusal) => {
+            let text = format!("the API server has not loaded its roles yet: {}", refusal.message);
+            return Err(ApiStatus::service_unavailable(text).with_retry_after(RETRY_AFTER_S));
+        }
+        Ok(()) => {}
+    }
     if let Some(remote) = state.aggregation.find(&context.info.path) {
         let seat = state.flow.enter(class, &context).await?;
         let answer = Box::pin(aggregation::forward(state, &remote, &context, body)).await;

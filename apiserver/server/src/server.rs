@@ -34,6 +34,7 @@ use crate::{
     memory::Memory,
     metrics::Metrics,
     perturb::{Perturber, Report},
+    required_caches::RequiredCaches,
     served::Served,
     state::State,
     usage,
@@ -137,6 +138,14 @@ fn build(
 ) -> Result<State, StartError> {
     let cacher = Cacher::start_with(env.clone(), kv.clone(), config.encryption.clone());
     let registry = Registry::new(env.clone(), cacher.clone(), resources);
+    let stored: Vec<_> = cacher.health().into_iter().map(|cache| cache.resource).collect();
+    for name in config.encryption.unknown_names(&stored) {
+        tracing::warn!(
+            name,
+            "the encryption configuration names no stored resource, so this name encrypts nothing: write the plural and \
+             the group, as in secrets or deployments.apps"
+        );
+    }
     let lister: Arc<dyn Lister> = Arc::new(CacheLister::new(registry.clone()));
     let tokens = StaticTokens::parse(&config.static_tokens).map_err(StartError::Config)?;
     let wrong_key = |error: keelstone_access::authn::TokenError| StartError::Config(error.to_string());
@@ -165,6 +174,7 @@ fn build(
         admission: Admission::new(env.clone(), lister.clone(), config.admission.clone()).asking(&authorizer),
         authorizer,
         client,
+        required_caches: RequiredCaches::new(&registry),
         webhooks: Webhooks::new(&env, &cacher, &lister),
         aggregation: Aggregation::new(&cacher),
         pools: Pools::new(&env, &registry, &lister, config.service_ranges(), config.node_port_range),
@@ -180,6 +190,7 @@ fn build(
         node_tls,
         usage: usage::Figures::default(),
         companions: OnceLock::new(),
+        cluster_uid: OnceLock::new(),
         bootstrapped: AtomicBool::new(false),
         stop: watch::Sender::new(false),
         env,
@@ -231,6 +242,19 @@ impl RunningApiServer {
     /// The writes of the users that a plan of perturbation names; `None` without a plan.
     pub fn perturbation(&self) -> Option<Report> {
         self.state.perturber.as_ref().map(|perturber| perturber.report())
+    }
+
+    /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server knows it.
+    pub fn cluster_uid(&self) -> impl std::future::Future<Output = String> + Send + 'static {
+        let state = self.state.clone();
+        async move {
+            loop {
+                if let Some(uid) = crate::cluster_uid::get(&state) {
+                    return uid.to_owned();
+                }
+                tokio::time::sleep(crate::constants::CLUSTER_UID_POLL_INTERVAL).await;
+            }
+        }
     }
 
     /// Stops accepting, lets open requests end for a moment, and ends watches.

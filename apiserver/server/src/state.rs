@@ -27,6 +27,7 @@ use crate::{
     memory::Memory,
     metrics::Metrics,
     perturb::Perturber,
+    required_caches::RequiredCaches,
     served::Served,
     usage,
     webhook::{Client, Webhooks},
@@ -47,6 +48,7 @@ pub struct State {
     /// Calls the webhooks that the configuration names.
     pub client: Arc<Client>,
     pub admission: Admission,
+    pub required_caches: RequiredCaches,
     pub webhooks: Webhooks,
     /// The group versions that others serve.
     pub aggregation: Arc<Aggregation>,
@@ -70,6 +72,8 @@ pub struct State {
     pub usage: usage::Figures,
     /// The other components that run in this process.
     pub companions: OnceLock<Arc<dyn Companions>>,
+    /// See [`crate::cluster_uid`].
+    pub cluster_uid: OnceLock<String>,
     /// True once the objects that must exist at the start have been seen to exist.
     pub bootstrapped: AtomicBool,
     /// True once the server is to stop.

@@ -48,11 +48,13 @@ fn own(config: &ApiServerConfig) -> Map<String, Value> {
     let mut data = Map::new();
     let Some(ca) = config.tls.as_ref().and_then(|tls| tls.client_ca.clone()) else { return data };
     data.insert("client-ca-file".into(), json!(ca));
-    let identity = config.node_client.as_ref().and_then(|client| client.identity.as_ref());
+    let ca = config.front_proxy.as_ref().map_or(ca, |proxy| proxy.ca.clone());
+    let identity =
+        config.front_proxy.as_ref().or(config.node_client.as_ref()).and_then(|client| client.identity.as_ref());
     let shown =
         identity.and_then(|(certificate, _)| keelstone_pki::certificates(certificate.as_bytes()).into_iter().next());
     let name = shown.and_then(Result::ok).map(|certificate| certificate.common_name);
-    // The same authority signs all clients, so only this name may speak for others.
+    // The same authority may sign all clients, so only this name may speak for others.
     let Some(name) = name.filter(|name| !name.is_empty()) else { return data };
     data.insert("requestheader-client-ca-file".into(), json!(ca));
     for (field, list) in [

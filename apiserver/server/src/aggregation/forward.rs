@@ -17,9 +17,13 @@ use crate::{
 /// Headers that say whose request it is. Only this server may.
 const REMOTE: &str = "x-remote-";
 
-/// The answer of the other server; 503 without one.
+/// The answer of the other server; 503 without one; 502 for a redirect, which a client would follow with its credentials.
 pub async fn forward(state: &Arc<State>, remote: &Remote, context: &Context, body: Body) -> Response<Body> {
     match passed_on(state, remote, context, body).await {
+        Ok(answer) if answer.status().is_redirection() && answer.headers().contains_key(header::LOCATION) => {
+            let text = "the backend attempted to redirect this request, which is not permitted\n";
+            respond::text(StatusCode::BAD_GATEWAY, text.into())
+        }
         Ok(answer) => answer,
         Err(why) => {
             tracing::debug!(path = %context.info.path, %why, "another API server has not answered");

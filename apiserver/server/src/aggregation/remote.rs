@@ -60,7 +60,8 @@ impl Remote {
 
     /// This server shows its certificate: by that the other one believes whose requests these are.
     async fn connector(&self, state: &State, target: &Target) -> Result<Arc<dyn TlsConnector>, String> {
-        let identity = state.config.node_client.as_ref().and_then(|client| client.identity.clone());
+        let client = state.config.front_proxy.as_ref().or(state.config.node_client.as_ref());
+        let identity = client.and_then(|client| client.identity.clone());
         let tls = state.env.tls();
         let made = if self.is_unverified {
             tls.unverified_as(identity.as_ref())

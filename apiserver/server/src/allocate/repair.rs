@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{meta, status::ApiResult};
+use keelstone_storage::Unreadable;
 use serde_json::Value;
 
 use super::{pool::Pool, service::held, Owner, Pools};
@@ -8,16 +9,22 @@ use crate::constants::ALLOCATION_GRACE_S;
 
 /// Makes allocations and Services agree again: takes the addresses and ports that a Service shows and that are free,
 /// and gives back those that are held for a Service that does not show them. `services` must be a consistent list
-/// that was read after `now`.
+/// that was read after `now`. The Services that are `unreadable` keep what they hold.
 ///
 /// # Errors
 /// The store's.
-pub async fn repair(pools: &Pools, services: &[&Value], now_unix_s: i64) -> ApiResult<()> {
-    repair_pool(&pools.addresses, false, services, now_unix_s).await?;
-    repair_pool(&pools.ports, true, services, now_unix_s).await
+pub async fn repair(pools: &Pools, services: &[&Value], unreadable: &[Unreadable], now_unix_s: i64) -> ApiResult<()> {
+    repair_pool(&pools.addresses, false, services, unreadable, now_unix_s).await?;
+    repair_pool(&pools.ports, true, services, unreadable, now_unix_s).await
 }
 
-async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i64) -> ApiResult<()> {
+async fn repair_pool(
+    pool: &Pool,
+    port: bool,
+    services: &[&Value],
+    unreadable: &[Unreadable],
+    now_unix_s: i64,
+) -> ApiResult<()> {
     let taken = pool.taken().await?;
     let mut holders: BTreeMap<String, Vec<Owner>> = BTreeMap::new();
     for service in services {
@@ -28,6 +35,14 @@ async fn repair_pool(pool: &Pool, port: bool, services: &[&Value], now_unix_s: i
                 pool.take(&item, &owner).await?;
             }
             holders.entry(item).or_default().push(owner);
+        }
+    }
+    for (item, owner) in taken.iter().filter_map(|(item, owner)| Some((item, owner.as_ref()?))) {
+        if unreadable
+            .iter()
+            .any(|service| service.key.split_once('/') == Some((owner.namespace.as_str(), owner.name.as_str())))
+        {
+            holders.entry(item.clone()).or_default().push(owner.clone());
         }
     }
     for item in taken.keys() {

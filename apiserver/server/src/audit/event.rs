@@ -174,10 +174,22 @@ pub fn response_status(code: u16, answer: Option<&RawValue>) -> Value {
     status
 }
 
+/// [`object`] of a client's body, which only the decoder of bodies may be the first to decode.
+pub fn request_object(content_type: &str, body: &[u8], omits_managed_fields: bool) -> Option<Box<RawValue>> {
+    if codec::media_type(content_type).ends_with("json") && !is_plain(content_type, body, omits_managed_fields) {
+        codec::decode_json(body).ok()?;
+    }
+    object(content_type, body, omits_managed_fields)
+}
+
+/// Whether a body goes into the log as it is.
+fn is_plain(content_type: &str, body: &[u8], omits_managed_fields: bool) -> bool {
+    codec::media_type(content_type) == codec::JSON && !omits_managed_fields && !body.contains(&b'\n')
+}
+
 /// A body as JSON in one line; `None` for what is no object.
 pub fn object(content_type: &str, body: &[u8], omits_managed_fields: bool) -> Option<Box<RawValue>> {
-    let is_plain = codec::media_type(content_type) == codec::JSON && !omits_managed_fields && !body.contains(&b'\n');
-    if is_plain {
+    if is_plain(content_type, body, omits_managed_fields) {
         return RawValue::from_string(std::str::from_utf8(body).ok()?.trim().to_owned()).ok();
     }
     // Patches are no objects of a kind, and lists may be larger than what clients may send.

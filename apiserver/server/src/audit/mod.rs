@@ -127,6 +127,12 @@ impl Audit {
     }
 
     fn new(env: &Env, policy: Policy, sink: Sink) -> Self {
+        for field in policy.unknown_fields() {
+            tracing::warn!(
+                field,
+                "the audit policy has an unknown field, and applies as if it were not there: correct it"
+            );
+        }
         Self { env: env.clone(), policy, sinks: vec![sink], events: AtomicU64::new(0), rejected: AtomicU64::new(0) }
     }
 
@@ -278,7 +284,7 @@ impl Trail {
         }
         let mut inner = self.lock();
         let Some(Ruling { level, omits_managed_fields, .. }) = inner.ruling else { return };
-        let Some(object) = event::object(content_type, body, omits_managed_fields) else { return };
+        let Some(object) = event::request_object(content_type, body, omits_managed_fields) else { return };
         if inner.event.verb != "patch" {
             inner.event.name_object(&object);
         }

@@ -1,5 +1,7 @@
 //! The rules for which requests are written down, and how much of them: upstream's `audit.k8s.io/v1 Policy`. Pure.
 
+use std::collections::BTreeMap;
+
 use keelstone_access::Attributes;
 use keelstone_machinery::{
     codec,
@@ -65,6 +67,7 @@ pub struct Ruling {
 #[derive(Clone, Debug)]
 pub struct Policy {
     rules: Vec<(Rule, Ruling)>,
+    unknown_fields: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -80,6 +83,8 @@ struct Document {
     omit_stages: Vec<String>,
     #[serde(default)]
     omit_managed_fields: bool,
+    #[serde(flatten)]
+    others: BTreeMap<String, Value>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -95,6 +100,8 @@ struct Rule {
     non_resource_urls: Vec<String>,
     omit_stages: Vec<String>,
     omit_managed_fields: Option<bool>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, Value>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -103,10 +110,12 @@ struct GroupResources {
     group: String,
     resources: Vec<String>,
     resource_names: Vec<String>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, Value>,
 }
 
 impl Policy {
-    /// Reads a policy in YAML or JSON. Unknown fields are passed over, as Kubernetes does.
+    /// Reads a policy in YAML or JSON. [Unknown fields](Self::unknown_fields) are no error, as in Kubernetes.
     ///
     /// # Errors
     /// A text that says what is wrong with it.
@@ -122,9 +131,14 @@ impl Policy {
         let mut causes = Causes::new();
         let everywhere = stages(&document.omit_stages, &Path::new("omitStages"), &mut causes);
         let mut rules = Vec::new();
+        let mut unknown_fields: Vec<String> = document.others.into_keys().filter(|name| name != "metadata").collect();
         for (index, rule) in document.rules.into_iter().enumerate() {
             let at = Path::new("rules").index(index);
             rule.check(&at, &mut causes);
+            unknown_fields.extend(rule.unknown.keys().map(|name| format!("{at}.{name}")));
+            for (index, group) in rule.resources.iter().enumerate() {
+                unknown_fields.extend(group.unknown.keys().map(|name| format!("{at}.resources[{index}].{name}")));
+            }
             let mut omitted = stages(&rule.omit_stages, &at.child("omitStages"), &mut causes);
             omitted.extend(&everywhere);
             let level = LEVELS.iter().find(|(name, _)| *name == rule.level).map_or(Level::None, |(_, level)| *level);
@@ -133,8 +147,13 @@ impl Policy {
         }
         match causes.list().first() {
             Some(cause) => Err(format!("{}: {}", cause.field, cause.message)),
-            None => Ok(Self { rules }),
+            None => Ok(Self { rules, unknown_fields }),
         }
+    }
+
+    /// The paths of the fields that mean nothing. A rule with a mistyped field matches more requests than it is meant to.
+    pub fn unknown_fields(&self) -> &[String] {
+        &self.unknown_fields
     }
 
     /// The policy's decision on this request; `None` if nothing of it is written down.
@@ -316,5 +335,14 @@ rules:
             let said = Policy::parse(text).unwrap_err();
             assert!(said.contains(wanted), "{said}");
         }
+    }
+
+    #[test]
+    fn unknown_fields_are_named() {
+        let rules = "[{level: None, verb: [get]}, {level: Metadata, resources: [{group: '', resource: [pods]}]}]";
+        let text =
+            format!("{{apiVersion: audit.k8s.io/v1, kind: Policy, metadata: {{}}, omitStage: [], rules: {rules}}}");
+        let unknown = ["omitStage", "rules[0].verb", "rules[1].resources[0].resource"];
+        assert_eq!(Policy::parse(&text).unwrap().unknown_fields(), unknown);
     }
 }

@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use http::{Method, Request};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_storage::Unreadable;
 use serde_json::Value;
 
 use crate::{body, local::LocalService};
@@ -15,14 +16,15 @@ impl ApiCaller {
         Self(service)
     }
 
-    /// `None` if there is no such object.
+    /// `None` if there is no such object, or if it cannot be read: its creation then finds it there, and the server
+    /// starts without it.
     ///
     /// # Errors
     /// Any other Status.
     pub async fn read(&self, path: &str) -> ApiResult<Option<Value>> {
         match self.call(Method::GET, path, None).await {
             Ok(found) => Ok(Some(found)),
-            Err(error) if error.is_not_found() => Ok(None),
+            Err(error) if error.is_not_found() || Unreadable::is_cause_of(&error) => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -15,6 +15,7 @@ use std::sync::{atomic::Ordering, Arc};
 
 use keelstone_access::User;
 use keelstone_machinery::status::ApiResult;
+use keelstone_storage::Unreadable;
 use serde_json::Value;
 use tokio::sync::watch;
 
@@ -57,6 +58,11 @@ async fn first_start(state: &State, caller: &ApiCaller) {
     loop {
         match ensure(state, caller).await {
             Ok(()) => break,
+            // Waiting does not help. The repair loop tries again, when an administrator may have deleted the object.
+            Err(error) if Unreadable::is_cause_of(&error) => {
+                tracing::warn!(%error, "some of the cluster's first objects cannot be checked");
+                break;
+            }
             Err(error) => tracing::info!(%error, "the cluster's first objects cannot be written yet"),
         }
         tokio::time::sleep(BOOTSTRAP_RETRY).await;
@@ -81,7 +87,8 @@ async fn repair(state: &State, caller: &ApiCaller) -> ApiResult<()> {
     let now = state.env.unix_time_s();
     let list = caller.read("/api/v1/services").await?.unwrap_or(Value::Null);
     let services: Vec<&Value> = list["items"].as_array().into_iter().flatten().collect();
-    allocate::repair(&state.pools, &services, now).await
+    let unreadable = state.registry.get("", "v1", "services").map(|store| store.unreadable("", usize::MAX));
+    allocate::repair(&state.pools, &services, &unreadable.unwrap_or_default(), now).await
 }
 
 async fn identity_loop(state: &State, caller: &ApiCaller) {

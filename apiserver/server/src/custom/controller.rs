@@ -207,7 +207,7 @@ async fn delete_objects(store: &ResourceStore, definition: &Value, objects: &Res
             _ => {}
         }
     }
-    Ok(objects.list("", &ListParams::default()).await?.objects.is_empty())
+    Ok(objects.list("", &ListParams::default()).await?.objects.is_empty() && objects.unreadable("", 1).is_empty())
 }
 
 /// Deletes the objects of a definition that is to go, and lets it go if none is left.

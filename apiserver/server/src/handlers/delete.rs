@@ -1,12 +1,14 @@
 use http::{header, Response, StatusCode};
 use keelstone_machinery::{
     codec,
+    field::{Causes, Path},
     gvk::GroupVersionKind,
     meta,
     schema::{self, FieldValidation},
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{DeleteOptions, Propagation};
+use keelstone_storage::UNSAFE_DELETE_OPTION;
 use serde_json::Value;
 
 use super::{hook::Hook, read::list_params, Call};
@@ -40,7 +42,10 @@ impl Call<'_> {
         let (style, _) = self.context.negotiate(true)?;
         let mut request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let options = delete_options(self.context, &body)?;
+        let (options, is_unsafe) = delete_options(self.context, &body)?;
+        if is_unsafe {
+            return self.delete_unreadable(&options).await;
+        }
         request.dry_run |= options.dry_run;
         let hook = Hook::new(self, request.dry_run).deleting(&options);
         let deleted = self.store.delete(&request, self.list_namespace(), self.name(), &options, &hook).await?;
@@ -61,20 +66,32 @@ impl Call<'_> {
         self.context.negotiate(true)?;
         let mut request = self.context.write_request()?;
         let body = self.read_body(body).await?;
-        let options = delete_options(self.context, &body)?;
+        let (options, is_unsafe) = delete_options(self.context, &body)?;
+        if is_unsafe {
+            let mut causes = Causes::new();
+            causes.invalid(
+                &Path::new(UNSAFE_DELETE_OPTION),
+                true,
+                "is not allowed with DELETECOLLECTION, try again after removing the option",
+            );
+            options::invalid_if_any("DeleteOptions", causes)?;
+        }
         request.dry_run |= options.dry_run;
         let params = list_params(self.context)?;
         let hook = Hook::new(self, request.dry_run).deleting(&options);
         let deleted = self.store.delete_collection(&request, self.list_namespace(), &params, &options, &hook).await?;
+        self.warn_of_unreadable();
         self.page(&deleted)
     }
 }
 
-/// DeleteOptions from the body (with or without a kind), or from the query.
+/// DeleteOptions from the body (with or without a kind), or from the query; and whether they are for an object that
+/// cannot be read.
 ///
 /// # Errors
 /// 400 for options that cannot be read.
-pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<DeleteOptions> {
+pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<(DeleteOptions, bool)> {
+    let mut is_unsafe = context.query.flag(UNSAFE_DELETE_OPTION);
     let mut options = if body.iter().all(u8::is_ascii_whitespace) {
         DeleteOptions::default()
     } else {
@@ -85,6 +102,7 @@ pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<Delete
             return Err(ApiStatus::bad_request("decoded object cannot be converted to DeleteOptions"));
         }
         schema::check_fields(&gvk, &mut decoded.object, &[], FieldValidation::Ignore)?;
+        is_unsafe |= decoded.object[UNSAFE_DELETE_OPTION] == true;
         DeleteOptions::from_value(&decoded.object)?
     };
     let query = &context.query;
@@ -100,7 +118,7 @@ pub(super) fn delete_options(context: &Context, body: &[u8]) -> ApiResult<Delete
         };
     }
     options.dry_run |= options::is_dry_run(query);
-    Ok(options)
+    Ok((options, is_unsafe))
 }
 
 /// Reads the deleteOptions inside an Eviction.

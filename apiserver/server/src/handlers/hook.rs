@@ -262,6 +262,7 @@ impl WriteHook for Hook<'_> {
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()> {
         let request = self.request(operation, Some(object), old);
         let (state, mut notes) = (self.call.state, Notes::default());
+        state.required_caches.admit(&state.env, &request).await?;
         let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
         // A changed object may need the additions of other mutators, so there can be a second round.
         for _ in 0..2 {
@@ -288,6 +289,8 @@ impl WriteHook for Hook<'_> {
 
     async fn validate(&self, operation: Operation, object: Option<&Value>, old: Option<&Value>) -> ApiResult<()> {
         let request = self.request(operation, object, old);
+        self.call.state.required_caches.admit(&self.call.state.env, &request).await?;
+        self.call.check_finalize(object)?;
         let mut notes = std::mem::take(&mut *self.call.notes());
         let outcome = self.judge(&request, object, old, &mut notes).await;
         *self.call.notes() = notes;

@@ -19,6 +19,7 @@ mod read;
 mod reviews;
 mod scale;
 mod token;
+mod unreadable;
 mod update;
 mod watch;
 

@@ -27,6 +27,9 @@ impl Call<'_> {
             None => self.store.get(self.namespace(), self.name(), version).await?,
         };
         self.saw(&object);
+        if self.store.info().kind == "Namespace" {
+            self.warn_of_content(&object.tree());
+        }
         self.one(StatusCode::OK, &object)
     }
 
@@ -43,6 +46,7 @@ impl Call<'_> {
         }
         let page = self.store.list(self.list_namespace(), &params).await?;
         self.saw_list(&params, &page);
+        self.warn_of_unreadable();
         self.page(&page)
     }
 

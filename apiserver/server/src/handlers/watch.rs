@@ -44,6 +44,7 @@ impl Call<'_> {
             None => self.store.watch(self.list_namespace(), &params).await?,
         };
         let events = self.watched(events, &params);
+        self.warn_of_unreadable();
         let mut encoder = Encoder {
             resource: self.store.resource().clone(),
             encoding: style.encoding,

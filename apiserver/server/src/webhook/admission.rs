@@ -72,7 +72,6 @@ impl Webhooks {
         if matching::is_exempt(asked.request) {
             return Ok(false);
         }
-        self.known(asked.request).await?;
         let all = self.mutating.all();
         if all.is_empty() {
             return Ok(false);
@@ -127,7 +126,6 @@ impl Webhooks {
         if matching::is_exempt(asked.request) {
             return Ok(());
         }
-        self.known(asked.request).await?;
         let mut shown = Vec::new();
         let all = self.validating.all();
         for hook in all.iter() {

@@ -13,10 +13,7 @@ mod review;
 mod target;
 mod versions;
 
-use std::sync::{
-    atomic::{AtomicBool, Ordering},
-    Arc,
-};
+use std::sync::Arc;
 
 pub use admission::Asked;
 pub use asker::Asker;
@@ -24,14 +21,12 @@ pub use client::Client;
 use configurations::Configurations;
 use figures::Figures;
 pub use keelstone_access::admission::Rounds;
-use keelstone_access::{admission::Request, Lister};
+use keelstone_access::Lister;
 use keelstone_env::Env;
-use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
+use keelstone_machinery::gvk::GroupResource;
 use keelstone_storage::Cacher;
 pub use target::Target;
 pub use versions::{Version, Versions};
-
-use crate::constants::{WEBHOOKS_KNOWN_POLL, WEBHOOKS_KNOWN_WAIT};
 
 const GROUP: &str = "admissionregistration.k8s.io";
 
@@ -39,13 +34,10 @@ const GROUP: &str = "admissionregistration.k8s.io";
 pub struct Webhooks {
     env: Env,
     lister: Arc<dyn Lister>,
-    cacher: Arc<Cacher>,
     client: Client,
     figures: Figures,
     mutating: Arc<Configurations>,
     validating: Arc<Configurations>,
-    /// The configurations have been read once.
-    are_known: AtomicBool,
 }
 
 impl Webhooks {
@@ -56,37 +48,16 @@ impl Webhooks {
         Self {
             env: env.clone(),
             lister: lister.clone(),
-            cacher: cacher.clone(),
             client: Client::new(env.clone(), lister.clone()),
             figures: Figures::default(),
             mutating,
             validating,
-            are_known: AtomicBool::new(false),
         }
     }
 
     /// Writes the metrics of the webhooks' calls, for `/metrics`.
     pub fn render(&self, out: &mut String) {
         self.figures.render(out);
-    }
-
-    /// A server that has just started waits until it knows which webhooks to ask.
-    ///
-    /// # Errors
-    /// 403 if that takes too long.
-    async fn known(&self, request: &Request) -> ApiResult<()> {
-        let end = self.env.now() + WEBHOOKS_KNOWN_WAIT;
-        while !self.are_known.load(Ordering::Relaxed) {
-            let unfilled = self.cacher.unfilled();
-            if !resources().iter().any(|resource| unfilled.contains(resource)) {
-                self.are_known.store(true, Ordering::Relaxed);
-            } else if self.env.now() >= end {
-                return Err(request.forbidden("not yet ready to handle request"));
-            } else {
-                tokio::time::sleep(WEBHOOKS_KNOWN_POLL).await;
-            }
-        }
-        Ok(())
     }
 }
 

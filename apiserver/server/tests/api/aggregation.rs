@@ -39,6 +39,9 @@ async fn serve(mut io: BoxedIo, who: String, asked: Arc<Mutex<Vec<String>>>) -> 
     let head = read_head(&mut io).await?;
     let path = head.split(' ').nth(1).unwrap().to_owned();
     asked.lock().unwrap().push(format!("{head}by: {who}"));
+    if path.ends_with("/moved") {
+        return io.write_all(b"HTTP/1.1 302 Found\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n").await;
+    }
     let thing = json!({"name": "things", "singularName": "thing", "namespaced": true, "kind": "Thing", "verbs": ["get", "list"]});
     let answer = if path == "/apis/g.example/v1" {
         json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": "g.example/v1", "resources": [thing]})
@@ -73,10 +76,15 @@ async fn listen(env: &Env, pki: &Pki, asked: Arc<Mutex<Vec<String>>>) -> u16 {
 
 impl World {
     async fn new() -> Self {
+        Self::with_front_proxy(None).await
+    }
+
+    async fn with_front_proxy(name: Option<&str>) -> Self {
         let (env, _) = MemoryNet::env();
         let (pki, asked) = (Pki::new(), Arc::default());
         let running = start_on(env.clone(), MemoryKv::new(), |config| {
             config.tls = Some(pki.server(false));
+            config.front_proxy = name.map(|name| pki.client(Some((name, "none")), "http/1.1"));
             config.node_client =
                 Some(pki.client(Some(("kube-apiserver-kubelet-client", "system:masters")), "http/1.1"));
         })
@@ -186,6 +194,15 @@ async fn a_server_that_is_away_is_unavailable_and_says_why() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_front_proxy_certificate_is_shown_in_place_of_that_for_nodes() {
+    let world = World::with_front_proxy(Some("front-proxy-client")).await;
+    world.run_service().await;
+    world.register(&[("caBundle", json!(world.ca))]).await;
+    assert_eq!(world.availability("v1.g.example").await, (json!("True"), json!("Passed")));
+    assert!(world.asked.lock().unwrap().last().unwrap().ends_with("by: front-proxy-client"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn own_group_versions_are_registered_and_others_know_whom_to_believe() {
     let world = World::new().await;
     tokio::time::sleep(A_WHILE).await;
@@ -195,4 +212,12 @@ async fn own_group_versions_are_registered_and_others_know_whom_to_believe() {
     let (_, map) = world.send("GET", map, &Value::Null).await;
     assert_eq!(map["data"]["requestheader-allowed-names"], "[\"kube-apiserver-kubelet-client\"]");
     assert_eq!(map["data"]["client-ca-file"], map["data"]["requestheader-client-ca-file"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redirect_does_not_reach_the_client() {
+    let world = World::new().await;
+    world.run_service().await;
+    world.register(&[("caBundle", json!(world.ca))]).await;
+    assert_eq!(world.send("GET", "/apis/g.example/v1/things/moved", &Value::Null).await.0, 502);
 }

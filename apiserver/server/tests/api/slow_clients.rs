@@ -4,13 +4,14 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::support::{
-    net::{answer, exchange, head, MemoryNet},
+    net::{answer, exchange, head, read_head, MemoryNet},
     start_on,
 };
 use keelstone_apiserver::{
     constants::{
-        ANSWER_PIECE_BYTES, BODY_PACE, BODY_PACE_BYTES_MIN, BODY_TIMEOUT, FIRST_REQUEST_TIMEOUT, NEWCOMERS_MAX,
-        NEWCOMER_TIME_MIN, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, USER_BODY_BYTES_MAX,
+        ADDRESS_CONNECTIONS_MAX, ANSWER_PIECE_BYTES, BODY_PACE, BODY_PACE_BYTES_MIN, BODY_TIMEOUT,
+        FIRST_REQUEST_TIMEOUT, NEWCOMERS_MAX, NEWCOMER_TIME_MIN, REQUEST_BYTES_MAX, REQUEST_TIMEOUT,
+        USER_BODY_BYTES_MAX,
     },
     RunningApiServer,
 };
@@ -174,6 +175,32 @@ async fn silent_connections_hold_up_nobody() {
     }
     assert!(began.elapsed() <= NEWCOMER_TIME_MIN + FIRST_REQUEST_TIMEOUT);
     server.running.shutdown().await;
+}
+
+/// Opens connections that stay open after one request with these headers; returns them with the code of the last answer.
+async fn keep_open(server: &Server, count: usize, headers: &str) -> (Vec<DuplexStream>, String) {
+    let (mut open, mut answered) = (Vec::new(), String::new());
+    for _ in 0..count {
+        let mut io = server.dial();
+        io.write_all(format!("GET /version HTTP/1.1\r\nhost: x\r\n{headers}\r\n").as_bytes()).await.unwrap();
+        answered = read_head(&mut io).await.unwrap();
+        open.push(io);
+    }
+    (open, answered["HTTP/1.1 ".len()..][..3].to_owned())
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_without_credentials_take_no_connections_from_users() {
+    let server = Server::start().await;
+    let half = ADDRESS_CONNECTIONS_MAX / 2;
+    let (_anonymous, code) = keep_open(&server, half, "").await;
+    assert_eq!(code, "200");
+    let (_refused, code) = keep_open(&server, half, "authorization: Bearer wrong\r\n").await;
+    assert_eq!(code, "401");
+    let (_users, code) = keep_open(&server, ADDRESS_CONNECTIONS_MAX, "authorization: Bearer u1\r\n").await;
+    assert_eq!(code, "200");
+    assert_eq!(server.send("GET", MAPS, "u1", "").await.0, 429);
+    assert_eq!(server.send("GET", "/readyz", "u1", "").await.0, 200);
 }
 
 #[tokio::test(start_paused = true)]

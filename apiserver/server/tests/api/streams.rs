@@ -39,6 +39,9 @@ async fn serve(io: &mut (impl Io + ?Sized), head: &str) {
         let answer = format!("HTTP/1.1 500 Oh\r\ncontent-length: {}\r\n\r\n{refused}", refused.len());
         return io.write_all(answer.as_bytes()).await.unwrap();
     }
+    if path.contains("redirect") {
+        return io.write_all(b"HTTP/1.1 302 Found\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+    }
     if head.contains("upgrade: websocket") {
         io.write_all(b"HTTP/1.1 101 Switching\r\nconnection: Upgrade\r\nupgrade: websocket\r\nx-from: agent\r\n\r\n")
             .await
@@ -304,5 +307,14 @@ async fn requests_are_passed_on_to_what_runs_in_the_cluster() {
     ] {
         let (code, answer) = world.ask("GET", &path, "").await;
         assert!(code == wanted && answer.contains(said), "{path}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_redirect_is_no_answer_to_an_upgrade() {
+    let world = World::new().await;
+    for (path, code) in [("p/exec?command=redirect&stdout=1", 500), ("p/proxy/redirect", 503)] {
+        let (_, answered) = world.upgrade("GET", &format!("{PODS}/{path}"), "admin").await;
+        assert!(answered.starts_with(&format!("HTTP/1.1 {code} ")) && !answered.contains("location"), "{answered}");
     }
 }

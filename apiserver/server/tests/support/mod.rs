@@ -16,6 +16,7 @@ use keelstone_apiserver::{ApiServer, ApiServerConfig, RunningApiServer};
 use keelstone_env::Env;
 use keelstone_storage::testing::MemoryKv;
 use keelstone_store_client::EtcdKv;
+use serde_json::Value;
 use tower::ServiceExt;
 
 /// A key for service account tokens, made for these tests and used nowhere else.
@@ -35,6 +36,11 @@ pub fn admin() -> User {
 pub fn user(name: &str, groups: &str) -> User {
     let groups: Vec<&str> = groups.split(',').filter(|g| !g.is_empty()).chain(["system:authenticated"]).collect();
     User::new(name, &groups)
+}
+
+/// Maps within each other, each under the key `f:a`, which fits managedFields too.
+pub fn nested(levels: usize) -> Value {
+    (1..levels).fold(serde_json::json!({}), |inner, _| serde_json::json!({ "f:a": inner }))
 }
 
 /// Starts a server in this world on this store, and waits until it is ready.
@@ -68,6 +74,35 @@ impl TestServer {
         // Roles are read from the watch cache, which follows the store a moment later.
         tokio::time::sleep(READY_POLL).await;
         (head.status.as_u16(), head.headers, body)
+    }
+
+    /// Sends JSON, or a JSON patch; null is no body. An answer that is no JSON comes back as a string.
+    pub async fn json(&self, who: User, method: &str, path: &str, body: &Value) -> (u16, Value) {
+        let kind = if method == "PATCH" { "application/json-patch+json" } else { "application/json" };
+        let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
+        let request = Request::builder().method(method).uri(path).header("content-type", kind);
+        let (code, _, answer) = self.send(who, request.body(body).unwrap()).await;
+        (code, serde_json::from_slice(&answer).unwrap_or_else(|_| String::from_utf8_lossy(&answer).into()))
+    }
+
+    /// Creates an object as the administrator.
+    pub async fn create(&self, path: &str, object: &Value) -> Value {
+        let (code, created) = self.json(admin(), "POST", path, object).await;
+        assert_eq!(code, 201, "{created}");
+        created
+    }
+
+    /// Gives the group `dev` these verbs on all resources.
+    pub async fn allow_dev(&self, verbs: &[&str]) {
+        let rbac = "/apis/rbac.authorization.k8s.io/v1";
+        let rules = serde_json::json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": verbs}]);
+        self.create(&format!("{rbac}/clusterroles"), &serde_json::json!({"metadata": {"name": "dev"}, "rules": rules}))
+            .await;
+        let binding = serde_json::json!({
+            "metadata": {"name": "dev"}, "roleRef": {"kind": "ClusterRole", "name": "dev"},
+            "subjects": [{"kind": "Group", "name": "dev"}],
+        });
+        self.create(&format!("{rbac}/clusterrolebindings"), &binding).await;
     }
 
     pub async fn stop(self) {

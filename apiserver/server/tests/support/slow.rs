@@ -1,4 +1,4 @@
-//! A store that takes its time for every write of some keys, and whose watches can be held up.
+//! A store that takes its time for every write of some keys, and whose watches and reads can be held up.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,11 +17,23 @@ pub struct SlowKv {
     prefix: &'static str,
     write_time: Duration,
     is_held: watch::Sender<bool>,
+    are_reads_held: watch::Sender<bool>,
 }
 
 impl SlowKv {
     pub fn new(kv: Arc<MemoryKv>, prefix: &'static str, write_time: Duration) -> Arc<Self> {
-        Arc::new(Self { kv, prefix, write_time, is_held: watch::Sender::new(false) })
+        Arc::new(Self {
+            kv,
+            prefix,
+            write_time,
+            is_held: watch::Sender::new(false),
+            are_reads_held: watch::Sender::new(false),
+        })
+    }
+
+    /// While they are held, reads of the slow keys wait.
+    pub fn hold_reads(&self, are_held: bool) {
+        self.are_reads_held.send_replace(are_held);
     }
 
     /// While they are held, watches deliver nothing and lose nothing.
@@ -40,6 +52,9 @@ impl EtcdKv for SlowKv {
     }
 
     async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, KvError> {
+        if request.key.starts_with(self.prefix.as_bytes()) {
+            self.are_reads_held.subscribe().wait_for(|are_held| !are_held).await.unwrap();
+        }
         self.kv.range(request).await
     }
 

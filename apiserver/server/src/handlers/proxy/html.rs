@@ -1,5 +1,7 @@
 //! Links in a page. Only the values of the attributes that hold one are touched; pure.
 
+use crate::constants::HTML_REWRITTEN_BYTES_MAX;
+
 /// Elements and their attributes that hold a URL.
 const LINKS: [(&str, &[&str]); 25] = [
     ("a", &["href"]),
@@ -31,7 +33,8 @@ const LINKS: [(&str, &[&str]); 25] = [
 /// Elements whose text has no tags in it.
 const TEXTS: [&str; 4] = ["script", "style", "textarea", "title"];
 
-/// The page with the URLs that `lead` makes of its own.
+/// The page with the URLs that `lead` makes of its own; the page as it is if they make it larger than
+/// [`HTML_REWRITTEN_BYTES_MAX`].
 pub fn rewrite(page: &[u8], lead: impl Fn(&str) -> String) -> Vec<u8> {
     let mut out = Vec::with_capacity(page.len());
     let mut rest = page;
@@ -50,18 +53,23 @@ pub fn rewrite(page: &[u8], lead: impl Fn(&str) -> String) -> Vec<u8> {
             None => out.extend_from_slice(tag),
         }
         if let Some(element) = TEXTS.iter().find(|element| name.eq_ignore_ascii_case(element.as_bytes())) {
-            let end = find(&rest.to_ascii_lowercase(), format!("</{element}").as_bytes()).unwrap_or(rest.len());
+            let end = find(rest, format!("</{element}").as_bytes()).unwrap_or(rest.len());
             let (text, after) = rest.split_at(end);
             out.extend_from_slice(text);
             rest = after;
         }
     }
     out.extend_from_slice(rest);
-    out
+    if out.len() > HTML_REWRITTEN_BYTES_MAX {
+        page.to_vec()
+    } else {
+        out
+    }
 }
 
+/// The first place of `wanted`, in any case.
 fn find(text: &[u8], wanted: &[u8]) -> Option<usize> {
-    text.windows(wanted.len()).position(|window| window == wanted)
+    text.windows(wanted.len()).position(|window| window.eq_ignore_ascii_case(wanted))
 }
 
 fn name(text: &[u8]) -> &[u8] {
@@ -101,7 +109,9 @@ fn rewrite_tag(tag: &[u8], name_end: usize, links: &[&str], lead: impl Fn(&str) 
         let is_value_end = |b: &u8| quote.map_or(b.is_ascii_whitespace() || *b == b'>', |quote| *b == quote);
         let start = start.min(tag.len());
         let end = start + tag[start..].iter().position(is_value_end).unwrap_or(tag.len() - start);
-        if links.iter().any(|link| attribute.eq_ignore_ascii_case(link.as_bytes())) {
+        if out.len() <= HTML_REWRITTEN_BYTES_MAX
+            && links.iter().any(|link| attribute.eq_ignore_ascii_case(link.as_bytes()))
+        {
             if let Ok(url) = std::str::from_utf8(&tag[start..end]) {
                 out.extend_from_slice(&tag[written..start]);
                 out.extend_from_slice(lead(url).as_bytes());
@@ -140,6 +150,20 @@ mod tests {
         ] {
             assert_eq!(text(page), wanted);
         }
+    }
+
+    /// With a copy of the rest for each title, this page takes hours.
+    #[test]
+    fn a_page_of_many_texts_is_read_once() {
+        let page = "<title></TITLE>".repeat(100_000);
+        assert!(text(&format!("{page}<a href=/x>")) == format!("{page}<a href=/proxy/x>"));
+    }
+
+    #[test]
+    fn a_page_that_its_links_make_too_large_stays_as_it_is() {
+        let (page, url_bytes) = ("<a href=/>".repeat(8), HTML_REWRITTEN_BYTES_MAX / 8 - "<a href=>".len());
+        assert_eq!(rewrite(page.as_bytes(), |_| "x".repeat(url_bytes)).len(), HTML_REWRITTEN_BYTES_MAX);
+        assert!(rewrite(page.as_bytes(), |_| "x".repeat(url_bytes + 1)) == page.as_bytes());
     }
 
     proptest! {

@@ -16,6 +16,7 @@ use crate::{
     backend::{remove_connections_headers, remove_credentials, Upgrade},
     body::{self, Body},
     constants::HTML_BYTES_MAX,
+    unread,
 };
 
 /// The CORS headers: browsers get this server's values for them, not a backend's.
@@ -53,7 +54,7 @@ impl Call<'_> {
         if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
             return Ok(answer);
         }
-        rewritten(answer, &prefix).await
+        self.rewritten(answer, &prefix).await
     }
 
     /// The client's headers without its credentials, and where it has come from.
@@ -74,6 +75,44 @@ impl Call<'_> {
         }
         headers
     }
+
+    /// Leads the backend's own URLs through this server: the location that it sends the client to, and links in its pages.
+    async fn rewritten(&self, mut answer: Response<Body>, prefix: &Prefix<'_>) -> ApiResult<Response<Body>> {
+        let headers = answer.headers_mut();
+        OF_THIS_SERVER.iter().for_each(|name| drop(headers.remove(name)));
+        let location =
+            headers.get(header::LOCATION).and_then(|v| v.to_str().ok()).map(|location| prefix.lead(location));
+        if let Some(location) = location.and_then(|location| HeaderValue::from_str(&location).ok()) {
+            headers.insert(header::LOCATION, location);
+            return Ok(answer);
+        }
+        let kind = headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
+        let is_page = kind.split(';').next().is_some_and(|kind| kind.trim() == "text/html");
+        if !is_page || headers.contains_key(header::CONTENT_ENCODING) {
+            return Ok(answer);
+        }
+        // The page is in memory from now until the client has read it, and its size may not be known before.
+        let (state, user) = (self.state, &self.context.user);
+        let class = state.flow.classify(&self.context.info.attributes(user), true);
+        let mut room = state.answers.room(class.level(), &user.name);
+        let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let expected = HTML_BYTES_MAX.min(length.unwrap_or(usize::MAX));
+        room.grow(expected)?;
+        let (mut head, body) = answer.into_parts();
+        let page = match body::first_bytes(body, HTML_BYTES_MAX).await? {
+            Ok(page) => page,
+            Err(long) => return Ok(unread::holding(Response::from_parts(head, long), room)),
+        };
+        let (host, path, backend) = (prefix.host.to_owned(), prefix.path.to_owned(), prefix.backend.clone());
+        let rewrite = move || {
+            let prefix = Prefix { host: &host, path: &path, backend };
+            html::rewrite(&page, |url| prefix.lead(url))
+        };
+        let page = state.env.offload(rewrite).await;
+        room.grow(page.len().saturating_sub(expected))?;
+        head.headers.remove(header::CONTENT_LENGTH);
+        Ok(unread::holding(Response::from_parts(head, body::full(Bytes::from(page))), room))
+    }
 }
 
 fn moved(location: &str) -> ApiResult<Response<Body>> {
@@ -82,28 +121,4 @@ fn moved(location: &str) -> ApiResult<Response<Body>> {
     *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
     response.headers_mut().insert(header::LOCATION, location);
     Ok(response)
-}
-
-/// Leads the backend's own URLs through this server: the location that it sends the client to, and links in its pages.
-async fn rewritten(mut answer: Response<Body>, prefix: &Prefix<'_>) -> ApiResult<Response<Body>> {
-    let headers = answer.headers_mut();
-    OF_THIS_SERVER.iter().for_each(|name| drop(headers.remove(name)));
-    let location = headers.get(header::LOCATION).and_then(|v| v.to_str().ok()).map(|location| prefix.lead(location));
-    if let Some(location) = location.and_then(|location| HeaderValue::from_str(&location).ok()) {
-        headers.insert(header::LOCATION, location);
-        return Ok(answer);
-    }
-    let kind = headers.get(header::CONTENT_TYPE).and_then(|v| v.to_str().ok()).unwrap_or_default();
-    let is_page = kind.split(';').next().is_some_and(|kind| kind.trim() == "text/html");
-    if !is_page || headers.contains_key(header::CONTENT_ENCODING) {
-        return Ok(answer);
-    }
-    let (mut head, body) = answer.into_parts();
-    let page = match body::first_bytes(body, HTML_BYTES_MAX).await? {
-        Ok(page) => page,
-        Err(long) => return Ok(Response::from_parts(head, long)),
-    };
-    let page = html::rewrite(&page, |url| prefix.lead(url));
-    head.headers.remove(header::CONTENT_LENGTH);
-    Ok(Response::from_parts(head, body::full(Bytes::from(page))))
 }

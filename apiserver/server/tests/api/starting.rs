@@ -1,0 +1,78 @@
+//! An API server that serves already, and has not filled all its caches.
+
+use std::{sync::Arc, time::Duration};
+
+use keelstone_apiserver::{ApiServer, ApiServerConfig};
+use keelstone_env::Env;
+use serde_json::{json, Value};
+
+use crate::support::{admin, slow::SlowKv, user, TestServer, TOKEN_KEY};
+
+const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+
+/// Restarts a server, which cannot read the keys under `prefix` yet.
+async fn restart(server: TestServer, prefix: &'static str) -> (TestServer, Arc<SlowKv>) {
+    let kv = server.kv.clone();
+    server.stop().await;
+    let slow = SlowKv::new(kv.clone(), prefix, Duration::ZERO);
+    slow.hold_reads(true);
+    let running = ApiServer::start(Env::os(), ApiServerConfig::new("m1", TOKEN_KEY), slow.clone()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    (TestServer { running, kv }, slow)
+}
+
+async fn release(server: &TestServer, slow: &SlowKv) {
+    slow.hold_reads(false);
+    while !server.running.is_ready().await {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Checks that the ConfigMap `a` is refused before and after the cache of `prefix` is filled.
+async fn is_refused_throughout(server: TestServer, prefix: &'static str, why: &str) {
+    let (server, slow) = restart(server, prefix).await;
+    for said in ["not yet ready", why] {
+        let (code, answer) = server.json(admin(), "POST", MAPS, &json!({"metadata": {"name": "a"}})).await;
+        assert!(code == 403 && answer["message"].as_str().unwrap().contains(said), "{answer}");
+        release(&server, &slow).await;
+    }
+    server.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_passes_a_policy_that_is_not_loaded_yet() {
+    let server = TestServer::start().await;
+    let base = "/apis/admissionregistration.k8s.io/v1";
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]});
+    let validation = json!({"expression": "object.metadata.name != 'a'", "reason": "Forbidden"});
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]});
+    server
+        .create(&format!("{base}/validatingadmissionpolicies"), &json!({"metadata": {"name": "p"}, "spec": spec}))
+        .await;
+    let binding = json!({"metadata": {"name": "b"}, "spec": {"policyName": "p", "validationActions": ["Deny"]}});
+    server.create(&format!("{base}/validatingadmissionpolicybindings"), &binding).await;
+    is_refused_throughout(server, "/registry/admissionregistration.k8s.io/validatingadmissionpolicies/", "denied")
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_passes_a_quota_that_is_not_loaded_yet() {
+    let server = TestServer::start().await;
+    let (quotas, none) = ("/api/v1/namespaces/default/resourcequotas", json!({"configmaps": "0"}));
+    server.create(quotas, &json!({"metadata": {"name": "q"}, "spec": {"hard": none}})).await;
+    let status = json!([{"op": "add", "path": "/status", "value": {"hard": none, "used": none}}]);
+    assert_eq!(server.json(admin(), "PATCH", &format!("{quotas}/q/status"), &status).await.0, 200);
+    is_refused_throughout(server, "/registry/core/resourcequotas/", "exceeded quota").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn users_are_told_to_retry_while_roles_are_not_loaded() {
+    let server = TestServer::start().await;
+    server.allow_dev(&["list"]).await;
+    let (server, slow) = restart(server, "/registry/rbac.authorization.k8s.io/clusterrolebindings/").await;
+    let code = async |group: &str, path: &str| server.json(user("ann", group), "GET", path, &Value::Null).await.0;
+    assert_eq!((code("dev", MAPS).await, code("dev", "/livez").await, code("dev", "/readyz").await), (503, 200, 500));
+    release(&server, &slow).await;
+    assert_eq!((code("dev", MAPS).await, code("other", MAPS).await), (200, 403));
+    server.stop().await;
+}
