@@ -5,6 +5,7 @@ use keelstone_env::Env;
 use super::{
     certificates,
     config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig},
+    removed,
     webhook::Webhook,
     Decision, NodeAuthorizer, Rbac,
 };
@@ -92,6 +93,9 @@ impl Authorizer {
         if asked.user.in_group(MASTERS) {
             return Decision::allow("");
         }
+        if let Some(denial) = removed::denial(&*self.lister, &asked.user) {
+            return denial;
+        }
         let mut all = Decision::default();
         for step in &*self.steps() {
             let said = match (self.ask(step, asked), step) {
@@ -119,6 +123,9 @@ impl Authorizer {
     fn known(&self, asked: &Attributes) -> Option<Decision> {
         if asked.user.in_group(MASTERS) {
             return Some(Decision::allow(""));
+        }
+        if let Some(denial) = removed::denial(&*self.lister, &asked.user) {
+            return Some(denial);
         }
         let mut all = Decision::default();
         for step in &*self.steps() {

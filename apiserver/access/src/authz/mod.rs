@@ -9,6 +9,7 @@ mod decision;
 mod escalation;
 pub(crate) mod node;
 mod rbac;
+pub mod removed;
 mod rule;
 mod webhook;
 
