@@ -6,6 +6,7 @@ CACHE ?= $(HOME)/.cache/keelstone
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 DIR ?= run
 PORT ?= 6443
+RUNTIME ?= auto
 SEEDS ?= 1..60
 SEEDS_SHORT ?= 1..60
 SEED ?= 1
@@ -47,7 +48,7 @@ release: install ## builds the optimised program for machines of your own, and p
 
 up: install ## starts three masters and three workers on this machine
 	@$(call programs,keelstone)
-	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT)
+	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
 
 down: ## stops them; the data stays
 	@$(BIN)/keelstone down --dir $(DIR)
@@ -180,8 +181,8 @@ conformance-etcd: install ## our API server and controllers on etcd: PROCS=4 (ro
 	@programs="$$(.ci/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$(.ci/etcd etcd)/etcd \
 		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
-upstream: ## asks Kubernetes' own code for the answers that our API is held against (Go); the tests themselves need no Go
-	@cd apiserver/resources/tests/upstream && rm -rf answers && CGO_ENABLED=0 go run -trimpath .
+upstream: ## asks Kubernetes' own code for the answers that our API is held against, and lists its refusals that no case reaches (Go)
+	@.ci/upstream
 
 record: install ## records a kube-apiserver's answers to apiserver/server/tests/recorded (Go; RECORDED=part of a file's name)
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \

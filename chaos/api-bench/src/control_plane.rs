@@ -130,7 +130,8 @@ impl ControlPlane {
     /// The administrator's way to the API, as a kubeconfig; `pki` holds the certificates.
     pub fn kubeconfig(&self, pki: &Path) -> Outcome<String> {
         let file = |name: &str| text(&pki.join(name)).map(|text| STANDARD.encode(text));
-        let user = json!({"client-certificate-data": file("admin.crt")?, "client-key-data": file("admin.key")?});
+        let user =
+            json!({"client-certificate-data": file("super-admin.crt")?, "client-key-data": file("super-admin.key")?});
         let server = format!("https://{}", self.access.address());
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "bench",
@@ -175,5 +176,10 @@ pub fn read_json(path: &Path) -> Outcome<Value> {
 
 /// The administrator's way to the API.
 fn access(host: &str, port: u16, pki: &Path) -> Outcome<Access> {
-    Access::new((host, port), text(&pki.join("ca.crt"))?, text(&pki.join("admin.crt"))?, text(&pki.join("admin.key"))?)
+    Access::new(
+        (host, port),
+        text(&pki.join("ca.crt"))?,
+        text(&pki.join("super-admin.crt"))?,
+        text(&pki.join("super-admin.key"))?,
+    )
 }

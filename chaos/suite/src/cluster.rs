@@ -114,6 +114,16 @@ impl Cluster {
         self.dir.join("kubeconfig")
     }
 
+    /// For loads that flow control is not to hold up.
+    pub fn super_admin_kubeconfig(&self) -> PathBuf {
+        self.dir.join("pki/super-admin.kubeconfig")
+    }
+
+    /// The way through the balancer for such a load.
+    pub fn super_admin(&self) -> Outcome<Access> {
+        Kubeconfig::load(&self.super_admin_kubeconfig())?.access("keelstone")
+    }
+
     pub fn kubeconfig(&self) -> Outcome<Kubeconfig> {
         Kubeconfig::load(&self.kubeconfig_path())
     }

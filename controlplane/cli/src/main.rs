@@ -16,7 +16,7 @@ mod private;
 mod probe;
 mod up;
 
-use std::{future::Future, process::ExitCode};
+use std::future::Future;
 
 use clap::{Parser, Subcommand};
 
@@ -41,6 +41,8 @@ enum Command {
     /// Makes a folder with an install script for each machine of a cluster of several machines, or adds workers to it.
     Machines(machines::MachinesArguments),
     /// Runs a master: store member, API server, scheduler and controllers.
+    // A unit's own flags come first, the administrator's after them.
+    #[command(args_override_self = true)]
     Server(Box<commands::server::ServerArguments>),
     /// Runs a member of the store alone, in etcd's place: with etcd's flags. `store help`: snapshots and backups.
     #[command(disable_help_flag = true)]
@@ -92,7 +94,20 @@ impl<E: std::error::Error> From<E> for Failure {
     }
 }
 
-fn main() -> ExitCode {
+fn main() {
+    let code = dispatch();
+    // Nobody is left to tell of a failure.
+    let _ = std::io::Write::flush(&mut std::io::stdout());
+    // Threads may still be inside RocksDB. An ordinary exit would destroy its static mutexes under them, and end by SIGABRT.
+    // SAFETY: `_exit` takes a number and does not return.
+    #[allow(unsafe_code)]
+    unsafe {
+        nix::libc::_exit(code.into())
+    }
+}
+
+/// Runs the command, and returns its exit code.
+fn dispatch() -> u8 {
     private::begin();
     let mut arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let program = arguments.next().unwrap_or_default();
@@ -108,7 +123,7 @@ fn main() -> ExitCode {
     }
     if let Command::ContainerShim { dir } = &command {
         // Before any thread is started: the shim makes namespaces.
-        return ExitCode::from(u8::try_from(keelstone_agent::runtime::process::shim_main(dir)).unwrap_or(1));
+        return u8::try_from(keelstone_agent::runtime::process::shim_main(dir)).unwrap_or(1);
     }
     let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
@@ -133,14 +148,14 @@ fn main() -> ExitCode {
         Command::ContainerShim { .. } => Ok(()),
     };
     match ended {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(Failure::Usage(text)) => {
             eprintln!("keelstone: {text}");
-            ExitCode::from(2)
+            2
         }
         Err(Failure::Failed(text)) => {
             eprintln!("keelstone: {text}");
-            ExitCode::FAILURE
+            1
         }
     }
 }
@@ -160,8 +175,9 @@ fn runtime() -> tokio::runtime::Builder {
 fn run(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = runtime().build()?;
     let ended = runtime.block_on(command);
-    // Not waited for: a blocked thread may wait for a container that outlives this process.
-    runtime.shutdown_background();
+    // The process ends next. A shutdown would wait for threads that wait for containers, or cancel the blocking work of
+    // tasks that still run, which then panic.
+    std::mem::forget(runtime);
     ended
 }
 

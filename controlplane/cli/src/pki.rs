@@ -1,7 +1,7 @@
 //! The certificates of a cluster that `keelstone up` makes: an authority for the API (a server certificate
 //! for each master and agent, a client certificate for each component and for the administrator), another
-//! for the store (so that no certificate of the API, a node's say, opens the store and goes past RBAC), and
-//! the key that signs service account tokens. Made once; a second `up` finds them.
+//! for the store (so that no certificate of the API, a node's say, opens the store and goes past RBAC), a third for the
+//! front proxy (so that no client can speak for others at an aggregated API server), and the key that signs service account tokens. Made once; a second `up` finds them.
 
 use std::{
     fs, io,
@@ -34,6 +34,7 @@ pub enum PkiError {
 pub enum Authority {
     Api,
     Store,
+    FrontProxy,
 }
 
 impl Authority {
@@ -42,6 +43,7 @@ impl Authority {
         match self {
             Self::Api => "ca",
             Self::Store => "store-ca",
+            Self::FrontProxy => "front-proxy-ca",
         }
     }
 }
@@ -66,7 +68,7 @@ impl Pki {
     pub fn open(dir: &Path) -> Result<Self, PkiError> {
         private::folder(dir).map_err(|source| PkiError::Io { path: dir.into(), source })?;
         let pki = Self { dir: dir.to_owned() };
-        for authority in [Authority::Api, Authority::Store] {
+        for authority in [Authority::Api, Authority::Store, Authority::FrontProxy] {
             if !pki.path(&format!("{}.crt", authority.file())).exists() {
                 pki.make_authority(authority)?;
             }
@@ -130,7 +132,7 @@ impl Pki {
     }
 
     /// Keys and certificates are readable by their owner only.
-    fn write(&self, name: &str, text: &str) -> Result<(), PkiError> {
+    pub fn write(&self, name: &str, text: &str) -> Result<(), PkiError> {
         let path = self.path(name);
         let write = || -> io::Result<()> {
             let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;

@@ -25,7 +25,7 @@ const RUNNING_PODS: usize = 12;
 
 /// Creates a second, lists, pod create to Running, memory with everything in it.
 pub async fn api(cluster: Cluster, pods: u32) -> Outcome<()> {
-    let endpoint = Endpoint::new(&cluster.balancer()?)?;
+    let endpoint = Endpoint::new(&cluster.super_admin()?)?;
     let namespace = format!("bench-{}", std::process::id());
     let mut connection = Connection::new(&endpoint);
     let body = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});

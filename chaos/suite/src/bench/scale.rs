@@ -49,12 +49,12 @@ pub async fn scale(keelstone: &Path, masters: u32, nodes: u32, pods: u32) -> Out
     with_cluster_of(keelstone, "hollow", &flags, |cluster| async move {
         let log = std::fs::File::create(cluster.dir.join("logs/hollow.log"))?;
         let mut hollow = Command::new(&cluster.keelstone);
-        hollow.args(["hollow", "--nodes", &nodes.to_string(), "--kubeconfig"]).arg(cluster.kubeconfig_path());
+        hollow.args(["hollow", "--nodes", &nodes.to_string(), "--kubeconfig"]).arg(cluster.super_admin_kubeconfig());
         // No container of these pods ends, and the nodes share their processors with the masters.
         hollow.args(["--observe-every-ms", "60000"]);
         let hollow = hollow.stdin(Stdio::null()).stderr(log).kill_on_drop(true).spawn()?;
         let pid = hollow.id().unwrap_or(0);
-        let connection = Connection::new(&Endpoint::new(&cluster.balancer()?)?);
+        let connection = Connection::new(&Endpoint::new(&cluster.super_admin()?)?);
         let mut scale = Scale { cluster, connection, nodes: pid };
         scale.nodes(nodes).await?;
         scale.pods(pods).await?;

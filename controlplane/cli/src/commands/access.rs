@@ -1,13 +1,21 @@
-//! The flags of kube-apiserver that configure authentication and authorization.
+//! The flags of kube-apiserver that configure authentication, authorization and admission.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
-use keelstone_access::authz::{AuthorizationConfig, WebhookFlags};
+use keelstone_access::{
+    authn::AuthenticationConfig,
+    authz::{AuthorizationConfig, WebhookFlags},
+};
 use keelstone_apiserver::{ApiServerConfig, TokenWebhookConfig};
 
-use super::duration;
+use super::{duration, read};
 use crate::Failure;
+
+const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
 
 #[derive(Args)]
 pub struct AccessArguments {
@@ -44,10 +52,17 @@ pub struct AccessArguments {
     /// How long its other answers are good.
     #[arg(long, default_value = "30s", value_parser = duration)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
+    /// Admission plug-ins beside those that are always on. DenyServiceExternalIPs lets no Service gain externalIPs.
+    #[arg(long, value_delimiter = ',', value_parser = [DENY_EXTERNAL_IPS])]
+    enable_admission_plugins: Vec<String>,
 }
 
 impl AccessArguments {
     pub fn apply(&self, config: &mut ApiServerConfig) -> Result<(), Failure> {
+        // The API server reads these files itself, but only once the master's store runs.
+        let issuer = &config.service_account_issuer;
+        check(self.authentication_config.as_deref(), |text| AuthenticationConfig::parse(text, issuer))?;
+        check(self.authorization_config.as_deref(), AuthorizationConfig::parse)?;
         config.authentication_file.clone_from(&self.authentication_config);
         config.bootstrap_tokens = self.enable_bootstrap_token_auth;
         let webhook = self.authentication_token_webhook_config_file.clone();
@@ -65,6 +80,13 @@ impl AccessArguments {
         };
         config.authorization =
             AuthorizationConfig::of_modes(&self.authorization_mode, &webhook).map_err(Failure::Usage)?;
+        config.admission.deny_service_external_ips =
+            self.enable_admission_plugins.iter().any(|name| name == DENY_EXTERNAL_IPS);
         Ok(())
     }
+}
+
+fn check<T>(file: Option<&Path>, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<(), Failure> {
+    let Some(file) = file else { return Ok(()) };
+    parse(&read(file)?).map(drop).map_err(|wrong| Failure::Usage(format!("{}: {wrong}", file.display())))
 }

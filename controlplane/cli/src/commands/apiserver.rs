@@ -15,7 +15,7 @@ pub struct ApiserverArguments {
     /// This API server's name; unique among the API servers of one store.
     #[arg(long)]
     name: String,
-    /// A folder with ca.crt, sa.key, NAME.crt/.key, kubelet-client.crt/.key.
+    /// A folder with ca.crt, sa.key, NAME.crt/.key, kubelet-client.crt/.key, and optionally front-proxy-ca.crt, front-proxy-client.crt/.key.
     #[arg(long)]
     pki_dir: PathBuf,
     /// Where the API is served, as host:port.
@@ -63,6 +63,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     config.listen = Some(arguments.listen.clone());
     config.tls = Some(pki.server(&arguments.name, "ca", false)?);
     config.node_client = Some(pki.client("kubelet-client", "ca")?);
+    config.front_proxy = pki.front_proxy()?;
     config.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     config.node_port_range = arguments.service_node_port_range;
     admission(&mut config.admission, arguments.admission_control_config_file.as_deref())?;

@@ -89,6 +89,12 @@ impl PkiFolder<'_> {
         Ok(Some(AuthorityFiles { certificate: self.text(&format!("{name}.crt"))?, key: self.text(&key)? }))
     }
 
+    /// What an API server shows to aggregated API servers, if the folder has it.
+    pub fn front_proxy(&self) -> Result<Option<ClientTls>, Failure> {
+        let is_there = self.0.join("front-proxy-client.crt").exists();
+        is_there.then(|| self.client("front-proxy-client", "front-proxy-ca")).transpose()
+    }
+
     /// A server's side; clients may show a certificate of `ca`.
     pub fn server(&self, name: &str, ca: &str, client_certificate_required: bool) -> Result<ServerTls, Failure> {
         Ok(ServerTls {

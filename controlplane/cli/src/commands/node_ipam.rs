@@ -10,8 +10,8 @@ pub struct NodeIpamArguments {
     /// Gives each node that registers without a range for its pods a part of --cluster-cidr.
     #[arg(long, requires = "cluster_cidr")]
     allocate_node_cidrs: bool,
-    /// The addresses of all pods: one range, or one of each family.
-    #[arg(long, value_delimiter = ',', requires = "allocate_node_cidrs")]
+    /// The addresses of all pods: one range, or one of each family. With --pod-routes, a node's range outside of them gets no route.
+    #[arg(long, value_delimiter = ',')]
     cluster_cidr: Vec<IpNet>,
     /// The size of a node's IPv4 range, in bits of its mask.
     #[arg(long, default_value_t = 24)]
@@ -22,14 +22,25 @@ pub struct NodeIpamArguments {
 }
 
 impl NodeIpamArguments {
+    /// Each range once: a unit may name it, and the administrator's flags again.
+    pub fn cluster_cidr(&self) -> Vec<IpNet> {
+        let all = self.cluster_cidr.iter().enumerate();
+        all.filter(|(i, range)| !self.cluster_cidr[..*i].contains(range)).map(|(_, range)| *range).collect()
+    }
+
+    /// The ranges from which nodes get theirs.
     pub fn ranges(&self) -> Result<Vec<PodRange>, Failure> {
-        if !matches!(self.cluster_cidr[..], [] | [_] | [IpNet::V4(_), IpNet::V6(_)] | [IpNet::V6(_), IpNet::V4(_)]) {
+        let ranges = self.cluster_cidr();
+        if !matches!(ranges[..], [] | [_] | [IpNet::V4(_), IpNet::V6(_)] | [IpNet::V6(_), IpNet::V4(_)]) {
             return Err(Failure::Usage("--cluster-cidr takes at most one range of each family".into()));
+        }
+        if !self.allocate_node_cidrs {
+            return Ok(Vec::new());
         }
         let cut = |range: &IpNet| match range {
             IpNet::V4(_) => PodRange::new(*range, self.node_cidr_mask_size_ipv4),
             IpNet::V6(_) => PodRange::new(*range, self.node_cidr_mask_size_ipv6),
         };
-        self.cluster_cidr.iter().map(cut).collect::<Result<_, _>>().map_err(Failure::Usage)
+        ranges.iter().map(cut).collect::<Result<_, _>>().map_err(Failure::Usage)
     }
 }

@@ -2,7 +2,6 @@ use std::{
     fs::File,
     io::{self, Write},
     path::{Path, PathBuf},
-    process::ExitCode,
     sync::{Arc, Mutex},
 };
 
@@ -28,38 +27,38 @@ const EXIT_FAILED: u8 = 1;
 const FEATURE_LEVEL: &str = "KEELSTONE_FEATURE_LEVEL";
 
 /// Runs a member with etcd's flags until it is asked to stop.
-pub fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String]) -> u8 {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let settings = match flags::parse(arguments, &variables.collect(), |path| std::fs::read_to_string(path)) {
         Ok(Command::Help) => {
             print!("{}", flags::help());
-            return ExitCode::SUCCESS;
+            return 0;
         }
         Ok(Command::Version) => {
             print!("{}", flags::version());
-            return ExitCode::SUCCESS;
+            return 0;
         }
         Ok(Command::Run(settings)) => *settings,
         Err(FlagsError::Usage(text)) => {
             eprint!("{text}\n{}", flags::help());
-            return ExitCode::from(EXIT_USAGE);
+            return EXIT_USAGE;
         }
         Err(FlagsError::Refused(text)) => {
             log_to(&LogSettings { level: "info", outputs: vec!["default".into()], json: true }).unwrap_or_default();
             tracing::error!(error = %text, "failed to verify flags");
-            return ExitCode::from(EXIT_FAILED);
+            return EXIT_FAILED;
         }
     };
     if let Err(error) = log_to(&settings.log) {
         eprintln!("etcd: the log cannot be written: {error}");
-        return ExitCode::from(EXIT_FAILED);
+        return EXIT_FAILED;
     }
     match crate::serve(serve(settings)) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(Failure::Usage(error) | Failure::Failed(error)) => {
             tracing::error!(error = %error, "failed to start etcd");
-            ExitCode::from(EXIT_FAILED)
+            EXIT_FAILED
         }
     }
 }

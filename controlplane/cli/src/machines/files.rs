@@ -1,39 +1,68 @@
 //! Pure: the text of what a machine is given.
 
-use serde_json::json;
+use base64::{engine::general_purpose::STANDARD, Engine};
+use keelstone_access::authz::removed;
+use serde_json::{json, Map, Value};
 
-use super::plan::{Leaving, Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT};
+use super::plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT};
 
 pub const SERVER_UNIT: &str = "keelstone-server.service";
 pub const AGENT_UNIT: &str = "keelstone-agent.service";
 pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
 pub const POD_NETWORK: &str = "10-keelstone.conflist";
+pub const ENCRYPTION: &str = "encryption.yaml";
+pub const REMOVED_WORKERS: &str = "removed-workers.json";
+const MASTER_DATA: &str = "/var/lib/keelstone/master";
+/// Keeps the folder of another cluster from overwriting the keys without which this master's data cannot be read.
+const SAME_CLUSTER: &str = "\
+if [ -f pki/ca.crt ] && [ -f /etc/keelstone/pki/ca.crt ] && ! cmp -s pki/ca.crt /etc/keelstone/pki/ca.crt; then
+  echo \"this machine has the keys of another cluster; to give that one up, move /etc/keelstone and /var/lib/keelstone away\" >&2
+  exit 1
+fi
+";
 
 /// The files of the folder `pki` that a master needs.
-pub fn master_keys(name: &str) -> Vec<String> {
-    let pairs =
-        [name, &format!("{name}-store"), "ca", "kubelet-client", "scheduler", "controller-manager", "store-client"];
-    let mut files: Vec<String> = pairs.iter().flat_map(|pair| [format!("{pair}.crt"), format!("{pair}.key")]).collect();
-    files.extend(["store-ca.crt".to_owned(), "sa.key".into()]);
+pub fn master_keys(plan: &Plan, name: &str) -> Vec<String> {
+    let clients = ["kubelet-client", "front-proxy-client", "scheduler", "controller-manager", "store-client"];
+    let store = format!("{name}-store");
+    let pairs = [name, &store, "ca"].into_iter().chain(clients);
+    let mut files: Vec<String> = pairs.flat_map(|pair| [format!("{pair}.crt"), format!("{pair}.key")]).collect();
+    files.extend(["store-ca.crt", "front-proxy-ca.crt", "sa.key"].map(str::to_owned));
+    files.extend(plan.encrypted.then(|| ENCRYPTION.to_owned()));
     files
 }
 
+/// The masters' `--encryption-provider-config`. With `identity` they also read a backup that has Secrets in clear text.
+pub fn encryption(key: &[u8]) -> String {
+    format!(
+        "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  \
+         providers:\n  - aesgcm:\n      keys:\n      - {{name: key1, secret: \"{}\"}}\n  - identity: {{}}\n",
+        STANDARD.encode(key)
+    )
+}
+
+/// The ConfigMap by which masters refuse the keys of removed workers.
+pub fn removed_workers(plan: &Plan) -> String {
+    let names: Map<String, Value> = plan.removed_workers.iter().map(|name| (name.clone(), json!(""))).collect();
+    let metadata = json!({"namespace": removed::NAMESPACE, "name": removed::NAME});
+    format!("{:#}\n", json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": names}))
+}
+
 pub fn server_unit(plan: &Plan, master: &Machine) -> String {
-    let joins = plan.joining.contains(&master.name);
-    // The masters that begin the cluster do not wait for masters that join later.
-    let members = plan.masters.iter().filter(|m| joins || !plan.joining.contains(&m.name));
-    let members: Vec<String> = members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
+    let members: Vec<String> = plan.masters.iter().map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
     let servers: Vec<String> = plan.masters.iter().map(|m| m.at(API_PORT)).collect();
     let mut flags = vec![
         ("--name", master.name.clone()),
-        ("--data-dir", "/var/lib/keelstone/master".into()),
+        ("--data-dir", MASTER_DATA.into()),
         ("--pki-dir", "/etc/keelstone/pki".into()),
         ("--listen", master.at(API_PORT)),
         ("--listen-store-client", master.at(STORE_CLIENT_PORT)),
         ("--initial-cluster", members.join(",")),
     ];
-    flags.extend(joins.then(|| ("--initial-cluster-state", "existing".to_owned())));
+    flags.extend(plan.masters_changed.then(|| ("--initial-cluster-state", "existing".to_owned())));
     flags.extend([("--masters", servers.join(",")), ("--pod-routes", String::new())]);
+    flags.push(("--cluster-cidr", plan.cluster_cidr.to_string()));
+    flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
     flags.extend(plan.load_balancer_range.iter().map(|range| ("--load-balancer-range", range.clone())));
     unit(&format!("Keelstone's master {}", master.name), "", "", "server", &flags)
 }
@@ -100,7 +129,7 @@ pub fn pod_network(worker: &Worker) -> String {
 }
 
 /// How the store is asked: through these masters, with the keys in this folder.
-fn store_member<'a>(masters: impl Iterator<Item = &'a Machine>, pki: &str) -> String {
+pub fn store_member<'a>(masters: impl Iterator<Item = &'a Machine>, pki: &str) -> String {
     let endpoints: Vec<String> = masters.map(|master| master.at(STORE_CLIENT_PORT)).collect();
     format!(
         "keelstone store member --endpoints {} \\\n    --cacert {pki}/store-ca.crt --cert {pki}/store-client.crt --key {pki}/store-client.key",
@@ -111,9 +140,11 @@ fn store_member<'a>(masters: impl Iterator<Item = &'a Machine>, pki: &str) -> St
 pub fn install_master(plan: &Plan, master: &Machine) -> String {
     let pki = "/etc/keelstone/pki";
     let others = plan.masters.iter().filter(|other| other.name != master.name);
-    let join = match plan.joining.contains(&master.name) {
+    let join = match plan.joining.contains(&master.name) && plan.masters.len() > 1 {
         true => format!(
-            "[ -n \"$known\" ] || {} \\\n    join {} https://{}\n",
+            "# Does nothing for a master that has its data.\n\
+             [ ! -f /etc/systemd/system/{SERVER_UNIT} ] || systemctl stop {SERVER_UNIT}\n\
+             {} \\\n    join {} https://{} --data-dir {MASTER_DATA}\n",
             store_member(others, pki),
             master.name,
             master.at(STORE_PEER_PORT)
@@ -121,7 +152,10 @@ pub fn install_master(plan: &Plan, master: &Machine) -> String {
         false => String::new(),
     };
     // A new cluster serves once most of its masters run, so the first does not wait.
-    let first = if join.is_empty() { "[ -n \"$known\" ] || exit 0\n" } else { "" };
+    let (known, first) = match plan.masters_changed {
+        true => (String::new(), ""),
+        false => (format!("known=$(ls {MASTER_DATA} 2>/dev/null || true)\n"), "[ -n \"$known\" ] || exit 0\n"),
+    };
     let wait = format!(
         "# The next master may be installed once this one takes part.\n{first}\
          for _ in $(seq 60); do\n  sleep 1\n  {} \\\n    list >/dev/null 2>&1 && exit 0\ndone\n\
@@ -129,31 +163,41 @@ pub fn install_master(plan: &Plan, master: &Machine) -> String {
         store_member(std::iter::once(master), pki),
         master.name
     );
-    install(
-        &format!("master {}", master.name),
-        "",
-        &format!("known=$(ls /var/lib/keelstone/master 2>/dev/null || true)\ncp -r pki /etc/keelstone/\n{join}"),
-        &[SERVER_UNIT],
-        &wait,
-    )
+    let keys = move_keys("pki", "cp -r pki /etc/keelstone/", "-r pki");
+    install(&format!("master {}", master.name), SAME_CLUSTER, &format!("{known}{keys}{join}"), &[SERVER_UNIT], &wait)
 }
 
 pub fn install_worker(plan: &Plan, name: &str) -> String {
-    let (kubeconfigs, units) = match plan.ingress {
+    let (kubeconfigs, units) = match plan.serves_ingresses(name) {
         true => ("node.kubeconfig services.kubeconfig ingress.kubeconfig", &[AGENT_UNIT, INGRESS_UNIT][..]),
         false => ("node.kubeconfig services.kubeconfig", &[AGENT_UNIT][..]),
     };
+    let mut place =
+        move_keys("node.kubeconfig", &format!("install -m 0600 {kubeconfigs} /etc/keelstone/"), "-f ./*.kubeconfig");
+    place += &format!("install -D -m 0644 -t /etc/cni/net.d {POD_NETWORK}\n");
+    if plan.ingress && !plan.serves_ingresses(name) {
+        place += &format!(
+            "[ ! -f /etc/systemd/system/{INGRESS_UNIT} ] || systemctl disable --now {INGRESS_UNIT}\n\
+             rm -f /etc/systemd/system/{INGRESS_UNIT} /etc/keelstone/ingress.kubeconfig\n"
+        );
+    }
     install(
         &format!("worker {name}"),
         "for program in containerd runc nft ip /usr/lib/cni/bridge; do\n  command -v \"$program\" >/dev/null || {\n    \
          echo \"$program is missing: apt-get install containerd runc nftables iproute2 containernetworking-plugins\" >&2\n    \
          exit 1\n  }\ndone\n",
-        &format!(
-            "install -m 0600 {kubeconfigs} /etc/keelstone/\n\
-             install -D -m 0644 -t /etc/cni/net.d {POD_NETWORK}\n"
-        ),
+        &place,
         units,
         "",
+    )
+}
+
+/// Copies the keys to /etc/keelstone and removes them from the machine's folder, if `first` of them is still there: an
+/// upgrade runs the script again without them.
+fn move_keys(first: &str, copy: &str, remove: &str) -> String {
+    format!(
+        "if [ -e {first} ]; then\n  {copy}\n  rm {remove}\nelif [ ! -e /etc/keelstone/{first} ]; then\n  \
+         echo \"the keys are missing: call keelstone machines, and copy this machine's folder again\" >&2\n  exit 1\nfi\n"
     )
 }
 
@@ -169,42 +213,12 @@ fn install(what: &str, check: &str, place: &str, units: &[&str], wait: &str) -> 
     )
 }
 
-/// The commands that the user types next.
-pub fn next_steps(dir: &str, plan: &Plan, leaving: &[Leaving]) -> String {
-    let workers = plan.workers();
-    let copy = |machine: &Machine| {
-        let (name, address) = (&machine.name, machine.address);
-        format!("  scp -r {dir}/{name} root@{address}: && ssh root@{address} {name}/install\n")
-    };
-    let leave = |leaving: &Leaving| {
-        let Machine { name, address } = leaving.machine();
-        let stop = |unit: &str| format!("ssh root@{address} systemctl disable --now {unit}");
-        let steps = match leaving {
-            Leaving::Master(_) => {
-                let store = store_member(plan.masters.iter(), &format!("{dir}/pki"));
-                [format!("{store} \\\n    remove {name}"), stop(SERVER_UNIT)]
-            }
-            Leaving::Worker(_) => {
-                let units = if plan.ingress { format!("{AGENT_UNIT} {INGRESS_UNIT}") } else { AGENT_UNIT.to_owned() };
-                [stop(&units), format!("kubectl --kubeconfig {dir}/kubeconfig delete node {name}")]
-            }
-        };
-        format!(
-            "{name} leaves the cluster (nothing can be stopped on a machine that is lost):\n\n  {}\n\n",
-            steps.join("\n  ")
-        )
-    };
-    let lines: String = plan.masters.iter().chain(&workers).map(copy).collect();
-    let leaving: String = leaving.iter().map(leave).collect();
-    format!(
-        "{leaving}Each machine has a folder in {dir}. Put the program `keelstone` into each, or into /usr/local/bin there, and install\n\
-         one after the other:\n\n{lines}\nThen: kubectl --kubeconfig {dir}/kubeconfig get nodes\n"
-    )
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{super::plan, *};
+    use super::{
+        super::{plan, steps::next_steps},
+        *,
+    };
 
     fn machine(text: &str) -> Machine {
         super::super::machine(text).unwrap()
@@ -219,19 +233,20 @@ mod tests {
         assert_eq!(text, std::fs::read_to_string(path).unwrap(), "{text}");
     }
 
-    fn first() -> Plan {
+    fn first() -> plan::Change {
         let wanted = plan::Wanted {
-            masters: vec![machine("m1=10.0.0.11"), machine("m2=10.0.0.12")],
+            masters: vec![machine("m1=10.0.0.11"), machine("m2=10.0.0.12"), machine("m3=10.0.0.13")],
             workers: vec![machine("w1=10.0.0.21")],
             ..plan::Wanted::default()
         };
-        plan::join(None, wanted).unwrap().plan
+        plan::join(None, wanted).unwrap()
     }
 
-    /// All files that three machines are given, as one golden file.
+    /// All files that a master and a worker are given, as one golden file.
     #[test]
     fn machines_get_what_is_written() {
-        let plan = first();
+        let change = first();
+        let plan = change.plan.clone();
         let (master, worker) = (&plan.masters[0], &plan.nodes[0]);
         let texts = [
             server_unit(&plan, master),
@@ -239,30 +254,45 @@ mod tests {
             agent_unit(&plan, worker),
             pod_network(worker),
             install_worker(&plan, "w1"),
-            next_steps("cluster", &plan, &[]),
+            next_steps("cluster", &change, true),
+            encryption(&[0; 32]),
         ];
         check("files", &texts);
+    }
+
+    #[test]
+    fn the_last_master_has_nobody_to_join() {
+        let wanted = plan::Wanted {
+            masters: vec![machine("m4=10.0.0.14")],
+            removed: ["m1", "m2", "m3"].map(Into::into).into(),
+            ..plan::Wanted::default()
+        };
+        let plan = plan::join(Some(first().plan), wanted).unwrap().plan;
+        assert!(!install_master(&plan, &plan.masters[0]).contains("join"));
     }
 
     /// A master that comes while two machines leave, load balancers and Ingresses.
     #[test]
     fn a_cluster_changes() {
         let wanted = plan::Wanted {
-            masters: vec![machine("m3=10.0.0.13")],
-            workers: vec![machine("w2=10.0.0.22")],
+            masters: vec![machine("m4=10.0.0.14")],
+            workers: vec![machine("w2=10.0.0.22"), machine("w3=10.0.0.23")],
             removed: vec!["m1".into(), "w1".into()],
             load_balancer_range: Some("10.0.0.64/27".into()),
-            ingress: true,
+            ingress_workers: Some(vec!["w2".into()]),
             ..plan::Wanted::default()
         };
-        let plan::Change { plan, leaving, .. } = plan::join(Some(first()), wanted).unwrap();
+        let change = plan::join(Some(first().plan), wanted).unwrap();
+        let plan = change.plan.clone();
         let texts = [
             server_unit(&plan, &plan.masters[0]),
-            server_unit(&plan, &plan.masters[1]),
-            install_master(&plan, &plan.masters[1]),
+            server_unit(&plan, &plan.masters[2]),
+            install_master(&plan, &plan.masters[2]),
             install_worker(&plan, "w2"),
+            install_worker(&plan, "w3"),
             ingress_unit(&plan.nodes[0].machine),
-            next_steps("cluster", &plan, &leaving),
+            next_steps("cluster", &change, false),
+            removed_workers(&plan),
         ];
         check("changes", &texts);
     }

@@ -1,10 +1,13 @@
 //! `keelstone machines`: a cluster of several machines. It makes the certificates, and for each machine a folder with all
 //! that the machine needs and a script that installs it.
 //!
-//! [`plan`] decides on names and addresses, [`files`] has the text of each file; both are pure.
+//! [`plan`] decides on names and addresses, [`check`] refuses what cannot work, [`files`] has the text of each file and
+//! [`steps`] that of the next commands; all are pure.
 
+mod check;
 mod files;
 mod plan;
+mod steps;
 
 use std::{
     fs,
@@ -14,17 +17,20 @@ use std::{
 };
 
 use clap::Args;
-use keelstone_controllers::load_balancer::Range;
+use keelstone_env::Env;
 use keelstone_proxy::IpNet;
 
-use self::plan::{Change, Machine, Plan, Wanted};
+use self::plan::{Machine, Plan, Wanted};
 use crate::{
     kubeconfig::Kubeconfig,
     pki::{Pki, PkiError},
     private,
-    up::Cluster,
+    up::{ingress_file, services_file, Cluster},
     Failure,
 };
+
+/// The file in a cluster's folder that lists its machines.
+const PLAN: &str = "machines.json";
 
 #[derive(Args)]
 pub struct MachinesArguments {
@@ -55,6 +61,9 @@ pub struct MachinesArguments {
     /// Workers serve Ingresses.
     #[arg(long)]
     ingress: bool,
+    /// Only these workers serve Ingresses, and can read their certificates: w1,w2; none, if the flag has no value.
+    #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
+    ingress_workers: Option<Vec<String>>,
 }
 
 fn machine(text: &str) -> Result<Machine, String> {
@@ -65,16 +74,12 @@ fn machine(text: &str) -> Result<Machine, String> {
 
 pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
     let MachinesArguments { dir, ingress, .. } = arguments;
-    let file = dir.join("machines.json");
+    let file = dir.join(PLAN);
     let known = match fs::read_to_string(&file) {
         Ok(text) => Some(Plan::parse(&text).map_err(|why| Failure::Usage(format!("{}: {why}", file.display())))?),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(Failure::Usage(format!("{}: {error}", file.display()))),
     };
-    let range = arguments.load_balancer_range;
-    for part in range.iter().flat_map(|range| range.split(',')) {
-        part.trim().parse::<Range>().map_err(|why| Failure::Usage(format!("--load-balancer-range: {why}")))?;
-    }
     let wanted = Wanted {
         masters: arguments.masters,
         workers: arguments.workers,
@@ -82,28 +87,75 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
         removed: arguments.removed,
         endpoint: arguments.endpoint,
         cluster_cidr: arguments.cluster_cidr,
-        load_balancer_range: range,
+        load_balancer_range: arguments.load_balancer_range,
         ingress,
+        ingress_workers: arguments.ingress_workers,
     };
-    let Change { plan, moved, leaving } = plan::join(known, wanted).map_err(Failure::Usage)?;
+    match &known {
+        Some(plan) => check_keys(&dir, plan)?,
+        None => check_is_new(&dir, &wanted)?,
+    }
+    let is_new = known.is_none();
+    let change = plan::join(known, wanted).map_err(Failure::Usage)?;
+    let (plan, leaving) = (&change.plan, &change.leaving);
     private::folder(&dir)?;
     let pki = Pki::open(&dir.join("pki"))?;
-    for name in moved.iter().chain(leaving.iter().map(|leaving| &leaving.machine().name)) {
+    if is_new && !pki.path(files::ENCRYPTION).exists() {
+        let mut key = [0; 32];
+        Env::os().random().fill(&mut key);
+        pki.write(files::ENCRYPTION, &files::encryption(&key))?;
+    }
+    for name in change.moved.iter().chain(leaving.iter().map(|leaving| &leaving.machine().name)) {
         pki.forget(name)?;
     }
     let hosts: Vec<String> = plan.endpoint.iter().filter_map(|e| Some(e.rsplit_once(':')?.0.to_owned())).collect();
     let workers = plan.workers();
     Cluster::certificates(&pki, &hosts, &named(&plan.masters), &named(&workers))?;
-    write_all(&dir, &pki, &plan)?;
+    write_all(&dir, &pki, plan)?;
     fs::write(&file, plan.to_json())?;
-    for leaving in &leaving {
-        match fs::remove_dir_all(dir.join(&leaving.machine().name)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
-            _ => {}
-        }
+    for leaving in leaving {
+        unless_missing(fs::remove_dir_all(dir.join(&leaving.machine().name)))?;
     }
-    print!("{}", files::next_steps(&dir.display().to_string(), &plan, &leaving));
+    print!("{}", steps::next_steps(&dir.display().to_string(), &change, is_new));
     Ok(())
+}
+
+/// Refuses a call that was meant for a cluster in another folder.
+fn check_is_new(dir: &Path, wanted: &Wanted) -> Result<(), Failure> {
+    let changes = wanted.masters.is_empty() || !wanted.replaced.is_empty() || !wanted.removed.is_empty();
+    // A new cluster of one machine is asked for in the same words as one more master.
+    let may_add = wanted.masters.len() == 1 && wanted.workers.is_empty() && !dir.exists();
+    let beside = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folders = fs::read_dir(beside).into_iter().flatten().flatten().map(|entry| entry.path());
+    let other = folders.filter(|folder| folder.join(PLAN).exists()).min();
+    let dir = dir.display();
+    match other {
+        Some(other) if changes || may_add => Err(Failure::Usage(format!(
+            "there is no cluster in {dir}; did you mean --dir {}? For a new cluster make the folder first",
+            other.display()
+        ))),
+        None if changes => {
+            Err(Failure::Usage(format!("there is no cluster in {dir}; a new one begins with --master name=address")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Keys that were made anew would lock the machines out of their own cluster.
+fn check_keys(dir: &Path, plan: &Plan) -> Result<(), Failure> {
+    let needed = ["ca.crt", "store-ca.crt", "sa.key"].into_iter().chain(plan.encrypted.then_some(files::ENCRYPTION));
+    match needed.map(|name| dir.join("pki").join(name)).find(|path| !path.exists()) {
+        Some(path) => Err(Failure::Usage(format!(
+            "{} is missing: take it from a backup, or from /etc/keelstone/pki on a master",
+            path.display()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// What was not there counts as removed.
+fn unless_missing(removed: std::io::Result<()>) -> std::io::Result<()> {
+    removed.or_else(|error| if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 fn named(machines: &[Machine]) -> Vec<(&str, IpAddr)> {
@@ -122,25 +174,32 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         administrator.insert(0, ("keelstone".into(), endpoint.clone()));
     }
     write(&dir.join("kubeconfig"), &kubeconfig("admin", &administrator)?, 0o600)?;
+    write(&pki.path("super-admin.kubeconfig"), &kubeconfig("super-admin", &administrator)?, 0o600)?;
+    write(&dir.join(files::REMOVED_WORKERS), &files::removed_workers(plan), 0o644)?;
     for master in &plan.masters {
         let own = dir.join(&master.name);
-        for name in files::master_keys(&master.name) {
+        for name in files::master_keys(plan, &master.name) {
             write(&own.join("pki").join(&name), &pki.read(&name)?, 0o600)?;
         }
         write(&own.join(files::SERVER_UNIT), &files::server_unit(plan, master), 0o644)?;
         write(&own.join("install"), &files::install_master(plan, master), 0o755)?;
     }
     for worker in &plan.nodes {
-        let own = dir.join(&worker.machine.name);
-        write(&own.join("node.kubeconfig"), &kubeconfig(&worker.machine.name, &masters)?, 0o600)?;
-        write(&own.join("services.kubeconfig"), &kubeconfig("node-services", &masters)?, 0o600)?;
+        let name = &worker.machine.name;
+        let own = dir.join(name);
+        write(&own.join("node.kubeconfig"), &kubeconfig(name, &masters)?, 0o600)?;
+        write(&own.join("services.kubeconfig"), &kubeconfig(&services_file(name), &masters)?, 0o600)?;
         write(&own.join(files::POD_NETWORK), &files::pod_network(worker), 0o644)?;
         write(&own.join(files::AGENT_UNIT), &files::agent_unit(plan, worker), 0o644)?;
-        if plan.ingress {
-            write(&own.join("ingress.kubeconfig"), &kubeconfig("ingress", &masters)?, 0o600)?;
+        if plan.serves_ingresses(name) {
+            write(&own.join("ingress.kubeconfig"), &kubeconfig(&ingress_file(name), &masters)?, 0o600)?;
             write(&own.join(files::INGRESS_UNIT), &files::ingress_unit(&worker.machine), 0o644)?;
+        } else {
+            for file in ["ingress.kubeconfig", files::INGRESS_UNIT] {
+                unless_missing(fs::remove_file(own.join(file)))?;
+            }
         }
-        write(&own.join("install"), &files::install_worker(plan, &worker.machine.name), 0o755)?;
+        write(&own.join("install"), &files::install_worker(plan, name), 0o755)?;
     }
     Ok(())
 }

@@ -1,19 +1,23 @@
 //! Pure: which machines a cluster has.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+};
 
 use keelstone_proxy::IpNet;
 use serde::{Deserialize, Serialize};
 
+use super::check;
 use crate::up::MASTERS_MAX;
 
-/// The format of `machines.json`.
-const VERSION: u32 = 1;
+/// The format of `machines.json`. A release that knows only version 1 would write units without the encryption.
+const VERSION: u32 = 2;
+/// The addresses of all pods, by default.
+const CLUSTER_CIDR: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(10, 88, 0, 0)), 16);
 /// The pods of one worker have so many bits of their addresses in common.
 const NODE_PREFIX_V4: u8 = 24;
 const NODE_PREFIX_V6: u8 = 64;
-/// The longest name that is a label of DNS.
-const NAME_LETTERS_MAX: usize = 63;
 /// Ports, as Kubernetes and etcd have them.
 pub const API_PORT: u16 = 6443;
 pub const STORE_CLIENT_PORT: u16 = 2379;
@@ -51,12 +55,24 @@ pub struct Plan {
     /// Masters that come to a cluster which is there already, and begin with an empty folder.
     #[serde(default)]
     pub joining: Vec<String>,
+    /// A master has been added, moved, replaced or removed. From then on no unit may found a cluster.
+    #[serde(default)]
+    pub masters_changed: bool,
     /// The addresses of Services of type LoadBalancer, as masters take them.
     #[serde(default)]
     pub load_balancer_range: Option<String>,
     /// Workers serve Ingresses.
     #[serde(default)]
     pub ingress: bool,
+    /// Only these do; `None`: all.
+    #[serde(default)]
+    pub ingress_workers: Option<Vec<String>>,
+    /// Masters encrypt Secrets with the key in the folder `pki`.
+    #[serde(default)]
+    pub encrypted: bool,
+    /// The names of workers that have left, whose certificates the masters refuse.
+    #[serde(default)]
+    pub removed_workers: BTreeSet<String>,
 }
 
 /// Ranges of addresses as people write them.
@@ -85,6 +101,7 @@ pub struct Wanted {
     pub cluster_cidr: Option<IpNet>,
     pub load_balancer_range: Option<String>,
     pub ingress: bool,
+    pub ingress_workers: Option<Vec<String>>,
 }
 
 /// The changes that a call makes.
@@ -95,6 +112,10 @@ pub struct Change {
     pub moved: Vec<String>,
     /// Machines that leave, masters before workers.
     pub leaving: Vec<Leaving>,
+    /// Machines that are new, moved or replaced in a cluster that is there already, masters before workers.
+    pub arriving: Vec<Machine>,
+    /// New workers that have the name of a removed one.
+    pub returning: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +137,8 @@ impl Plan {
         let plan: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         match plan.version {
             VERSION => Ok(plan),
-            other => Err(format!("it is of version {other}, not {VERSION}")),
+            1 => Ok(Self { version: VERSION, masters_changed: !plan.joining.is_empty(), ..plan }),
+            other => Err(format!("it is of version {other}, not 1 to {VERSION}")),
         }
     }
 
@@ -126,6 +148,15 @@ impl Plan {
 
     pub fn workers(&self) -> Vec<Machine> {
         self.nodes.iter().map(|worker| worker.machine.clone()).collect()
+    }
+
+    /// All masters, then all workers.
+    pub fn machines(&self) -> Vec<Machine> {
+        [self.masters.clone(), self.workers()].concat()
+    }
+
+    pub fn serves_ingresses(&self, worker: &str) -> bool {
+        self.ingress && self.ingress_workers.as_ref().is_none_or(|chosen| chosen.iter().any(|name| name == worker))
     }
 
     /// Names and addresses of the masters' API servers.
@@ -139,9 +170,9 @@ impl Plan {
 /// # Errors
 /// The reason why the request cannot be met, in the user's words.
 pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
-    let Wanted { masters, workers, replaced, removed, endpoint, cluster_cidr, load_balancer_range, ingress } = wanted;
+    let Wanted { masters, workers, replaced, removed, endpoint, cluster_cidr, .. } = wanted;
     let mut moved = Vec::new();
-    let mut plan = match known {
+    let mut plan = match known.clone() {
         Some(mut plan) => {
             if cluster_cidr.is_some_and(|range| range != plan.cluster_cidr) {
                 return Err(format!("the pods of this cluster have addresses of {}", plan.cluster_cidr));
@@ -149,19 +180,13 @@ pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
             moved.extend(plan.take_masters(masters));
             plan
         }
-        None => {
-            let default = || IpNet::new([10, 88, 0, 0].into(), 16).map_err(|error| error.to_string());
-            let cluster_cidr = cluster_cidr.map_or_else(default, Ok)?.trunc();
-            let (joining, load_balancer_range) = (Vec::new(), None);
-            let (nodes, endpoint, ingress) = (Vec::new(), None, false);
-            Plan { version: VERSION, masters, nodes, endpoint, cluster_cidr, joining, load_balancer_range, ingress }
-        }
+        None => Plan::new(masters, cluster_cidr.unwrap_or(CLUSTER_CIDR)),
     };
-    for name in replaced {
-        if !plan.masters.iter().any(|master| master.name == name) {
+    for name in &replaced {
+        if !plan.masters.iter().any(|master| master.name == *name) {
             return Err(format!("{name} is none of the masters {}", names(&plan.masters)));
         }
-        plan.joins(&name);
+        plan.joins(name);
     }
     let leaving = removed.iter().map(|name| plan.remove(name)).collect::<Result<Vec<_>, _>>()?;
     if !(1..=MASTERS_MAX).contains(&plan.masters.len()) {
@@ -173,14 +198,37 @@ pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
         // It is a name in the certificates of all masters.
         moved.extend(plan.masters.iter().map(|master| master.name.clone()));
     }
-    plan.load_balancer_range = load_balancer_range.or(plan.load_balancer_range);
-    plan.ingress |= ingress;
+    plan.load_balancer_range = wanted.load_balancer_range.or(plan.load_balancer_range);
+    plan.ingress |= wanted.ingress || wanted.ingress_workers.is_some();
+    plan.ingress_workers = wanted.ingress_workers.or(plan.ingress_workers);
     moved.extend(plan.take_workers(workers)?);
-    check(&plan)?;
-    Ok(Change { plan, moved, leaving })
+    let mut returning: Vec<String> = plan.workers().into_iter().map(|worker| worker.name).collect();
+    returning.retain(|name| plan.removed_workers.remove(name));
+    check::check(&plan, known.as_ref())?;
+    let before = known.as_ref().unwrap_or(&plan).machines();
+    let mut arriving = plan.machines();
+    arriving.retain(|machine| known.is_some() && (!before.contains(machine) || replaced.contains(&machine.name)));
+    Ok(Change { plan, moved, leaving, arriving, returning })
 }
 
 impl Plan {
+    fn new(masters: Vec<Machine>, cluster_cidr: IpNet) -> Self {
+        Self {
+            version: VERSION,
+            masters,
+            nodes: Vec::new(),
+            endpoint: None,
+            cluster_cidr: cluster_cidr.trunc(),
+            joining: Vec::new(),
+            masters_changed: false,
+            load_balancer_range: None,
+            ingress: false,
+            ingress_workers: None,
+            encrypted: true,
+            removed_workers: BTreeSet::new(),
+        }
+    }
+
     /// Masters that come later begin without data, as do masters that move to another machine. Returns the latter.
     fn take_masters(&mut self, masters: Vec<Machine>) -> Vec<String> {
         let mut moved = Vec::new();
@@ -199,6 +247,7 @@ impl Plan {
     }
 
     fn joins(&mut self, master: &str) {
+        self.masters_changed = true;
         if !self.joining.iter().any(|name| name == master) {
             self.joining.push(master.to_owned());
         }
@@ -225,11 +274,14 @@ impl Plan {
 
     fn remove(&mut self, name: &str) -> Result<Leaving, String> {
         if let Some(at) = self.masters.iter().position(|master| master.name == name) {
+            self.masters_changed = true;
             self.joining.retain(|joining| joining != name);
             return Ok(Leaving::Master(self.masters.remove(at)));
         }
         let at = self.nodes.iter().position(|worker| worker.machine.name == name);
         let at = at.ok_or_else(|| format!("the cluster has no machine {name}"))?;
+        self.removed_workers.insert(name.to_owned());
+        self.ingress_workers.iter_mut().for_each(|chosen| chosen.retain(|worker| worker != name));
         Ok(Leaving::Worker(self.nodes.remove(at).machine))
     }
 }
@@ -241,51 +293,6 @@ fn free_range(plan: &Plan) -> Result<IpNet, String> {
     let mut free = ranges.skip(1).filter(|range| plan.nodes.iter().all(|worker| worker.pod_cidr != *range));
     free.next().ok_or_else(|| format!("{} has no room for the pods of one more worker", plan.cluster_cidr))
 }
-
-fn check(plan: &Plan) -> Result<(), String> {
-    let workers = plan.workers();
-    let all: Vec<&Machine> = plan.masters.iter().chain(&workers).collect();
-    for (i, machine) in all.iter().enumerate() {
-        let name = &machine.name;
-        let is_inner = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
-        let is_label = !name.is_empty() && name.len() <= NAME_LETTERS_MAX && name.chars().all(is_inner);
-        let is_taken = RESERVED.contains(&name.as_str()) || name.ends_with(STORE);
-        if !is_label || name.starts_with('-') || name.ends_with('-') || is_taken {
-            return Err(format!("{name:?} cannot be the name of a machine: small letters, digits and - make one, and a few names are taken"));
-        }
-        if all[..i].iter().any(|other| other.name == *name) {
-            return Err(format!(
-                "two machines are called {name}; a master that also runs pods has a second name as worker"
-            ));
-        }
-    }
-    for machines in [&plan.masters, &workers] {
-        for (i, machine) in machines.iter().enumerate() {
-            if let Some(other) = machines[..i].iter().find(|other| other.address == machine.address) {
-                return Err(format!("{} and {} have the same address", other.name, machine.name));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The names of files that lie beside the machines' files.
-const RESERVED: [&str; 12] = [
-    "pki",
-    "kubeconfig",
-    "ca",
-    "store-ca",
-    "sa",
-    "admin",
-    "kubelet-client",
-    "scheduler",
-    "controller-manager",
-    "node-services",
-    "ingress",
-    "store-client",
-];
-/// A master's certificate for the store is in a file of its name with this.
-const STORE: &str = "-store";
 
 fn names(machines: &[Machine]) -> String {
     machines.iter().map(|machine| machine.name.as_str()).collect::<Vec<_>>().join(", ")
@@ -320,8 +327,8 @@ mod tests {
         let endpoint = || Wanted { endpoint: Some("api.example.org:443".into()), ..Wanted::default() };
         let Change { plan, moved, .. } = join(Some(first()), endpoint()).unwrap();
         assert_eq!(moved, ["m1", "m2", "m3"]);
-        let again = Change { plan: plan.clone(), moved: Vec::new(), leaving: Vec::new() };
-        assert_eq!(join(Some(plan), endpoint()).unwrap(), again);
+        let again = join(Some(plan.clone()), endpoint()).unwrap();
+        assert_eq!((again.plan, again.moved, again.arriving), (plan, Vec::new(), Vec::new()));
     }
 
     #[test]
@@ -332,7 +339,8 @@ mod tests {
             removed: vec!["m1".into(), "w1".into()],
             ..Wanted::default()
         };
-        let Change { plan, moved, leaving } = join(Some(first()), wanted).unwrap();
+        let Change { plan, moved, leaving, arriving, .. } = join(Some(first()), wanted).unwrap();
+        assert_eq!(names(&arriving), "m2, m3, m4");
         assert_eq!(names(&plan.masters), "m2, m3, m4");
         assert_eq!(plan.joining, ["m2", "m4", "m3"]);
         assert_eq!(moved, ["m2"]);
@@ -341,10 +349,38 @@ mod tests {
     }
 
     #[test]
+    fn only_a_first_plan_founds_a_cluster() {
+        let changed = |wanted| join(Some(first()), wanted).unwrap().plan.masters_changed;
+        assert!(!changed(Wanted { masters: first().masters, removed: vec!["w1".into()], ..Wanted::default() }));
+        assert!(changed(Wanted { removed: vec!["m1".into()], ..Wanted::default() }));
+        assert!(changed(Wanted { replaced: vec!["m1".into()], ..Wanted::default() }));
+        assert!(changed(Wanted { masters: machines(&["m4=10.0.0.14"]), ..Wanted::default() }));
+    }
+
+    #[test]
+    fn a_removed_worker_is_listed_until_its_name_is_used_again() {
+        let without = join(Some(first()), Wanted { removed: vec!["w1".into()], ..Wanted::default() }).unwrap().plan;
+        assert_eq!(without.removed_workers, ["w1".to_owned()].into());
+        let again = join(Some(without), Wanted { workers: machines(&["w1=10.0.0.22"]), ..Wanted::default() }).unwrap();
+        assert_eq!((again.returning, again.plan.removed_workers), (vec!["w1".to_owned()], BTreeSet::new()));
+    }
+
+    /// Two masters and the Services' range for pods, which a new cluster is refused.
+    #[test]
+    fn a_plan_of_version_1_goes_on_as_it_is() {
+        let text = r#"{"version": 1, "masters": [{"name": "m1", "address": "10.0.0.11"}, {"name": "m2", "address": "10.0.0.12"}],
+            "workers": [], "endpoint": null, "cluster_cidr": "10.96.0.0/16", "joining": [], "ingress": true}"#;
+        let wanted = Wanted { workers: machines(&["w1=10.0.0.21"]), ..Wanted::default() };
+        let plan = join(Some(Plan::parse(text).unwrap()), wanted).unwrap().plan;
+        assert!(!plan.encrypted && plan.serves_ingresses("w1"));
+    }
+
+    #[test]
     fn what_cannot_be_is_said() {
         let masters = |texts: &[&str]| Wanted { masters: machines(texts), ..Wanted::default() };
         let workers = |texts: &[&str]| Wanted { workers: machines(texts), ..masters(&["m1=10.0.0.1"]) };
         let pods = |range: &str| Wanted { cluster_cidr: range.parse().ok(), ..workers(&["w1=10.0.0.2"]) };
+        let balancers = |range: &str| Wanted { load_balancer_range: Some(range.into()), ..Wanted::default() };
         for (known, wanted, said) in [
             (None, masters(&[]), "1 to 7 masters"),
             (None, masters(&["m=10.0.0.1", "m=10.0.0.2"]), "two machines are called m"),
@@ -356,6 +392,20 @@ mod tests {
             (None, workers(&["m1-store=10.0.0.1"]), "cannot be the name"),
             (None, pods("10.88.1.0/24"), "no room for the pods"),
             (None, pods("10.88.1.0/25"), "too small"),
+            (None, masters(&["m1=10.0.0.1", "m2=10.0.0.2"]), "two masters"),
+            (None, pods("10.96.0.0/16"), "--cluster-cidr 10.96.0.0/16 overlaps the Services' range"),
+            (None, pods("10.96.128.0/20"), "overlaps the Services' range"),
+            (None, pods("10.0.0.0/16"), "m1 (10.0.0.1) is in the pods' range"),
+            (Some(first()), workers(&["w2=10.96.0.9"]), "w2 (10.96.0.9) is in the Services' range"),
+            (
+                Some(first()),
+                balancers("10.0.0.64/27, 10.0.0.12-10.0.0.15"),
+                "m2 (10.0.0.12) is in --load-balancer-range",
+            ),
+            (Some(first()), balancers("10.88.3.0/28"), "overlaps the pods' range"),
+            (Some(first()), balancers("10.95.0.0-10.97.0.0"), "overlaps the Services' range"),
+            (Some(first()), balancers("all"), "--load-balancer-range: "),
+            (Some(first()), Wanted { ingress_workers: Some(vec!["m1".into()]), ..Wanted::default() }, "no worker m1"),
             (Some(first()), masters(&["m4=10.0.0.11"]), "m1 and m4 have the same address"),
             (
                 Some(first()),

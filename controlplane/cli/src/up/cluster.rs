@@ -56,7 +56,11 @@ impl Cluster {
         }
         // On loopback addresses pods are not reached from outside.
         for worker in self.spec.workers.iter().filter(|_| self.spec.network.is_some()) {
-            self.start_on(worker, &ingress_name(&worker.name), &self.program, &self.ingress_flags(worker))?;
+            let name = ingress_name(&worker.name);
+            match self.spec.ingress_workers.as_ref().is_none_or(|chosen| chosen.contains(&worker.name)) {
+                true => self.start_on(worker, &name, &self.program, &self.ingress_flags(worker))?,
+                false => self.processes.stop(&[name]),
+            }
         }
         Ok(())
     }

@@ -35,13 +35,16 @@ pub struct UpArguments {
     /// The port of the balancer; 0: any free one.
     #[arg(long, default_value_t = 6443)]
     port: u16,
-    /// How pods run: cri (containers), process (host processes), hollow (not at all, for scale tests) or auto (cri if the
-    /// machine has containerd, else process).
+    /// How pods run: cri (containers), process (host processes), hollow (not at all, for scale tests) or auto (cri, after
+    /// a check that the machine has what it needs).
     #[arg(long, default_value = "auto")]
     runtime: String,
     /// Gives the nodes, pods and Services of a new cluster IPv6 addresses beside the IPv4 ones (root, cri).
     #[arg(long)]
     dual_stack: bool,
+    /// The workers that serve Ingresses from now on, as w1,w2; none, if the flag has no value [default: all].
+    #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
+    ingress_workers: Option<Vec<String>>,
     /// Kubernetes' periods (a node is lost after 50 s, its pods after 300 s more) instead of short ones.
     #[arg(long)]
     default_timings: bool,
@@ -89,7 +92,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Failure> {
     let dir = absolute(&arguments.cluster.dir)?;
     // A perturbation that cannot be read is reported here, not in a master's log.
     perturbation(arguments.perturbation.as_deref())?;
-    let spec = match ClusterSpec::load(&dir)? {
+    let mut spec = match ClusterSpec::load(&dir)? {
         Some(spec) => {
             println!(
                 "the cluster in {} exists: {} masters, {} workers",
@@ -110,6 +113,13 @@ pub async fn up(arguments: UpArguments) -> Result<(), Failure> {
             "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
             dir.display()
         )));
+    }
+    if let Some(chosen) = arguments.ingress_workers {
+        if let Some(name) = chosen.iter().find(|name| spec.workers.iter().all(|worker| worker.name != **name)) {
+            return Err(Failure::Usage(format!("--ingress-workers: the cluster has no worker {name}")));
+        }
+        spec.ingress_workers = Some(chosen);
+        spec.save(&dir)?;
     }
     let cluster = Cluster {
         pki: Pki::open(&dir.join("pki"))?,
@@ -135,8 +145,10 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Failure> {
         "auto" => match containerd::usable() {
             Ok(()) => "cri".to_owned(),
             Err(why) => {
-                println!("containerd cannot run here ({why}): pods run as host processes in namespaces of their own");
-                "process".to_owned()
+                return Err(Failure::Usage(format!(
+                    "containerd cannot run here ({why}). With --runtime process (make up RUNTIME=process) pods run as \
+                     processes of this machine, and can read and change all that you can, the cluster's keys too"
+                )))
             }
         },
         "cri" | "process" | "hollow" => arguments.runtime.clone(),

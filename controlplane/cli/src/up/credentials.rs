@@ -5,12 +5,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use keelstone_access::authz::removed::{INGRESS_USER_PREFIX, WORKER_GROUP_PREFIX};
+
 use super::cluster::Cluster;
 use crate::{
     kubeconfig::Kubeconfig,
     pki::{Authority, Pki, Subject},
     Failure,
 };
+
+/// The files of a worker's certificate for Services, DNS and network policies. No machine's name has a dot.
+pub fn services_file(worker: &str) -> String {
+    format!("{worker}.services")
+}
+
+/// The files of the certificate of a worker's ingress proxy.
+pub fn ingress_file(worker: &str) -> String {
+    format!("{worker}.ingress")
+}
 
 impl Cluster {
     pub fn make_certificates(&self) -> Result<(), Failure> {
@@ -51,14 +63,22 @@ impl Cluster {
                 alt_names: &names,
             };
             pki.ensure(&subject)?;
+            for (file, common_name, group) in [
+                (services_file(worker), "system:kube-proxy".to_owned(), format!("{WORKER_GROUP_PREFIX}{worker}")),
+                (ingress_file(worker), format!("{INGRESS_USER_PREFIX}{worker}"), "keelstone:ingress".to_owned()),
+            ] {
+                let (file, common_name, organizations) = (&*file, &*common_name, &[&*group]);
+                pki.ensure(&Subject { authority: Authority::Api, file, common_name, organizations, alt_names: &[] })?;
+            }
         }
         for (authority, file, common_name, organizations) in [
-            (Authority::Api, "admin", "kubernetes-admin", &["system:masters"][..]),
-            (Authority::Api, "kubelet-client", "kube-apiserver-kubelet-client", &["system:masters"][..]),
+            (Authority::Api, "admin", "kubernetes-admin", &["keelstone:cluster-admins"][..]),
+            // For emergencies: no binding takes its rights back, and no flow control holds it up.
+            (Authority::Api, "super-admin", "kubernetes-super-admin", &["system:masters"][..]),
+            (Authority::Api, "kubelet-client", "kube-apiserver-kubelet-client", &[][..]),
+            (Authority::FrontProxy, "front-proxy-client", "front-proxy-client", &[][..]),
             (Authority::Api, "scheduler", "system:kube-scheduler", &[][..]),
             (Authority::Api, "controller-manager", "system:kube-controller-manager", &[][..]),
-            (Authority::Api, "node-services", "system:kube-proxy", &[][..]),
-            (Authority::Api, "ingress", "system:keelstone-ingress", &[][..]),
             // For etcdctl against the store.
             (Authority::Store, "store-client", "store-client", &[][..]),
         ] {
@@ -77,9 +97,12 @@ impl Cluster {
         let mut contexts = vec![("keelstone".to_owned(), self.spec.balancer_address())];
         contexts.extend(by_master().map(|(m, address)| (m.name.clone(), address)));
         self.write_kubeconfig(&self.kubeconfig_path(), &ca, "admin", &contexts)?;
+        self.write_kubeconfig(&self.pki.path("super-admin.kubeconfig"), &ca, "super-admin", &contexts)?;
         let contexts: Vec<_> = by_master().map(|(m, address)| (m.name.clone(), address)).collect();
-        for user in self.spec.workers.iter().map(|w| w.name.as_str()).chain(["node-services", "ingress"]) {
-            self.write_kubeconfig(&self.pki.path(&format!("{user}.kubeconfig")), &ca, user, &contexts)?;
+        let users =
+            self.spec.workers.iter().flat_map(|w| [w.name.clone(), services_file(&w.name), ingress_file(&w.name)]);
+        for user in users {
+            self.write_kubeconfig(&self.pki.path(&format!("{user}.kubeconfig")), &ca, &user, &contexts)?;
         }
         Ok(())
     }

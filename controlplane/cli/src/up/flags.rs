@@ -4,6 +4,7 @@ use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_of, Cluster},
+    credentials::{ingress_file, services_file},
     ipv6,
     spec::{MasterSpec, WorkerSpec},
 };
@@ -76,7 +77,7 @@ impl Cluster {
         all.extend(match &self.spec.network {
             Some(network) => flags(&[
                 ("--cluster-cidr", network.cluster_cidr.clone()),
-                ("--services-kubeconfig", self.path("pki/node-services.kubeconfig")),
+                ("--services-kubeconfig", self.path(&format!("pki/{}.kubeconfig", services_file(&worker.name)))),
             ]),
             None => flags(&[("--service-proxy", "none".into()), ("--dns", "none".into())]),
         });
@@ -105,7 +106,7 @@ impl Cluster {
             ("", "ingress".into()),
             ("--name", worker.name.clone()),
             ("--address", worker.address.to_string()),
-            ("--kubeconfig", self.path("pki/ingress.kubeconfig")),
+            ("--kubeconfig", self.path(&format!("pki/{}.kubeconfig", ingress_file(&worker.name)))),
         ])
     }
 }

@@ -42,6 +42,9 @@ pub struct ClusterSpec {
     /// `None`: all is on loopback addresses.
     #[serde(default)]
     pub network: Option<Network>,
+    /// The workers that serve Ingresses; `None`: all.
+    #[serde(default)]
+    pub ingress_workers: Option<Vec<String>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -187,6 +190,7 @@ impl ClusterSpec {
             runtime: wanted.runtime.clone(),
             timings: wanted.timings.clone(),
             network: wanted.network.map(Network::numbered),
+            ingress_workers: None,
         })
     }
 

@@ -3,7 +3,9 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod keys;
 mod site;
+mod typos;
 
 use std::process::Command;
 
@@ -17,10 +19,15 @@ const NAMESPACES: &str = "/api/v1/namespaces";
 
 /// Asks a master as the administrator, from the machine outside.
 fn api(site: &Site, master: &str, path: &str, body: Option<&Value>) -> Value {
+    api_as(site, "admin", master, path, body)
+}
+
+/// The same with another certificate of the folder `pki`.
+fn api_as(site: &Site, user: &str, master: &str, path: &str, body: Option<&Value>) -> Value {
     let pki = site.cluster().join("pki");
     let mut curl = site.outside("curl");
     curl.args(["-s", "--max-time", "5", "--cacert"]).arg(pki.join("ca.crt"));
-    curl.arg("--cert").arg(pki.join("admin.crt")).arg("--key").arg(pki.join("admin.key"));
+    curl.arg("--cert").arg(pki.join(format!("{user}.crt"))).arg("--key").arg(pki.join(format!("{user}.key")));
     if let Some(body) = body {
         curl.args(["-H", "Content-Type: application/json", "-d", &body.to_string()]);
     }
@@ -80,6 +87,10 @@ fn a_cluster_of_five_machines_is_installed_and_changes_its_masters() {
     for (from, to) in [("m1", 0), ("m3", 1), ("w1", 1), ("w2", 0)] {
         eventually("a pod is reached from other machines", || answers(&mut site.on(from, "curl"), &addresses[to]));
     }
+
+    keys::check_rights(&site);
+    keys::check_files(&site);
+    keys::check_removal(&site);
 
     // Another master comes, and the first one's machine dies: the command says how to forget it.
     ok(&["machines", "--dir", &dir, "--master", "m4=10.0.0.14"]);

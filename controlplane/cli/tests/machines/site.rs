@@ -21,7 +21,7 @@ done
 mount -t tmpfs netns /run/netns
 cat >/usr/local/bin/systemctl <<'END'
 #!/bin/sh
-[ "$1" = restart ] || exit 0
+[ "$1" = restart ] && [ -z "${NO_START:-}" ] || exit 0
 shift
 for unit in "$@"; do
   command=$(sed -n '/^ExecStart=/,/[^\\]$/p' "/etc/systemd/system/$unit" | sed 's/^ExecStart=//; s/\\$//' | tr '\n' ' ')
@@ -30,7 +30,13 @@ for unit in "$@"; do
 done
 END
 chmod +x /usr/local/bin/systemctl
-PATH="/usr/local/bin:$PATH" "$FOLDER/install"
+PATH="/usr/local/bin:$PATH"
+# A worker is started by a second installation: as at an upgrade, its folder has no keys then.
+if [ -f "$FOLDER/node.kubeconfig" ]; then
+  NO_START=1 "$FOLDER/install"
+  rm "$FOLDER/keelstone"
+fi
+"$FOLDER/install"
 exec sleep infinity
 "#;
 
@@ -72,6 +78,11 @@ impl Site {
         self.dir.path().join("cluster")
     }
 
+    /// What a machine has written to its /etc, /var and /usr/local.
+    pub fn disk(&self, machine: &str) -> PathBuf {
+        self.dir.path().join("machines").join(machine)
+    }
+
     /// A program on a machine that is not of the cluster.
     pub fn outside(&self, program: &str) -> Command {
         inside(&self.tag, program)
@@ -92,7 +103,7 @@ impl Site {
             run("ip", &format!("-n {machine} {arguments}")).unwrap();
         }
         run("ip", &format!("-n {machine} route add default via 10.0.0.1")).unwrap();
-        let (own, folder) = (self.dir.path().join("machines").join(name), self.cluster().join(name));
+        let (own, folder) = (self.disk(name), self.cluster().join(name));
         fs::create_dir_all(&own).unwrap();
         let program = folder.join("keelstone");
         fs::hard_link(KEELSTONE, &program).or_else(|_| fs::copy(KEELSTONE, &program).map(drop)).unwrap();

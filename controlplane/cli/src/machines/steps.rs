@@ -1,0 +1,74 @@
+//! Pure: the commands that the user types after a call, in an order that keeps the quorum.
+
+use super::{
+    files::{store_member, AGENT_UNIT, INGRESS_UNIT, REMOVED_WORKERS, SERVER_UNIT},
+    plan::{Change, Leaving, Machine, Plan},
+};
+
+pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
+    let Change { plan, leaving, arriving, returning, .. } = change;
+    let mut paragraphs = Vec::new();
+    if is_new {
+        paragraphs.push(format!(
+            "{dir} holds a new cluster. Keep a copy of {dir}/pki with your backups: no Secret can be read without it.\n"
+        ));
+    }
+    if plan.masters.len().is_multiple_of(2) {
+        let count = plan.masters.len();
+        paragraphs.push(format!("{count} masters survive no more losses than {}: add or remove one.\n", count - 1));
+    }
+    paragraphs.extend(leaving.iter().map(|leaving| leave(dir, plan, leaving)));
+    paragraphs.extend(returning.iter().map(|name| {
+        format!(
+            "{name} is the name of a removed worker. This command admits it, and the old machine's keys too; if somebody else\n\
+             may have those, remove {name} again and choose another name:\n\n  {}\n",
+            apply_removed(dir)
+        )
+    }));
+    paragraphs.push(format!(
+        "Each machine has a folder in {dir}. Put the program `keelstone` into each, or into /usr/local/bin there, and install\n\
+         one after the other:\n"
+    ));
+    let mut others = plan.machines();
+    others.retain(|machine| !arriving.contains(machine));
+    // While a replaced master is away, the restart of another one can cost the quorum.
+    if !arriving.is_empty() {
+        paragraphs.push(installs(dir, arriving));
+        paragraphs.push("Only when that has succeeded, and only if masters or settings have changed:\n".to_owned());
+    }
+    paragraphs.push(installs(dir, &others));
+    paragraphs.push(format!("Then: kubectl --kubeconfig {dir}/kubeconfig get nodes\n"));
+    paragraphs.join("\n")
+}
+
+fn installs(dir: &str, machines: &[Machine]) -> String {
+    let install = |Machine { name, address }: &Machine| {
+        format!("  scp -r {dir}/{name} root@{address}: && ssh root@{address} {name}/install\n")
+    };
+    machines.iter().map(install).collect()
+}
+
+fn apply_removed(dir: &str) -> String {
+    format!("kubectl --kubeconfig {dir}/kubeconfig apply -f {dir}/{REMOVED_WORKERS}")
+}
+
+fn leave(dir: &str, plan: &Plan, leaving: &Leaving) -> String {
+    let Machine { name, address } = leaving.machine();
+    let stop = |unit: &str| format!("ssh root@{address} systemctl disable --now {unit}");
+    let steps = match leaving {
+        Leaving::Master(_) => {
+            let store = store_member(plan.masters.iter(), &format!("{dir}/pki"));
+            vec![format!("{store} \\\n    remove {name}"), stop(SERVER_UNIT)]
+        }
+        Leaving::Worker(_) => {
+            let mut steps = vec![stop(AGENT_UNIT)];
+            steps.extend(plan.ingress.then(|| format!("{}    # if it has one", stop(INGRESS_UNIT))));
+            steps.extend([apply_removed(dir), format!("kubectl --kubeconfig {dir}/kubeconfig delete node {name}")]);
+            steps
+        }
+    };
+    format!(
+        "{name} leaves the cluster (nothing can be stopped on a machine that is lost):\n\n  {}\n",
+        steps.join("\n  ")
+    )
+}
