@@ -224,8 +224,8 @@ fn groundless_eviction(lines: &mut Vec<Line>) -> bool {
 
 /// The control plane never noticed the loss of a worker.
 fn late_not_ready(lines: &mut Vec<Line>) -> bool {
-    let faults: Vec<&Line> = lines.iter().filter(|l| l.is_disturbance()).collect();
-    let Some(node) = crate::workloads::undisturbed(&faults).first().map(|l| format!("/registry/core/nodes/{}", l.host))
+    let all: Vec<&Line> = lines.iter().collect();
+    let Some(node) = crate::workloads::undisturbed(&all).first().map(|l| format!("/registry/core/nodes/{}", l.host))
     else {
         return false;
     };

@@ -12,7 +12,7 @@ use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_chaos_store::{
     record::{NEMESIS, SUITE},
     workloads::{typed, Actor, Workload},
-    Class, Cluster, Line, Reply,
+    Class, Cluster, Line, Reply, STORE,
 };
 use keelstone_checkers::{
     node_times::{self, Bounds, Change, Loss, What, Window},
@@ -116,9 +116,9 @@ impl Workload for Nodes {
         Ok(())
     }
 
-    /// Calls with revisions tell when a revision came to be, faults when a loss was.
+    /// Calls with revisions tell when a revision came to be, faults when a loss was, and the log who led.
     fn sources(&self) -> Vec<&'static str> {
-        vec![self.name(), "objects", NEMESIS, SUITE]
+        vec![self.name(), "objects", NEMESIS, SUITE, STORE]
     }
 
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
@@ -132,7 +132,7 @@ impl Workload for Nodes {
         let log = changes(log);
         let seen = node_changes(&log, &windows);
         let faults: Vec<&Line> = lines.iter().copied().filter(|l| l.is_disturbance()).collect();
-        node_times::check(&seen, &losses(&faults, &log, &windows), bounds(told.unwrap_or(Timings::FAST)))?;
+        node_times::check(&seen, &losses(lines, &log, &windows), bounds(told.unwrap_or(Timings::FAST)))?;
         let samples = typed::<Sample>(lines, &["processes"])?;
         times_away(&faults, &seen).iter().try_for_each(|away| untouched::check(&samples, away))
     }
@@ -197,15 +197,22 @@ pub fn node_changes(log: &[Object], windows: &Windows) -> Vec<Change> {
     seen
 }
 
-/// The losses of workers that nothing else disturbed.
-pub fn undisturbed<'a>(faults: &[&'a Line]) -> Vec<&'a Line> {
+/// The losses of workers in a history that nothing else disturbed. A new term of the controllers disturbs too: it starts
+/// their timers anew, and an overloaded machine brings one about without any fault.
+pub fn undisturbed<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
     /// A fault before it may have left the masters busy.
     const REST_US: u64 = 12 * SECOND_US;
+    let faults: Vec<&Line> = lines.iter().copied().filter(|l| l.is_disturbance()).collect();
     let alone = |loss: &Line| {
         let apart = |other: &Line| other.end_us + REST_US < loss.start_us || loss.end_us < other.start_us;
         faults.iter().filter(|f| !std::ptr::eq(**f, loss)).all(|f| apart(f))
     };
-    faults.iter().copied().filter(|f| WORKER_LOSSES.contains(&f.kind.as_str()) && alone(f)).collect()
+    let log = lines.iter().find(|l| l.source == STORE && l.kind == "log").and_then(|l| l.read::<Vec<Event>>().ok());
+    let (terms, windows) = (new_terms(&changes(&log.unwrap_or_default())), Windows::of(lines));
+    let in_one_term = |loss: &Line| {
+        terms.iter().all(|term| windows.before_us(*term) < loss.start_us || loss.end_us < windows.after_us(*term))
+    };
+    faults.iter().copied().filter(|f| WORKER_LOSSES.contains(&f.kind.as_str()) && alone(f) && in_one_term(f)).collect()
 }
 
 /// The revisions at which the controllers began a term.
@@ -217,15 +224,9 @@ fn new_terms(log: &[Object]) -> Vec<i64> {
     terms.into_iter().map(|(revision, _)| revision).collect()
 }
 
-/// The undisturbed losses, with the steady pods that were on the workers. A new term of the controllers disturbs too:
-/// it starts their timers anew, and an overloaded machine brings one about without any fault.
-fn losses(faults: &[&Line], log: &[Object], windows: &Windows) -> Vec<Loss> {
-    let terms = new_terms(log);
-    let in_one_term = |loss: &&Line| {
-        terms.iter().all(|term| windows.before_us(*term) < loss.start_us || loss.end_us < windows.after_us(*term))
-    };
-    let lost =
-        undisturbed(faults).into_iter().filter(in_one_term).flat_map(|f| f.host.split(',').map(move |node| (f, node)));
+/// The undisturbed losses, with the steady pods that were on the workers.
+fn losses(lines: &[&Line], log: &[Object], windows: &Windows) -> Vec<Loss> {
+    let lost = undisturbed(lines).into_iter().flat_map(|f| f.host.split(',').map(move |node| (f, node)));
     lost.filter(|(_, node)| !node.is_empty())
         .map(|(fault, node)| Loss {
             node: node.to_owned(),
@@ -292,6 +293,26 @@ mod tests {
             lease(4, CONTROLLERS_LEASE, "c"),
         ];
         assert_eq!(new_terms(&log), [1, 4]);
+    }
+
+    #[test]
+    fn a_loss_is_disturbed_by_a_term_that_may_have_begun_during_it() {
+        let line = |source: &str, kind: &str, what| Line {
+            source: source.into(),
+            client: 0,
+            host: "w1".into(),
+            start_us: 1,
+            end_us: 2,
+            kind: kind.into(),
+            class: Class::Info,
+            writes: false,
+            what,
+        };
+        let key = format!("/registry/coordination.k8s.io/leases/{CONTROLLERS_LEASE}");
+        let term = Event { revision: 5, key, value: Some(json!({"spec": {"acquireTime": "a"}}).to_string()) };
+        let loss = line(NEMESIS, "worker-loss", json!({}));
+        assert_eq!(undisturbed(&[&loss, &line(STORE, "log", json!([]))]).len(), 1);
+        assert_eq!(undisturbed(&[&loss, &line(STORE, "log", json!([term]))]).len(), 0);
     }
 
     #[test]

@@ -2,11 +2,14 @@
 //! the log at its revision.
 
 use keelstone_checkers::{
-    reads::{self, Found, Look},
+    reads::{self, Look},
     Event, Violation,
 };
-use keelstone_etcd_api::pb;
-use keelstone_workloads::requests::{prefix, range_end, revision, text};
+use keelstone_etcd_api::{mvccpb::KeyValue, pb};
+use keelstone_workloads::{
+    looks,
+    requests::{prefix, revision, text},
+};
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
@@ -62,15 +65,17 @@ pub fn check(lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
 
 fn look(line: &Line) -> Result<Look, Violation> {
     let past: Past = line.read().map_err(|e| Violation::new("history", e))?;
-    let kind = if past.serializable { "serializable" } else { "linearizable" };
-    Ok(Look {
-        // The report finds the read by its start.
-        who: format!("a {kind} read of {} at {}, start_us: {}", line.host, past.asked, line.start_us),
-        end: Some(text(&range_end(&past.prefix))),
-        first: past.prefix,
-        revision: if past.asked > 0 { past.asked } else { past.newest },
-        found: past.found.into_iter().map(|(key, value, mod_revision)| Found { key, value, mod_revision }).collect(),
-    })
+    let request = pb::RangeRequest { serializable: past.serializable, revision: past.asked, ..prefix(&past.prefix) };
+    let kv = |(key, value, mod_revision): (String, String, i64)| KeyValue {
+        key: key.into(),
+        value: value.into(),
+        mod_revision,
+        ..KeyValue::default()
+    };
+    let header = Some(pb::ResponseHeader { revision: past.newest, ..Default::default() });
+    let answer = pb::RangeResponse { header, kvs: past.found.into_iter().map(kv).collect(), ..Default::default() };
+    // The report finds the read by its start.
+    Ok(looks::of_range(&format!("{} (start_us: {})", line.host, line.start_us), &request, &answer))
 }
 
 #[cfg(test)]
