@@ -19,6 +19,7 @@ pub mod identity;
 pub mod jobs;
 pub mod leadership;
 pub mod lease;
+pub mod lineage;
 pub mod linearizability;
 pub mod lock;
 pub mod mirror;

@@ -80,6 +80,8 @@ fn scenario(bug: Plant) -> Scenario {
     let is_of_api = ["k8s-", "controller-runtime-"].iter().any(|tracker| bug.name().starts_with(tracker));
     if is_of_api || matches!(bug, Plant::OfControllers(_) | Plant::InventedContainer) {
         Scenario::Stack
+    } else if matches!(bug, Plant::Known(Bug::EmptyLogVotes | Bug::FoundsAgain | Bug::OldFolderVotes)) {
+        Scenario::Operator
     } else {
         Scenario::Store
     }
@@ -114,10 +116,8 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
             Bug::SchedulerColdCache => &["no node overcommitted (15)"],
             Bug::OddObjectStopsInformer => &["served beside odd objects (21)"],
             Bug::CollectorColdCache => &["no wrongful collection (16)"],
-            Bug::EmptyLogVotes | Bug::OldFolderVotes => {
-                &[COMMIT, LOST, EQUAL_STATE, LINEARIZABLE, READS, LISTS, SET, BANK]
-            }
-            Bug::FoundsAgain => &["one cluster"],
+            Bug::EmptyLogVotes | Bug::OldFolderVotes => &[SET, EQUAL_STATE, "one leader a term"],
+            Bug::FoundsAgain => &[keelstone_checkers::lineage::INVARIANT],
         },
         Plant::Overlooked(defect) => match defect {
             Defect::EarlierOfTwo | Defect::PresentForPast => &[READS, LINEARIZABLE, LISTS, SET, BANK],

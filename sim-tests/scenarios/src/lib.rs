@@ -13,6 +13,7 @@ mod faults;
 mod leaders;
 mod log;
 mod member;
+mod operator;
 mod options;
 mod plan;
 mod points;

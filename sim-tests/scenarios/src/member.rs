@@ -21,6 +21,9 @@ use crate::{
     simulation::Shared,
 };
 
+/// The folder of a member's database.
+pub const STATE: &str = "/data/state";
+
 /// An order that the fault injector may give to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
@@ -37,10 +40,12 @@ pub struct Members(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     members: BTreeMap<String, Member>,
-    hashes: StateHashes,
+    /// By the id of the cluster.
+    hashes: BTreeMap<u64, StateHashes>,
     /// When they are compared next.
     hashes_at: Duration,
-    terms: Terms,
+    /// By the id of the cluster.
+    terms: BTreeMap<u64, Terms>,
     /// When each newest revision was first applied by some member.
     revisions: Vec<(i64, Duration)>,
     /// Hosts whose disk has lost or altered what was synced.
@@ -57,6 +62,7 @@ struct State {
 pub struct Member {
     pub mvcc: Arc<Mvcc>,
     pub status: watch::Receiver<RaftStatus>,
+    cluster_id: u64,
     raft: RaftNode,
     orders: mpsc::Sender<Order>,
 }
@@ -72,7 +78,8 @@ impl Members {
         let mut status = store.raft().status_watch();
         let (orders, mut received) = mpsc::channel(ORDERS_QUEUED_MAX);
         let (mvcc, raft) = (Arc::clone(store.mvcc()), store.raft().clone());
-        let member = Member { mvcc, status: status.clone(), raft: raft.clone(), orders };
+        let cluster_id = store.cluster_id();
+        let member = Member { mvcc, status: status.clone(), cluster_id, raft: raft.clone(), orders };
         self.state().begins(name, member);
         shared.saw("member_starts");
         let mut led = false;
@@ -82,7 +89,9 @@ impl Members {
                 return Err(failed.into());
             }
             if let Some(leader) = now.leader {
-                if let Err(violation) = self.state().terms.observe(name, now.term, leader) {
+                if let Err(violation) =
+                    self.state().terms.entry(cluster_id).or_default().observe(name, now.term, leader)
+                {
                     shared.violated(violation);
                 }
             }
@@ -135,7 +144,8 @@ impl Members {
     /// The hosts get other members, of a new cluster: what was seen of the old one says nothing of them.
     pub fn begin_anew(&self) {
         let mut state = self.state();
-        (state.hashes, state.terms) = (StateHashes::default(), Terms::default());
+        state.hashes.clear();
+        state.terms.clear();
         state.members.clear();
         state.joining.clear();
     }
@@ -165,21 +175,37 @@ impl Members {
         config.feature_level = state.old.get(&config.name).copied().unwrap_or(FEATURE_LEVEL);
     }
 
-    /// Compares what is committed with what a quorum has and, now and then, the state hashes of members that have
-    /// applied the same index.
-    pub fn observe(&self, now: Duration) -> Result<(), Violation> {
+    /// The highest term that a member of this cluster knows, and the highest index that one has applied.
+    pub fn progress(&self, cluster_id: u64) -> (u64, u64) {
+        let state = self.state();
+        let members = state.members.values().filter(|member| member.cluster_id == cluster_id);
+        members.fold((0, 0), |(term, index), member| {
+            (term.max(member.status.borrow().term), index.max(member.mvcc.applied().index))
+        })
+    }
+
+    /// Now and then compares the state hashes of members of one cluster that have applied the same index.
+    pub fn compare_states(&self, now: Duration) -> Result<(), Violation> {
         let mut guard = self.state();
-        let State { members, hashes, hashes_at, revisions, damaged, .. } = &mut *guard;
-        let newest = members.values().map(|member| member.mvcc.revision()).max().unwrap_or(0);
-        if revisions.last().is_none_or(|(known, _)| *known < newest) {
-            revisions.push((newest, now));
-        }
+        let State { members, hashes, hashes_at, .. } = &mut *guard;
         if now >= *hashes_at {
             *hashes_at = now + STATE_HASH_INTERVAL;
             for (name, member) in members.iter() {
                 let (index, hash) = member.mvcc.state_hash();
-                hashes.observe(name, index, hash)?;
+                hashes.entry(member.cluster_id).or_default().observe(name, index, hash)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Compares the members' states, and what is committed with what a quorum has.
+    pub fn observe(&self, now: Duration) -> Result<(), Violation> {
+        self.compare_states(now)?;
+        let mut guard = self.state();
+        let State { members, revisions, damaged, .. } = &mut *guard;
+        let newest = members.values().map(|member| member.mvcc.revision()).max().unwrap_or(0);
+        if revisions.last().is_none_or(|(known, _)| *known < newest) {
+            revisions.push((newest, now));
         }
         // A member that is down, or whose log has failed, has what its last life made durable. One whose disk is damaged may
         // have had everything.
@@ -253,7 +279,7 @@ pub async fn open_state(
     config: &StoreConfig,
     knobs: &Knobs,
 ) -> Result<(StateFolder, Arc<dyn Engine>), StoreError> {
-    let folder = StateFolder::new(env.clone(), "/data/state", config);
+    let folder = StateFolder::new(env.clone(), STATE, config);
     let options = MemOptions { self_flush_one_in: knobs.self_flush_one_in };
     let engine = folder.open(|dir| MemEngine::open(env.clone(), dir, options)).await?;
     Ok((folder, Arc::new(engine)))

@@ -11,7 +11,9 @@ pub enum Scenario {
     Store,
     /// Whole masters, workers and a user of the API.
     Stack,
-    /// Stack for every fifth seed, else store.
+    /// Members of the store, and an operator who makes mistakes, changes the members, recovers and restores.
+    Operator,
+    /// Stack for every fifth seed, operator for seeds that end in 3, else store.
     Mixed,
 }
 
@@ -20,6 +22,7 @@ impl Scenario {
     pub fn of(self, seed: u64) -> Self {
         match self {
             Self::Mixed if seed.is_multiple_of(5) => Self::Stack,
+            Self::Mixed if seed % 10 == 3 => Self::Operator,
             Self::Mixed => Self::Store,
             other => other,
         }
@@ -29,6 +32,7 @@ impl Scenario {
         match self {
             Self::Store => "store",
             Self::Stack => "stack",
+            Self::Operator => "operator",
             Self::Mixed => "mixed",
         }
     }

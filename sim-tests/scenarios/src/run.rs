@@ -7,6 +7,7 @@ use tracing_subscriber::{filter::Targets, layer::SubscriberExt, Layer};
 
 use crate::{
     leaders::{self, Leaders},
+    operator,
     points::Points,
     scratch::Scratch,
     simulation::Shared,
@@ -76,6 +77,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let mut report = Report::default();
     let ended = match plan.scenario {
         Scenario::Store => store::run(&plan, &shared, &mut report),
+        Scenario::Operator => operator::run(&plan, &shared, &mut report),
         Scenario::Stack | Scenario::Mixed => stack::run(&plan, &shared, &leaders, &mut report),
     };
     let ended = if plan.is_case { ended } else { ended.and_then(|()| report.check_effort()) };

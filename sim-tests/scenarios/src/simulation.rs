@@ -10,7 +10,7 @@ use turmoil::Sim;
 
 use crate::{
     constants::*,
-    faults::{Nemesis, Others},
+    faults::{Kind, Nemesis, Others},
     trace::Trace,
 };
 
@@ -26,12 +26,21 @@ pub enum Stage {
     Healed,
 }
 
-/// A scenario's request to the fault injector once all faults are over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A scenario's request to the fault injector.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wish {
     /// No more than a quorum of the members is to be left whole.
     LeaveQuorum(Others),
     Heal,
+    /// All faults are taken back and none begins; or the schedule goes on.
+    Pause(bool),
+    /// The host's processes end, and its software starts again.
+    Restart {
+        host: String,
+        after: Duration,
+    },
+    /// The scenario itself has caused a fault.
+    Count(Kind),
 }
 
 /// The state that the scenario's tasks share with the loop that drives the simulation.
@@ -100,7 +109,7 @@ impl Shared {
         self.state().outages.push((host.to_owned(), lasting));
     }
 
-    /// After the faults: carried out before the next tick.
+    /// Carried out before the next tick.
     pub fn wish(&self, wish: Wish) {
         self.state().wishes.push(wish);
     }
@@ -161,6 +170,7 @@ pub fn drive(
         }
         let now = sim.elapsed();
         supervise(sim, nemesis, shared, now)?;
+        grant_wishes(sim, nemesis, shared, now);
         match shared.stage() {
             Stage::Load if now > SAFETY_TIME_MAX => {
                 return Err(Violation::new("availability", format!("the load has not ended after {now:?}")));
@@ -175,12 +185,6 @@ pub fn drive(
                 for (host, lasting) in std::mem::take(&mut shared.state().outages) {
                     nemesis.outage(sim, &host, now + lasting);
                 }
-                for wish in std::mem::take(&mut shared.state().wishes) {
-                    match wish {
-                        Wish::LeaveQuorum(others) => nemesis.leave_quorum(sim, others),
-                        Wish::Heal => nemesis.heal(sim),
-                    }
-                }
                 nemesis.start_due(sim, now);
                 nemesis.operate(sim, now);
             }
@@ -188,6 +192,19 @@ pub fn drive(
         observe(now)?;
         if ended {
             return Ok(());
+        }
+    }
+}
+
+fn grant_wishes(sim: &mut Sim<'_>, nemesis: &mut Nemesis, shared: &Shared, now: Duration) {
+    let wishes = std::mem::take(&mut shared.state().wishes);
+    for wish in wishes {
+        match wish {
+            Wish::LeaveQuorum(others) => nemesis.leave_quorum(sim, others),
+            Wish::Heal => nemesis.heal(sim),
+            Wish::Pause(is_paused) => nemesis.pause(sim, is_paused),
+            Wish::Restart { host, after } => nemesis.restart(sim, &host, now + after),
+            Wish::Count(kind) => nemesis.count(kind),
         }
     }
 }

@@ -10,6 +10,8 @@ use std::{
 const SHORT_STORE: &str = "scenario store\noperations 60\nload_ms 3000\nworkloads registers watches\nknob cut_after 0";
 const SHORT_STACK: &str =
     "scenario stack\noperations 40\nload_ms 1500\nworkloads configs web\nknob restore 0\nknob node_loss 0";
+const SHORT_OPERATOR: &str =
+    "seed 1\nscenario operator\noperations 10\nload_ms 500\nknob members 3\nknob lone_founder 0";
 
 /// A case in a file of its own.
 struct Case {
@@ -100,6 +102,21 @@ fn the_store_keeps_its_invariants_and_a_seed_decides_its_run() {
 #[test]
 fn whole_masters_and_workers_keep_their_invariants_and_a_seed_decides_their_run() {
     holds_and_repeats("stack", &format!("{SHORT_STACK}\nseed 2"));
+}
+
+/// The amount of each act is one with which it comes at the worst moment.
+#[test]
+fn the_operator_finds_members_that_mistake_their_identity() {
+    for (plant, act, invariants) in [
+        ("empty-log-votes", "empty_folder =24", &["set (1, 2)", "one leader a term"][..]),
+        ("old-folder-votes", "old_folder =5", &["set (1, 2)", "one leader a term"]),
+        ("founds-again", "empty_folder =4", &["one cluster"]),
+    ] {
+        let lines = format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 {act}");
+        holds_and_repeats(plant, &lines);
+        let said = text(&Case::new(plant, &format!("{lines}\nplant {plant}")).run());
+        assert!(invariants.iter().any(|invariant| said.contains(&format!("violation: {invariant}"))), "{said}");
+    }
 }
 
 /// Power may go at a moment at which nothing was lost, so one of some seeds is enough.

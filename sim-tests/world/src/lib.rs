@@ -32,7 +32,7 @@ pub use clock::{SimClock, EPOCH_UNIX_S};
 pub use connections::Connections;
 #[cfg(not(madsim))]
 pub use determinism::Determinism;
-pub use disk::{Damage, DiskFaults, PowerCut, SimDisk, Strikes};
+pub use disk::{Damage, DiskFaults, FolderCopy, PowerCut, SimDisk, Strikes};
 pub use event_hash::EventHash;
 #[cfg(not(madsim))]
 pub use host::{Host, OFFLOAD_DELAY_US_MAX};

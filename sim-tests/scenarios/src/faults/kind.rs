@@ -63,6 +63,21 @@ kinds! {
         LoseDisk "lose_disk",
         Release "release",
     }
+    /// Of the operator, in the scenario `operator`.
+    Act {
+        EmptyFolder "empty_folder",
+        OldFolder "old_folder",
+        ForeignFolder "foreign_folder",
+        StaleFlags "stale_flags",
+        StartTwice "start_twice",
+        Add "add",
+        Remove "remove",
+        Replace "replace",
+        Recover "recover",
+        Restore "restore",
+        NeedlessRecover "needless_recover",
+        NeedlessRestore "needless_restore",
+    }
 }
 
 impl Kind {

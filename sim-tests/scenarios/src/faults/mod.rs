@@ -24,6 +24,7 @@
 //!   `freeze` holds a host's messages and disk, but its timers go on.
 //!
 //! - membership ([`membership`], in some seeds): `replace_member`, `lose_disk`, `release`.
+//! - the acts of an operator ([`acts`], in the scenario `operator` alone, which carries them out).
 //!
 //! When the load has ended and all is healed, a quorum alone is left whole for a while in many seeds, and has to serve
 //! ([`quorum`]).
@@ -31,6 +32,7 @@
 //! Planted, never drawn: `lying_sync` (disks answer syncs without doing anything, then the power goes).
 //! Not modelled: the loss of pods' volumes (they lie on a real file system, in a folder of the run).
 
+mod acts;
 mod clock;
 mod disk;
 mod kind;
@@ -45,7 +47,9 @@ use std::{
     time::Duration,
 };
 
-pub use kind::{Clock, Fault, Kind, Process};
+pub use acts::draw as draw_with_acts;
+pub use disk::is_named as names_disk;
+pub use kind::{Act, Clock, Fault, Kind, Process};
 pub use quorum::Others;
 pub use schedule::{draw, Hosts};
 
@@ -102,6 +106,8 @@ pub struct Nemesis {
     crashes: Vec<(Duration, String)>,
     on_power_loss: Box<dyn Fn(&str)>,
     operator: membership::Operator,
+    /// Faults that come due are left out.
+    is_paused: bool,
 }
 
 impl Nemesis {
@@ -123,6 +129,7 @@ impl Nemesis {
             crashes: Vec::new(),
             on_power_loss: Box::new(|_| ()),
             operator: membership::Operator::default(),
+            is_paused: false,
         }
     }
 
@@ -160,7 +167,7 @@ impl Nemesis {
             }
         }
         while self.waiting.as_slice().first().is_some_and(|fault| fault.at_ms <= now.as_millis() as u64) {
-            if let Some(fault) = self.waiting.next() {
+            if let Some(fault) = self.waiting.next().filter(|_| !self.is_paused) {
                 self.begin(sim, now, &fault);
             }
         }
@@ -194,6 +201,23 @@ impl Nemesis {
         down.into_iter().for_each(|host| self.start(sim, &host));
         self.operator.hurry();
         membership::upgrade_all(self, sim);
+    }
+
+    /// Takes back all faults and begins no others, or lets the schedule go on.
+    pub fn pause(&mut self, sim: &mut Sim<'_>, is_paused: bool) {
+        self.is_paused = is_paused;
+        if is_paused {
+            let waiting = std::mem::take(&mut self.waiting);
+            self.heal(sim);
+            self.waiting = waiting;
+        }
+    }
+
+    /// A process ends and is started again at `until`, unless a fault keeps it down already.
+    pub fn restart(&mut self, sim: &mut Sim<'_>, host: &str, until: Duration) {
+        if !self.down.contains_key(host) {
+            self.outage(sim, host, until);
+        }
     }
 
     /// A process has ended by itself: it is started again a little later. False if its disk gave it no reason.
@@ -243,6 +267,7 @@ impl Nemesis {
             Kind::Disk(kind) => disk::inject(self, now, kind, fault),
             Kind::Clock(kind) => clock::inject(self, now, kind, fault),
             Kind::Membership(kind) => membership::inject(self, sim, now, kind, fault),
+            Kind::Act(_) => Effect::Nothing,
         };
         tracing::info!(at = ?now, %fault, "fault begins");
         match effect {
@@ -254,7 +279,7 @@ impl Nemesis {
     }
 
     /// A fault has struck.
-    fn count(&mut self, kind: Kind) {
+    pub fn count(&mut self, kind: Kind) {
         *self.fired.entry(kind.name()).or_default() += 1;
     }
 

@@ -19,6 +19,15 @@ pub struct Hosts {
 
 /// A schedule for the first [`FAULTS_TIME_MAX`] of a run.
 pub fn draw(seed: u64, hosts: &Hosts) -> Vec<Fault> {
+    let mut faults = lanes(seed, hosts);
+    if !membership::draw(seed, hosts, &mut faults) {
+        draw_gone(seed, hosts, &mut faults);
+    }
+    faults
+}
+
+/// The faults of networks, processes, disks and clocks.
+pub fn lanes(seed: u64, hosts: &Hosts) -> Vec<Fault> {
     let draw = Draw { random: SeededRandom::derive(seed, "faults"), hosts };
     let network = [
         Network::Partition,
@@ -46,9 +55,6 @@ pub fn draw(seed: u64, hosts: &Hosts) -> Vec<Fault> {
     }
     let mut faults: Vec<Fault> = lanes.into_iter().flat_map(|kinds| draw.lane(kinds)).collect();
     faults.sort_by_key(|fault| fault.at_ms);
-    if !membership::draw(seed, hosts, &mut faults) {
-        draw_gone(seed, hosts, &mut faults);
-    }
     faults
 }
 
@@ -131,7 +137,7 @@ impl Draw<'_> {
             Kind::Process(Process::Freeze) => hosts.push(self.pick(&self.hosts.masters).clone()),
             Kind::Process(Process::MoveLeader) => (amount, for_ms) = (self.between(1, 8) as i64, 0),
             // These are drawn elsewhere.
-            Kind::Process(Process::Gone | Process::LyingSync) | Kind::Membership(_) => {
+            Kind::Process(Process::Gone | Process::LyingSync) | Kind::Membership(_) | Kind::Act(_) => {
                 hosts.clone_from(&self.hosts.masters)
             }
             Kind::Disk(Disk::Slow) => {
@@ -263,7 +269,8 @@ mod tests {
             assert!(faults.iter().all(|f| !f.links.is_empty() || !f.hosts.is_empty() || by_role(f.kind)));
             all.extend(kinds);
         }
-        let drawn: BTreeSet<Kind> = Kind::ALL.iter().filter(|kind| kind.is_drawn()).copied().collect();
+        let is_drawn = |kind: &Kind| kind.is_drawn() && !matches!(kind, Kind::Act(_));
+        let drawn: BTreeSet<Kind> = Kind::ALL.iter().copied().filter(is_drawn).collect();
         assert_eq!(all, drawn);
     }
 

@@ -55,7 +55,7 @@ pub struct Knobs {
     pub usual_periods: u64,
     /// 1: at the end the masters of the stack are restored from a snapshot.
     pub restore: u64,
-    /// Members of the scenario `store`.
+    /// Members of the scenarios `store` and `operator`.
     pub members: u64,
     /// 1: after the load and its faults no more than a quorum of the members is left whole, and has to serve.
     pub cut_after: u64,
@@ -71,6 +71,10 @@ pub struct Knobs {
     pub host_ports: u64,
     /// 1: the caches of the stack are often stale: informers lag, and a user annotates the pods of Jobs. No seed draws it.
     pub stale_caches: u64,
+    /// 1: the members of the scenario `operator` are configured as those of masters, with witnesses and a record.
+    pub as_masters: u64,
+    /// 1: the cluster of the scenario `operator` grows from one member.
+    pub lone_founder: u64,
 }
 
 impl Knobs {
@@ -104,6 +108,8 @@ impl Knobs {
             retention_ms: one_of(&[0, RETENTION_MS]),
             host_ports: one_of(&[0, 1]),
             stale_caches: 0,
+            as_masters: one_of(&[0, 1]),
+            lone_founder: one_of(&[0, 0, 1]),
         }
     }
 
@@ -137,6 +143,8 @@ impl Knobs {
             retention_ms: 0,
             host_ports: 0,
             stale_caches: 0,
+            as_masters: 0,
+            lone_founder: 0,
         }
     }
 
@@ -149,7 +157,7 @@ impl Knobs {
         }
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 27] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 29] {
         [
             ("flush_bytes", &mut self.flush_bytes),
             ("flush_ms", &mut self.flush_ms),
@@ -178,6 +186,8 @@ impl Knobs {
             ("retention_ms", &mut self.retention_ms),
             ("host_ports", &mut self.host_ports),
             ("stale_caches", &mut self.stale_caches),
+            ("as_masters", &mut self.as_masters),
+            ("lone_founder", &mut self.lone_founder),
         ]
     }
 

@@ -26,7 +26,7 @@ use keelstone_world::SeededRandom;
 use crate::{
     constants::*,
     faults::{self, Clock, Fault, Kind, Process},
-    stack, store, Options, Plant, Scenario,
+    operator, stack, store, Options, Plant, Scenario,
 };
 
 /// How often clients compact what members want to keep.
@@ -72,9 +72,13 @@ impl Plan {
         }
         let hosts = match scenario {
             Scenario::Store => store::fault_hosts(&knobs),
+            Scenario::Operator => operator::fault_hosts(),
             Scenario::Stack | Scenario::Mixed => stack::fault_hosts(),
         };
-        let mut faults = faults::draw(options.seed, &hosts);
+        let mut faults = match scenario {
+            Scenario::Operator => faults::draw_with_acts(options.seed, &hosts),
+            _ => faults::draw(options.seed, &hosts),
+        };
         if scenario == Scenario::Store && knobs.retention_ms > 0 {
             knobs.compact_ms = RETAINED_COMPACT_MS;
             leave_wall_clocks(&mut faults);
@@ -84,6 +88,7 @@ impl Plan {
         }
         let all = match scenario {
             Scenario::Store => store::workloads(&knobs),
+            Scenario::Operator => vec![operator::WORKLOAD],
             Scenario::Stack | Scenario::Mixed => stack::workloads(),
         };
         let random = SeededRandom::derive(options.seed, "workloads");
@@ -124,6 +129,7 @@ impl Plan {
         let scenario = match value_of("scenario")? {
             "store" => Scenario::Store,
             "stack" => Scenario::Stack,
+            "operator" => Scenario::Operator,
             other => return Err(format!("there is no scenario {other:?}")),
         };
         let plant = value_of("plant").ok().map(Plant::parse).transpose()?;

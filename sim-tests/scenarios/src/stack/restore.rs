@@ -79,7 +79,7 @@ async fn restore(scenario: &Scenario, master: &str) -> Result<i64, Violation> {
     let host = &scenario.hosts[master];
     host.disk.replace();
     let env: Env = host.env();
-    let engine = MemEngine::open(env.clone(), "/data/state", MemOptions::default()).map_err(failed)?;
+    let engine = MemEngine::open(env.clone(), member::STATE, MemOptions::default()).map_err(failed)?;
     let config = member::config(master, &scenario.masters, &scenario.plan.knobs);
     let (disk, epoch) = (scenario.env.disk().clone(), Epoch { bump_revisions: EPOCH_REVISIONS, mark_compacted: true });
     let fill = move |mvcc: &Mvcc, applied: Applied| {

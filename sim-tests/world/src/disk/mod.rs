@@ -16,8 +16,10 @@ use keelstone_env::{Disk, DiskFile, DiskLock, OpenMode, Random};
 
 use crate::SeededRandom;
 
+mod copy;
 mod faults;
 
+pub use copy::FolderCopy;
 pub use faults::{Damage, DiskFaults, PowerCut, Strikes};
 
 #[derive(Clone)]
@@ -27,8 +29,10 @@ struct State {
     random: SeededRandom,
     faults: DiskFaults,
     strikes: Strikes,
-    folders: BTreeSet<PathBuf>,
+    /// Each folder with its birth time.
+    folders: BTreeMap<PathBuf, u64>,
     inodes: BTreeMap<u64, Inode>,
+    /// The number of an inode serves as its birth time, so the numbers of two disks begin far apart.
     inode_next: u64,
     names: BTreeMap<PathBuf, u64>,
     durable_names: BTreeMap<PathBuf, u64>,
@@ -201,9 +205,9 @@ impl SimDisk {
             random: SeededRandom::derive(seed, &format!("disk of {host}")),
             faults: DiskFaults::default(),
             strikes: Strikes::default(),
-            folders: BTreeSet::from([PathBuf::from("/")]),
+            folders: BTreeMap::from([(PathBuf::from("/"), 1)]),
             inodes: BTreeMap::new(),
-            inode_next: 1,
+            inode_next: SeededRandom::derive(seed, &format!("inodes of {host}")).next_u64() >> 1,
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
@@ -230,7 +234,7 @@ impl SimDisk {
         state.durable_names.clear();
         state.pending_names.clear();
         state.astray = None;
-        state.folders = BTreeSet::from([PathBuf::from("/")]);
+        state.folders.retain(|path, _| path.parent().is_none());
     }
 
     /// The host loses its power: cuts what was not synced at seeded points. Call it while the host is down.
@@ -277,7 +281,7 @@ impl State {
 
     /// A file or folder gets another name. The names in it are durable from then on, as after a sync.
     fn rename(&mut self, from: &Path, to: &Path) {
-        let inside: Vec<_> = self.folders.iter().filter(|folder| folder.starts_with(from)).cloned().collect();
+        let inside: Vec<_> = self.folders.keys().filter(|folder| folder.starts_with(from)).cloned().collect();
         inside.iter().for_each(|folder| self.sync_names(folder));
         let files = self.names.iter().filter(|(path, _)| path.starts_with(from));
         let names = files.flat_map(|(path, id)| [(path.clone(), None), (moved(path, from, to), Some(*id))]).collect();
@@ -286,15 +290,26 @@ impl State {
     }
 
     fn move_folders(&mut self, from: &Path, to: &Path) {
-        self.folders = self.folders.iter().map(|path| moved(path, from, to)).collect();
+        self.folders = self.folders.iter().map(|(path, born)| (moved(path, from, to), *born)).collect();
+    }
+
+    fn next_inode(&mut self) -> u64 {
+        self.inode_next += 1;
+        self.inode_next
+    }
+
+    fn create_folder(&mut self, path: &Path) {
+        for folder in path.ancestors() {
+            let born = self.next_inode();
+            self.folders.entry(folder.to_owned()).or_insert(born);
+        }
     }
 
     fn create(&mut self, path: &Path) -> io::Result<u64> {
-        if !self.folders.contains(&folder_of(path)) {
+        if !self.folders.contains_key(&folder_of(path)) {
             return Err(ErrorKind::NotFound.into());
         }
-        let id = self.inode_next;
-        self.inode_next += 1;
+        let id = self.next_inode();
         self.inodes.insert(id, Inode::default());
         self.change_name(path, Some(id));
         Ok(id)
@@ -338,31 +353,33 @@ impl Disk for SimDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.state();
-        for folder in path.ancestors() {
-            state.folders.insert(folder.to_owned());
-        }
+        self.state().create_folder(path);
         Ok(())
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
         let state = self.state();
-        if !state.folders.contains(dir) {
+        if !state.folders.contains_key(dir) {
             return Err(ErrorKind::NotFound.into());
         }
         let files = state.names.keys().filter(|p| p.parent() == Some(dir));
-        let folders = state.folders.iter().filter(|p| p.parent() == Some(dir));
+        let folders = state.folders.keys().filter(|p| p.parent() == Some(dir));
         Ok(files.chain(folders).cloned().collect::<BTreeSet<_>>().into_iter().collect())
     }
 
     fn exists(&self, path: &Path) -> bool {
         let state = self.state();
-        state.names.contains_key(path) || state.folders.contains(path)
+        state.names.contains_key(path) || state.folders.contains_key(path)
+    }
+
+    fn birth_time_ns(&self, path: &Path) -> Option<u64> {
+        let state = self.state();
+        state.names.get(path).or(state.folders.get(path)).copied()
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        if !state.names.contains_key(from) && !state.folders.contains(from) {
+        if !state.names.contains_key(from) && !state.folders.contains_key(from) {
             return Err(ErrorKind::NotFound.into());
         }
         if from.parent() != to.parent() {
@@ -391,7 +408,7 @@ impl Disk for SimDisk {
         for file in inside {
             state.change_name(&file, None);
         }
-        state.folders.retain(|f| !f.starts_with(path));
+        state.folders.retain(|f, _| !f.starts_with(path));
         Ok(())
     }
 
