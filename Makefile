@@ -148,7 +148,7 @@ chaos: build-chaos ## real processes under faults that overlap: SEED=n; report i
 
 chaos-short: build-chaos ## the same with a minute of faults, as in `make test`
 	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)
-	$(call chaos-runs,40,,35,--nemeses kill$(,)kill-all$(,)agent-kill)
+	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
 chaos-long: install ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)

@@ -9,6 +9,7 @@ mod kill;
 mod leader;
 mod loss;
 mod members;
+mod operator;
 mod partition;
 mod pause;
 mod power;
@@ -138,6 +139,9 @@ pub fn all() -> Vec<Arc<dyn Nemesis>> {
     all.push(Arc::new(restart::RollingRestart { upgrade: false }));
     all.push(Arc::new(restart::RollingRestart { upgrade: true }));
     all.push(Arc::new(members::Members));
+    for act in operator::Operator::ALL {
+        all.push(Arc::new(act));
+    }
     all
 }
 

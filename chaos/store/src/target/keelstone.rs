@@ -39,6 +39,10 @@ impl Target for KeelstoneTarget {
         std::iter::once(self.program.clone()).chain(self.other.clone()).collect()
     }
 
+    fn store_program(&self) -> Result<PathBuf, String> {
+        Ok(self.program.clone())
+    }
+
     fn files(&self, host: &Host, part: Part) -> Vec<PathBuf> {
         match part {
             Part::Log => files_in(&host.data.join("wal"), ""),

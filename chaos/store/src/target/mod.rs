@@ -59,6 +59,14 @@ pub trait Target: Send + Sync + Debug {
         Ok(())
     }
 
+    /// The program whose `store` is a member, and has the tools for its folder.
+    ///
+    /// # Errors
+    /// The members are of another kind.
+    fn store_program(&self) -> Result<PathBuf, String> {
+        Err("the members are not those of `keelstone store`".into())
+    }
+
     /// The files of a part, the oldest first.
     fn files(&self, host: &Host, part: Part) -> Vec<PathBuf>;
 
@@ -96,7 +104,7 @@ fn member_flags(host: &Host, members: &[Arc<Host>], first: bool) -> Vec<String> 
 }
 
 /// `a=http://host:port,...`, as both want it.
-fn initial_cluster(members: &[Arc<Host>]) -> String {
+pub(crate) fn initial_cluster(members: &[Arc<Host>]) -> String {
     let each = members.iter().map(|h| format!("{}={}", h.name, peer_url(h)));
     each.collect::<Vec<_>>().join(",")
 }
