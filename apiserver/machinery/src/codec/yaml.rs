@@ -5,9 +5,10 @@ mod scalar;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader, Read};
+use std::panic::{catch_unwind, AssertUnwindSafe};
 
-use libyaml_safer::{Encoding, EventData, Parser};
+use libyaml_safer::{Encoding, Event, EventData, Parser};
 use serde_json::{Map, Value};
 
 use crate::constants::{BODY_BYTES_MAX, BODY_DEPTH_MAX, BODY_VALUES_MAX, YAML_BUFFER_BYTES, YAML_VALUES_FREE};
@@ -55,16 +56,31 @@ enum Node {
     Alias(usize),
 }
 
+/// True if the last line has more than blanks, and no line break behind it.
+fn ends_within_line(text: &[u8]) -> bool {
+    let text = &text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1)];
+    let breaks = ["\n", "\r", "\u{85}", "\u{2028}", "\u{2029}"];
+    !text.is_empty() && !breaks.iter().any(|line_break| text.ends_with(line_break.as_bytes()))
+}
+
+/// The library still panics in two places that a client can reach; they are the body's fault, not the server's.
+fn next_event(parser: &mut Parser<impl BufRead>) -> Result<Event, String> {
+    let unreadable = "the text cannot be read: put a blank between a tag and a comma, and a line break at the end";
+    catch_unwind(AssertUnwindSafe(|| parser.parse())).map_err(|_| unreadable)?.map_err(|error| error.to_string())
+}
+
 /// Reads the first document, as its nodes and the line of each; what comes after it is ignored.
 fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
     let mut parser = Parser::new();
     parser.set_encoding(Encoding::Utf8);
-    parser.set_input(BufReader::with_capacity(YAML_BUFFER_BYTES, text));
+    // The library panics if the text ends within a block scalar or an escape.
+    let added_break: &[u8] = if ends_within_line(text) { b"\n" } else { b"" };
+    parser.set_input(BufReader::with_capacity(YAML_BUFFER_BYTES, text.chain(added_break)));
     let (mut nodes, mut lines) = (Vec::new(), Vec::new());
     let mut anchors = BTreeMap::new();
     let mut open = Vec::new();
     loop {
-        let event = parser.parse().map_err(|error| error.to_string())?;
+        let event = next_event(&mut parser)?;
         let (anchor, node) = match event.data {
             EventData::DocumentStart { version_directive: Some(version), .. }
                 if (version.major, version.minor) != (1, 1) =>
@@ -85,7 +101,9 @@ fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
                 Some(at) if open.contains(at) => return Err(format!("anchor '{anchor}' value contains itself")),
                 Some(at) => (None, Node::Alias(*at)),
             },
-            EventData::Scalar { anchor, tag, value, plain_implicit, .. } => {
+            EventData::Scalar { anchor, tag, mut value, plain_implicit, .. } => {
+                let has_added_break = event.end_mark.index > text.len() as u64 && value.ends_with('\n');
+                value.truncate(value.len() - usize::from(has_added_break));
                 (anchor, Node::Scalar(Scalar::resolve(tag.as_deref(), plain_implicit, value)?))
             }
             EventData::SequenceStart { anchor, .. } => (anchor, Node::List(0)),
