@@ -4,3 +4,5 @@
 pub const SELECTABLE_FIELDS_MAX: usize = 8;
 /// The longest warning of a deprecated version, in bytes.
 pub const DEPRECATION_WARNING_BYTES_MAX: usize = 256;
+/// Filters within filters in a column's JSONPath; a deeper path gives empty cells. Kubernetes reads only one level.
+pub const JSON_PATH_FILTER_DEPTH_MAX: usize = 2;

@@ -1,6 +1,11 @@
 //! The paths by which columns and selectors find values: `.status.conditions[?(@.type=="Ready")].status`.
 
+use std::{collections::BTreeSet, ptr};
+
+use keelstone_machinery::codec;
 use serde_json::Value;
+
+use crate::constants::JSON_PATH_FILTER_DEPTH_MAX;
 
 /// A path that was read once.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,8 +30,13 @@ enum Step {
 const COMPARISONS: [&str; 6] = ["==", "!=", "<=", ">=", "<", ">"];
 
 impl JsonPath {
-    /// Reads a path; `None` if it is malformed.
+    /// Reads a path; `None` if it is malformed, or nests its filters too deep.
     pub fn read(text: &str) -> Option<Self> {
+        Self::read_within(text, 0)
+    }
+
+    /// Reads a path that stands within so many filters.
+    fn read_within(text: &str, filters: usize) -> Option<Self> {
         let mut rest = text.trim();
         rest = rest.strip_prefix('$').or(rest.strip_prefix('@')).unwrap_or(rest);
         let mut steps = Vec::new();
@@ -39,7 +49,7 @@ impl JsonPath {
                 }
             } else if let Some(tail) = rest.strip_prefix('[') {
                 let end = closing(tail)?;
-                steps.push(bracket(tail[..end].trim())?);
+                steps.push(bracket(tail[..end].trim(), filters)?);
                 rest = &tail[end + 1..];
                 continue;
             } else if let Some(tail) = rest.strip_prefix('.') {
@@ -59,11 +69,14 @@ impl JsonPath {
         Some(Self(steps))
     }
 
-    /// The values that the path leads to.
+    /// The values that the path leads to, each once.
     pub fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         let mut found = vec![value];
         for step in &self.0 {
-            found = found.into_iter().flat_map(|value| step.find(value)).collect();
+            found = step.find_in_all(found);
+            if found.is_empty() {
+                break;
+            }
         }
         found
     }
@@ -104,7 +117,7 @@ fn unquoted(text: &str) -> Option<&str> {
     ['\'', '"'].iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote))
 }
 
-fn bracket(text: &str) -> Option<Step> {
+fn bracket(text: &str, filters: usize) -> Option<Step> {
     if text == "*" {
         return Some(Step::All);
     }
@@ -112,7 +125,7 @@ fn bracket(text: &str) -> Option<Step> {
         return Some(Step::Field(name.replace("\\.", ".")));
     }
     if let Some(filter) = text.strip_prefix("?(") {
-        return condition(filter.strip_suffix(')')?);
+        return condition(filter.strip_suffix(')')?, filters + 1);
     }
     if let Some((from, to)) = text.split_once(':') {
         let bound = |text: &str| if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) };
@@ -121,19 +134,36 @@ fn bracket(text: &str) -> Option<Step> {
     text.parse().ok().map(Step::Index)
 }
 
-fn condition(text: &str) -> Option<Step> {
+fn condition(text: &str, filters: usize) -> Option<Step> {
+    if filters > JSON_PATH_FILTER_DEPTH_MAX {
+        return None;
+    }
     let at = text.char_indices().find(|(at, _)| COMPARISONS.iter().any(|c| text[*at..].starts_with(c)));
-    let Some((at, _)) = at else { return JsonPath::read(text).map(Step::Having) };
+    let Some((at, _)) = at else { return JsonPath::read_within(text, filters).map(Step::Having) };
     let comparison = COMPARISONS.into_iter().find(|c| text[at..].starts_with(c))?;
     let other = text[at + comparison.len()..].trim();
     let other = match unquoted(other) {
         Some(text) => Value::from(text),
-        None => serde_json::from_str(other).ok()?,
+        None => codec::decode_json(other.as_bytes()).ok()?.object,
     };
-    Some(Step::Where(JsonPath::read(&text[..at])?, comparison, other))
+    Some(Step::Where(JsonPath::read_within(&text[..at], filters)?, comparison, other))
 }
 
 impl Step {
+    fn find_in_all<'a>(&self, values: Vec<&'a Value>) -> Vec<&'a Value> {
+        if *self != Step::Deep {
+            return values.into_iter().flat_map(|value| self.find(value)).collect();
+        }
+        // The values may lie within each other: each `..` would multiply those that are found more than once.
+        let (mut visited, mut found) = (BTreeSet::new(), Vec::new());
+        for value in values {
+            if !visited.contains(&ptr::from_ref(value)) {
+                found.extend(self.find(value).into_iter().filter(|within| visited.insert(ptr::from_ref(*within))));
+            }
+        }
+        found
+    }
+
     fn find<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
         let items = || value.as_array().into_iter().flatten();
         let absolute = |list: &[Value], index: i64| {
@@ -218,5 +248,19 @@ mod tests {
         for wrong in [".a[", ".a[x]", ".a[?(@.b==)]", ".a..", ".a]b["] {
             assert!(JsonPath::read(wrong).is_none() || wrong == ".a]b[", "{wrong}");
         }
+    }
+
+    #[test]
+    fn filters_nest_up_to_the_bound() {
+        let nested = |depth: usize| JsonPath::read(&format!("{}.a{}", "[?(@".repeat(depth), ")]".repeat(depth)));
+        assert!(nested(JSON_PATH_FILTER_DEPTH_MAX).is_some());
+        assert_eq!(nested(JSON_PATH_FILTER_DEPTH_MAX + 1), None);
+        assert_eq!(nested(100_000), None);
+    }
+
+    #[test]
+    fn a_value_is_found_once_however_many_ways_lead_to_it() {
+        let object = (0..60).fold(json!(1), |inner, _| json!({"a": inner}));
+        assert_eq!(JsonPath::read(&"..a".repeat(30)).unwrap().find(&object).len(), 31);
     }
 }
