@@ -46,3 +46,16 @@ pub const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const MOVED_ITEMS_MAX: u64 = 2_000_000;
 /// How deep a variable's value may be nested.
 pub const VALUE_DEPTH_MAX: u32 = 250;
+/// The steps of one evaluation through values within its own lists and maps; more is over its cost. A value can hold
+/// another many times, so that a cheap one has more parts than can ever be compared or written.
+pub const WEIGHT_MAX: u64 = 10_000_000;
+/// A text weighs one more for so many bytes.
+pub const TEXT_BYTES_PER_WEIGHT: usize = 32;
+/// What a value that is written as text weighs, against one that is compared.
+pub const WRITING_WEIGHT: u64 = 32;
+/// How deep an evaluation's own lists and maps, and the types of an expression, may be nested.
+pub const NESTING_MAX: u32 = 500;
+/// The steps of the checker through the parts of types, for an expression and for each of its nodes; an expression that
+/// needs more is refused. `{x: x}` has twice the parts of `x`, so a short expression can have a type that fills all memory.
+pub const TYPE_STEPS_MAX: usize = 200_000;
+pub const TYPE_STEPS_PER_NODE: usize = 16;

@@ -7,6 +7,7 @@ mod unify;
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
+    constants::{NESTING_MAX, TYPE_STEPS_MAX},
     issue::Issues,
     library::patterns::Patterns,
     syntax::{self, Expr, Fold, Id, Kind, Tree},
@@ -78,13 +79,19 @@ pub(crate) fn check(env: &Env, source: &str) -> Result<Checked, Issues> {
         issues: Issues::new(source),
         types: vec![Type::Error; tree.offsets.len()],
         overloads: BTreeMap::new(),
-        unifier: Unifier::default(),
+        unifier: Unifier::new(tree.offsets.len()),
         locals: Vec::new(),
     };
     checker.check(&mut tree.root);
     let Checker { mut issues, mut types, overloads, unifier, .. } = checker;
     for ty in &mut types {
         *ty = unifier.resolve(ty, true);
+    }
+    if unifier.is_exhausted() {
+        // The other issues may come from types that were made up.
+        issues = Issues::new(source);
+        let bound = format!("more than {TYPE_STEPS_MAX} parts or {NESTING_MAX} levels");
+        issues.add(None, format!("the types of the expression are too large: {bound}"));
     }
     let patterns = Patterns::of_literals(&tree.root);
     let checked = Checked { tree, types, overloads, patterns };
@@ -125,7 +132,7 @@ impl Checker<'_> {
     }
 
     fn check(&mut self, expr: &mut Expr) -> Type {
-        let ty = self.kind(expr);
+        let ty = Some(self.kind(expr)).filter(|ty| self.unifier.admits(ty)).unwrap_or(Type::Error);
         self.types[expr.id as usize] = ty.clone();
         ty
     }

@@ -1,22 +1,57 @@
 //! Unification: checks whether types fit each other, and infers type parameters from that.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{cell::Cell, collections::BTreeMap, sync::Arc};
 
-use crate::types::Type;
+use crate::{
+    constants::{NESTING_MAX, TYPE_STEPS_MAX, TYPE_STEPS_PER_NODE},
+    types::Type,
+};
 
 /// The types that are inferred for type parameters so far.
-#[derive(Default)]
 pub(super) struct Unifier {
     known: BTreeMap<u32, Type>,
     /// The entry that `known` had before each change.
     log: Vec<(u32, Option<Type>)>,
     fresh: u32,
+    /// `None` once the types have too many parts or levels. All answers are made up from then on.
+    steps_left: Cell<Option<usize>>,
+    /// The levels of types that the present walk is within.
+    depth: Cell<u32>,
 }
 
 /// Parameters of declarations are letters; all others come after them.
 const FRESH_MIN: u32 = 256;
 
 impl Unifier {
+    /// For an expression of so many nodes.
+    pub fn new(nodes: usize) -> Self {
+        let steps_left = Cell::new(Some(TYPE_STEPS_MAX + nodes * TYPE_STEPS_PER_NODE));
+        Self { known: BTreeMap::new(), log: Vec::new(), fresh: 0, steps_left, depth: Cell::new(0) }
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        self.steps_left.get().is_none()
+    }
+
+    /// Takes a step into the parts of a type; false if there is none left. [`Self::leave`] follows either way.
+    fn enter(&self) -> bool {
+        self.depth.set(self.depth.get() + 1);
+        let left = self.steps_left.get().filter(|_| self.depth.get() <= NESTING_MAX);
+        self.steps_left.set(left.and_then(|left| left.checked_sub(1)));
+        !self.is_exhausted()
+    }
+
+    fn leave<T>(&self, result: T) -> T {
+        self.depth.set(self.depth.get() - 1);
+        result
+    }
+
+    /// Counts the parts of a new type, which may share them with others; false if they are too many.
+    pub fn admits(&self, ty: &Type) -> bool {
+        // No parameter has this number, so the search goes through all parts.
+        !self.mentions(ty, u32::MAX) && !self.is_exhausted()
+    }
+
     pub fn fresh(&mut self) -> Type {
         self.fresh += 1;
         Type::Param(FRESH_MIN + self.fresh)
@@ -81,11 +116,16 @@ impl Unifier {
                 other,
                 Type::Null | Type::Opaque(_) | Type::Optional(_) | Type::Struct(_) | Type::Duration | Type::Time
             ),
-            (Type::List(a), Type::List(b)) | (Type::Optional(a), Type::Optional(b)) => self.fits(a, b),
-            (Type::Map(a), Type::Map(b)) => self.fits(&a.0, &b.0) && self.fits(&a.1, &b.1),
+            (Type::List(a), Type::List(b)) | (Type::Optional(a), Type::Optional(b)) => self.part_fits(a, b),
+            (Type::Map(a), Type::Map(b)) => self.part_fits(&a.0, &b.0) && self.part_fits(&a.1, &b.1),
             (Type::Type(_), Type::Type(_)) => true,
             _ => a == b,
         }
+    }
+
+    fn part_fits(&mut self, a: &Type, b: &Type) -> bool {
+        let fits = !self.enter() || self.fits(a, b);
+        self.leave(fits)
     }
 
     /// Whether `ty` fits the parameter, and whether something was known of that before.
@@ -97,7 +137,7 @@ impl Unifier {
             if *ty == known {
                 return (true, true);
             }
-            if !self.fits(ty, &known) {
+            if !self.part_fits(ty, &known) {
                 return (false, true);
             }
             let general = if is_general(ty, &known) { ty.clone() } else { known };
@@ -114,23 +154,25 @@ impl Unifier {
     }
 
     fn mentions(&self, ty: &Type, param: u32) -> bool {
+        let within = |part: &Type| self.leave(!self.enter() || self.mentions(part, param));
         match ty {
-            Type::Param(other) => *other == param || self.known.get(other).is_some_and(|ty| self.mentions(ty, param)),
-            Type::List(part) | Type::Optional(part) | Type::Type(part) => self.mentions(part, param),
-            Type::Map(parts) => self.mentions(&parts.0, param) || self.mentions(&parts.1, param),
+            Type::Param(other) => *other == param || self.known.get(other).is_some_and(within),
+            Type::List(part) | Type::Optional(part) | Type::Type(part) => within(part),
+            Type::Map(parts) => within(&parts.0) || within(&parts.1),
             _ => false,
         }
     }
 
     /// The type with all that is known put in. At the end, what is not known is `dyn`.
     pub fn resolve(&self, ty: &Type, end: bool) -> Type {
+        let mut within = |part: &Type| self.leave(if self.enter() { self.resolve(part, end) } else { Type::Error });
         match ty {
             Type::Param(param) => match self.known.get(param) {
-                Some(known) => self.resolve(known, end),
+                Some(known) => within(known),
                 None if end => Type::Dyn,
                 None => ty.clone(),
             },
-            other => map_parts(other, &mut |part| self.resolve(part, end)),
+            other => map_parts(other, &mut within),
         }
     }
 }

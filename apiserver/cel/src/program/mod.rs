@@ -4,6 +4,7 @@ pub(crate) mod cost;
 mod inputs;
 mod plan;
 mod run;
+mod weight;
 
 use std::collections::BTreeSet;
 

@@ -5,7 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use super::cost::{self, Charge};
+use super::{
+    cost::{self, Charge},
+    weight::{self, Use},
+};
 use crate::{
     check::Checked,
     library::{self, regex, Function},
@@ -69,6 +72,8 @@ pub(super) struct Call {
     pub joins: bool,
     /// The second argument is a regular expression.
     pub takes_pattern: bool,
+    /// What the function does with the values within its arguments.
+    pub usage: Option<Use>,
     pub args: Vec<Node>,
 }
 
@@ -251,7 +256,7 @@ impl Planner<'_> {
             _ => {}
         }
         let joins = name == "_+_" || name == "cel.@mapInsert";
-        Node::Call(Box::new(Call { function, charge, joins, takes_pattern, args }))
+        Node::Call(Box::new(Call { function, charge, joins, takes_pattern, usage: weight::use_of(name), args }))
     }
 }
 

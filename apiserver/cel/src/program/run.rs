@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     plan::{Access, Call, Fold, Node},
+    weight::{Use, Weight},
     Inputs,
 };
 use crate::{
@@ -19,8 +20,9 @@ const STRUCT_COST: u64 = 40;
 
 /// Evaluates an expression, `depth` levels within others.
 pub(super) fn run<'a>(root: &Node, inputs: &Inputs<'a>, depth: u32) -> Outcome<'a> {
-    let mut run = Run { inputs, depth, cost: 0, moved: 0, patterns: Patterns::default(), locals: Vec::new() };
-    let out = run.eval(root);
+    let (weight, patterns) = (Weight::default(), Patterns::default());
+    let mut run = Run { inputs, depth, cost: 0, moved: 0, weight, patterns, locals: Vec::new() };
+    let out = run.eval(root).and_then(|value| run.weight.add(&value, Use::Compare).map(|()| value));
     inputs.spend(run.cost);
     out
 }
@@ -31,6 +33,7 @@ struct Run<'r, 'a> {
     cost: u64,
     /// Items and entries that were moved into lists and maps.
     moved: u64,
+    weight: Weight,
     /// The regular expressions that were not compiled with the expression.
     patterns: Patterns,
     /// The variables of comprehensions. An error may be the result so far: what follows may do without it.
@@ -110,6 +113,8 @@ impl<'a> Run<'_, 'a> {
     fn index(&mut self, operand: &Node, index: &Node, access: Access) -> Outcome<'a> {
         let operand = self.operand(operand)?;
         let key = self.eval(index)?;
+        // An error shows the key.
+        self.weight.add(&key, Use::Write)?;
         let found = get(operand, &key, access);
         self.charge(if index.is_plain() { 0 } else { step_cost(&found, access) })?;
         found
@@ -173,6 +178,9 @@ impl<'a> Run<'_, 'a> {
             self.charge(1)?;
             return Err(error);
         }
+        if let Some(usage) = call.usage {
+            self.weight.add_arguments(&args, usage)?;
+        }
         self.charge((call.charge)(&args))?;
         if call.joins {
             return self.join(call, args);
@@ -223,7 +231,9 @@ impl<'a> Run<'_, 'a> {
 
     /// An element's value; `None` if it is optional and not there.
     fn element(&mut self, node: &Node, optional: bool) -> Result<Option<Value<'a>>, Error> {
-        match self.eval(node)? {
+        let value = self.eval(node)?;
+        self.weight.add(&value, Use::Store)?;
+        match value {
             Value::Optional(value) if optional => Ok(value.map(|value| (*value).clone())),
             _ if optional => Err(Error::no_overload()),
             value => Ok(Some(value)),

@@ -4,3 +4,4 @@ mod any_text;
 mod expressions;
 mod policy;
 mod rules;
+mod shared_parts;
