@@ -19,7 +19,7 @@ BIN := $(CARGO_TARGET_DIR)/debug
 ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb dev)" ROCKSDB_STATIC=1
 ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: real-short nightly app-images csi-images help where install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
+.PHONY: fuzz real-short nightly app-images csi-images help where install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -90,6 +90,13 @@ containerd-2: install ## the agent's tests with a newer containerd than Debian's
 differential: install ## 10,000 random programs of requests against a real etcd and this store
 	@export ETCD_FOLDER="$$(.ci/etcd etcd)" && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test -p keelstone-store-server --test it -- differential::random_programs_are --nocapture
+
+# Not `SECONDS`, which is a variable of the shell.
+FUZZ_S ?= 600
+
+fuzz: install ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
+	@export RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/fuzz-rustc && $(call programs,keelstone-fuzz) --features keelstone-fuzz/libfuzzer
+	@nice .ci/fuzz $(BIN)/keelstone-fuzz $(DIR)/fuzz $(FUZZ_S) $(TARGET)
 
 SIM := nice $(BIN)/keelstone-sim
 
