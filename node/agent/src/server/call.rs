@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
 use http::{header, HeaderMap, Method, Request};
-use hyper::body::Incoming;
+use hyper::{body::Incoming, upgrade::OnUpgrade};
+use tokio::sync::OwnedSemaphorePermit;
 
-use super::Place;
 use crate::{agent::Shared, streams::Upgrade};
 
 /// One request. Nothing that is asked of an agent has a body.
@@ -14,16 +14,15 @@ pub struct Call {
     pub path: Vec<String>,
     pub query: Query,
     pub headers: HeaderMap,
-    /// The connection itself, for a client that wants to speak another protocol on it.
+    /// The connection itself, for an authorized client that wants to speak another protocol on it.
     pub upgrade: Option<Upgrade>,
+    /// The same until the client is authorized.
+    asked_upgrade: Option<OnUpgrade>,
 }
 
 impl Call {
-    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>, place: &Arc<Place>) -> Self {
-        let upgrade = request
-            .headers()
-            .contains_key(header::UPGRADE)
-            .then(|| Upgrade { connection: hyper::upgrade::on(&mut request), place: place.clone() });
+    pub fn new(shared: Arc<Shared>, mut request: Request<Incoming>) -> Self {
+        let asked_upgrade = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
         let uri = request.uri();
         Self {
             shared,
@@ -31,8 +30,14 @@ impl Call {
             query: Query::parse(uri.query().unwrap_or_default()),
             method: request.method().clone(),
             headers: std::mem::take(request.headers_mut()),
-            upgrade,
+            upgrade: None,
+            asked_upgrade,
         }
+    }
+
+    /// Lets the client change the protocol. Its streams then hold this place.
+    pub(super) fn allow_upgrade(&mut self, place: Arc<OwnedSemaphorePermit>) {
+        self.upgrade = self.asked_upgrade.take().map(|connection| Upgrade { connection, place });
     }
 
     /// A part of the path; empty if it is not there.

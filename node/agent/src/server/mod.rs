@@ -16,11 +16,10 @@ use http_body_util::{combinators::UnsyncBoxBody, BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keelstone_env::{BoxedIo, Listener, TlsAcceptor};
-pub use places::Place;
 
 use self::{
     access::{Peer, Reviews},
-    places::Places,
+    places::{Place, Places},
 };
 use crate::{agent::Shared, constants::CONNECTIONS_MAX};
 
@@ -68,7 +67,7 @@ async fn connection(
     };
     let service = service_fn(move |request: Request<Incoming>| {
         let (peer, reviews, place) = (peer.clone(), reviews.clone(), place.clone());
-        let call = Call::new(shared.clone(), request, &place);
+        let call = Call::new(shared.clone(), request);
         async move { Ok::<_, Infallible>(routes::answer(&peer, &reviews, &place, call).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();

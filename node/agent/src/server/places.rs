@@ -33,7 +33,7 @@ struct Stranger {
 pub struct Place {
     places: Arc<Places>,
     stranger: Arc<Stranger>,
-    permit: OnceCell<OwnedSemaphorePermit>,
+    permit: OnceCell<Arc<OwnedSemaphorePermit>>,
 }
 
 impl Places {
@@ -66,14 +66,16 @@ impl Places {
 
 impl Place {
     /// Moves to a place of this kind of client, once one is free. A connection that has moved stays where it is.
-    pub async fn promote(&self, client: Authorized) {
+    /// Returns the place's permit, for streams that outlive the HTTP connection.
+    pub async fn promote(&self, client: Authorized) -> Arc<OwnedSemaphorePermit> {
         let semaphore = match client {
             Authorized::Master => &self.places.masters,
             Authorized::Other => &self.places.others,
         };
-        let acquire = || async { semaphore.clone().acquire_owned().await.expect("the semaphore is never closed") };
-        self.permit.get_or_init(acquire).await;
+        let acquire = || async { Arc::new(semaphore.clone().acquire_owned().await.expect("it is never closed")) };
+        let permit = self.permit.get_or_init(acquire).await.clone();
         self.leave_strangers();
+        permit
     }
 
     /// Returns when the connection has to make room.
@@ -112,7 +114,7 @@ mod tests {
         let promoted = |client| {
             let place = places.enter("10.0.0.1:1");
             let moved = place.promote(client).now_or_never();
-            moved.map(|()| place)
+            moved.map(|_| place)
         };
         let other = promoted(Authorized::Other).unwrap();
         assert!(promoted(Authorized::Other).is_none());

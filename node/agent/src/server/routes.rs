@@ -5,7 +5,9 @@ use http::{header, HeaderValue, Method, Response, StatusCode};
 
 use super::{
     access::{Peer, Reviews},
-    node, text, Body, Call, Place,
+    node,
+    places::Place,
+    text, Body, Call,
 };
 use crate::{logs, metrics, streams, volumes::provisioned};
 
@@ -77,14 +79,14 @@ const ROUTES: &[Route] = &[
     Route { path: &["run"], methods: POST, rights: &["proxy"], answer: |call| node::run(call).boxed() },
 ];
 
-pub async fn answer(peer: &Peer, reviews: &Reviews, place: &Place, call: Call) -> Response<Body> {
+pub async fn answer(peer: &Peer, reviews: &Reviews, place: &Place, mut call: Call) -> Response<Body> {
     let fits =
         |route: &&Route| call.path.len() >= route.path.len() && call.path.iter().zip(route.path).all(|(a, b)| a == b);
     let route = ROUTES.iter().find(fits);
     // Strangers do not learn what is served.
     let rights = route.map_or(&["proxy"][..], |route| route.rights);
     match reviews.check(peer, &call, rights).await {
-        Ok(Some(client)) => place.promote(client).await,
+        Ok(Some(client)) => call.allow_upgrade(place.promote(client).await),
         Ok(None) => {}
         Err(refusal) => return refusal,
     }

@@ -7,7 +7,6 @@
 //! | WebSocket `SPDY/3.1+portforward.k8s.io` | SPDY | [`tunnel`]: messages become bytes |
 //! | SPDY, WebSocket `v4.channel.k8s.io` and older | the same | bytes are passed on |
 
-#[doc(hidden)]
 pub mod channels;
 mod remote;
 mod socket;
@@ -153,7 +152,7 @@ async fn passed_on(mut call: Call, request: &StreamRequest) -> Result<Response<B
     let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
     *response.headers_mut() = headers;
     call.shared.env.spawn(async move {
-        if let Some((client, _place)) = client.connection().await {
+        if let Some((client, _permit)) = client.connection().await {
             upgrade::join(client, runtime).await;
         }
     });
@@ -173,7 +172,7 @@ async fn translated<F: Future<Output = ()> + Send>(
     let accepted = accepted.ok_or_else(|| bad("the request is none for a WebSocket"))?;
     let (_, runtime) = ask(&call, request, Method::POST, upgrade::spdy_headers(&[streams])).await?;
     call.shared.env.spawn(async move {
-        if let Some((client, _place)) = client.connection().await {
+        if let Some((client, _permit)) = client.connection().await {
             join(client, runtime).await;
         }
     });

@@ -11,13 +11,14 @@ use keelstone_env::{BoxedIo, Env};
 use tokio::{
     io::{copy, sink, AsyncRead, AsyncWrite, AsyncWriteExt},
     select,
+    sync::OwnedSemaphorePermit,
     time::timeout,
 };
 
 use crate::{
     constants::{LAST_WORDS_WAIT, STREAMS_OPEN_WAIT},
     runtime::StreamServer,
-    server::{Place, Refusal},
+    server::Refusal,
 };
 
 /// Names the protocols of SPDY's streams.
@@ -38,12 +39,12 @@ const PROTOCOL_HEADERS: [HeaderName; 7] = [
 pub struct Upgrade {
     pub connection: OnUpgrade,
     /// The connection's place among the server's connections.
-    pub place: Arc<Place>,
+    pub place: Arc<OwnedSemaphorePermit>,
 }
 
 impl Upgrade {
     /// The connection. Its place is free when what is returned beside it is dropped.
-    pub async fn connection(self) -> Option<(BoxedIo, Arc<Place>)> {
+    pub async fn connection(self) -> Option<(BoxedIo, Arc<OwnedSemaphorePermit>)> {
         let io = self.connection.await;
         let io = io.inspect_err(|error| tracing::debug!(%error, "a client went before its streams were open")).ok()?;
         Some((Box::new(TokioIo::new(io)), self.place))
