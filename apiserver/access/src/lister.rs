@@ -22,6 +22,12 @@ pub trait Lister: Send + Sync + 'static {
         self.list(group, resource, namespace)
     }
 
+    /// False while [`Lister::list`] may lack objects of a namespace, or of all with `None`: the cache is not filled, or
+    /// one of them cannot be read.
+    fn is_complete(&self, _group: &str, _resource: &str, _namespace: Option<&str>) -> bool {
+        true
+    }
+
     /// One object, read from the store if the cache does not have it: what was written a moment ago through
     /// another API server is then seen.
     ///

@@ -71,6 +71,10 @@ fn key(namespace: &str, name: &str) -> String {
     }
 }
 
+fn prefix(namespace: Option<&str>) -> String {
+    namespace.map(|namespace| format!("{namespace}/")).unwrap_or_default()
+}
+
 impl CacheLister {
     pub fn new(registry: Arc<Registry>) -> Self {
         Self { registry }
@@ -86,9 +90,8 @@ impl CacheLister {
         let Some(storage) = self.storage(group, resource) else {
             return Vec::new();
         };
-        let prefix = namespace.map(|n| format!("{n}/")).unwrap_or_default();
         let options = ListOptions { freshness: Freshness::Any, ..ListOptions::default() };
-        match storage.list(&prefix, options).now_or_never() {
+        match storage.list(&prefix(namespace), options).now_or_never() {
             Some(Ok(page)) => page.objects,
             _ => Vec::new(),
         }
@@ -111,6 +114,12 @@ impl Lister for CacheLister {
     fn list_once(&self, group: &str, resource: &str, namespace: Option<&str>) -> Vec<Listed> {
         let objects = self.objects(group, resource, namespace).into_iter();
         objects.map(|object| Arc::new(Once(object)) as Listed).collect()
+    }
+
+    fn is_complete(&self, group: &str, resource: &str, namespace: Option<&str>) -> bool {
+        let is_complete =
+            |storage: Arc<dyn Storage>| storage.is_cached() && storage.unreadable(&prefix(namespace), 1).is_empty();
+        self.storage(group, resource).is_some_and(is_complete)
     }
 
     async fn get_fresh(&self, group: &str, resource: &str, namespace: &str, name: &str) -> ApiResult<Option<Listed>> {

@@ -31,28 +31,44 @@ async fn release(server: &TestServer, slow: &SlowKv) {
 /// Checks that the ConfigMap `a` is refused before and after the cache of `prefix` is filled.
 async fn is_refused_throughout(server: TestServer, prefix: &'static str, why: &str) {
     let (server, slow) = restart(server, prefix).await;
-    for said in ["not yet ready", why] {
+    for said in ["not yet ", why] {
         let (code, answer) = server.json(admin(), "POST", MAPS, &json!({"metadata": {"name": "a"}})).await;
-        assert!(code == 403 && answer["message"].as_str().unwrap().contains(said), "{answer}");
+        assert!([403, 422].contains(&code) && answer["message"].as_str().unwrap().contains(said), "{answer}");
         release(&server, &slow).await;
     }
     server.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn no_write_passes_a_policy_that_is_not_loaded_yet() {
+/// A server with a policy that denies the ConfigMap `a` for each parameter, which is a Node.
+async fn with_policy() -> TestServer {
     let server = TestServer::start().await;
     let base = "/apis/admissionregistration.k8s.io/v1";
     let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]});
-    let validation = json!({"expression": "object.metadata.name != 'a'", "reason": "Forbidden"});
-    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]});
+    let spec = json!({
+        "matchConstraints": {"resourceRules": [rule]}, "paramKind": {"apiVersion": "v1", "kind": "Node"},
+        "validations": [{"expression": "object.metadata.name != 'a'", "message": "not this name"}],
+    });
     server
         .create(&format!("{base}/validatingadmissionpolicies"), &json!({"metadata": {"name": "p"}, "spec": spec}))
         .await;
-    let binding = json!({"metadata": {"name": "b"}, "spec": {"policyName": "p", "validationActions": ["Deny"]}});
-    server.create(&format!("{base}/validatingadmissionpolicybindings"), &binding).await;
-    is_refused_throughout(server, "/registry/admissionregistration.k8s.io/validatingadmissionpolicies/", "denied")
+    let reference = json!({"selector": {}, "parameterNotFoundAction": "Allow"});
+    let spec = json!({"policyName": "p", "paramRef": reference, "validationActions": ["Deny"]});
+    server
+        .create(&format!("{base}/validatingadmissionpolicybindings"), &json!({"metadata": {"name": "b"}, "spec": spec}))
         .await;
+    server.create("/api/v1/nodes", &json!({"metadata": {"name": "n"}})).await;
+    server
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_passes_a_policy_that_is_not_loaded_yet() {
+    let policies = "/registry/admissionregistration.k8s.io/validatingadmissionpolicies/";
+    is_refused_throughout(with_policy().await, policies, "not this name").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_passes_a_policy_whose_parameters_are_not_loaded_yet() {
+    is_refused_throughout(with_policy().await, "/registry/core/nodes/", "not this name").await;
 }
 
 #[tokio::test(start_paused = true)]

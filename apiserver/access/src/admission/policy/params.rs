@@ -41,7 +41,11 @@ pub(super) async fn find(
     let name = text(reference, "name");
     let found: Vec<Listed> = if name.is_empty() {
         let selector = LabelSelector::from_value(&reference["selector"]).map_err(|error| error.message)?;
-        let all = lister.list(info.group, info.plural, info.namespaced.then_some(namespace.as_str()));
+        let namespace = info.namespaced.then_some(namespace.as_str());
+        if !lister.is_complete(info.group, info.plural, namespace) {
+            return Err(format!("paramKind kind `{api_version}, Kind={kind}` not yet synced to use for admission"));
+        }
+        let all = lister.list(info.group, info.plural, namespace);
         all.into_iter().filter(|object| selector.matches_object(object)).collect()
     } else {
         match lister.get(info.group, info.plural, &namespace, &name) {
