@@ -224,7 +224,7 @@ async fn answer(
     }
     match decision.check(attributes) {
         Err(refusal) if has_roles => return Err(refusal),
-        // The role that is missing lets everybody ask.
+        // A balancer must learn that this server is not ready; the default roles allow that to everybody.
         Err(_) if context.info.is_read() && health::is_probe(&context.info.path) => {}
         Err(refusal) => {
             let text = format!("the API server has not loaded its roles yet: {}", refusal.message);
