@@ -1,19 +1,20 @@
 //! ServiceAccount: every pod runs as an account, and sees its token unless it does not want to.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use keelstone_env::Random;
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
-use super::Request;
+use super::{Operation, Request};
 use crate::{
-    authz::node::references,
+    authz::node::references::{self, items},
     constants::{DEFAULT_ACCOUNT_TRIES_MAX, DEFAULT_ACCOUNT_WAIT_MS, POD_TOKEN_S},
     Listed, Lister,
 };
 
 const DEFAULT: &str = "default";
+const ENFORCES_SECRETS: &str = "kubernetes.io/enforce-mountable-secrets";
 const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const VOLUME_PREFIX: &str = "kube-api-access-";
 
@@ -36,11 +37,7 @@ pub(super) async fn add_service_account(
         named.or_else(|| spec["serviceAccount"].as_str().filter(|n| !n.is_empty())).unwrap_or(DEFAULT).to_owned();
     spec["serviceAccountName"] = json!(name);
     spec["serviceAccount"] = json!(name);
-    let Some(account) = find_account(lister, &request.namespace, &name).await? else {
-        let text =
-            format!("error looking up service account {}/{name}: serviceaccount {name:?} not found", request.namespace);
-        return Err(request.forbidden(&text));
-    };
+    let account = find_account(request, lister, &name).await?;
     let wanted = |value: Option<&Value>| value.and_then(Value::as_bool);
     let automount = wanted(spec.get("automountServiceAccountToken"))
         .or_else(|| wanted(account.get("automountServiceAccountToken")))
@@ -53,6 +50,76 @@ pub(super) async fn add_service_account(
         spec["imagePullSecrets"] = secrets.clone();
     }
     Ok(())
+}
+
+/// Judges a new pod, or new ephemeral containers, after the mutating webhooks: the account must be there, and one
+/// with the annotation `enforce-mountable-secrets` lets its pods use only the Secrets that it lists.
+pub(super) async fn check(request: &Request, pod: Option<&Value>, lister: &Arc<dyn Lister>) -> ApiResult<()> {
+    let Some(pod) = pod.filter(|_| request.group.is_empty() && request.resource == "pods") else { return Ok(()) };
+    let unlisted = match (request.operation, request.subresource.as_str()) {
+        (Operation::Create, "") if references::is_mirror(pod) => return check_mirror(request, pod),
+        (Operation::Create, "") => unlisted_of_pod,
+        (Operation::Update, "ephemeralcontainers") => unlisted_of_ephemeral,
+        _ => return Ok(()),
+    };
+    let Some(name) = references::service_account(pod) else {
+        let text = format!("no service account specified for pod {}/{}", request.namespace, meta::name(pod));
+        return Err(request.forbidden(&text));
+    };
+    let account = find_account(request, lister, name).await?;
+    // Go's spellings of true.
+    if !matches!(meta::annotation(&account, ENFORCES_SECRETS), Some("1" | "t" | "T" | "true" | "True" | "TRUE")) {
+        return Ok(());
+    }
+    let Some((used, what)) = unlisted(pod, &account) else { return Ok(()) };
+    let text = format!("{used} is not allowed because service account {name} does not reference that {what}");
+    Err(request.forbidden(&text))
+}
+
+/// The first use of a Secret that the account does not list, and what it would have to be listed as.
+fn unlisted_of_pod(pod: &Value, account: &Value) -> Option<(String, &'static str)> {
+    let listed = names(account, "/secrets");
+    let mut mounted = items(pod, "/spec/volumes").filter_map(|volume| volume["secret"]["secretName"].as_str());
+    let used = mounted.find(|name| !listed.contains(name));
+    let used = used
+        .map(|name| format!("volume with secret.secretName={name:?}"))
+        .or_else(|| unlisted_of_containers(items(pod, "/spec/initContainers"), "init container", &listed))
+        .or_else(|| unlisted_of_containers(items(pod, "/spec/containers"), "container", &listed));
+    if let Some(used) = used {
+        return Some((used, "secret"));
+    }
+    let listed = names(account, "/imagePullSecrets");
+    let mut pulling = items(pod, "/spec/imagePullSecrets").map(name_of).enumerate();
+    let (index, name) = pulling.find(|(_, name)| !listed.contains(name))?;
+    Some((format!("imagePullSecrets[{index}].name={name:?}"), "imagePullSecret"))
+}
+
+fn unlisted_of_ephemeral(pod: &Value, account: &Value) -> Option<(String, &'static str)> {
+    let containers = items(pod, "/spec/ephemeralContainers");
+    Some((unlisted_of_containers(containers, "ephemeral container", &names(account, "/secrets"))?, "secret"))
+}
+
+fn unlisted_of_containers<'a>(
+    mut containers: impl Iterator<Item = &'a Value>,
+    sort: &str,
+    listed: &BTreeSet<&str>,
+) -> Option<String> {
+    containers.find_map(|container| {
+        let variables =
+            items(container, "/env").map(|variable| (Some(variable), &variable["valueFrom"]["secretKeyRef"]));
+        let mut uses = variables.chain(items(container, "/envFrom").map(|source| (None, &source["secretRef"])));
+        let (variable, secret) = uses.find(|(_, secret)| !secret.is_null() && !listed.contains(name_of(secret)))?;
+        let by = variable.map_or_else(|| "envFrom".to_owned(), |variable| format!("envVar {}", name_of(variable)));
+        Some(format!("{sort} {} with {by} referencing secret.secretName={:?}", name_of(container), name_of(secret)))
+    })
+}
+
+fn names<'a>(account: &'a Value, list: &str) -> BTreeSet<&'a str> {
+    items(account, list).map(name_of).collect()
+}
+
+fn name_of(item: &Value) -> &str {
+    item["name"].as_str().unwrap_or_default()
 }
 
 /// A mirror pod only shows a pod that its node runs anyway: admission adds nothing to it, and it gets no credentials,
@@ -72,7 +139,8 @@ fn check_mirror(request: &Request, pod: &Value) -> ApiResult<()> {
 }
 
 /// The account; a new namespace's `default` is waited for a moment, because a controller makes it.
-async fn find_account(lister: &Arc<dyn Lister>, namespace: &str, name: &str) -> ApiResult<Option<Listed>> {
+async fn find_account(request: &Request, lister: &Arc<dyn Lister>, name: &str) -> ApiResult<Listed> {
+    let namespace = request.namespace.as_str();
     let tries = if name == DEFAULT { DEFAULT_ACCOUNT_TRIES_MAX } else { 1 };
     for attempt in 0..tries {
         if attempt > 0 {
@@ -82,11 +150,12 @@ async fn find_account(lister: &Arc<dyn Lister>, namespace: &str, name: &str) -> 
             Some(found) => Some(found),
             None => lister.get_fresh("", "serviceaccounts", namespace, name).await?,
         };
-        if found.is_some() {
+        if let Some(found) = found {
             return Ok(found);
         }
     }
-    Ok(None)
+    let text = format!("error looking up service account {namespace}/{name}: serviceaccount {name:?} not found");
+    Err(request.forbidden(&text))
 }
 
 fn mount_token(spec: &mut Value, random: &dyn Random) {

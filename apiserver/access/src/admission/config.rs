@@ -16,6 +16,8 @@ pub struct AdmissionConfig {
     pub not_ready_toleration_s: i64,
     pub unreachable_toleration_s: i64,
     pub pod_security: PodSecurityConfig,
+    /// DenyServiceExternalIPs: no Service gains an address in `externalIPs`.
+    pub deny_service_external_ips: bool,
 }
 
 impl Default for AdmissionConfig {
@@ -24,6 +26,7 @@ impl Default for AdmissionConfig {
             not_ready_toleration_s: TOLERATION_S_DEFAULT,
             unreachable_toleration_s: TOLERATION_S_DEFAULT,
             pod_security: PodSecurityConfig::default(),
+            deny_service_external_ips: false,
         }
     }
 }

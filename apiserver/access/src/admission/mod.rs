@@ -6,6 +6,7 @@ mod claim_resize;
 mod config;
 mod default_class;
 mod devices;
+mod external_ips;
 mod in_use;
 mod limit_range;
 pub mod matching;

@@ -1,5 +1,6 @@
 //! Tests of access control: each file has the cases of one part.
 
+mod admission;
 mod issuers;
 mod nodes;
 mod pod_security;

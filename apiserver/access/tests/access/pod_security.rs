@@ -26,6 +26,18 @@ fn admission(lister: FixedLister, pod_security: PodSecurityConfig) -> Admission 
     Admission::new(Env::os(), Arc::new(lister), config)
 }
 
+/// Pods run as the account `default`, which the plug-in before PodSecurity insists on.
+fn add_namespace(lister: &mut FixedLister, name: &str, labels: &Value) {
+    lister.add("", "namespaces", json!({"metadata": {"name": name, "labels": labels}}));
+    lister.add("", "serviceaccounts", json!({"metadata": {"namespace": name, "name": "default"}}));
+}
+
+fn with_account(pod: &Value) -> Value {
+    let mut pod = pod.clone();
+    pod["spec"]["serviceAccountName"] = json!("default");
+    pod
+}
+
 /// A pod with what each level says of it.
 #[derive(Deserialize)]
 struct Judged {
@@ -44,14 +56,14 @@ async fn pods_are_judged_as_upstream_judges_them() {
     for level in ["baseline", "restricted"] {
         for version in &versions {
             let labels = json!({format!("{PREFIX}enforce"): level, format!("{PREFIX}enforce-version"): version});
-            let metadata = json!({"name": format!("{level}-{version}"), "labels": labels});
-            lister.add("", "namespaces", json!({"metadata": metadata}));
+            add_namespace(&mut lister, &format!("{level}-{version}"), &labels);
         }
     }
     let admission = admission(lister, PodSecurityConfig::default());
     let pods: Vec<Judged> = lines(PODS);
     assert!(pods.len() > 500);
     for judged in &pods {
+        let pod = with_account(&judged.pod);
         for (level, changes) in [("baseline", &judged.baseline), ("restricted", &judged.restricted)] {
             // The first and the last version of each answer.
             let firsts = changes.keys().copied();
@@ -66,7 +78,7 @@ async fn pods_are_judged_as_upstream_judges_them() {
                     name: "p".into(),
                     ..Request::default()
                 };
-                let answer = admission.validate(&request, Some(&judged.pod), None, &mut Notes::default()).await;
+                let answer = admission.validate(&request, Some(&pod), None, &mut Notes::default()).await;
                 let violations = found.iter().map(|index| &judged.violations[*index]);
                 let texts: Vec<String> = violations.map(|(why, detail)| format!("{why} ({detail})")).collect();
                 let why = format!("violates PodSecurity \"{level}:{version}\": {}", texts.join(", "));
@@ -118,7 +130,7 @@ impl Asked {
             given => PodSecurityConfig::parse(given).unwrap(),
         };
         let mut lister = FixedLister::default();
-        lister.add("", "namespaces", json!({"metadata": {"name": "x", "labels": self.labels}}));
+        add_namespace(&mut lister, "x", &self.labels);
         for pod in &self.pods {
             let mut pod = pod.clone();
             pod["metadata"]["namespace"] = json!("x");
@@ -136,7 +148,8 @@ impl Asked {
         };
         let mut notes = Notes::default();
         let admission = admission(lister, config);
-        let refused = admission.validate(&request, Some(&self.object), self.old.as_ref(), &mut notes).await.err();
+        let object = if self.resource == "pods" { with_account(&self.object) } else { self.object.clone() };
+        let refused = admission.validate(&request, Some(&object), self.old.as_ref(), &mut notes).await.err();
         let ApiStatus { code, message, .. } = refused.unwrap_or_else(|| ApiStatus::new(0, "", ""));
         let annotations = notes.annotations().iter().map(|(key, value)| {
             let key = key.strip_prefix(PREFIX).unwrap();
