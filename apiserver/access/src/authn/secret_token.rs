@@ -49,6 +49,7 @@ pub(super) async fn authenticate(
     keys: &TokenKeys,
     token: &str,
     lister: &Arc<dyn Lister>,
+    now_s: i64,
     used: impl Fn(&Value),
 ) -> Result<Option<User>, TokenError> {
     let Claims { namespace, secret, account, account_uid, .. } =
@@ -71,6 +72,6 @@ pub(super) async fn authenticate(
         }
     }
     let account = BoundObject { name: account, uid: account_uid };
-    check_alive(lister, "serviceaccounts", &namespace, &account).await?;
+    check_alive(lister, "serviceaccounts", &namespace, &account, now_s).await?;
     Ok(Some(User::service_account(&namespace, &account.name, &account.uid)))
 }

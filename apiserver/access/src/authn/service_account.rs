@@ -184,25 +184,28 @@ impl TokenIssuer {
             return Err(TokenError::Audience { found, wanted: audiences.to_vec() });
         }
         let of = &claims.kubernetes;
-        check_alive(lister, "serviceaccounts", &of.namespace, &of.serviceaccount).await?;
+        check_alive(lister, "serviceaccounts", &of.namespace, &of.serviceaccount, now_s).await?;
         if let Some(pod) = &of.pod {
-            check_alive(lister, "pods", &of.namespace, pod).await?;
+            check_alive(lister, "pods", &of.namespace, pod, now_s).await?;
         }
         if let Some(secret) = &of.secret {
-            check_alive(lister, "secrets", &of.namespace, secret).await?;
+            check_alive(lister, "secrets", &of.namespace, secret, now_s).await?;
         }
         if let (Some(node), None) = (&of.node, &of.pod) {
-            check_alive(lister, "nodes", "", node).await?;
+            check_alive(lister, "nodes", "", node, now_s).await?;
         }
         Ok((user_of(&claims), common))
     }
 }
 
+/// An object that a finalizer keeps counts as gone soon after its `deletionTimestamp`, which for a pod is the end of its
+/// grace period.
 pub(super) async fn check_alive(
     lister: &Arc<dyn Lister>,
     resource: &str,
     namespace: &str,
     bound: &BoundObject,
+    now_s: i64,
 ) -> Result<(), TokenError> {
     let dead = |why: &str| TokenError::Invalidated(format!("{resource} {:?} {why}", bound.name));
     let same = |object: &Option<Listed>| object.as_ref().is_some_and(|o| meta_text(o, "uid") == bound.uid);
@@ -210,9 +213,13 @@ pub(super) async fn check_alive(
     if !same(&object) {
         object = lister.get_fresh("", resource, namespace, &bound.name).await.map_err(TokenError::Unchecked)?;
     }
-    match object {
+    let deleted_s = |object: &Value| Some(meta::parse_rfc3339(meta::deletion_timestamp(object)?)?.0);
+    match &object {
         None => Err(dead("is not there")),
         Some(_) if !same(&object) => Err(dead("has another uid")),
+        Some(object) if deleted_s(object).is_some_and(|at_s| at_s < now_s.saturating_sub(CLOCK_LEEWAY_S)) => {
+            Err(dead("has been deleted"))
+        }
         Some(_) => Ok(()),
     }
 }

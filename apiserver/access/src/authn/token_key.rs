@@ -1,5 +1,5 @@
 use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
-use keelstone_machinery::status::ApiStatus;
+use keelstone_machinery::{codec, status::ApiStatus};
 use p256::{
     ecdsa::{signature::Signer, Signature, SigningKey, VerifyingKey},
     pkcs8::{DecodePrivateKey, EncodePublicKey},
@@ -149,5 +149,7 @@ fn key_id(key: &VerifyingKey) -> Result<String, TokenError> {
 
 fn decode_json<T: serde::de::DeserializeOwned>(part: &str) -> Result<T, TokenError> {
     let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Foreign)?;
-    serde_json::from_slice(&bytes).map_err(|_| TokenError::Foreign)
+    // The reader of request bodies has the bounds that unverified text needs.
+    let value = codec::decode_json(&bytes).map_err(|_| TokenError::Foreign)?.object;
+    T::deserialize(value).map_err(|_| TokenError::Foreign)
 }

@@ -95,10 +95,12 @@ pub fn charge(quota: &Value, more: &Amounts, new_pod: Option<&Value>) -> Result<
     Ok(charged.then_some(after))
 }
 
-/// The containers that do not ask for something that is limited.
+/// The containers that do not ask for something that is limited. Amounts of the pod as a whole stand in for theirs.
 fn missing(hard: &Amounts, pod: &Value) -> Option<String> {
     let spec = &pod["spec"];
-    if !spec["resources"].is_null() {
+    let amounts = ["requests", "limits"].into_iter().filter_map(|list| spec["resources"][list].as_object());
+    let mut names = amounts.flat_map(|amounts| amounts.keys());
+    if names.any(|name| name == "cpu" || name == "memory" || name.starts_with("hugepages-")) {
         return None;
     }
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -169,5 +171,17 @@ mod tests {
         assert_eq!(charged(&unknown, &pod("1")), Err("status unknown for quota: q, resources: pods".into()));
         let memory = quota(json!({"limits.memory": "1Gi"}), json!({"limits.memory": "0"}));
         assert_eq!(charged(&memory, &pod("1")), Err("failed quota: q: must specify limits.memory for: c".into()));
+    }
+
+    #[test]
+    fn only_an_amount_of_the_pod_itself_stands_in_for_those_of_its_containers() {
+        let quota = quota(json!({"limits.memory": "1Gi"}), json!({"limits.memory": "0"}));
+        let with = |resources: Value| {
+            charged(&quota, &json!({"spec": {"resources": resources, "containers": [{"name": "c"}]}}))
+        };
+        for resources in [json!({}), json!({"limits": {}, "requests": {}}), json!({"claims": [{"name": "a"}]})] {
+            assert_eq!(with(resources), Err("failed quota: q: must specify limits.memory for: c".into()));
+        }
+        assert_eq!(with(json!({"limits": {"memory": "1Mi"}})), Ok(Some(json!({"limits.memory": "1Mi"}))));
     }
 }

@@ -8,6 +8,7 @@ use keelstone_access::{
     FixedLister, Lister,
 };
 use keelstone_env::Identity;
+use keelstone_machinery::meta;
 use serde_json::{json, Value};
 
 const KEY: &str = include_str!("../token-key.pem");
@@ -75,6 +76,22 @@ async fn a_token_dies_with_its_account_and_its_pod() {
         lister(&[("serviceaccounts", account("u2")), ("pods", pod("p1"))]),
     ] {
         assert!(matches!(authenticate(&token, &gone, NOW).await, Err(TokenError::Invalidated(_))));
+    }
+}
+
+#[tokio::test]
+async fn a_finalizer_does_not_keep_a_token_alive() {
+    let node = json!({"metadata": {"name": "w", "uid": "w1"}});
+    let all = [("serviceaccounts", account("u1")), ("pods", pod("p1")), ("secrets", pod("s1")), ("nodes", node)];
+    for (deleted, kind) in ["", "Pod", "Secret", "Node"].into_iter().enumerate() {
+        let bound = Some(&all[deleted].1).filter(|_| !kind.is_empty());
+        let token = request_token(&json!({"spec": {"boundObjectRef": {"kind": kind}}}), bound).unwrap();
+        let mut objects = all.clone();
+        meta::set_deletion_timestamp(&mut objects[deleted].1, &meta::rfc3339_from_unix(NOW));
+        let lister = lister(&objects);
+        assert!(authenticate(&token, &lister, NOW + CLOCK_LEEWAY_S).await.is_ok(), "{kind}");
+        let late = authenticate(&token, &lister, NOW + CLOCK_LEEWAY_S + 1).await;
+        assert!(matches!(late, Err(TokenError::Invalidated(_))), "{kind}: {late:?}");
     }
 }
 

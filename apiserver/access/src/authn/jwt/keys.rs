@@ -6,6 +6,7 @@ use jsonwebtoken::{
     jwk::{Jwk, JwkSet},
     Algorithm, DecodingKey, Validation,
 };
+use keelstone_machinery::codec;
 use serde_json::Value;
 
 use crate::constants::TOKEN_BYTES_MAX;
@@ -70,6 +71,6 @@ pub fn said_issuer(token: &str) -> Option<String> {
     }
     let mut parts = token.split('.');
     let (payload, rest) = (parts.nth(1)?, parts.count());
-    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| rest == 1)?).ok()?;
+    let claims = codec::decode_json(&URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| rest == 1)?).ok()?.object;
     claims["iss"].as_str().map(str::to_owned)
 }
