@@ -11,6 +11,8 @@ mod structure;
 mod versions;
 mod warnings;
 
+use std::collections::BTreeSet;
+
 use keelstone_machinery::{
     field::{Causes, Path},
     meta,
@@ -91,6 +93,11 @@ pub fn check(definition: &Value, causes: &mut Causes) {
         let detail = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in \
                       spec.versions[*].schema instead";
         causes.invalid(&Path::from("spec.preserveUnknownFields"), true, detail);
+        let strategy = text(&spec["conversion"], "strategy");
+        if strategy != "None" {
+            let detail = "must be None if spec.preserveUnknownFields is true";
+            causes.invalid(&Path::from("spec.conversion.strategy"), strategy, detail);
+        }
     }
 }
 
@@ -175,14 +182,15 @@ fn check_stored_versions(definition: &Value, causes: &mut Causes) {
         return causes.invalid(&at, stored.clone(), "must have at least one stored version");
     }
     let versions = || items(&definition["spec"], "versions");
-    for version in versions().filter(|version| version["storage"] == true) {
+    let mut left: BTreeSet<&str> = names.iter().copied().collect();
+    for version in versions() {
         let name = text(version, "name");
-        if !names.contains(&name) {
+        if !left.remove(name) && version["storage"] == true {
             causes.invalid(&at, stored.clone(), &format!("must have the storage version {name}"));
         }
     }
     for (index, name) in names.into_iter().enumerate() {
-        if !versions().any(|version| text(version, "name") == name) {
+        if left.contains(name) {
             let detail = format!(
                 "missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions \
                  until a storage migration ensures no data remains persisted in {name} and removes {name} from \

@@ -1,5 +1,7 @@
 //! The rules that a schema must follow, beyond being structural.
 
+use std::collections::BTreeSet;
+
 use keelstone_cel::Rules;
 use keelstone_machinery::field::{Causes, Path};
 use serde_json::Value;
@@ -187,12 +189,18 @@ fn check_keys(schema: &Value, keys: &[&str], at: &Path, causes: &mut Causes) {
     if item.is_null() {
         return causes.required(&at_items, "must have a schema if x-kubernetes-list-type is map");
     }
+    if item.is_array() {
+        let detail = "must only have a single schema if x-kubernetes-list-type is map";
+        return causes.invalid(&at_items, item.clone(), detail);
+    }
     if text(item, "type") != "object" {
         let detail = "must be object if parent array's x-kubernetes-list-type is map";
         return causes.invalid(&at_items.child("type"), text(item, "type"), detail);
     }
-    for (index, key) in keys.iter().enumerate() {
-        if keys[..index].contains(key) {
+    let required: BTreeSet<&str> = items(item, "required").filter_map(Value::as_str).collect();
+    let mut seen = BTreeSet::new();
+    for key in keys {
+        if !seen.insert(key) {
             causes.invalid(&at_keys, keys.to_vec(), "must not contain duplicate entries");
         }
         let (field, at) = (&item["properties"][key], at_items.child("properties").key(key));
@@ -204,7 +212,7 @@ fn check_keys(schema: &Value, keys: &[&str], at: &Path, causes: &mut Causes) {
             let detail = "must be a scalar type if parent array's x-kubernetes-list-type is map";
             causes.invalid(&at.child("type"), text(item, "type"), detail);
         }
-        if field["default"].is_null() && !items(item, "required").any(|name| name == key) {
+        if field["default"].is_null() && !required.contains(key) {
             let detail = "this property is in x-kubernetes-list-map-keys, so it must have a default or be a required \
                           property";
             causes.required(&at.child("default"), detail);

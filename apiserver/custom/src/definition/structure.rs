@@ -29,7 +29,7 @@ fn is(schema: &Value, name: &str) -> bool {
 fn invariants(schema: &Value, level: Level, at: &Path, causes: &mut Causes) {
     let (kind, embedded) = (text(schema, "type"), is(schema, "x-kubernetes-embedded-resource"));
     let (any, keeps) = (is(schema, "x-kubernetes-int-or-string"), is(schema, "x-kubernetes-preserve-unknown-fields"));
-    if kind == "array" && !schema["items"].is_object() {
+    if kind == "array" && !schema["items"].is_object() && schema["items"][0].is_null() {
         causes.required(&at.child("items"), "must be specified");
     }
     if schema["items"].is_object() {

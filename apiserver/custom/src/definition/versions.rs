@@ -37,6 +37,10 @@ pub fn check(spec: &Value, at: &Path, causes: &mut Causes) {
         let wrong = dns1035_label(name);
         if !wrong.is_empty() {
             causes.invalid(&at.child("name"), name, &wrong.join(","));
+            // The original keeps the name of the first version in a second field.
+            if index == 0 && !name.is_empty() {
+                causes.invalid(&Path::from("spec.version"), name, &wrong.join(","));
+            }
         }
         names.push(name);
         check_deprecation(version, &at.child("deprecationWarning"), causes);
@@ -138,6 +142,10 @@ fn check_selectable(spec: &Value, at: &Path, causes: &mut Causes) {
     let schema_of = |index: usize| &spec["versions"][index]["schema"]["openAPIV3Schema"];
     let joint = parts(spec, "selectableFields", "selectableFields", at);
     for (index, (at, fields)) in joint.into_iter().enumerate().filter(|_| first.is_some()) {
+        if !schema_of(index).is_object() && fields[0].is_object() {
+            causes.invalid(&at, "", "may only be set when there is a schema");
+            continue;
+        }
         let schema = Schema::read(schema_of(index));
         let mut seen: Vec<&str> = Vec::new();
         for (index, field) in fields.as_array().into_iter().flatten().enumerate() {
