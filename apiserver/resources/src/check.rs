@@ -6,7 +6,12 @@ use keelstone_machinery::quantity::Quantity;
 use keelstone_machinery::validation;
 use serde_json::Value;
 
+use crate::address;
+use crate::constants::ANNOTATIONS_BYTES_MAX;
 use crate::json::{entries, items, text};
+
+/// The path of an error that concerns the whole object.
+pub const WHOLE: &str = "[]";
 
 pub fn required(causes: &mut Causes, path: &str, detail: &str) {
     causes.required(&Path::from(path), detail);
@@ -34,6 +39,20 @@ pub fn too_long(causes: &mut Causes, path: &str, bytes_max: usize) {
 
 pub fn too_many(causes: &mut Causes, path: &str, actual: usize, items_max: usize) {
     causes.too_many(&Path::from(path), actual, items_max);
+}
+
+pub fn bytes_at_most(causes: &mut Causes, path: &str, bytes: usize, bytes_max: usize) {
+    if bytes > bytes_max {
+        too_long(causes, path, bytes_max);
+    }
+}
+
+/// False, with an error, if a list or map has too many items.
+pub fn items_at_most(causes: &mut Causes, path: &str, count: usize, items_max: usize) -> bool {
+    if count > items_max {
+        too_many(causes, path, count, items_max);
+    }
+    count <= items_max
 }
 
 /// `value` must be one of `supported`.
@@ -75,10 +94,10 @@ pub fn same(a: &Value, b: &Value) -> bool {
     };
     match (a, b) {
         _ if empty(a) && empty(b) => true,
-        (Value::Object(x), Value::Object(y)) => x
-            .keys()
-            .chain(y.keys())
-            .all(|key| same(x.get(key).unwrap_or(&Value::Null), y.get(key).unwrap_or(&Value::Null))),
+        (Value::Object(x), Value::Object(y)) => {
+            x.iter().all(|(key, value)| same(value, &b[key]))
+                && y.iter().all(|(key, value)| x.contains_key(key) || empty(value))
+        }
         (Value::Array(x), Value::Array(y)) => x.len() == y.len() && x.iter().zip(y).all(|(x, y)| same(x, y)),
         _ => a == b,
     }
@@ -94,6 +113,26 @@ pub fn dns_label(causes: &mut Causes, path: &str, value: &str) {
 
 pub fn dns_subdomain(causes: &mut Causes, path: &str, value: &str) {
     each(causes, path, value, &validation::dns1123_subdomain(value));
+}
+
+/// A name of at least two labels, with or without a dot at its end.
+pub fn fully_qualified_domain(causes: &mut Causes, path: &str, value: &str) {
+    let name = value.strip_suffix('.').unwrap_or(value);
+    let mut faults = validation::dns1123_subdomain(name);
+    if value.is_empty() {
+        return required(causes, path, "");
+    } else if faults.is_empty() && !name.contains('.') {
+        faults.push("should be a domain with at least two segments separated by dots".into());
+    } else if faults.is_empty() {
+        faults.extend(name.split('.').flat_map(validation::dns1123_label));
+    }
+    each(causes, path, name, &faults);
+}
+
+/// The name of an object, or the start of one, which may end with a dash.
+pub fn name_prefix(causes: &mut Causes, path: &str, value: &str) {
+    let whole = value.strip_suffix('-').filter(|start| !start.is_empty()).map(|start| format!("{start}a"));
+    each(causes, path, value, &validation::dns1123_subdomain(whole.as_deref().unwrap_or(value)));
 }
 
 pub fn qualified_name(causes: &mut Causes, path: &str, value: &str) {
@@ -180,7 +219,7 @@ pub fn protocol(causes: &mut Causes, path: &str, value: &str) {
 
 /// An IPv4 or IPv6 address.
 pub fn ip(causes: &mut Causes, path: &str, value: &str) {
-    each(causes, path, value, &validation::ip_address(value));
+    address::check_ip(causes, path, value);
 }
 
 pub fn not_negative(causes: &mut Causes, path: &str, value: Option<i64>) {
@@ -230,6 +269,44 @@ pub fn labels(causes: &mut Causes, path: &str, object: &Value, field: &str) {
     }
 }
 
+/// Annotations of a template.
+pub fn annotations(causes: &mut Causes, path: &str, object: &Value, field: &str) {
+    let mut bytes = 0;
+    for (key, value) in entries(object, field) {
+        qualified_name(causes, path, &key.to_lowercase());
+        bytes += key.len() + value.as_str().map_or(0, str::len);
+    }
+    bytes_at_most(causes, path, bytes, ANNOTATIONS_BYTES_MAX);
+}
+
+/// A path without `..`.
+pub fn no_backsteps(causes: &mut Causes, path: &str, value: &str) {
+    if value.split('/').any(|part| part == "..") {
+        invalid(causes, path, &value.into(), "must not contain '..'");
+    }
+}
+
+/// A path that stays inside where it starts.
+pub fn local_path(causes: &mut Causes, path: &str, value: &str) {
+    if value.starts_with('/') {
+        invalid(causes, path, &value.into(), "must be a relative path");
+    }
+    no_backsteps(causes, path, value);
+}
+
+/// A number from `least` to `most`.
+pub fn in_range(causes: &mut Causes, path: &str, value: Option<i64>, least: i64, most: i64) {
+    let Some(value) = value else { return };
+    for message in validation::in_range(value, least, most) {
+        invalid(causes, path, &value.into(), &message);
+    }
+}
+
+/// The number of a user or group.
+pub fn id(causes: &mut Causes, path: &str, value: Option<i64>) {
+    in_range(causes, path, value, 0, i32::MAX.into());
+}
+
 /// An amount of a resource; some are whole numbers.
 pub fn amount(causes: &mut Causes, path: &str, value: &Value, is_whole: bool) {
     let quantity = quantity(causes, path, value);
@@ -241,9 +318,7 @@ pub fn amount(causes: &mut Causes, path: &str, value: &Value, is_whole: bool) {
 /// Metadata of objects that are made from a template: labels and annotations, and nothing else.
 pub fn template_metadata(causes: &mut Causes, path: &str, metadata: &Value) {
     labels(causes, &format!("{path}.labels"), metadata, "labels");
-    for (key, _) in entries(metadata, "annotations") {
-        qualified_name(causes, &format!("{path}.annotations"), &key.to_lowercase());
-    }
+    annotations(causes, &format!("{path}.annotations"), metadata, "annotations");
     let is_zero = |value: &Value| value.is_null() || *value == "";
     let fields = metadata.as_object().into_iter().flatten();
     for (field, value) in fields.filter(|(_, value)| !is_zero(value)) {
@@ -307,5 +382,11 @@ mod tests {
         assert!(same(&json!({"a": [], "b": {"c": null}}), &json!({"b": {}})));
         assert!(!same(&json!({"a": [1]}), &json!({"a": [1, 2]})));
         assert!(!same(&json!({"a": 0}), &json!({})));
+    }
+
+    #[test]
+    fn equality_visits_each_value_once() {
+        let deep = (0..100).fold(json!(1), |inner, _| json!({"a": inner}));
+        assert!(same(&json!({"a": deep, "b": []}), &json!({"a": deep})));
     }
 }

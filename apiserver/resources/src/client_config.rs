@@ -31,8 +31,16 @@ fn check_url(causes: &mut Causes, path: &str, url: &str) {
     let (scheme, rest) = url.split_once("://").unwrap_or(("", ""));
     let authority = rest.split('/').next().unwrap_or_default();
     let (user, host) = authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
+    let port = host.rsplit_once(':').map_or("", |(_, port)| port);
+    let is_escape = |rest: &str| rest.as_bytes().get(..2).is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit));
+    if !(port.ends_with(']') || port.bytes().all(|byte| byte.is_ascii_digit()))
+        || host.contains(' ')
+        || !url.split('%').skip(1).all(is_escape)
+    {
+        return check::required(causes, path, &format!("url must be a valid URL{FORM}"));
+    }
     let mut invalid = |value: &str, detail: &str| check::invalid(causes, path, &value.into(), detail);
-    if scheme != "https" {
+    if !scheme.eq_ignore_ascii_case("https") {
         invalid(scheme, &format!("'https' is the only allowed URL scheme{FORM}"));
     }
     if host.is_empty() {

@@ -132,11 +132,18 @@ pub fn containers(object: &Value, path: &str) -> (String, String) {
     (join("name"), join("image"))
 }
 
+/// The items of a list that a cell shows.
+pub const SHOWN_MAX: usize = 3;
+
 /// Joins the first three of `list`, and says how many more there are.
 pub fn at_most_three(list: &[String]) -> String {
-    const SHOWN_MAX: usize = 3;
-    let shown = list.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(",");
-    match list.len().checked_sub(SHOWN_MAX) {
+    first_of(list, list.len())
+}
+
+/// As [`at_most_three`], for a list of `count` items that begins with `first`.
+pub fn first_of(first: &[String], count: usize) -> String {
+    let shown = first.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(",");
+    match count.checked_sub(SHOWN_MAX) {
         Some(more) if more > 0 => format!("{shown} + {more} more..."),
         _ => shown,
     }

@@ -2,6 +2,10 @@
 
 /// All values of a ConfigMap or Secret together.
 pub const DATA_BYTES_MAX: usize = 1024 * 1024;
+/// All keys and values of the annotations of a template.
+pub const ANNOTATIONS_BYTES_MAX: usize = 256 * 1024;
+/// Zones, and nodes, that one endpoint of an EndpointSlice is hinted for.
+pub const ENDPOINT_HINTS_MAX: usize = 8;
 /// Endpoints that the API accepts in one EndpointSlice. The controller's own slices are smaller.
 pub const SLICE_ENDPOINTS_MAX: usize = 1000;
 /// Ports of one EndpointSlice.

@@ -1,6 +1,8 @@
 //! Reading and writing fields of objects by a dotted path. A field of the wrong type reads as absent: types
 //! are checked when the request is decoded, and nothing here may panic on what was stored or sent.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 static NULL: Value = Value::Null;
@@ -28,6 +30,11 @@ pub fn flag(object: &Value, path: &str) -> bool {
 /// The list at `path`; empty if absent.
 pub fn items<'a>(object: &'a Value, path: &str) -> &'a [Value] {
     at(object, path).as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The items of a list by their field `name`; of several with one name, the last.
+pub fn by_name(list: &[Value]) -> BTreeMap<&str, &Value> {
+    list.iter().map(|item| (text(item, "name"), item)).collect()
 }
 
 /// The entries of the map at `path`, in key order; none if absent.
@@ -121,6 +128,11 @@ pub fn default_if_zero(parent: &mut Value, key: &str, value: impl Into<Value>) {
     if zero {
         set(parent, key, value);
     }
+}
+
+/// JSON that an object holds as text, read with the bounds of a request's body.
+pub fn embedded(json: impl AsRef<[u8]>) -> Option<Value> {
+    keelstone_machinery::codec::decode_json(json.as_ref()).ok().map(|decoded| decoded.object)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! (`kind`).
 //! All is pure: objects in, objects or errors out. `all` is the one list of them.
 
+mod address;
 mod admissionregistration;
 mod all;
 mod apiextensions;

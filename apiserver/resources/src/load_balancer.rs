@@ -3,6 +3,7 @@
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
+use crate::address;
 use crate::check;
 use crate::json::{items, text};
 
@@ -18,7 +19,7 @@ pub fn check(object: &Value, path: &str, causes: &mut Causes) {
         }
         let path = format!("{path}[{index}].hostname");
         check::dns_subdomain(causes, &path, host);
-        if host.parse::<std::net::IpAddr>().is_ok() {
+        if address::parse(host).is_some() {
             check::invalid(causes, &path, &host.into(), "must be a DNS name, not an IP address");
         }
     }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use keelstone_machinery::{quantity::Quantity, validation};
 use serde_json::Value;
 
+use crate::address::{self, Cidr};
 use crate::json::{at, has, is_empty, items, text};
 
 const OLD_NODE_LABELS: [(&str, &str); 8] = [
@@ -57,21 +58,10 @@ pub fn claim(spec: &Value, path: &str, out: &mut Vec<String>) {
     }
 }
 
-/// An address without the leading zeros that some programs write.
-fn sloppy(address: &str) -> Option<IpAddr> {
-    let parts: Vec<&str> = address.split('.').collect();
-    let plain = |part: &&str| part.trim_start_matches('0').to_owned();
-    let number = |part: String| if part.is_empty() { "0".to_owned() } else { part };
-    match parts.len() {
-        4 if !address.contains(':') => parts.iter().map(plain).map(number).collect::<Vec<_>>().join(".").parse().ok(),
-        _ => address.parse().ok(),
-    }
-}
-
 /// An address that programs read in several ways.
 pub fn ip(path: &str, address: &Value) -> Option<String> {
     let given = address.as_str()?;
-    let (known, strict) = (sloppy(given)?, given.parse::<IpAddr>().ok());
+    let (known, strict) = (address::parse(given)?, given.parse::<IpAddr>().ok());
     let canonical = known.to_canonical();
     if strict.is_none() || canonical != known {
         return Some(format!("{path}: non-standard IP address {given:?} is invalid: use \"{canonical}\""));
@@ -83,14 +73,8 @@ pub fn ip(path: &str, address: &Value) -> Option<String> {
 /// A range of addresses that programs read in several ways.
 pub fn range(path: &str, range: &Value) -> Option<String> {
     let given = range.as_str()?;
-    let (address, bits) = given.split_once('/')?;
-    let (known, bits) = (sloppy(address)?, bits.parse::<u32>().ok()?);
-    let size = if known.is_ipv4() { 32 } else { 128 };
-    let free = size_of_rest(size, bits)?;
-    let first: IpAddr = match known {
-        IpAddr::V4(v4) => std::net::Ipv4Addr::from(u32::try_from(u128::from(u32::from(v4)) & !free).ok()?).into(),
-        IpAddr::V6(v6) => std::net::Ipv6Addr::from(u128::from(v6) & !free).into(),
-    };
+    let (cidr, (address, _)) = (Cidr::parse(given)?, given.split_once('/')?);
+    let (known, first, bits, size) = (cidr.address, cidr.network(), cidr.prefix_length, cidr.address_bits());
     if first != known {
         let why = format!("is ambiguous in this context (should be \"{first}/{bits}\" or \"{known}/{size}\"?)");
         return Some(format!("{path}: CIDR value {given:?} {why}"));
@@ -101,12 +85,6 @@ pub fn range(path: &str, range: &Value) -> Option<String> {
     let is_odd = known.is_ipv6() && known.to_string() != address;
     let why = "should be in RFC 5952 canonical format";
     is_odd.then(|| format!("{path}: IPv6 CIDR value {given:?} {why} (\"{known}/{bits}\")"))
-}
-
-/// All ones in the bits of an address that are not fixed.
-fn size_of_rest(size: u32, bits: u32) -> Option<u128> {
-    let rest = size.checked_sub(bits)?;
-    Some(if rest == 128 { u128::MAX } else { (1 << rest) - 1 })
 }
 
 /// Of a volume.

@@ -108,8 +108,8 @@ pub fn check(object: &Value, causes: &mut Causes) {
     match_conditions::check(causes, "spec", spec);
     for (index, variable) in items(spec, "variables").iter().enumerate() {
         let path = format!("spec.variables[{index}]");
-        match text(variable, "name").trim() {
-            "" => check::required(causes, &format!("{path}.name"), "name is not specified"),
+        match text(variable, "name") {
+            name if name.trim().is_empty() => check::required(causes, &format!("{path}.name"), "name is not specified"),
             name if !is_identifier(name) => {
                 check::invalid(causes, &format!("{path}.name"), &name.into(), "must be a valid CEL identifier");
             }
@@ -119,12 +119,16 @@ pub fn check(object: &Value, causes: &mut Causes) {
             check::required(causes, &format!("{path}.expression"), "expression is not specified");
         }
     }
-    keelstone_cel::policy::validate(&without_stray_patches(spec), causes);
+    keelstone_cel::policy::validate(&without_refused_parts(spec), causes);
 }
 
 /// A patch of another type than its mutation's is refused as a whole, so its expression is not compiled.
-fn without_stray_patches(spec: &Value) -> Value {
+/// A variable without an expression is not declared.
+fn without_refused_parts(spec: &Value) -> Value {
     let mut spec = spec.clone();
+    for variable in items_mut(&mut spec, "variables").filter(|one| text(one, "expression").trim().is_empty()) {
+        remove(variable, "name");
+    }
     for mutation in items_mut(&mut spec, "mutations") {
         for (kind, field) in PATCHES {
             if text(mutation, "patchType") != kind {

@@ -71,7 +71,8 @@ fn check_resources(causes: &mut Causes, path: &str, list: &Value) {
     if names.len() > 1 && names.contains(&"*/*") {
         check::invalid(causes, path, list, "if '*/*' is present, must not specify other resources");
     }
-    if names.contains(&"*") && names.iter().any(|name| *name != "*" && !name.contains('/')) {
+    // Kubernetes looks at the last of them only, and so takes `[pods, *]`.
+    if names.contains(&"*") && names.iter().rfind(|name| !name.is_empty() && !name.contains('/')) != Some(&"*") {
         let detail = "if '*' is present, must not specify other resources without subresources";
         check::invalid(causes, path, list, detail);
     }

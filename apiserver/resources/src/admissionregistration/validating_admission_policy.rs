@@ -103,7 +103,8 @@ fn check_status(object: &Value, causes: &mut Causes) {
 fn is_json_path(path: &str) -> bool {
     let number = path.split(|c: char| !c.is_ascii_digit() && c != '.').next().unwrap_or_default();
     let is_number = !number.starts_with(|c: char| c.is_ascii_digit()) || number.parse::<f64>().is_ok();
-    is_number && path.matches('[').count() == path.matches(']').count()
+    let starts_well = path.chars().next().is_none_or(|c| c.is_alphanumeric() || "_.@$[\"'+-".contains(c));
+    starts_well && is_number && path.matches('[').count() == path.matches(']').count()
 }
 
 fn check_validation(causes: &mut Causes, path: &str, validation: &Value) {

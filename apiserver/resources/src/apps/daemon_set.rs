@@ -145,6 +145,7 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     if check::same(at(new, "status"), at(old, "status")) {
         return;
     }
+    workload::check_collisions(new, old, causes);
     for count in
         COUNTS.iter().chain(&["numberMisscheduled", "numberUnavailable", "observedGeneration", "collisionCount"])
     {

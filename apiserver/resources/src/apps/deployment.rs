@@ -66,7 +66,7 @@ fn check_strategy(object: &Value, causes: &mut Causes) {
             }
         }
         "RollingUpdate" => rolling_update::check(at(object, path), path, causes),
-        other => check::one_of(causes, "spec.strategy.type", other, &["Recreate", "RollingUpdate"]),
+        other => check::one_of(causes, "spec.strategy", other, &["Recreate", "RollingUpdate"]),
     }
 }
 
@@ -122,6 +122,7 @@ impl Resource for Deployments {
         if !check::same(at(new, "status"), at(old, "status")) {
             let parts = ["updatedReplicas", "readyReplicas", "availableReplicas"];
             workload::check_status(new, &parts, "readyReplicas", causes);
+            workload::check_collisions(new, old, causes);
         }
     }
 

@@ -1,4 +1,6 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use std::collections::BTreeSet;
+
+use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
@@ -43,6 +45,8 @@ pub static STATEFUL_SETS: Kind = Kind {
     has_status: true,
     revised: Some("spec"),
     fixed: &["spec.selector", "spec.volumeClaimTemplates", "spec.serviceName", "spec.podManagementPolicy"],
+    // The name is part of the host names of its pods.
+    name: validation::dns1123_label,
     default,
     prepare: |_, object| set(object, "status", json!({"replicas": 0, "availableReplicas": 0})),
     check,
@@ -129,11 +133,11 @@ fn template_with_claims(object: &Value) -> Value {
     let Some(spec) = get_mut(&mut template, "spec").and_then(Value::as_object_mut) else { return template };
     spec.remove("hostname");
     spec.remove("subdomain");
-    let claims: Vec<&str> =
+    let claims: BTreeSet<&str> =
         items(object, "spec.volumeClaimTemplates").iter().map(|claim| text(claim, "metadata.name")).collect();
     let volumes = spec.entry("volumes").or_insert_with(|| json!([]));
     if let Some(volumes) = volumes.as_array_mut() {
-        volumes.retain(|volume| !claims.contains(&text(volume, "name")));
+        volumes.retain(|volume| !claims.contains(text(volume, "name")));
         volumes.extend(claims.iter().map(|name| json!({"name": name, "persistentVolumeClaim": {"claimName": name}})));
     }
     template
@@ -172,6 +176,7 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
     }
     let parts = ["readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"];
     workload::check_status(new, &parts, "status.readyReplicas", causes);
+    workload::check_collisions(new, old, causes);
 }
 
 #[cfg(test)]

@@ -81,6 +81,14 @@ pub fn check_status(object: &Value, parts: &[&str], ready: &str, causes: &mut Ca
     at_most("availableReplicas", "readyReplicas", ready);
 }
 
+/// The number of collisions goes into the names of revisions, which must not come back.
+pub fn check_collisions(new: &Value, old: &Value, causes: &mut Causes) {
+    let path = "status.collisionCount";
+    if int(new, path) < int(old, path) {
+        check::invalid(causes, path, &int(new, path).unwrap_or(0).into(), "cannot be decremented");
+    }
+}
+
 /// The cells that `-o wide` adds: containers, images, selector.
 pub fn wide_cells(object: &Value) -> [Value; 3] {
     let (names, images) = columns::containers(object, "spec.template.spec.containers");

@@ -65,6 +65,15 @@ fn check_source(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
     }
     if kind == "object" {
         check_reference(at(source, "describedObject"), &format!("{path}.describedObject"), causes);
+        let version = at(source, "describedObject.apiVersion");
+        if version.as_str().is_some_and(|version| version.matches('/').count() > 1) {
+            check::invalid(
+                causes,
+                &format!("{path}.describedObject.apiVersion"),
+                version,
+                "must be a version, or group/version",
+            );
+        }
     }
     check_target(at(source, "target"), &format!("{path}.target"), causes);
     let (path, target) = (format!("{path}.target"), at(source, "target"));

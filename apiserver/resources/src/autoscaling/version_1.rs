@@ -5,7 +5,7 @@ use keelstone_registry::Resource;
 use serde_json::{json, Map, Value};
 
 use super::horizontal_pod_autoscaler::HORIZONTAL_POD_AUTOSCALERS;
-use crate::json::{at, child, default_if_absent, has, int, items, remove, set, text};
+use crate::json::{at, child, default_if_absent, embedded, has, int, items, remove, set, text};
 use crate::strategy;
 use crate::version::Version;
 
@@ -266,7 +266,7 @@ fn put(object: &mut Value, part: &str, field: &str, value: Value) {
 /// The value that an annotation holds, in the form of v2; `None` if it is absent or malformed.
 fn kept(object: &Value, name: &str, part: &str, field: &str) -> Option<Value> {
     let annotation = at(object, "metadata.annotations").get(format!("{ANNOTATIONS}{name}"))?.as_str()?;
-    let value: Value = serde_json::from_str(annotation).ok()?;
+    let value = embedded(annotation)?;
     let each = |measured| value.as_array().map(|all| all.iter().map(|m| metric_to_stored(m, measured)).collect());
     let value = match name {
         "metrics" => each("target")?,

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::job_spec;
 use crate::check;
 use crate::columns::{self, column, wide};
-use crate::json::{at, child, default_if_absent, default_if_zero, flag, has, int, is_new, items, text};
+use crate::json::{at, child, copy, default_if_absent, default_if_zero, flag, has, int, is_new, items, text};
 use crate::kind::Kind;
 use crate::pod_spec::warnings;
 use crate::strategy;
@@ -39,6 +39,7 @@ static COLUMNS: &[Column] = &[
 
 /// A job's name is longer by the time that it was made for.
 const NAME_BYTES_MAX: usize = 52;
+const NO_ZONE: &str = "cannot use TZ or CRON_TZ in schedule, use timeZone field instead";
 
 /// CronJob, batch/v1.
 pub static CRON_JOBS: Kind = Kind {
@@ -56,6 +57,18 @@ pub static CRON_JOBS: Kind = Kind {
         }
     },
     check,
+    check_update: |new, old, causes| {
+        // A schedule that was stored with a zone may keep one.
+        let has_zone = |object| text(object, "spec.schedule").contains("TZ");
+        let detail = match (has_zone(new), has_zone(old)) {
+            (true, false) => NO_ZONE,
+            (true, true) if has(new, "spec.timeZone") && !has(old, "spec.timeZone") => {
+                "cannot use both timeZone field and TZ or CRON_TZ in schedule"
+            }
+            _ => return,
+        };
+        check::invalid(causes, "spec.schedule", at(new, "spec.schedule"), detail);
+    },
     warn: |new, old| {
         let mut out = warnings::workload(new, old, "spec.jobTemplate.spec.template");
         if old.is_some() && text(new, "spec.schedule").contains("TZ") {
@@ -104,6 +117,7 @@ fn check(object: &Value, causes: &mut Causes) {
     let mut spec = at(object, path).clone();
     // A field that is not given gets its default when a job is made.
     job_spec::default(&mut spec);
+    copy(&mut spec, at(object, path), "completions");
     job_spec::check(&spec, path, causes);
     if has(&spec, "selector") {
         let detail = "`selector` will be auto-generated";
@@ -122,8 +136,7 @@ fn check_schedule(object: &Value, causes: &mut Causes) {
         check::invalid(causes, path, &written.into(), &fault);
     }
     if is_new(object) && written.contains("TZ") {
-        let detail = "cannot use TZ or CRON_TZ in schedule, use timeZone field instead";
-        check::invalid(causes, path, &written.into(), detail);
+        check::invalid(causes, path, &written.into(), NO_ZONE);
     }
     let (zone, path) = (text(object, "spec.timeZone"), "spec.timeZone");
     if !has(object, path) {

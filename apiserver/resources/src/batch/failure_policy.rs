@@ -21,10 +21,8 @@ pub fn default(policy: &mut Value) {
 
 pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     let (rules, path) = (items(spec, "podFailurePolicy.rules"), format!("{path}.rules"));
-    if rules.len() > RULES_MAX {
-        check::too_many(causes, &path, rules.len(), RULES_MAX);
-    }
-    for (index, rule) in rules.iter().enumerate() {
+    check::items_at_most(causes, &path, rules.len(), RULES_MAX);
+    for (index, rule) in rules.iter().enumerate().take(RULES_MAX) {
         check_rule(spec, rule, &format!("{path}[{index}]"), causes);
     }
 }

@@ -21,6 +21,14 @@ pub fn count(intervals: &[(i64, i64)]) -> i64 {
     intervals.iter().map(|(first, last)| last - first + 1).sum()
 }
 
+/// The lowest index that is in both lists.
+pub fn first_common(one: &[(i64, i64)], other: &[(i64, i64)]) -> Option<i64> {
+    one.iter().find_map(|(first, last)| {
+        let (start, _) = other.get(other.partition_point(|(_, end)| end < first))?;
+        (start <= last).then_some(*start.max(first))
+    })
+}
+
 fn interval(text: &str, completions: i64) -> Result<(i64, i64), String> {
     let parts: Vec<&str> = text.split('-').collect();
     let index = |part: &str| {

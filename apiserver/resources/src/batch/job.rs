@@ -107,14 +107,13 @@ fn select_by_uid(object: &mut Value) {
 fn check(object: &Value, causes: &mut Causes) {
     job_spec::check(at(object, "spec"), "spec", causes);
     let (selector, template) = (at(object, "spec.selector"), at(object, "spec.template"));
-    if selector.is_null() {
-        // A job that is not stored yet has none: it is made from the uid.
-        if flag(object, "spec.manualSelector") {
+    // A job that is not stored yet may have none: it is made from the uid.
+    if !selector.is_null() || !is_new(object) || flag(object, "spec.manualSelector") {
+        if selector.is_null() {
             check::required(causes, "spec.selector", "");
         }
-    } else {
         check::label_selector(causes, "spec.selector", selector);
-        if LabelSelector::from_value(selector).is_ok_and(|selector| !selector.matches_object(template)) {
+        if selector.is_null() || LabelSelector::from_value(selector).is_ok_and(|all| !all.matches_object(template)) {
             let detail = "`selector` does not match template `labels`";
             check::invalid(causes, "spec.template.metadata.labels", at(template, "metadata.labels"), detail);
         }

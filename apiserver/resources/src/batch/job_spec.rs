@@ -3,10 +3,10 @@
 use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
-use super::{failure_policy, job, success_policy};
+use super::{failure_policy, job, job_status, success_policy};
 use crate::check;
 use crate::equal;
-use crate::json::{at, copy, default_if_absent, flag, get_mut, has, int, items, remove, text};
+use crate::json::{at, child, copy, default_if_absent, flag, get_mut, has, int, items, remove, size, text};
 use crate::pod_spec::{defaults, validate};
 
 const BACKOFF_LIMIT: i64 = 6;
@@ -36,7 +36,7 @@ pub fn default(spec: &mut Value) {
     if let Some(policy) = get_mut(spec, "podFailurePolicy") {
         failure_policy::default(policy);
     }
-    if let Some(template) = get_mut(spec, "template").filter(|template| template.is_object()) {
+    if let Some(template) = child(spec, "template") {
         defaults::template(template);
     }
 }
@@ -140,46 +140,39 @@ pub fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
             check::invalid(causes, completions, at(new, completions), detail);
         }
     }
-    let (template, path) = (at(new, "spec.template"), "spec.template");
-    if !check::same(template, &allowed(template, old)) {
-        check::invalid(causes, path, template, "field is immutable");
+    let is_at_rest = !has(old, "status.startTime") || job_status::is(old, "Suspended");
+    if !flag(old, "spec.suspend") || !is_at_rest || int(old, "status.active").unwrap_or(0) != 0 {
+        return equal::immutable(causes, &job::INFO, "spec.template", new, old);
+    }
+    let path = "spec.template.spec";
+    if equal::differ(&job::INFO, path, at(new, path), &allowed(at(new, path), at(old, path))) {
+        check::invalid(causes, path, at(new, path), "field is immutable");
     }
 }
 
-/// The old template with what may change taken from the new one: nothing, unless the job is suspended.
+/// The old spec of the pods with what a suspended job may change taken from the new one.
 fn allowed(new: &Value, old: &Value) -> Value {
-    let mut template = at(old, "spec.template").clone();
-    if !flag(old, "spec.suspend") {
-        return template;
+    let mut spec = old.clone();
+    for field in ["nodeSelector", "tolerations", "schedulingGates"] {
+        copy(&mut spec, new, field);
     }
-    if !has(old, "status.startTime") {
-        if let Some(metadata) = get_mut(&mut template, "metadata") {
-            copy(metadata, at(new, "metadata"), "labels");
-            copy(metadata, at(new, "metadata"), "annotations");
-        }
+    if has(new, "affinity") {
+        default_if_absent(&mut spec, "affinity", json!({}));
     }
-    let Some(spec) = get_mut(&mut template, "spec") else { return template };
-    if !has(old, "status.startTime") {
-        for field in ["nodeSelector", "tolerations", "schedulingGates"] {
-            copy(spec, at(new, "spec"), field);
-        }
-        let affinity = at(new, "spec.affinity.nodeAffinity");
-        if !affinity.is_null() {
-            default_if_absent(spec, "affinity", json!({}));
-        }
-        if let Some(of_spec) = get_mut(spec, "affinity") {
-            remove(of_spec, "nodeAffinity");
-            copy(of_spec, at(new, "spec.affinity"), "nodeAffinity");
-        }
+    if let Some(affinity) = get_mut(&mut spec, "affinity") {
+        copy(affinity, at(new, "affinity"), "nodeAffinity");
+    }
+    if !has(new, "affinity") && size(&spec, "affinity") == 0 {
+        remove(&mut spec, "affinity");
     }
     for list in ["containers", "initContainers"] {
-        let new = items(new, &format!("spec.{list}"));
-        let old = get_mut(spec, list).and_then(Value::as_array_mut).into_iter().flatten();
+        let new = items(new, list);
+        let old = get_mut(&mut spec, list).and_then(Value::as_array_mut).into_iter().flatten();
         for (old, new) in old.zip(new).filter(|(old, new)| text(old, "name") == text(new, "name")) {
             copy(old, new, "resources");
         }
     }
-    template
+    spec
 }
 
 #[cfg(test)]

@@ -20,11 +20,16 @@ pub fn check(job: &Value, old: &Value, causes: &mut Causes) {
     check_conditions(job, old, causes);
     check_times(job, old, causes);
     check_counts(job, old, causes);
-    check_indexes(job, causes);
+    check_indexes(job, old, causes);
 }
 
-fn is(job: &Value, of: &str) -> bool {
-    text(condition(job, of), "status") == "True"
+/// True if a condition of this type holds.
+pub fn is(job: &Value, of: &str) -> bool {
+    items(job, "status.conditions").iter().any(|condition| condition["type"] == of && condition["status"] == "True")
+}
+
+fn is_finished(job: &Value) -> bool {
+    is(job, "Complete") || is(job, "Failed")
 }
 
 fn check_uncounted(job: &Value, causes: &mut Causes) {
@@ -59,6 +64,9 @@ fn check_conditions(job: &Value, old: &Value, causes: &mut Causes) {
     if is(job, "Complete") && !is(old, "Complete") && !is(job, "SuccessCriteriaMet") {
         wrong("cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
     }
+    if is(old, "Complete") && !is(old, "SuccessCriteriaMet") && is(job, "SuccessCriteriaMet") {
+        wrong("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions");
+    }
     for end in ["Failed", "Complete", "FailureTarget"] {
         if is(old, end) && !is(job, end) {
             wrong(&format!("cannot disable the terminal {end}=True condition"));
@@ -91,7 +99,8 @@ fn check_times(job: &Value, old: &Value, causes: &mut Causes) {
         check::required(causes, end, "completionTime is required for Complete jobs");
     }
     let never_starts = flag(job, "spec.suspend") && int(job, "spec.completions") == Some(0);
-    if (is(job, "Complete") || is(job, "Failed")) && !has(job, start) && !never_starts {
+    let lacks_start = |job: &Value| is_finished(job) && !has(job, start);
+    if lacks_start(job) && !lacks_start(old) && !never_starts {
         check::required(causes, start, "startTime is required for finished job");
     }
 }
@@ -113,7 +122,7 @@ fn check_counts(job: &Value, old: &Value, causes: &mut Causes) {
     if count(job, "ready") > count(job, "active") {
         wrong("ready", "cannot set more ready pods than active");
     }
-    if !is(job, "Complete") && !is(job, "Failed") {
+    if !is_finished(job) {
         return;
     }
     for name in ["active", "terminating"] {
@@ -127,11 +136,15 @@ fn check_counts(job: &Value, old: &Value, causes: &mut Causes) {
     }
 }
 
-fn check_indexes(job: &Value, causes: &mut Causes) {
-    let completions = int(job, "spec.completions").unwrap_or(0);
+/// Lists that stay as they were are not judged: a job that was scaled down has indexes beyond its completions.
+fn check_indexes(job: &Value, old: &Value, causes: &mut Causes) {
+    let is_changed = |name: &str| job["status"][name] != old["status"][name];
+    let completions = int(job, "spec.completions").unwrap_or(i64::MAX);
     let mut wrong = |name: &str, detail: &str| {
         let path = format!("status.{name}");
-        check::invalid(causes, &path, at(job, &path), detail);
+        if is_changed(name) {
+            check::invalid(causes, &path, at(job, &path), detail);
+        }
     };
     if !is_empty(job, "status.completedIndexes") && text(job, "spec.completionMode") != "Indexed" {
         wrong("completedIndexes", "cannot set non-empty completedIndexes when non-indexed completion mode");
@@ -147,9 +160,10 @@ fn check_indexes(job: &Value, causes: &mut Causes) {
         }
     };
     let (completed, failed) = (parsed("completedIndexes"), parsed("failedIndexes"));
-    let both = failed.iter().flat_map(|f| completed.iter().map(move |c| (f.0.max(c.0), f.1.min(c.1))));
-    if let Some((first, _)) = both.filter(|(first, last)| first <= last).min() {
-        wrong("failedIndexes", &format!("failedIndexes and completedIndexes overlap at index: {first}"));
+    if let Some(first) = indexes::first_common(&completed, &failed) {
+        let (path, detail) =
+            ("status.failedIndexes", format!("failedIndexes and completedIndexes overlap at index: {first}"));
+        check::invalid(causes, path, at(job, path), &detail);
     }
 }
 

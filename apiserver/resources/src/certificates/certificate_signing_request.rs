@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{Engine, BASE64_STANDARD};
 use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo, SubresourceInfo};
@@ -91,24 +91,25 @@ fn prepare_update(context: &WriteContext, new: &mut Value, old: &Value) {
     match context.subresource.as_str() {
         "status" => keep_approval(new, old),
         "approval" => {
-            let decided = at(new, CONDITIONS).clone();
+            let decided = at(new, "status").clone();
             copy(new, old, "status");
-            if let Some(status) = child(new, "status").filter(|_| !decided.is_null()) {
-                set(status, "conditions", decided);
+            if let Some(status) = child(new, "status") {
+                copy(status, &decided, "conditions");
             }
         }
         _ => return copy(new, old, "status"),
     }
     let now = meta::rfc3339_from_unix(context.now_unix_s);
+    let stored = items(old, CONDITIONS).iter();
+    let stored: BTreeMap<_, _> = stored.map(|c| ([text(c, "type"), text(c, "status")], c)).collect();
     let Some(status) = child(new, "status") else { return };
     for condition in items_mut(status, "conditions").filter(|condition| condition.is_object()) {
         if is_empty(condition, "lastUpdateTime") {
             set(condition, "lastUpdateTime", now.as_str());
         }
         if is_empty(condition, "lastTransitionTime") {
-            let same = |old: &&&Value| text(old, "status") == text(condition, "status");
-            let before =
-                conditions(old, text(condition, "type")).iter().find(same).map(|c| text(c, "lastTransitionTime"));
+            let before = stored.get(&[text(condition, "type"), text(condition, "status")]);
+            let before = before.map(|before| text(before, "lastTransitionTime"));
             let time = before.filter(|time| !time.is_empty()).unwrap_or(&now).to_owned();
             set(condition, "lastTransitionTime", time);
         }

@@ -36,6 +36,10 @@ pub fn check(now_unix_s: i64, object: &Value, key: Option<&PublicKey>, causes: &
     if leaf.alt_names.domains.iter().any(|domain| domain.split('.').any(str::is_empty)) {
         refuse(causes, CHAIN, "leaf certificate should not contain a DNSName with an empty part");
     }
+    let is_address = |email: &String| email.rsplit_once('@').is_some_and(|(a, b)| !a.is_empty() && !b.is_empty());
+    if !leaf.alt_names.emails.iter().all(is_address) {
+        refuse(causes, CHAIN, "leaf certificate should not contain invalid EmailAddress");
+    }
     if key != Some(&leaf.key) {
         return refuse(causes, CHAIN, "leaf certificate was not issued to the requested public key");
     }

@@ -134,14 +134,15 @@ fn check_request(spec: &Value, causes: &mut Causes) {
 }
 
 fn check_proof(spec: &Value, causes: &mut Causes) {
-    let (key, proof) = (bytes(spec, "pkixPublicKey", causes), bytes(spec, "proofOfPossession", causes));
-    let (Some(key), Some(proof)) = (key, proof) else { return };
+    let Some(key) = bytes(spec, "pkixPublicKey", causes) else { return };
+    let Some(proof) = bytes(spec, "proofOfPossession", causes) else { return };
     let Some(key) = PublicKey::from_der(&key) else {
         let detail = "must be a valid PKIX-serialized public key";
         return check::invalid(causes, "spec.pkixPublicKey", at(spec, "pkixPublicKey"), detail);
     };
+    let known = causes.len();
     check_key(&key, "spec.pkixPublicKey", causes);
-    if !key.is_proven_by(text(spec, "podUID").as_bytes(), &proof) {
+    if causes.len() == known && !key.is_proven_by(text(spec, "podUID").as_bytes(), &proof) {
         let detail = "could not verify proof-of-possession signature";
         check::invalid(causes, "spec.proofOfPossession", &"<value omitted>".into(), detail);
     }

@@ -4,13 +4,13 @@ use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;
 
 use crate::check;
+use crate::constants::ANNOTATIONS_BYTES_MAX;
 use crate::json::entries;
 
 const DOMAIN_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 /// A domain, and a path that has room for a resource's name within a domain.
 const NAME_BYTES_MAX: usize = 2 * DOMAIN_BYTES_MAX + LABEL_BYTES_MAX + 2;
-const ANNOTATIONS_BYTES_MAX: usize = 256 * 1024;
 
 /// The rules of a signer's name.
 pub fn check_name(causes: &mut Causes, path: &str, name: &str) {

@@ -6,7 +6,7 @@ use crate::check;
 use crate::columns::{self, column};
 use crate::constants::DATA_BYTES_MAX;
 use crate::equal;
-use crate::json::{at, entries, flag, has, size};
+use crate::json::{at, entries, flag, size};
 use crate::strategy;
 
 /// ConfigMap, v1.
@@ -37,7 +37,7 @@ impl Resource for ConfigMaps {
         let mut total_bytes = 0;
         for (key, value) in entries(object, "data") {
             check::config_key(causes, &format!("data[{key}]"), key);
-            if has(at(object, "binaryData"), key) {
+            if at(object, "binaryData").get(key).is_some() {
                 let detail = "duplicate of key present in binaryData";
                 check::invalid(causes, &format!("data[{key}]"), &key.as_str().into(), detail);
             }
@@ -48,7 +48,7 @@ impl Resource for ConfigMaps {
             total_bytes += check::base64_len(causes, &format!("binaryData[{key}]"), value);
         }
         if total_bytes > DATA_BYTES_MAX {
-            check::too_long(causes, "[]", DATA_BYTES_MAX);
+            check::too_long(causes, check::WHOLE, DATA_BYTES_MAX);
         }
     }
 

@@ -1,9 +1,11 @@
 use keelstone_machinery::{field::Causes, ResourceInfo};
-use keelstone_registry::{Column, Resource};
+use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::Value;
 
+use crate::address;
 use crate::check;
 use crate::columns::{self, column};
+use crate::equal;
 use crate::json::{default_if_zero, has, int, items, items_mut, text};
 use crate::strategy;
 use crate::warnings;
@@ -28,26 +30,39 @@ static INFO: ResourceInfo = ResourceInfo {
 static COLUMNS: &[Column] =
     &[columns::NAME, column("Endpoints", "string", "Addresses and ports that are ready."), columns::AGE];
 
-/// All ready addresses with each of their ports.
-fn addresses(object: &Value) -> Vec<String> {
-    let mut list = Vec::new();
+/// The ready addresses with each of their ports, as far as they are shown, and how many there are.
+fn addresses(object: &Value) -> (Vec<String>, usize) {
+    let (mut list, mut count) = (Vec::new(), 0);
     for subset in items(object, "subsets") {
         let addresses = items(subset, "addresses").iter().map(|a| text(a, "ip"));
         let ports = items(subset, "ports");
+        count += addresses.len() * ports.len().max(1);
+        let room = columns::SHOWN_MAX - list.len();
         if ports.is_empty() {
-            list.extend(addresses.map(str::to_owned));
+            list.extend(addresses.take(room).map(str::to_owned));
             continue;
         }
-        for port in ports {
-            let number = int(port, "port").unwrap_or(0);
-            list.extend(addresses.clone().map(|address| columns::host_port(address, number)));
+        let numbers = ports.iter().map(|port| int(port, "port").unwrap_or(0));
+        list.extend(
+            numbers.flat_map(|n| addresses.clone().map(move |address| columns::host_port(address, n))).take(room),
+        );
+    }
+    (list, count)
+}
+
+/// Calls `visit` with the path and the value of each IP address, ready or not.
+fn each_ip(object: &Value, mut visit: impl FnMut(&str, &Value)) {
+    for (index, subset) in items(object, "subsets").iter().enumerate() {
+        for list in ["addresses", "notReadyAddresses"] {
+            for (at, address) in items(subset, list).iter().enumerate() {
+                visit(&format!("subsets[{index}].{list}[{at}].ip"), &address["ip"]);
+            }
         }
     }
-    list
 }
 
 fn validate_address(address: &Value, path: &str, causes: &mut Causes) {
-    check::ip(causes, &format!("{path}.ip"), text(address, "ip"));
+    address::check_ip(causes, &format!("{path}.ip"), text(address, "ip"));
     if has(address, "nodeName") {
         check::dns_subdomain(causes, &format!("{path}.nodeName"), text(address, "nodeName"));
     }
@@ -102,6 +117,12 @@ impl Resource for EndpointsKind {
         }
     }
 
+    fn validate_writer(&self, context: &WriteContext, new: &Value, old: Option<&Value>, causes: &mut Causes) {
+        if old.is_none_or(|old| equal::changed(&INFO, "subsets", new, old)) {
+            each_ip(new, |path, ip| address::check_endpoint(context, causes, path, ip));
+        }
+    }
+
     fn deprecation(&self) -> Option<&str> {
         Some("v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice")
     }
@@ -112,15 +133,7 @@ impl Resource for EndpointsKind {
 
     fn warnings(&self, new: &Value, _old: Option<&Value>) -> Vec<String> {
         let mut out = Vec::new();
-        for (index, subset) in items(new, "subsets").iter().enumerate() {
-            for list in ["addresses", "notReadyAddresses"] {
-                let all = items(subset, list).iter().enumerate();
-                let warning = |(at, address): (usize, &Value)| {
-                    warnings::ip(&format!("subsets[{index}].{list}[{at}].ip"), address.get("ip")?)
-                };
-                out.extend(all.filter_map(warning));
-            }
-        }
+        each_ip(new, |path, ip| out.extend(warnings::ip(path, ip)));
         out
     }
 
@@ -132,7 +145,8 @@ impl Resource for EndpointsKind {
         let shown = if items(object, "subsets").is_empty() {
             columns::NONE.to_owned()
         } else {
-            columns::at_most_three(&addresses(object))
+            let (first, count) = addresses(object);
+            columns::first_of(&first, count)
         };
         vec![columns::name(object), shown.into(), columns::age(object, now_unix_s)]
     }
@@ -167,5 +181,13 @@ mod tests {
                 "subsets[0].ports[0].port: Invalid value: 0: must be between 1 and 65535, inclusive",
             ]
         );
+    }
+
+    #[test]
+    fn the_pairs_of_addresses_and_ports_are_counted_and_not_listed() {
+        let subset =
+            json!({"addresses": vec![json!({"ip": "10.0.0.1"}); 20_000], "ports": vec![json!({"port": 1}); 20_000]});
+        let shown = &cells(&EndpointsKind, &json!({"subsets": [subset]}), 0)[1];
+        assert_eq!(shown, "10.0.0.1:1,10.0.0.1:1,10.0.0.1:1 + 399999997 more...");
     }
 }

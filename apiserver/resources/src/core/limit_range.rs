@@ -8,6 +8,7 @@ use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, child, entries, get_mut, has, is_empty, items, items_mut, text};
 use crate::kind::Kind;
+use crate::pod_spec::validate;
 use crate::strategy;
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -61,24 +62,23 @@ fn default(limit: &mut Value) {
     }
 }
 
-/// Whether a resource without a domain is one that containers have, or for claims any that a quota knows.
-fn is_standard(name: &str, of_claims: bool) -> bool {
-    let of_containers = ["cpu", "memory", "ephemeral-storage"].contains(&name) || name.starts_with("hugepages-");
-    of_containers || of_claims && ["storage", "requests.storage", "persistentvolumeclaims"].contains(&name)
-}
-
 const LISTS: [&str; 5] = ["max", "min", "default", "defaultRequest", "maxLimitRequestRatio"];
+
+/// Limits of pods have no defaults.
+fn can_have(limit: &Value, list: &str) -> bool {
+    text(limit, "type") != "Pod" || !list.starts_with("default")
+}
 
 fn check_limit(limit: &Value, path: &str, causes: &mut Causes) {
     let mut names = BTreeSet::new();
-    for list in LISTS {
+    let kind = text(limit, "type");
+    for list in LISTS.into_iter().filter(|list| can_have(limit, list)) {
         for (name, amount) in entries(limit, list) {
             let path = format!("{path}.{list}[{name}]");
-            check::qualified_name(causes, &path, name);
-            let of_claims = !["Container", "Pod"].contains(&text(limit, "type"));
-            if !name.contains('/') && !is_standard(name, of_claims) {
-                let detail = "must be a standard resource type or fully qualified";
-                check::invalid(causes, &path, &name.as_str().into(), detail);
+            if ["Container", "Pod"].contains(&kind) {
+                validate::resource_name(name, &path, causes);
+            } else {
+                validate::is_resource(name, &path, causes);
             }
             if let Err(error) = Quantity::from_value(amount) {
                 check::invalid(causes, &path, amount, &error.to_string());
@@ -86,9 +86,9 @@ fn check_limit(limit: &Value, path: &str, causes: &mut Causes) {
             names.insert(name);
         }
     }
-    match text(limit, "type") {
+    match kind {
         "Pod" => {
-            for list in ["default", "defaultRequest"].iter().filter(|list| !is_empty(limit, list)) {
+            for list in LISTS.iter().filter(|list| !can_have(limit, list) && !is_empty(limit, list)) {
                 check::forbidden(causes, &format!("{path}.{list}"), "may not be specified when `type` is 'Pod'");
             }
         }
@@ -105,7 +105,13 @@ fn check_limit(limit: &Value, path: &str, causes: &mut Causes) {
 
 /// Each of these amounts is at most the next one: min, defaultRequest, default, max.
 fn check_order(limit: &Value, name: &str, path: &str, causes: &mut Causes) {
-    let amount = |list: &str| at(limit, list).get(name).and_then(|amount| Quantity::from_value(amount).ok());
+    let amount = |list: &str| Quantity::from_value(&limit[list][name]).ok().filter(|_| can_have(limit, list));
+    if let (Some(default), Some(request)) = (amount("default"), amount("defaultRequest")) {
+        if default != request && !validate::can_overcommit(name) {
+            let detail = format!("default value {default} must equal to defaultRequest value {request} in {name}");
+            check::invalid(causes, &format!("{path}.defaultRequest[{name}]"), &request.to_string().into(), &detail);
+        }
+    }
     for (lower, lower_name, upper, upper_name, wrong) in [
         ("min", "min", "max", "max", "min"),
         ("min", "min", "defaultRequest", "default request", "defaultRequest"),

@@ -2,6 +2,7 @@
 
 pub mod component_status;
 pub mod config_map;
+mod container_status;
 pub mod endpoints;
 pub mod event;
 pub mod limit_range;

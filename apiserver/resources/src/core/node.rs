@@ -1,12 +1,16 @@
 use std::collections::BTreeSet;
 
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
+use crate::address;
 use crate::check;
 use crate::columns::{self, column, wide, NONE, UNKNOWN};
-use crate::json::{at, default_if_absent, entries, flag, get_mut, has, is_empty, items, set, text};
+use crate::json::{
+    at, default_if_absent, embedded, entries, flag, get_mut, has, int, is_empty, is_new, items, set, text,
+};
+use crate::pod_spec::validate;
 use crate::strategy;
 
 /// Node, v1.
@@ -42,11 +46,15 @@ static COLUMNS: &[Column] = &[
 ];
 
 const ROLE_PREFIX: &str = "node-role.kubernetes.io/";
+const TAINTS_ANNOTATION: &str = "scheduler.alpha.kubernetes.io/taints";
+const AVOID_ANNOTATION: &str = "scheduler.alpha.kubernetes.io/preferAvoidPods";
+const FEATURE_BYTES_MAX: usize = 253;
 const ROLE_LABEL: &str = "kubernetes.io/role";
 
 fn status(object: &Value) -> String {
-    let ready = match text(columns::condition(object, "Ready"), "status") {
-        "" => "Unknown",
+    let condition = columns::condition(object, "Ready");
+    let ready = match text(condition, "status") {
+        _ if condition.is_null() => "Unknown",
         "True" => "Ready",
         _ => "NotReady",
     };
@@ -105,11 +113,10 @@ fn join_ranges(spec: &mut Value) {
     }
 }
 
-fn validate_taints(object: &Value, causes: &mut Causes) {
+fn validate_taints(taints: &[Value], path: &str, causes: &mut Causes) {
     let mut seen = BTreeSet::new();
-    for (index, taint) in items(object, "spec.taints").iter().enumerate() {
-        // Upstream's name of the path, which clients may know.
-        let path = format!("metadata.taints[{index}]");
+    for (index, taint) in taints.iter().enumerate() {
+        let path = format!("{path}[{index}]");
         let (key, effect) = (text(taint, "key"), text(taint, "effect"));
         check::qualified_name(causes, &format!("{path}.key"), key);
         let value = text(taint, "value");
@@ -124,6 +131,62 @@ fn validate_taints(object: &Value, causes: &mut Causes) {
         );
         if !seen.insert((key, effect)) {
             check::duplicate(causes, &path, key);
+        }
+    }
+}
+
+/// Two annotations hold JSON for the scheduler of early releases.
+fn validate_annotations(object: &Value, causes: &mut Causes) {
+    let json = |key| meta::annotation(object, key).filter(|json| !json.is_empty());
+    match json(TAINTS_ANNOTATION).map_or(Some(Value::Null), embedded) {
+        Some(Value::Null) => {}
+        Some(Value::Array(taints)) => {
+            validate_taints(&taints, &format!("metadata.annotations.{TAINTS_ANNOTATION}"), causes)
+        }
+        _ => check::invalid(causes, "metadata.annotations", &TAINTS_ANNOTATION.into(), "must be a list in JSON"),
+    }
+    let avoided = json(AVOID_ANNOTATION).map_or(Some(Value::Null), embedded).unwrap_or_else(|| {
+        check::invalid(causes, "metadata.annotations.AvoidPods", &AVOID_ANNOTATION.into(), "must be JSON");
+        Value::Null
+    });
+    for (index, entry) in items(&avoided, "preferAvoidPods").iter().enumerate() {
+        let path = format!("metadata.annotations.{AVOID_ANNOTATION}[{index}].PodSignature");
+        if !has(entry, "podSignature.podController") {
+            check::required(causes, &path, "");
+        } else if !flag(entry, "podSignature.podController.controller") {
+            check::invalid(
+                causes,
+                &format!("{path}.PodController.Controller"),
+                &false.into(),
+                "must point to a controller",
+            );
+        }
+    }
+}
+
+/// Features are named as `MyFeature` or `MyFeature/myPart`, in the order of the alphabet.
+fn validate_features(object: &Value, causes: &mut Causes) {
+    let is_part = |part: &str| {
+        part.starts_with(|c: char| c.is_ascii_alphabetic()) && part.bytes().all(|b| b.is_ascii_alphanumeric())
+    };
+    let mut previous = None;
+    for (index, feature) in items(object, "status.declaredFeatures").iter().enumerate() {
+        let (name, path) = (feature.as_str().unwrap_or(""), format!("status.declaredFeatures[{index}]"));
+        if name.len() > FEATURE_BYTES_MAX
+            || !name.starts_with(|c: char| c.is_ascii_uppercase())
+            || !name.split('/').all(is_part)
+        {
+            let detail = format!(
+                "must be a name such as MyFeature or MyFeature/mySubFeature, of at most {FEATURE_BYTES_MAX} characters"
+            );
+            check::invalid(causes, &path, feature, &detail);
+        }
+        match previous.replace(name) {
+            Some(previous) if previous == name => check::duplicate(causes, &path, name),
+            Some(previous) if previous > name => {
+                check::invalid(causes, &path, feature, "list must be sorted alphabetically")
+            }
+            _ => {}
         }
     }
 }
@@ -149,19 +212,20 @@ impl Resource for Nodes {
     }
 
     fn validate(&self, object: &Value, causes: &mut Causes) {
-        validate_taints(object, causes);
+        // Upstream's names of these paths, which clients may know.
+        validate_taints(items(object, "spec.taints"), "metadata.taints", causes);
+        if is_new(object) {
+            check::positive(causes, "metadata.nodeSwapStatus.capacity", int(object, "status.nodeInfo.swap.capacity"));
+        }
+        validate_annotations(object, causes);
+        validate_features(object, causes);
         for list in ["capacity", "allocatable"] {
             for (name, amount) in entries(object, &format!("status.{list}")) {
-                let path = format!("status.{list}.{name}");
-                check::qualified_name(causes, &path, name);
-                check::quantity(causes, &path, amount);
+                check::amount(causes, &format!("status.{list}.{name}"), amount, validate::is_whole(name));
             }
         }
         for (index, range) in items(object, "spec.podCIDRs").iter().enumerate() {
-            if !is_cidr(range.as_str().unwrap_or("")) {
-                let detail = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
-                check::invalid(causes, &format!("spec.podCIDRs[{index}]"), range, detail);
-            }
+            address::check_cidr(causes, &format!("spec.podCIDRs[{index}]"), range.as_str().unwrap_or(""));
         }
         let ranges = items(object, "spec.podCIDRs");
         let ipv6 = ranges.iter().filter_map(Value::as_str).filter(|range| range.contains(':')).count();
@@ -229,17 +293,6 @@ impl Resource for Nodes {
     }
 }
 
-/// A range of addresses as `10.1.0.0/24`.
-pub(super) fn is_cidr(text: &str) -> bool {
-    let Some((address, bits)) = text.split_once('/') else { return false };
-    let Ok(bits) = bits.parse::<u8>() else { return false };
-    match address.parse() {
-        Ok(std::net::IpAddr::V4(_)) => bits <= 32,
-        Ok(std::net::IpAddr::V6(_)) => bits <= 128,
-        Err(_) => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -290,6 +343,5 @@ mod tests {
         let old = json!({"spec": {"podCIDRs": ["10.1.0.0/24"]}});
         assert_eq!(update_errors(&Nodes, json!({"spec": {}}), old.clone()).len(), 1);
         assert!(update_errors(&Nodes, old, json!({})).is_empty());
-        assert!(is_cidr("10.0.0.0/32") && !is_cidr("10.0.0.0/33") && !is_cidr("x/1"));
     }
 }

@@ -161,7 +161,8 @@ pub fn check_access_modes(spec: &Value, path: &str, causes: &mut Causes) {
         let known = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
         check::one_of(causes, &path, mode.as_str().unwrap_or(""), &known);
     }
-    if modes.len() > 1 && modes.iter().any(|mode| mode == "ReadWriteOncePod") {
+    let has_mode = |wanted: &str| modes.iter().any(|mode| mode == wanted);
+    if has_mode("ReadWriteOncePod") && ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce"].into_iter().any(has_mode) {
         check::forbidden(causes, &path, "may not use ReadWriteOncePod with other access modes");
     }
 }
@@ -190,71 +191,120 @@ fn check(object: &Value, causes: &mut Causes) {
             selector => validate::node_selector(selector, path, causes),
         }
     }
-    check_source(spec, causes);
-    for class in ["storageClassName", "volumeAttributesClassName"] {
-        if !is_empty(spec, class) {
-            check::dns_subdomain(causes, &format!("spec.{class}"), text(spec, class));
-        }
+    check_source(spec, text(object, "metadata.name"), "spec", causes);
+    if !is_empty(spec, "storageClassName") {
+        check::dns_subdomain(causes, "spec.storageClassName", text(spec, "storageClassName"));
     }
-    if has(spec, "volumeAttributesClassName") && !has(spec, "csi") {
-        let detail = "has to be specified when using volumeAttributesClassName";
-        check::required(causes, "spec.csi", detail);
-    }
+    check_attributes_class(spec, causes);
     check::one_of(causes, "spec.volumeMode", text(spec, "volumeMode"), &["Block", "Filesystem"]);
+    let host_path = text(spec, "hostPath.path");
+    if policy == "Recycle" && host_path.starts_with('/') && host_path.split('/').all(|part| ["", "."].contains(&part)) {
+        let detail = "may not be 'recycle' for a hostPath mount of '/'";
+        check::forbidden(causes, "spec.persistentVolumeReclaimPolicy", detail);
+    }
 }
 
-fn check_source(spec: &Value, causes: &mut Causes) {
+/// The rules of a volume that a VolumeAttachment describes itself, at `path`: it is a driver's, and no claim is bound to it.
+pub fn check_inline(spec: &Value, path: &str, causes: &mut Causes) {
+    let other_than = |field: &'static str, only: &str| (field, !is_empty(spec, field) && spec[field] != only);
+    for (field, is_wrong) in [
+        ("claimRef", has(spec, "claimRef")),
+        ("nodeAffinity", has(spec, "nodeAffinity")),
+        other_than("capacity", ""),
+        other_than("storageClassName", ""),
+        other_than("persistentVolumeReclaimPolicy", "Retain"),
+        ("volumeMode", has(spec, "volumeMode") && spec["volumeMode"] != "Filesystem"),
+    ] {
+        if is_wrong {
+            check::forbidden(
+                causes,
+                &format!("{path}.{field}"),
+                "may not be specified like this in the context of inline volumes",
+            );
+        }
+    }
+    if !has(spec, "csi") {
+        check::required(causes, &format!("{path}.csi"), "has to be specified in the context of inline volumes");
+    }
+    if is_empty(spec, "accessModes") {
+        check::required(causes, &format!("{path}.accessModes"), "");
+    }
+    check_access_modes(spec, path, causes);
+    check_source(spec, "", path, causes);
+}
+
+fn check_attributes_class(spec: &Value, causes: &mut Causes) {
+    let path = "spec.volumeAttributesClassName";
+    match spec["volumeAttributesClassName"].as_str() {
+        None => return,
+        Some("") => check::required(causes, path, "an empty string is disallowed"),
+        Some(class) => check::dns_subdomain(causes, path, class),
+    }
+    if !has(spec, "csi") {
+        check::required(causes, "spec.csi", "has to be specified when using volumeAttributesClassName");
+    }
+}
+
+/// `name` is that of the volume.
+fn check_source(spec: &Value, name: &str, path: &str, causes: &mut Causes) {
     let mut sources = SOURCES.iter().filter(|source| has(spec, source));
     let Some(kind) = sources.next() else {
-        check::required(causes, "spec", "must specify a volume type");
-        return;
+        return check::required(causes, path, "must specify a volume type");
     };
     // Upstream takes this one beside another.
     if *kind != "flexVolume" && has(spec, "flexVolume") {
-        validate::volume_source("flexVolume", at(spec, "flexVolume"), "spec.flexVolume", causes);
+        validate::volume_source("flexVolume", at(spec, "flexVolume"), &format!("{path}.flexVolume"), causes);
     }
     for another in sources.filter(|another| **another != "flexVolume") {
         let another = if *another == "cephfs" { "cephFS" } else { another };
-        check::forbidden(causes, &format!("spec.{another}"), "may not specify more than 1 volume type");
+        check::forbidden(causes, &format!("{path}.{another}"), "may not specify more than 1 volume type");
     }
-    let (source, path) = (at(spec, kind), format!("spec.{kind}"));
-    let require = |fields: &[&str], causes: &mut Causes| {
-        for field in fields.iter().filter(|field| is_empty(source, field)) {
+    if *kind == "local" && !has(spec, "nodeAffinity") {
+        check::required(causes, &format!("{path}.nodeAffinity"), "Local volume requires node affinity");
+    }
+    let (source, path) = (at(spec, kind), format!("{path}.{kind}"));
+    let require = |field: &str, causes: &mut Causes| {
+        if is_empty(source, field) {
             check::required(causes, &format!("{path}.{field}"), "");
         }
     };
     match *kind {
         "csi" => {
-            validate::csi_driver(source, &path, causes);
-            require(&["volumeHandle"], causes);
+            check::driver_name(causes, &format!("{path}.driver"), text(source, "driver"));
+            require("volumeHandle", causes);
             for secret in SECRETS.iter().filter(|secret| has(source, secret)) {
-                for field in [format!("{secret}.name"), format!("{secret}.namespace")] {
-                    if is_empty(source, &field) {
-                        check::required(causes, &format!("{path}.{field}"), "");
-                    } else if field.ends_with("space") {
-                        check::dns_label(causes, &format!("{path}.{field}"), text(source, &field));
-                    } else {
-                        check::dns_subdomain(causes, &format!("{path}.{field}"), text(source, &field));
-                    }
-                }
+                check_secret(at(source, secret), &format!("{path}.{secret}"), causes);
             }
         }
         "local" => {
-            require(&["path"], causes);
-            if !has(spec, "nodeAffinity") {
-                check::required(causes, "spec.nodeAffinity", "Local volume requires node affinity");
-            }
+            require("path", causes);
+            check::no_backsteps(causes, &format!("{path}.path"), text(source, "path"));
         }
         _ => validate::volume_source(kind, source, &path, causes),
     }
+    if let Some(detail) = validate::iscsi_interface_fault(name, source) {
+        check::invalid(causes, &format!("{path}.targetportal"), at(source, "targetPortal"), detail);
+    }
     // A persistent volume has no namespace, so its references name one.
     match *kind {
-        "cinder" | "storageos" if has(source, "secretRef") => require(&["secretRef.namespace"], causes),
-        "iscsi" if has(source, "secretRef") => require(&["secretRef.name"], causes),
+        "cinder" | "storageos" if has(source, "secretRef") => require("secretRef.namespace", causes),
+        "iscsi" if has(source, "secretRef") => require("secretRef.name", causes),
+        "azureFile" if has(source, "secretNamespace") => require("secretNamespace", causes),
         "glusterfs" if has(source, "endpointsNamespace") => {
             check::dns_label(causes, &format!("{path}.endpointsNamespace"), text(source, "endpointsNamespace"));
         }
         _ => {}
+    }
+}
+
+fn check_secret(reference: &Value, path: &str, causes: &mut Causes) {
+    for field in ["name", "namespace"] {
+        let path = format!("{path}.{field}");
+        match text(reference, field) {
+            "" => check::required(causes, &path, ""),
+            name if field == "name" => check::dns_subdomain(causes, &path, name),
+            namespace => check::dns_label(causes, &path, namespace),
+        }
     }
 }
 

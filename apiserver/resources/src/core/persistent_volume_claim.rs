@@ -218,6 +218,15 @@ fn check_update(new: &Value, old: &Value, causes: &mut Causes) {
         check::forbidden(causes, wanted, "field can not be less than status.capacity");
     }
     check::immutable(causes, "volumeMode", at(new, "spec.volumeMode"), at(old, "spec.volumeMode"));
+    // The annotation names the class as the field does, and can only give way to it.
+    let [annotated, before] = [new, old].map(|claim| &at(claim, "metadata.annotations")[CLASS_ANNOTATION]);
+    if !(annotated.is_null() && gets_class(new, old)) {
+        check::immutable(causes, &format!("metadata.annotations.{CLASS_ANNOTATION}"), annotated, before);
+    }
+    let class = "spec.volumeAttributesClassName";
+    if at(new, class) != at(old, class) && is_empty(new, class) && has(old, "status.currentVolumeAttributesClassName") {
+        check::forbidden(causes, class, "may not be removed when status.currentVolumeAttributesClassName is set");
+    }
 }
 
 /// Only changed entries are judged: an earlier release may have stored anything.

@@ -2,10 +2,12 @@ use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
-use super::{pod_debug, pod_resize, pod_row, pod_status, pod_update};
+use super::{container_status, pod_debug, pod_resize, pod_row, pod_status, pod_update};
 use crate::equal;
-use crate::json::{at, child, copy, default_if_absent, flag, get_mut, int, is_empty, items, set, text};
-use crate::pod_spec::{app_armor, defaults, label_keys, qos, totals, validate, warnings};
+use crate::json::{
+    at, child, copy, default_if_absent, default_if_zero, flag, get_mut, int, is_empty, items, set, text,
+};
+use crate::pod_spec::{annotations, app_armor, defaults, label_keys, qos, totals, validate, warnings};
 use crate::strategy;
 
 /// Pod, v1.
@@ -55,7 +57,7 @@ const SERVER_SUBRESOURCES: [&str; 2] = ["binding", "eviction"];
 
 /// True for the copy of a pod that a node runs from a file of its own.
 pub fn is_static(pod: &Value) -> bool {
-    at(pod, "metadata.annotations").get("kubernetes.io/config.mirror").is_some()
+    at(pod, "metadata.annotations").get(annotations::MIRROR).is_some()
 }
 
 /// True if all containers of the pod have ended for good.
@@ -129,7 +131,7 @@ impl Resource for Pods {
         }
         if context.subresource == "status" {
             if let Some(status) = child(new, "status") {
-                default_if_absent(status, "qosClass", text(old, "status.qosClass"));
+                default_if_zero(status, "qosClass", text(old, "status.qosClass"));
                 // A client that is older than these fields leaves them out, and the pod would lose its devices.
                 for field in ["resourceClaimStatuses", "extendedResourceClaimStatus"] {
                     if let Some(known) = at(old, "status").get(field) {
@@ -156,9 +158,20 @@ impl Resource for Pods {
         match context.subresource.as_str() {
             name if SERVER_SUBRESOURCES.contains(&name) => {}
             "ephemeralcontainers" => pod_debug::validate(new, old, causes),
-            "status" => pod_status::validate(new, old, causes),
+            "status" => {
+                annotations::check_update(new, old, causes);
+                pod_status::validate(new, old, causes);
+            }
             "resize" => pod_resize::validate(new, old, causes),
             _ => self.validate_update(new, old, causes),
+        }
+    }
+
+    fn validate_writer(&self, context: &WriteContext, new: &Value, old: Option<&Value>, causes: &mut Causes) {
+        // A node reports what its runtime has, also after it has lost the record of a container.
+        let is_node = items(&context.user, "groups").iter().any(|group| group == "system:nodes");
+        if let Some(old) = old.filter(|_| context.subresource == "status" && !is_node) {
+            container_status::check_transitions(new, old, causes);
         }
     }
 

@@ -6,7 +6,7 @@ use serde_json::{json, Value};
 use super::pod::{is_static, INFO};
 use crate::check;
 use crate::equal;
-use crate::json::{at, copy, items, text};
+use crate::json::{at, by_name, copy, items, text};
 
 const FIELD: &str = "spec.ephemeralContainers";
 
@@ -20,12 +20,13 @@ pub fn spec(new: &Value, old: &Value) -> Value {
 /// An ephemeral container that was added stays as it is: the node has started it.
 pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     if is_static(old) {
-        check::forbidden(causes, FIELD, "static pods do not support ephemeral containers");
+        check::forbidden(causes, check::WHOLE, "static pods do not support ephemeral containers");
         return;
     }
+    let now = by_name(items(new, FIELD));
     for container in items(old, FIELD) {
         let name = text(container, "name");
-        let problem = match items(new, FIELD).iter().find(|new| text(new, "name") == name) {
+        let problem = match now.get(name) {
             Some(new) if !equal::differ(&INFO, FIELD, &json!([new]), &json!([container])) => continue,
             Some(_) => "changed",
             None => "removed",

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::pod::is_static;
 use crate::check;
 use crate::json::{at, copy, entries, get_mut, has, is_empty, items, items_mut, remove, text};
-use crate::pod_spec::qos;
+use crate::pod_spec::{qos, totals};
 
 const LISTS: [&str; 2] = ["containers", "initContainers"];
 const RESIZABLE: [&str; 2] = ["cpu", "memory"];
@@ -30,13 +30,16 @@ pub fn spec(new: &Value, old: &Value) -> Value {
     if has(new, "resources") {
         copy(&mut spec, new, "resources");
     }
+    totals::default(&mut spec);
     spec
 }
 
 pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
     if is_static(old) {
-        check::forbidden(causes, "spec", "static pods cannot be resized");
-        return;
+        return check::forbidden(causes, check::WHOLE, "static pods cannot be resized");
+    }
+    if text(old, "spec.os.name") == "windows" {
+        return check::forbidden(causes, check::WHOLE, "windows pods cannot be resized");
     }
     let class = qos::class(at(old, "spec"));
     if class != qos::class(at(new, "spec")) {
@@ -64,6 +67,12 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
             if !check::same(&fixed(new), &fixed(old)) || !check::same(at(new, "resizePolicy"), at(old, "resizePolicy"))
             {
                 check::forbidden(causes, if list == "containers" { "spec" } else { &path }, ONLY);
+            }
+            let restarts =
+                items(new, "resizePolicy").iter().any(|policy| policy["restartPolicy"] == "RestartContainer");
+            if list == "initContainers" && new["restartPolicy"] != "Always" && restarts && !check::same(new, old) {
+                let detail = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized";
+                check::forbidden(causes, &path, detail);
             }
         }
     }
@@ -100,6 +109,9 @@ fn fixed(owner: &Value) -> Value {
     for list in ["requests", "limits"] {
         if let Some(amounts) = get_mut(&mut resources, list) {
             RESIZABLE.iter().for_each(|name| remove(amounts, name));
+        }
+        if is_empty(&resources, list) {
+            remove(&mut resources, list);
         }
     }
     resources

@@ -1,10 +1,13 @@
 //! The rules of a pod's status. Its addresses go into EndpointSlices and packet filters, so they have to be addresses.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
+use super::container_status;
 use crate::check;
-use crate::json::{at, has, is_empty, items, text};
+use crate::json::{at, has, int, is_empty, items, text};
 
 const EXTENDED: &str = "status.extendedResourceClaimStatus";
 
@@ -21,31 +24,43 @@ pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
             check::invalid(causes, path, at(new, path), "may specify no more than one IP for each IP family");
         }
     }
+    if !changed("status.podIPs").is_empty() && is_empty(new, "status.podIP") {
+        let detail = "podIP and podIPs must either both be set or both be unset";
+        check::invalid(causes, "status.podIPs", at(new, "status.podIPs"), detail);
+    }
     let (host, first) = (text(new, "status.hostIP"), items(new, "status.hostIPs").first().map(|one| text(one, "ip")));
     let has_moved = host != text(old, "status.hostIP") || !changed("status.hostIPs").is_empty();
     if let Some(first) = first.filter(|first| has_moved && *first != host) {
         check::invalid(causes, "status.hostIPs[0].ip", &first.into(), "must be equal to `hostIP`");
     }
+    let types: BTreeSet<&str> = items(old, "status.conditions").iter().map(|before| text(before, "type")).collect();
     for (index, condition) in changed("status.conditions").iter().enumerate() {
-        let kind = text(condition, "type");
-        if !items(old, "status.conditions").iter().any(|before| text(before, "type") == kind) {
+        let (kind, path) = (text(condition, "type"), format!("status.conditions[{index}]"));
+        check::not_negative(causes, &format!("{path}.observedGeneration"), int(condition, "observedGeneration"));
+        if !types.contains(kind) {
             // The capital letter is Kubernetes' own spelling of the path.
-            check::qualified_name(causes, &format!("status.conditions[{index}].Type"), kind);
+            check::qualified_name(causes, &format!("{path}.Type"), kind);
         }
     }
+    let generation = "status.observedGeneration";
+    check::not_negative(causes, generation, int(new, generation).filter(|now| Some(*now) != int(old, generation)));
+    if !is_empty(old, "status.qosClass") {
+        check::immutable(causes, "status.qosClass", at(new, "status.qosClass"), at(old, "status.qosClass"));
+    }
+    container_status::check(new, old, causes);
     check_nomination(new, old, causes);
     if has(new, EXTENDED) && at(new, EXTENDED) != at(old, EXTENDED) {
         check_extended_claim(new, causes);
     }
-    let claims = changed("status.resourceClaimStatuses");
-    for (index, claim) in claims.iter().enumerate() {
+    let wanted: BTreeSet<&str> = items(new, "spec.resourceClaims").iter().map(|claim| text(claim, "name")).collect();
+    let mut seen = BTreeSet::new();
+    for (index, claim) in changed("status.resourceClaimStatuses").iter().enumerate() {
         let (path, name) = (format!("status.resourceClaimStatuses[{index}]"), text(claim, "name"));
-        let is_named = |other: &Value| text(other, "name") == name;
-        if !items(new, "spec.resourceClaims").iter().any(is_named) {
+        if !wanted.contains(name) {
             let detail = "must match the name of an entry in `spec.resourceClaims`";
             check::invalid(causes, &format!("{path}.name"), &name.into(), detail);
         }
-        if claims[..index].iter().any(is_named) {
+        if !seen.insert(name) {
             check::duplicate(causes, &format!("{path}.name"), name);
         }
         if let Some(made) = claim["resourceClaimName"].as_str() {
@@ -72,10 +87,12 @@ fn check_extended_claim(pod: &Value, causes: &mut Causes) {
     if mappings.is_empty() {
         check::required(causes, &list, "at least one request mapping is required");
     }
+    let containers = items(pod, "spec.initContainers").iter().chain(items(pod, "spec.containers"));
+    let containers: BTreeMap<&str, &Value> = containers.map(|container| (text(container, "name"), container)).collect();
+    let (fields, mut seen) = (["containerName", "resourceName", "requestName"], BTreeSet::new());
     for (index, mapping) in mappings.iter().enumerate() {
         let path = |field: &str| format!("{list}[{index}].{field}");
-        let mut containers = items(pod, "spec.containers").iter().chain(items(pod, "spec.initContainers"));
-        match containers.find(|container| text(container, "name") == text(mapping, "containerName")) {
+        match containers.get(text(mapping, "containerName")) {
             None => {
                 let detail = "must be the name of a container or an init container of the pod";
                 check::invalid(causes, &path("containerName"), at(mapping, "containerName"), detail);
@@ -87,8 +104,8 @@ fn check_extended_claim(pod: &Value, causes: &mut Causes) {
             Some(_) => {}
         }
         check::dns_label(causes, &format!("{EXTENDED}.requestName"), text(mapping, "requestName"));
-        if mappings[..index].contains(mapping) {
-            for field in ["containerName", "resourceName", "requestName"] {
+        if !seen.insert(fields.map(|field| text(mapping, field))) {
+            for field in fields {
                 check::duplicate(causes, &path(field), text(mapping, field));
             }
         }

@@ -2,7 +2,7 @@ use keelstone_machinery::ResourceInfo;
 use keelstone_registry::Column;
 
 use crate::columns::{self, column};
-use crate::json::{at, get_mut};
+use crate::json::{at, child};
 use crate::kind::Kind;
 use crate::pod_spec::warnings;
 use crate::pod_spec::{defaults, validate};
@@ -22,7 +22,7 @@ static COLUMNS: &[Column] = &[
 pub static POD_TEMPLATES: Kind = Kind {
     revised: Some("template"),
     default: |object| {
-        if let Some(template) = get_mut(object, "template").filter(|template| template.is_object()) {
+        if let Some(template) = child(object, "template") {
             defaults::template(template);
         }
     },

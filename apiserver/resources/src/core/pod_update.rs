@@ -1,32 +1,40 @@
 //! The changes that an update may make to a pod's specification.
 
+use std::collections::BTreeSet;
+
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
 use super::pod::INFO;
 use crate::check;
 use crate::equal;
-use crate::json::{at, copy, get_mut, int, is_empty, items, text};
+use crate::json::{at, child, copy, entries, get_mut, has, int, is_empty, items, remove, text};
+use crate::pod_spec::annotations;
 
 const MAY_CHANGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,\
     `spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing \
     tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 
+const REQUIRED_TERMS: &str = "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms";
+
 pub fn validate(new: &Value, old: &Value, causes: &mut Causes) {
+    annotations::check_update(new, old, causes);
     let (new_spec, old_spec) = (at(new, "spec"), at(old, "spec"));
-    for (list, what) in [("containers", "containers"), ("initContainers", "initContainers")] {
+    for list in ["containers", "initContainers"] {
         if items(new_spec, list).len() != items(old_spec, list).len() {
-            let detail = format!("pod updates may not add or remove {what}");
+            let detail = format!("pod updates may not add or remove {list}");
             check::forbidden(causes, &format!("spec.{list}"), &detail);
             return;
         }
     }
     active_deadline(new_spec, old_spec, causes);
     let gated = !is_empty(old_spec, "schedulingGates");
-    if only_additions(items(new_spec, "tolerations"), items(old_spec, "tolerations")).is_err() {
+    if !tolerations(old_spec).is_subset(&tolerations(new_spec)) {
         let detail = "existing toleration can not be modified except its tolerationSeconds";
         check::forbidden(causes, "spec.tolerations", detail);
-        return;
+    }
+    if gated {
+        narrowed_placement(new_spec, old_spec, causes);
     }
     scheduling_gates(new_spec, old_spec, causes);
     let comparable = with_mutable_fields_of(new_spec, old_spec, gated);
@@ -53,29 +61,52 @@ fn active_deadline(new: &Value, old: &Value, causes: &mut Causes) {
     }
 }
 
-/// Each old toleration must still be there; its seconds may differ.
-fn only_additions(new: &[Value], old: &[Value]) -> Result<(), ()> {
-    let plain = |toleration: &Value| {
-        let mut plain = toleration.clone();
-        crate::json::remove(&mut plain, "tolerationSeconds");
-        plain
-    };
-    let kept = |old: &Value| new.iter().any(|new| check::same(&plain(new), &plain(old)));
-    if old.iter().all(kept) {
-        Ok(())
-    } else {
-        Err(())
-    }
+/// The tolerations without their seconds, which may change.
+fn tolerations(spec: &Value) -> BTreeSet<[&str; 4]> {
+    let all = items(spec, "tolerations").iter();
+    all.map(|toleration| ["key", "operator", "value", "effect"].map(|field| text(toleration, field))).collect()
 }
 
 fn scheduling_gates(new: &Value, old: &Value, causes: &mut Causes) {
-    for gate in items(new, "schedulingGates") {
+    let known: BTreeSet<&str> = items(old, "schedulingGates").iter().map(|gate| text(gate, "name")).collect();
+    for (index, gate) in items(new, "schedulingGates").iter().enumerate() {
         let name = text(gate, "name");
-        if !items(old, "schedulingGates").iter().any(|old| text(old, "name") == name) {
+        if !known.contains(name) {
             let detail = format!("only deletion is allowed, but found new scheduling gate '{name}'");
-            check::forbidden(causes, "spec.schedulingGates", &detail);
+            check::forbidden(causes, &format!("spec.schedulingGates[{index}].name"), &detail);
         }
     }
+}
+
+/// Gates hold a pod back for its placement to be decided, so its choice of nodes may be narrowed. It is never widened: admission
+/// or a RuntimeClass may have set it.
+fn narrowed_placement(new: &Value, old: &Value, causes: &mut Causes) {
+    let selector = at(new, "nodeSelector");
+    if entries(old, "nodeSelector").any(|(key, value)| selector.get(key) != Some(value)) {
+        let detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)";
+        check::invalid(causes, "spec.nodeSelector", selector, detail);
+    }
+    let (terms, old_terms) = (items(new, REQUIRED_TERMS), items(old, REQUIRED_TERMS));
+    // A node needs to match only one term.
+    if !old_terms.is_empty() && terms.len() != old_terms.len() {
+        let detail = "no additions/deletions to non-empty NodeSelectorTerms list are allowed";
+        return check::invalid(causes, &format!("spec.{REQUIRED_TERMS}"), at(new, REQUIRED_TERMS), detail);
+    }
+    for (index, (term, _)) in terms.iter().zip(old_terms).enumerate().filter(|(_, (new, old))| !is_narrower(new, old)) {
+        let detail = "only additions are allowed (no mutations or deletions)";
+        check::invalid(causes, &format!("spec.{REQUIRED_TERMS}[{index}]"), term, detail);
+    }
+}
+
+/// True if a term begins with the requirements of the old one. A term without any matches no node, and stays so.
+fn is_narrower(term: &Value, old: &Value) -> bool {
+    const LISTS: [&str; 2] = ["matchExpressions", "matchFields"];
+    let matches_nothing = |term| LISTS.iter().all(|list| is_empty(term, list));
+    let begins_with_old = |list: &&str| {
+        let (now, before) = (items(term, list), items(old, list));
+        now.len() >= before.len() && now.iter().zip(before).all(|(now, before)| check::same(now, before))
+    };
+    matches_nothing(term) == matches_nothing(old) && LISTS.iter().all(begins_with_old)
 }
 
 /// `new` with all that may change taken from `old`: what still differs may not.
@@ -95,9 +126,16 @@ fn with_mutable_fields_of(new: &Value, old: &Value, gated: bool) -> Value {
         copy(&mut spec, old, period);
     }
     if gated {
-        // Gates hold a pod back for its placement to be decided, so that may still be narrowed.
         copy(&mut spec, old, "nodeSelector");
-        copy(&mut spec, old, "affinity");
+    }
+    let nodes = "affinity.nodeAffinity";
+    if gated && equal::differ(&INFO, &format!("spec.{nodes}"), at(new, nodes), at(old, nodes)) {
+        if let Some(affinity) = child(&mut spec, "affinity") {
+            copy(affinity, at(old, "affinity"), "nodeAffinity");
+        }
+        if !has(old, "affinity") && is_empty(&spec, "affinity") {
+            remove(&mut spec, "affinity");
+        }
     }
     spec
 }
@@ -167,5 +205,12 @@ mod tests {
             vec!["spec.tolerations: Forbidden: existing toleration can not be modified except its tolerationSeconds"]
         );
         assert_eq!(changed(|s| s["schedulingGates"] = json!([{"name": "g"}])).len(), 1);
+    }
+
+    #[test]
+    fn long_lists_are_not_compared_pair_by_pair() {
+        let list = |field: &str| (0..30_000).map(|number| json!({field: format!("a{number}")})).collect::<Vec<_>>();
+        let old = json!({"spec": {"tolerations": list("key"), "schedulingGates": list("name")}});
+        assert!(update_errors(&Pods, old.clone(), old).is_empty());
     }
 }

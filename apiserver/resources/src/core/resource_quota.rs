@@ -8,6 +8,7 @@ use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, entries, is_empty, items, text};
 use crate::kind::Kind;
+use crate::pod_spec::validate;
 use crate::strategy;
 
 static INFO: ResourceInfo = ResourceInfo {
@@ -103,11 +104,6 @@ fn is_standard(name: &str) -> bool {
         || name.starts_with("requests.hugepages-")
 }
 
-/// A resource of another domain than Kubernetes' own, such as `count/pods` or `example.com/gpu`.
-fn is_extended(name: &str) -> bool {
-    name.contains('/') && !name.contains("kubernetes.io/") && !name.starts_with("requests.")
-}
-
 fn check_amounts(object: &Value, list: &str, causes: &mut Causes) {
     for (name, amount) in entries(object, list) {
         let path = format!("{list}[{name}]");
@@ -118,7 +114,7 @@ fn check_amounts(object: &Value, list: &str, causes: &mut Causes) {
             check::invalid(causes, &path, &name, "must be a standard resource for quota");
         }
         // The status repeats amounts that an earlier release may have accepted.
-        let is_whole = COUNTED.contains(&name.as_str()) || list == "spec.hard" && is_extended(name);
+        let is_whole = COUNTED.contains(&name.as_str()) || list == "spec.hard" && validate::is_whole(name);
         check::amount(causes, &path, amount, is_whole);
     }
 }
@@ -133,15 +129,11 @@ fn can_have(scope: &str, name: &str) -> bool {
 }
 
 fn check_scopes(object: &Value, scopes: &[&str], path: &str, shown: &Value, causes: &mut Causes) {
-    for scope in scopes {
+    for scope in BTreeSet::from_iter(scopes) {
         if !SCOPES.contains(scope) {
-            check::invalid(causes, path, shown, "unsupported scope");
-            continue;
-        }
-        for (name, _) in entries(object, "spec.hard") {
-            if is_standard(name) && !can_have(scope, name) {
-                check::invalid(causes, path, shown, "unsupported scope applied to resource");
-            }
+            check::invalid(causes, path, &(*scope).into(), "unsupported scope");
+        } else if entries(object, "spec.hard").any(|(name, _)| is_standard(name) && !can_have(scope, name)) {
+            check::invalid(causes, path, shown, "unsupported scope applied to resource");
         }
     }
     if OPPOSITES.iter().any(|pair| pair.iter().all(|scope| scopes.contains(scope))) {
@@ -154,7 +146,7 @@ fn check_selector(object: &Value, causes: &mut Causes) {
     let expressions = items(selector, "matchExpressions");
     let scopes: Vec<&str> = expressions.iter().map(|expression| text(expression, "scopeName")).collect();
     let known: Vec<&str> = scopes.iter().copied().filter(|scope| SCOPES.contains(scope)).collect();
-    for scope in scopes.iter().filter(|scope| !known.contains(scope)) {
+    for scope in scopes.iter().filter(|scope| !SCOPES.contains(scope)) {
         check::invalid(causes, &format!("{path}.scopeName"), &(*scope).into(), "unsupported scope");
     }
     check_scopes(object, &known, path, selector, causes);

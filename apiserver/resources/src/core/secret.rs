@@ -1,5 +1,5 @@
 use base64::Engine as _;
-use keelstone_machinery::{field::Causes, ResourceInfo};
+use keelstone_machinery::{field::Causes, meta, ResourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use crate::check;
 use crate::columns::{self, column};
 use crate::constants::DATA_BYTES_MAX;
 use crate::equal;
-use crate::json::{at, child, copy, default_if_zero, entries, has, is_empty, remove, set, size, text};
+use crate::json::{at, child, copy, default_if_zero, embedded, entries, has, is_empty, remove, set, size, text};
 use crate::strategy;
 
 /// Secret, v1.
@@ -64,13 +64,13 @@ fn required_keys(kind: &str) -> &'static [&'static str] {
 /// True if the base64 value holds a JSON object.
 fn is_json(value: &Value) -> bool {
     let bytes = base64::engine::general_purpose::STANDARD.decode(value.as_str().unwrap_or("")).unwrap_or_default();
-    serde_json::from_slice::<Value>(&bytes).is_ok_and(|value| value.is_object())
+    embedded(bytes).is_some_and(|value| value.is_object() || value.is_null())
 }
 
 fn validate_type(object: &Value, causes: &mut Causes) {
     let kind = text(object, "type");
     if kind == "kubernetes.io/service-account-token"
-        && at(object, "metadata.annotations").get("kubernetes.io/service-account.name").is_none()
+        && meta::annotation(object, "kubernetes.io/service-account.name").is_none_or(str::is_empty)
     {
         check::required(causes, "metadata.annotations[kubernetes.io/service-account.name]", "");
     }
@@ -79,7 +79,7 @@ fn validate_type(object: &Value, causes: &mut Causes) {
         check::required(causes, "data[password]", "");
     }
     for key in required_keys(kind) {
-        match at(object, "data").get(*key) {
+        match at(object, "data").get(*key).filter(|value| *key != "ssh-privatekey" || *value != "") {
             None => check::required(causes, &format!("data[{key}]"), ""),
             Some(value) if key.starts_with(".docker") && !is_json(value) => {
                 let redacted = "<secret contents redacted>".into();

@@ -1,3 +1,5 @@
+use std::collections::{BTreeMap, BTreeSet};
+
 use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
 use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::{json, Value};
@@ -91,21 +93,19 @@ fn default_families(spec: &mut Value) {
 
 /// Gives ports without a node port the one that the port of the same name had, if no other has it now.
 pub fn keep_node_ports(spec: &mut Value, old_spec: &Value) {
-    let numbers = |spec: &Value| -> Vec<i64> {
-        items(spec, "ports").iter().filter_map(|port| int(port, "nodePort")).filter(|port| *port != 0).collect()
-    };
-    let (old, new) = (numbers(old_spec), numbers(spec));
-    let mut used: Vec<i64> = new.into_iter().filter(|port| old.contains(port)).collect();
+    let mut used: BTreeSet<i64> = &node_ports(spec) & &node_ports(old_spec);
+    // Of several ports without a name the last one counts.
+    let before: BTreeMap<&str, i64> =
+        items(old_spec, "ports").iter().map(|port| (text(port, "name"), int(port, "nodePort").unwrap_or(0))).collect();
     for port in items_mut(spec, "ports").filter(|port| int(port, "nodePort").unwrap_or(0) == 0) {
-        // Of several ports without a name the last one counts.
-        let before = items(old_spec, "ports").iter().rfind(|before| text(before, "name") == text(port, "name"));
-        let number =
-            before.and_then(|before| int(before, "nodePort")).filter(|port| *port != 0 && !used.contains(port));
-        if let Some(number) = number {
-            set(port, "nodePort", number);
-            used.push(number);
+        if let Some(number) = before.get(text(port, "name")).filter(|number| **number != 0 && used.insert(**number)) {
+            set(port, "nodePort", *number);
         }
     }
+}
+
+fn node_ports(spec: &Value) -> BTreeSet<i64> {
+    items(spec, "ports").iter().filter_map(|port| int(port, "nodePort")).filter(|port| *port != 0).collect()
 }
 
 /// A load balancer that sends requests only to nodes with endpoints asks each node at a port of its own whether it has some.
@@ -152,9 +152,9 @@ fn drop_unused(spec: &mut Value, old: &Value) {
             .for_each(|key| remove(spec, key));
     }
     if !is_external(&kind) {
+        let before = node_ports(old_spec);
         for port in items_mut(spec, "ports") {
-            let unchanged = items(old_spec, "ports").iter().any(|p| int(p, "nodePort") == int(port, "nodePort"));
-            if unchanged {
+            if int(port, "nodePort").is_some_and(|number| before.contains(&number)) {
                 remove(port, "nodePort");
             }
         }

@@ -108,7 +108,8 @@ fn named_families(spec: &Value, served: &[&str], causes: &mut Causes) -> Vec<Val
         );
     }
     let all = at(spec, ADDRESSES);
-    for (index, address) in items(spec, ADDRESSES).iter().enumerate() {
+    // A third address is one too many, whatever follows.
+    for (index, address) in items(spec, ADDRESSES).iter().enumerate().take(3) {
         let (path, written) = (format!("spec.clusterIPs[{index}]"), address.as_str().unwrap_or_default());
         let family = match written.parse() {
             Ok(IpAddr::V4(_)) => "IPv4",

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use keelstone_machinery::field::Causes;
+use keelstone_machinery::{field::Causes, meta};
 use serde_json::{json, Value};
 
-use super::node::is_cidr;
+use super::service::has_health_port;
+use crate::address;
 use crate::check;
 use crate::constants::SESSION_AFFINITY_S_MAX;
 use crate::json::{at, has, int, is_empty, items, text};
 use crate::load_balancer;
 
 const NONE: &str = "None";
+const TOPOLOGY_MODE: &str = "service.kubernetes.io/topology-mode";
+const TOPOLOGY_HINTS: &str = "service.kubernetes.io/topology-aware-hints";
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+const ONLY_FOR_BALANCERS: &str = "may only be used when `type` is 'LoadBalancer'";
 
 pub fn service(object: &Value, causes: &mut Causes) {
     let kind = text(object, "spec.type");
@@ -26,6 +31,38 @@ pub fn service(object: &Value, causes: &mut Causes) {
     check_affinity(object, causes);
     check_addresses(object, kind, causes);
     check_traffic_policies(object, kind, causes);
+    check_source_ranges(object, kind, causes);
+    if let (Some(mode), Some(hints)) =
+        (meta::annotation(object, TOPOLOGY_MODE), meta::annotation(object, TOPOLOGY_HINTS))
+    {
+        if mode != hints {
+            let detail = format!("must match annotations[{TOPOLOGY_HINTS}] when both are specified");
+            check::invalid(causes, &format!("metadata.annotations[{TOPOLOGY_MODE}]"), &mode.into(), &detail);
+        }
+    }
+}
+
+/// The clients that a load balancer admits are named in a field, or else in the annotation that came before it.
+fn check_source_ranges(object: &Value, kind: &str, causes: &mut Causes) {
+    let ranges = items(object, "spec.loadBalancerSourceRanges");
+    let path = if !ranges.is_empty() {
+        for (index, range) in ranges.iter().enumerate() {
+            let path = format!("spec.LoadBalancerSourceRanges[{index}]");
+            address::check_cidr(causes, &path, range.as_str().unwrap_or("").trim());
+        }
+        "spec.LoadBalancerSourceRanges".to_owned()
+    } else if let Some(ranges) = meta::annotation(object, SOURCE_RANGES).map(str::trim) {
+        let path = format!("metadata.annotations[{SOURCE_RANGES}]");
+        for range in ranges.split(',').filter(|_| !ranges.is_empty()) {
+            address::check_cidr(causes, &path, range.trim());
+        }
+        path
+    } else {
+        return;
+    };
+    if kind != "LoadBalancer" {
+        check::forbidden(causes, &path, ONLY_FOR_BALANCERS);
+    }
 }
 
 fn check_type(object: &Value, kind: &str, cluster_ip: &str, causes: &mut Causes) {
@@ -38,7 +75,8 @@ fn check_type(object: &Value, kind: &str, cluster_ip: &str, causes: &mut Causes)
             if !cluster_ip.is_empty() {
                 check::forbidden(causes, "spec.clusterIPs", "may not be set for ExternalName services");
             }
-            let name = text(object, "spec.externalName").trim_end_matches('.');
+            let name = text(object, "spec.externalName");
+            let name = name.strip_suffix('.').unwrap_or(name);
             if name.is_empty() {
                 check::required(causes, "spec.externalName", "");
             } else {
@@ -80,7 +118,8 @@ fn check_ports(object: &Value, kind: &str, causes: &mut Causes) {
         if kind == "ClusterIP" {
             let detail = format!("may not be used when `type` is '{kind}'");
             check::forbidden(causes, &format!("{path}.nodePort"), &detail);
-        } else if !node_ports.insert((node_port, protocol)) {
+        }
+        if !node_ports.insert((node_port, protocol)) {
             causes.duplicate(&format!("{path}.nodePort").as_str().into(), node_port);
         }
     }
@@ -98,29 +137,11 @@ fn check_affinity(object: &Value, causes: &mut Causes) {
 }
 
 fn check_addresses(object: &Value, kind: &str, causes: &mut Causes) {
-    for (index, address) in items(object, "spec.externalIPs").iter().enumerate() {
-        check::ip(causes, &format!("spec.externalIPs[{index}]"), address.as_str().unwrap_or(""));
-    }
-    let addresses = items(object, "spec.clusterIPs");
-    let single = text(object, "spec.clusterIP");
-    let first = addresses.first().and_then(Value::as_str).unwrap_or("");
-    if !addresses.is_empty() && first != single {
-        let detail = "first value must match `clusterIP`";
-        check::invalid(causes, "spec.clusterIPs[0]", &first.into(), detail);
-    }
-    for (index, address) in addresses.iter().enumerate() {
-        let address = address.as_str().unwrap_or("");
-        if address != NONE {
-            check::ip(causes, &format!("spec.clusterIPs[{index}]"), address);
+    for (index, external) in items(object, "spec.externalIPs").iter().enumerate() {
+        let (path, external) = (format!("spec.externalIPs[{index}]"), external.as_str().unwrap_or(""));
+        if let Some(ip) = address::check_ip(causes, &path, external) {
+            address::check_routable(causes, &path, ip);
         }
-    }
-    if single == NONE && addresses.len() > 1 {
-        check::invalid(
-            causes,
-            "spec.clusterIPs",
-            at(object, "spec.clusterIPs"),
-            "'None' must be the first and only value",
-        );
     }
     if kind == "ExternalName" {
         for path in ["spec.ipFamilies", "spec.ipFamilyPolicy"].into_iter().filter(|path| !is_empty(object, path)) {
@@ -132,12 +153,47 @@ fn check_addresses(object: &Value, kind: &str, causes: &mut Causes) {
         let policies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
         check::one_of(causes, "spec.ipFamilyPolicy", text(object, "spec.ipFamilyPolicy"), &policies);
     }
-    let families = items(object, "spec.ipFamilies");
-    for (index, family) in families.iter().enumerate() {
+    let mut families = BTreeSet::new();
+    for (index, family) in items(object, "spec.ipFamilies").iter().enumerate() {
         let (path, name) = (format!("spec.ipFamilies[{index}]"), family.as_str().unwrap_or(""));
         check::one_of(causes, &path, name, &["IPv4", "IPv6"]);
-        if families[..index].contains(family) {
+        if !families.insert(name) {
             check::duplicate(causes, &path, name);
+        }
+    }
+    check_cluster_ips(object, causes);
+}
+
+/// One address of each family, in the order of `ipFamilies`; or `None`.
+fn check_cluster_ips(object: &Value, causes: &mut Causes) {
+    let (path, list) = ("spec.clusterIPs", at(object, "spec.clusterIPs"));
+    let addresses: Vec<&str> = items(object, path).iter().map(|ip| ip.as_str().unwrap_or("")).collect();
+    match (text(object, "spec.clusterIP"), addresses.first()) {
+        ("", Some(_)) => check::invalid(causes, path, list, "must be empty when `clusterIP` is not specified"),
+        (single, Some(first)) if single != *first => {
+            check::invalid(causes, path, list, "first value must match `clusterIP`")
+        }
+        _ => {}
+    }
+    let is_headless = addresses.first() == Some(&NONE);
+    if is_headless && addresses.len() > 1 {
+        check::invalid(causes, path, list, "'None' must be the first and only value");
+    }
+    let numbered = addresses.iter().enumerate().skip(is_headless.into());
+    let parsed: Vec<_> =
+        numbered.map(|(index, ip)| address::check_ip(causes, &format!("{path}[{index}]"), ip)).collect();
+    if addresses.len() > 2 {
+        return check::invalid(causes, path, list, "may only hold up to 2 values");
+    }
+    let Some(parsed) = parsed.into_iter().collect::<Option<Vec<_>>>().filter(|_| !is_headless) else { return };
+    if matches!(parsed[..], [first, second] if first.is_ipv4() == second.is_ipv4()) {
+        check::invalid(causes, path, list, "may specify no more than one IP for each IP family");
+    }
+    for (index, (ip, family)) in parsed.iter().zip(items(object, "spec.ipFamilies")).enumerate() {
+        let other = if ip.is_ipv4() { "IPv6" } else { "IPv4" };
+        if family == other {
+            let detail = format!("expected an {other} value as indicated by `ipFamilies[{index}]`");
+            check::invalid(causes, &format!("{path}[{index}]"), &addresses[index].into(), &detail);
         }
     }
 }
@@ -164,17 +220,6 @@ fn check_traffic_policies(object: &Value, kind: &str, causes: &mut Causes) {
         let known = ["PreferClose", "PreferSameNode", "PreferSameZone"];
         check::one_of(causes, "spec.trafficDistribution", text(object, "spec.trafficDistribution"), &known);
     }
-    let ranges = "spec.loadBalancerSourceRanges";
-    if kind != "LoadBalancer" && !is_empty(object, ranges) {
-        let detail = "may only be used when `type` is 'LoadBalancer'";
-        check::forbidden(causes, "spec.LoadBalancerSourceRanges", detail);
-    }
-    for (index, range) in items(object, ranges).iter().enumerate() {
-        if !is_cidr(range.as_str().unwrap_or("").trim()) {
-            let detail = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
-            check::invalid(causes, &format!("spec.LoadBalancerSourceRanges[{index}]"), range, detail);
-        }
-    }
     let health = "spec.healthCheckNodePort";
     if let Some(port) = int(object, health).filter(|port| *port != 0) {
         if kind == "LoadBalancer" && external == "Local" {
@@ -187,17 +232,13 @@ fn check_traffic_policies(object: &Value, kind: &str, causes: &mut Causes) {
     let class = "spec.loadBalancerClass";
     match has(object, class) {
         true if kind != "LoadBalancer" => {
-            check::forbidden(causes, class, "may only be used when `type` is 'LoadBalancer'");
+            check::forbidden(causes, class, ONLY_FOR_BALANCERS);
         }
         true => check::qualified_name(causes, class, text(object, class)),
         false => {}
     }
     if kind != "LoadBalancer" && has(object, "spec.allocateLoadBalancerNodePorts") {
-        check::forbidden(
-            causes,
-            "spec.allocateLoadBalancerNodePorts",
-            "may only be used when `type` is 'LoadBalancer'",
-        );
+        check::forbidden(causes, "spec.allocateLoadBalancerNodePorts", ONLY_FOR_BALANCERS);
     }
 }
 
@@ -229,15 +270,30 @@ pub fn update(new: &Value, old: &Value, causes: &mut Causes) {
     {
         check::invalid(causes, class, at(new, class), "may not change once set");
     }
+    let health = "spec.healthCheckNodePort";
+    let has_port = |service: &Value| has_health_port(at(service, "spec")) && int(service, health).unwrap_or(0) != 0;
+    if has_port(new) && has_port(old) && int(new, health) != int(old, health) {
+        check::forbidden(causes, health, "field is immutable");
+    }
     let external = |object| text(object, "spec.type") == "ExternalName";
     if external(new) || external(old) || is_empty(old, "spec.clusterIP") {
         return;
     }
-    if text(new, "spec.clusterIP") != text(old, "spec.clusterIP") {
-        check::invalid(causes, "spec.clusterIPs[0]", at(new, "spec.clusterIPs"), "may not change once set");
+    check_kept(new, old, "spec.clusterIPs", "clusterIP", causes);
+    if [new, old].iter().all(|service| text(service, "spec.clusterIP") != NONE) {
+        check_kept(new, old, "spec.ipFamilies", "ipFamily", causes);
     }
-    if matches!((items(new, "spec.clusterIPs"), items(old, "spec.clusterIPs")), ([_, new], [_, old]) if new != old) {
-        check::invalid(causes, "spec.clusterIPs[1]", at(new, "spec.clusterIPs"), "may not change once set");
+}
+
+/// A list with an item for each family may gain its second item, or lose it by becoming SingleStack.
+fn check_kept(new: &Value, old: &Value, path: &str, item: &str, causes: &mut Causes) {
+    let (now, before) = (items(new, path), items(old, path));
+    for (index, _) in now.iter().zip(before).enumerate().take(2).filter(|(_, (now, before))| now != before) {
+        check::invalid(causes, &format!("{path}[{index}]"), at(new, path), "may not change once set");
+    }
+    if now.len() == 1 && before.len() > 1 && text(new, "spec.ipFamilyPolicy") != "SingleStack" {
+        let detail = format!("must be set to 'SingleStack' when releasing the secondary {item}");
+        check::invalid(causes, "spec.ipFamilyPolicy", at(new, "spec.ipFamilyPolicy"), &detail);
     }
 }
 

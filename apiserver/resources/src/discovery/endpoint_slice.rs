@@ -1,13 +1,13 @@
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use keelstone_machinery::{field::Causes, ResourceInfo};
-use keelstone_registry::{Column, Resource};
+use keelstone_registry::{Column, Resource, WriteContext};
 use serde_json::Value;
 
+use crate::address;
 use crate::check;
 use crate::columns::{self, column};
-use crate::constants::{ENDPOINT_ADDRESSES_MAX, SLICE_ENDPOINTS_MAX, SLICE_PORTS_MAX};
+use crate::constants::{ENDPOINT_ADDRESSES_MAX, ENDPOINT_HINTS_MAX, SLICE_ENDPOINTS_MAX, SLICE_PORTS_MAX};
 use crate::equal;
 use crate::json::{at, default_if_absent, has, int, items, items_mut, text};
 use crate::strategy;
@@ -74,12 +74,16 @@ fn check_endpoint(endpoint: &Value, kind: &str, path: &str, causes: &mut Causes)
 
 /// A zone is the value of a label, a node an object: each is named once.
 fn check_hints(hints: &[Value], path: &str, of: &str, causes: &mut Causes) {
+    if !check::items_at_most(causes, path, hints.len(), ENDPOINT_HINTS_MAX) {
+        return;
+    }
     let mut seen = BTreeSet::new();
     for (index, hint) in hints.iter().enumerate() {
         let (name, path) = (text(hint, "name"), format!("{path}[{index}].name"));
         if !seen.insert(name) {
             check::duplicate(causes, &path, name);
-        } else if of == "zone" {
+        }
+        if of == "zone" {
             check::label_value(causes, &path, name);
         } else {
             check::dns_subdomain(causes, &path, name);
@@ -89,12 +93,26 @@ fn check_hints(hints: &[Value], path: &str, of: &str, causes: &mut Causes) {
 
 fn check_address(address: &str, kind: &str, list: &str, index: usize, causes: &mut Causes) {
     let path = &format!("{list}[{index}]");
-    match (kind, address.parse::<IpAddr>()) {
-        ("IPv4", Ok(IpAddr::V6(_))) => check::invalid(causes, list, &address.into(), "must be an IPv4 address"),
-        ("IPv6", Ok(IpAddr::V4(_))) => check::invalid(causes, list, &address.into(), "must be an IPv6 address"),
-        ("IPv4" | "IPv6", _) => check::ip(causes, path, address),
-        ("FQDN", _) => check::dns_subdomain(causes, path, address),
-        _ => {}
+    let ip = match kind {
+        "IPv4" | "IPv6" => address::check_ip(causes, path, address),
+        "FQDN" => return check::fully_qualified_domain(causes, path, address),
+        _ => None,
+    };
+    let Some(ip) = ip else { return };
+    if kind == "IPv6" && ip.to_string() != address {
+        return check::invalid(causes, path, &address.into(), &format!("must be in canonical form (\"{ip}\")"));
+    }
+    if ip.is_ipv4() != (kind == "IPv4") {
+        check::invalid(causes, list, &address.into(), &format!("must be an {kind} address"));
+    }
+}
+
+/// Calls `visit` with the path and the value of each address.
+fn each_address(object: &Value, mut visit: impl FnMut(&str, &Value)) {
+    for (index, endpoint) in items(object, "endpoints").iter().enumerate() {
+        for (at, address) in items(endpoint, "addresses").iter().enumerate() {
+            visit(&format!("endpoints[{index}].addresses[{at}]"), address);
+        }
     }
 }
 
@@ -162,15 +180,18 @@ impl Resource for EndpointSlices {
         check::immutable(causes, "addressType", at(new, "addressType"), at(old, "addressType"));
     }
 
+    fn validate_writer(&self, context: &WriteContext, new: &Value, old: Option<&Value>, causes: &mut Causes) {
+        let is_kept = || old.is_some_and(|old| !equal::changed(&INFO, "endpoints", new, old));
+        if matches!(text(new, "addressType"), "IPv4" | "IPv6") && !is_kept() {
+            each_address(new, |path, ip| address::check_endpoint(context, causes, path, ip));
+        }
+    }
+
     fn warnings(&self, new: &Value, old: Option<&Value>) -> Vec<String> {
         let is_name = old.is_none() && text(new, "addressType") == "FQDN";
         let mut out: Vec<String> =
             is_name.then(|| "spec.addressType: FQDN endpoints are deprecated".to_owned()).into_iter().collect();
-        for (index, endpoint) in items(new, "endpoints").iter().enumerate() {
-            let all = items(endpoint, "addresses").iter().enumerate();
-            let path = |at: usize| format!("endpoints[{index}].addresses[{at}]");
-            out.extend(all.filter_map(|(at, address)| warnings::ip(&path(at), address)));
-        }
+        each_address(new, |path, address| out.extend(warnings::ip(path, address)));
         out
     }
 

@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::Value;
 
@@ -32,6 +32,8 @@ static COLUMNS: &[Column] = &[
     columns::AGE,
 ];
 
+/// What an earlier version of the API could not say otherwise.
+const ZERO_SHARES: &str = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares";
 const SHARES: i64 = 30;
 const QUEUES: i64 = 64;
 const HAND: i64 = 8;
@@ -89,10 +91,12 @@ fn check(object: &Value, causes: &mut Causes) {
     }
     check::required_one_of(causes, "spec.type", kind, &["Exempt", "Limited"]);
     match kind {
-        "Exempt" if has(spec, "limited") => {
-            check::forbidden(causes, "spec.limited", "must be nil if the type is not Limited");
+        "Exempt" => {
+            if has(spec, "limited") {
+                check::forbidden(causes, "spec.limited", "must be nil if the type is not Limited");
+            }
+            check_shares(at(spec, "exempt"), "spec.exempt", causes);
         }
-        "Exempt" => check_shares(at(spec, "exempt"), "spec.exempt", causes),
         "Limited" => {
             if has(spec, "exempt") {
                 check::forbidden(causes, "spec.exempt", "must be nil if the type is Limited");
@@ -112,6 +116,9 @@ fn check(object: &Value, causes: &mut Causes) {
                 check::required(causes, "spec.limited.limitResponse.type", "");
             }
         }
+    }
+    if meta::annotation(object, ZERO_SHARES).is_some() {
+        check::forbidden(causes, "metadata.annotations", &format!("annotation '{ZERO_SHARES}' is forbidden"));
     }
     check_fixed(name, spec, causes);
     flow_schema::check_conditions(object, causes);

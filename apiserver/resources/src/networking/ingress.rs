@@ -1,9 +1,10 @@
-use std::{collections::BTreeSet, net::IpAddr};
+use std::collections::BTreeSet;
 
 use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
+use crate::address;
 use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, has, int, is_empty, is_new, items, set, text};
@@ -123,7 +124,7 @@ fn check_host(host: &str, path: &str, causes: &mut Causes) {
     if host.is_empty() {
         return;
     }
-    if host.parse::<IpAddr>().is_ok() {
+    if address::parse(host).is_some() {
         check::invalid(causes, path, &host.into(), "must be a DNS name, not an IP address");
     }
     check_name(host, path, causes);

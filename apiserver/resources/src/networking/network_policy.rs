@@ -1,9 +1,8 @@
-use std::net::IpAddr;
-
-use keelstone_machinery::{field::Causes, validation, ResourceInfo};
+use keelstone_machinery::{field::Causes, ResourceInfo};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
+use crate::address::{self, Cidr};
 use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, child, default_if_absent, has, int, is_empty, items, items_mut, set, text};
@@ -135,45 +134,15 @@ fn check_block(block: &Value, path: &str, causes: &mut Causes) {
     if cidr.is_empty() {
         return check::required(causes, &format!("{path}.cidr"), "");
     }
-    let Some(whole) = range(cidr) else {
-        return check::invalid(causes, &format!("{path}.cidr"), &cidr.into(), NO_CIDR);
-    };
+    address::check_cidr(causes, &format!("{path}.cidr"), cidr);
+    let Some(whole) = Cidr::parse(cidr) else { return };
     for (index, except) in items(block, "except").iter().filter_map(Value::as_str).enumerate() {
         let path = format!("{path}.except[{index}]");
-        match range(except) {
-            None => check::invalid(causes, &path, &except.into(), NO_CIDR),
-            Some(part) if !is_strictly_within(part, whole) => {
-                check::invalid(causes, &path, &except.into(), "must be a strict subset of `cidr`");
-            }
-            Some(_) => {}
+        address::check_cidr(causes, &path, except);
+        if Cidr::parse(except).is_some_and(|part| !whole.strictly_contains(part)) {
+            check::invalid(causes, &path, &except.into(), "must be a strict subset of `cidr`");
         }
     }
-}
-
-const NO_CIDR: &str = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
-
-/// Address and prefix length of a CIDR.
-fn range(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, length) = text.split_once('/')?;
-    let (address, length) = (address.parse::<IpAddr>().ok()?, length.parse().ok()?);
-    (validation::ip_address(&address.to_string()).is_empty() && length <= width(address)).then_some((address, length))
-}
-
-fn width(address: IpAddr) -> u32 {
-    if address.is_ipv4() {
-        32
-    } else {
-        128
-    }
-}
-
-fn is_strictly_within(part: (IpAddr, u32), whole: (IpAddr, u32)) -> bool {
-    let common_bits = match (part.0, whole.0) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        _ => return false,
-    };
-    whole.1 < part.1 && whole.1 <= common_bits
 }
 
 #[cfg(test)]

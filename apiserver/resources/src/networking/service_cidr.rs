@@ -1,9 +1,8 @@
-use std::net::IpAddr;
-
 use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::Value;
 
+use crate::address::{self, Cidr};
 use crate::check;
 use crate::columns::{self, column};
 use crate::json::{at, items};
@@ -51,34 +50,18 @@ fn check(object: &Value, causes: &mut Causes) {
         return check::invalid(causes, PATH, at(object, PATH), "may only hold up to 2 values");
     }
     for (index, range) in ranges.iter().enumerate() {
-        if let Some(detail) = wrong(range) {
-            check::invalid(causes, &format!("{PATH}[{index}]"), &(*range).into(), &detail);
+        let path = format!("{PATH}[{index}]");
+        let canonical =
+            address::check_cidr(causes, &path, range).map(|cidr| format!("{}/{}", cidr.address, cidr.prefix_length));
+        if let Some(canonical) = canonical.filter(|canonical| canonical != range) {
+            check::invalid(causes, &path, &(*range).into(), &format!("must be in canonical form ({canonical:?})"));
         }
     }
-    let are_sound = ranges.iter().all(|range| wrong(range).is_none());
-    if are_sound && ranges.len() == 2 && ranges[0].contains(':') == ranges[1].contains(':') {
+    let families: Vec<bool> = ranges.iter().filter_map(|range| Some(Cidr::parse(range)?.address.is_ipv4())).collect();
+    if matches!(families[..], [first, second] if first == second) {
         let detail = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64";
         check::invalid(causes, PATH, at(object, PATH), detail);
     }
-}
-
-/// The fault that keeps a text from being a range in its canonical form.
-fn wrong(range: &str) -> Option<String> {
-    let form = || Some("must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)".to_owned());
-    let Some((address, bits)) = range.split_once('/') else { return form() };
-    let (Ok(address), Ok(length)) = (address.parse::<IpAddr>(), bits.parse::<u32>()) else { return form() };
-    let (number, bits_max) = match address {
-        IpAddr::V4(address) => (u128::from(u32::from(address)) << 96, 32),
-        IpAddr::V6(address) => (u128::from(address), 128),
-    };
-    if length > bits_max {
-        return form();
-    }
-    if number.checked_shl(length).unwrap_or(0) != 0 {
-        return Some("must not have bits set beyond the prefix length".into());
-    }
-    let canonical = format!("{address}/{length}");
-    (canonical != range).then(|| format!("must be in canonical form ({canonical:?})"))
 }
 
 /// A range stays. One of the other family can come to it.

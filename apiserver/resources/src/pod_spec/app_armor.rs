@@ -1,14 +1,18 @@
 //! AppArmor profiles in annotations, as they were named before pods had a field for them.
 
+use std::collections::BTreeSet;
+
 use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
 
+use super::{containers, CONTAINER_LISTS};
 use crate::check;
 use crate::json::{at, child, entries, has, is_empty, items, items_mut, set, text};
 
-const LISTS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
 /// Before the name of a container.
-const ANNOTATION: &str = "container.apparmor.security.beta.kubernetes.io/";
+pub const ANNOTATION: &str = "container.apparmor.security.beta.kubernetes.io/";
+/// The length of the name of a profile on the node.
+pub const NAME_BYTES_MAX: usize = 4095;
 const DEFAULT: &str = "runtime/default";
 const LOCALHOST: &str = "localhost/";
 
@@ -18,7 +22,8 @@ fn profile(annotation: &str) -> Option<Value> {
         "unconfined" => Some(json!({"type": "Unconfined"})),
         DEFAULT => Some(json!({"type": "RuntimeDefault"})),
         _ => {
-            let name = annotation.strip_prefix(LOCALHOST).filter(|name| !name.trim().is_empty())?;
+            let is_name = |name: &&str| (1..=NAME_BYTES_MAX).contains(&name.len()) && name.trim() == *name;
+            let name = annotation.strip_prefix(LOCALHOST).filter(is_name)?;
             Some(json!({"type": "Localhost", "localhostProfile": name}))
         }
     }
@@ -36,7 +41,7 @@ pub fn take_over(pod: &mut Value) {
     let (annotations, of_pod) =
         (at(pod, "metadata.annotations").clone(), at(pod, "spec.securityContext.appArmorProfile").clone());
     let Some(spec) = child(pod, "spec") else { return };
-    for list in LISTS {
+    for list in CONTAINER_LISTS {
         for container in items_mut(spec, list) {
             let given = annotations.get(key(container)).and_then(Value::as_str).and_then(profile);
             let Some(profile) = given.filter(|profile| !check::same(profile, &of_pod)) else { continue };
@@ -49,45 +54,46 @@ pub fn take_over(pod: &mut Value) {
     }
 }
 
-/// The rules of the annotations of a pod, or of a template; they are at `path`, and the specification at `spec_path`.
-pub fn check(pod: &Value, path: &str, spec_path: &str, causes: &mut Causes) {
-    let spec = at(pod, "spec");
-    let containers = || LISTS.into_iter().flat_map(|list| items(spec, list));
+/// The rules of the annotations of a pod, or of a template; they are at `path`.
+pub fn check(pod: &Value, path: &str, causes: &mut Causes) {
+    let names: BTreeSet<&str> = containers(at(pod, "spec"), "").map(|(_, container)| text(container, "name")).collect();
     for (key, value) in entries(pod, "metadata.annotations") {
         let (Some(name), value) = (key.strip_prefix(ANNOTATION), value.as_str().unwrap_or_default()) else { continue };
         let path = format!("{path}[{key}]");
-        if !containers().any(|container| text(container, "name") == name) {
+        if !names.contains(name) {
             check::invalid(causes, &path, &name.into(), "container not found");
         }
         if !["", "unconfined", DEFAULT].contains(&value) && !value.starts_with(LOCALHOST) {
             check::invalid(causes, &path, &value.into(), &format!("invalid AppArmor profile name: {value:?}"));
         }
     }
+}
+
+/// A container's annotation says the same as its field, or as that of the pod. The specification is at `path`.
+pub fn check_fields(pod: &Value, path: &str, causes: &mut Causes) {
+    let spec = at(pod, "spec");
     if text(spec, "os.name") == "windows" {
         return;
     }
-    for list in LISTS {
-        for (index, container) in items(spec, list).iter().enumerate() {
-            let own = at(container, "securityContext.appArmorProfile");
-            let field = if own.is_null() { at(spec, "securityContext.appArmorProfile") } else { own };
-            let annotation = at(pod, "metadata.annotations").get(key(container)).and_then(Value::as_str);
-            let (Some(annotation), false) = (annotation, is_empty(field, "type")) else { continue };
-            let path = format!("{spec_path}.{list}[{index}].securityContext.appArmorProfile");
-            let said = profile(annotation).unwrap_or_default();
-            if text(&said, "type") != text(field, "type") {
-                let detail = "apparmor type in annotation and field must match";
-                check::forbidden(causes, &format!("{path}.type"), detail);
-            } else if text(&said, "localhostProfile") != text(field, "localhostProfile") {
-                let detail = "apparmor profile in annotation and field must match";
-                check::forbidden(causes, &format!("{path}.localhostProfile"), detail);
-            }
+    for (path, container) in containers(spec, path) {
+        let own = at(container, "securityContext.appArmorProfile");
+        let field = if own.is_null() { at(spec, "securityContext.appArmorProfile") } else { own };
+        let annotation = at(pod, "metadata.annotations").get(key(container)).and_then(Value::as_str);
+        let (Some(annotation), false) = (annotation, is_empty(field, "type")) else { continue };
+        let path = format!("{path}.securityContext.appArmorProfile");
+        let said = profile(annotation).unwrap_or_default();
+        if text(&said, "type") != text(field, "type") {
+            check::forbidden(causes, &format!("{path}.type"), "apparmor type in annotation and field must match");
+        } else if text(&said, "localhostProfile") != text(field, "localhostProfile") {
+            let detail = "apparmor profile in annotation and field must match";
+            check::forbidden(causes, &format!("{path}.localhostProfile"), detail);
         }
     }
 }
 
 /// Warnings of the annotations of a pod whose fields are filled, or of a template at `path`.
 pub fn warn(pod: &Value, path: &str, out: &mut Vec<String>) {
-    for container in LISTS.into_iter().flat_map(|list| items(pod, &format!("spec.{list}"))) {
+    for container in CONTAINER_LISTS.into_iter().flat_map(|list| items(pod, &format!("spec.{list}"))) {
         let key = key(container);
         let Some(annotation) = at(pod, "metadata.annotations").get(&key).and_then(Value::as_str) else { continue };
         let has_field = has(container, "securityContext.appArmorProfile");
@@ -130,7 +136,7 @@ mod tests {
             let mut pod = pod("localhost/mine");
             change(&mut pod);
             let mut causes = Causes::new();
-            check(&pod, "metadata.annotations", "spec", &mut causes);
+            check(&pod, "metadata.annotations", &mut causes);
             causes.list().iter().map(|cause| cause.field.clone()).collect::<Vec<_>>()
         };
         let field = |profile: Value| json!({"appArmorProfile": profile});
@@ -143,7 +149,7 @@ mod tests {
         let mut pod = pod("localhost/mine");
         pod["spec"]["securityContext"] = other;
         let mut causes = Causes::new();
-        check(&pod, "", "spec", &mut causes);
+        check_fields(&pod, "spec", &mut causes);
         assert_eq!(causes.list()[0].field, "spec.containers[0].securityContext.appArmorProfile.localhostProfile");
     }
 }

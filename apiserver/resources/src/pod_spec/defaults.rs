@@ -10,7 +10,6 @@ use crate::json::{
 };
 
 const TERMINATION_GRACE_PERIOD_S: i64 = 30;
-const CERTIFICATE_EXPIRATION_S: i64 = 24 * 3600;
 const TOKEN_EXPIRATION_S: i64 = 3600;
 /// 0644 in decimal, as JSON has no octal numbers.
 const VOLUME_MODE: i64 = 420;
@@ -174,9 +173,6 @@ fn volume(volume: &mut Value) {
         for source in items_mut(projected, "sources") {
             if let Some(token) = get_mut(source, "serviceAccountToken").filter(|t| t.is_object()) {
                 default_if_absent(token, "expirationSeconds", TOKEN_EXPIRATION_S);
-            }
-            if let Some(certificate) = get_mut(source, "podCertificate").filter(|c| c.is_object()) {
-                default_if_absent(certificate, "maxExpirationSeconds", CERTIFICATE_EXPIRATION_S);
             }
             if let Some(downward) = get_mut(source, "downwardAPI") {
                 downward_items(downward);

@@ -1,7 +1,7 @@
 //! `matchLabelKeys` and `mismatchLabelKeys` of a pod's rules for its place: keys by which other pods are like this one, or
 //! not, whatever the values are.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::field::Causes;
 use serde_json::{json, Value};
@@ -55,17 +55,19 @@ pub fn check(term: &Value, path: &str, causes: &mut Causes) {
         }
     }
     let keys = items(term, "matchLabelKeys");
+    let indexes: BTreeMap<Option<&str>, usize> = keys.iter().map(Value::as_str).zip(0..).collect();
     let mut selected: BTreeSet<&str> =
         entries(term, "labelSelector.matchLabels").map(|(key, _)| key.as_str()).collect();
     for expression in items(term, "labelSelector.matchExpressions") {
         let key = text(expression, "key");
         // One expression for it is that of `merge`.
-        if let (false, Some(index)) = (selected.insert(key), keys.iter().position(|own| own == key)) {
+        if let (false, Some(index)) = (selected.insert(key), indexes.get(&Some(key))) {
             let detail = "exists in both matchLabelKeys and labelSelector";
             check::invalid(causes, &format!("{path}[{index}]"), &key.into(), detail);
         }
     }
-    for (index, key) in keys.iter().enumerate().filter(|(_, key)| items(term, "mismatchLabelKeys").contains(key)) {
+    let mismatched: BTreeSet<_> = items(term, "mismatchLabelKeys").iter().map(Value::as_str).collect();
+    for (index, key) in keys.iter().enumerate().filter(|(_, key)| mismatched.contains(&key.as_str())) {
         let detail = "exists in both matchLabelKeys and mismatchLabelKeys";
         check::invalid(causes, &format!("{path}.matchLabelKeys[{index}]"), key, detail);
     }

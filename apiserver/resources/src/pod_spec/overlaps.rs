@@ -4,6 +4,9 @@ use serde_json::{Map, Value};
 
 use crate::json::{at, has, items, text};
 
+/// What is shown of the name of a source, which each of its files repeats.
+const NAME_CHARS_MAX: usize = 300;
+
 /// A file's path, and where it comes from if that has to be said.
 #[derive(Clone, PartialEq)]
 struct File {
@@ -13,19 +16,30 @@ struct File {
 
 impl File {
     fn new(path: &str, source: &str) -> Self {
-        Self { path: path.trim_end_matches('/').to_owned(), source: source.to_owned() }
+        Self { path: path.trim_end_matches('/').to_owned(), source: format!("{source:.NAME_CHARS_MAX$}") }
     }
 
     fn shown(&self) -> String {
         let source = if self.source.is_empty() { String::new() } else { format!(" ({})", self.source) };
         format!("{:?}{source}", self.path)
     }
+}
 
-    /// One is the other, or a folder on its way.
-    fn collides(&self, other: &File) -> bool {
-        let (a, b) = (format!("{}/", self.path), format!("{}/", other.path));
-        !self.path.is_empty() && !other.path.is_empty() && (a.starts_with(&b) || b.starts_with(&a))
+/// The files that are another file or lie below one, each with the uppermost such file: the later index, then the earlier one.
+fn collisions(files: &[File]) -> Vec<(usize, usize)> {
+    let named = files.iter().enumerate().filter(|(_, file)| !file.path.is_empty());
+    let mut sorted: Vec<(String, usize)> = named.map(|(index, file)| (format!("{}/", file.path), index)).collect();
+    // What lies below a folder now follows it.
+    sorted.sort_unstable();
+    let (mut pairs, mut upper) = (Vec::new(), None::<&(String, usize)>);
+    for file in &sorted {
+        match upper.filter(|(folder, _)| file.0.starts_with(folder)) {
+            Some((_, index)) => pairs.push((file.1.max(*index), file.1.min(*index))),
+            None => upper = Some(file),
+        }
     }
+    pairs.sort_unstable();
+    pairs
 }
 
 fn files(source: &Value, name: &str) -> Vec<File> {
@@ -36,11 +50,9 @@ fn files(source: &Value, name: &str) -> Vec<File> {
 pub fn of(volume: &Value, out: &mut Vec<String>) {
     let name = text(volume, "name");
     let mut warn = |what: &str, files: Vec<File>| {
-        for (index, file) in files.iter().enumerate() {
-            for other in files[..index].iter().filter(|other| file.collides(other)) {
-                let pair = format!("{} with {}", file.shown(), other.shown());
-                out.push(format!("volume {name:?} ({what}): overlapping paths: {pair}"));
-            }
+        for (later, earlier) in collisions(&files) {
+            let pair = format!("{} with {}", files[later].shown(), files[earlier].shown());
+            out.push(format!("volume {name:?} ({what:.NAME_CHARS_MAX$}): overlapping paths: {pair}"));
         }
     };
     warn(&format!("ConfigMap {:?}", text(volume, "configMap.name")), files(at(volume, "configMap"), ""));
@@ -91,5 +103,12 @@ mod tests {
         assert_eq!(volume(["a", "a-b"]), [""; 0]);
         let text = "volume \"v\" (ConfigMap \"m\"): overlapping paths: \"a/b\" with \"a\"";
         assert_eq!(volume(["a/", "a/b"]), [text]);
+    }
+
+    #[test]
+    fn a_file_is_warned_of_once() {
+        let mut out = Vec::new();
+        of(&serde_json::json!({"secret": {"items": vec![serde_json::json!({"path": "a"}); 1000]}}), &mut out);
+        assert_eq!(out.len(), 999);
     }
 }

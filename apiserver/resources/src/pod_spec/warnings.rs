@@ -1,15 +1,15 @@
 //! Warnings for pods and pod templates: settings that are accepted, but surely not meant.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::validation;
 use serde_json::Value;
 
-use super::{app_armor, overlaps};
+use super::annotations::{CONTAINER_SECCOMP, POD_SECCOMP};
+use super::{app_armor, containers, overlaps};
 use crate::json::{at, entries, has, int, is_empty, items, text};
 use crate::warnings::{fractional, ip, node_label, node_selector_term};
 
-const LISTS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
 const OLD_ANNOTATIONS: [(&str, &str); 3] = [
     (
         "scheduler.alpha.kubernetes.io/critical-pod",
@@ -29,8 +29,6 @@ const OLD_VOLUMES: [(&str, &str); 9] = [
     ("cephfs", "deprecated in v1.28, non-functional in v1.31+"),
     ("rbd", "deprecated in v1.28, non-functional in v1.31+"),
 ];
-const SECCOMP_POD: &str = "seccomp.security.alpha.kubernetes.io/pod";
-const SECCOMP_CONTAINER: &str = "container.seccomp.security.alpha.kubernetes.io/";
 const FIELD_INSTEAD: &str = "non-functional in v1.27+; use the \"seccompProfile\" field instead";
 
 /// Warnings of a pod, or of the template at `path`.
@@ -97,12 +95,12 @@ fn of_spec(spec: &Value, path: &str, out: &mut Vec<String>) {
         crate::warnings::claim(claim, &format!("{path}.ephemeral.volumeClaimTemplate.spec"), out);
         overlaps::of(volume, out);
     }
-    for (list, key, what) in [("hostAliases", "ip", "ip"), ("imagePullSecrets", "name", "name")] {
-        let all = items(spec, list);
-        for (index, item) in all.iter().enumerate() {
+    for (list, key) in [("hostAliases", "ip"), ("imagePullSecrets", "name")] {
+        let mut seen = BTreeSet::new();
+        for (index, item) in items(spec, list).iter().enumerate() {
             let name = text(item, key);
-            if all[..index].iter().any(|before| text(before, key) == name) {
-                out.push(format!("{path}.{list}[{index}].{key}: duplicate {what} {name:?}"));
+            if !seen.insert(name) {
+                out.push(format!("{path}.{list}[{index}].{key}: duplicate {key} {name:?}"));
             }
         }
     }
@@ -124,25 +122,14 @@ fn of_spec(spec: &Value, path: &str, out: &mut Vec<String>) {
     }
 }
 
-/// All containers of a pod, each with its path.
-fn containers<'a>(spec: &'a Value, path: &str) -> Vec<(String, &'a Value)> {
-    let of = |list: &'static str| {
-        items(spec, list)
-            .iter()
-            .enumerate()
-            .map(move |(index, container)| (format!("{path}.{list}[{index}]"), container))
-    };
-    LISTS.into_iter().flat_map(of).collect()
-}
-
 fn of_annotations(pod: &Value, base: &str, out: &mut Vec<String>) {
     let (annotations, security) = (at(pod, "metadata.annotations"), at(pod, "spec.securityContext"));
-    if annotations.get(SECCOMP_POD).is_some() && !has(security, "seccompProfile") {
-        out.push(format!("{base}metadata.annotations[{SECCOMP_POD}]: {FIELD_INSTEAD}"));
+    if annotations.get(POD_SECCOMP).is_some() && !has(security, "seccompProfile") {
+        out.push(format!("{base}metadata.annotations[{POD_SECCOMP}]: {FIELD_INSTEAD}"));
     }
     app_armor::warn(pod, base, out);
     for (path, container) in containers(at(pod, "spec"), &format!("{base}spec")) {
-        let key = format!("{SECCOMP_CONTAINER}{}", text(container, "name"));
+        let key = format!("{CONTAINER_SECCOMP}{}", text(container, "name"));
         if annotations.get(&key).is_some() && !has(container, "securityContext.seccompProfile") {
             out.push(format!("{base}metadata.annotations[{key}]: {FIELD_INSTEAD}"));
         }
@@ -162,12 +149,12 @@ fn of_annotations(pod: &Value, base: &str, out: &mut Vec<String>) {
 
 /// A variable that is given twice is lost in an apply, unless the later value is made of the former.
 fn of_variables(container: &Value, path: &str, out: &mut Vec<String>) {
-    let variables = items(container, "env");
-    for (index, variable) in variables.iter().enumerate() {
+    let mut seen = BTreeSet::new();
+    for (index, variable) in items(container, "env").iter().enumerate() {
         let (name, value) = (text(variable, "name"), text(variable, "value"));
         let reference = format!("$({name})");
         let extends = !has(variable, "valueFrom") && value != reference && value.contains(&reference);
-        if !extends && variables[..index].iter().any(|before| text(before, "name") == name) {
+        if !seen.insert(name) && !extends {
             let why = "which may be dropped when using apply";
             out.push(format!("{path}.env[{index}]: hides previous definition of {name:?}, {why}"));
         }
@@ -175,8 +162,10 @@ fn of_variables(container: &Value, path: &str, out: &mut Vec<String>) {
 }
 
 fn of_ports(spec: &Value, path: &str, out: &mut Vec<String>) {
-    let mut seen: Vec<(String, &Value)> = Vec::new();
-    let all = containers(spec, path);
+    // The path of the first definition of each port of a container: with a port and an address of the host, with a port of the
+    // host and with or without an address, and with or without a port of the host.
+    let (mut by_address, mut by_number, mut by_use) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let all: Vec<_> = containers(spec, path).collect();
     let ports = || {
         all.iter().flat_map(|(path, container)| {
             items(container, "ports")
@@ -186,26 +175,24 @@ fn of_ports(spec: &Value, path: &str, out: &mut Vec<String>) {
         })
     };
     for (path, port) in ports() {
-        let host = |port: &Value| int(port, "hostPort").unwrap_or(0);
-        if !is_empty(port, "hostIP") && host(port) == 0 {
+        let (host, address) = (int(port, "hostPort").unwrap_or(0), text(port, "hostIP"));
+        if !address.is_empty() && host == 0 {
             let (name, number) = (text(port, "name"), int(port, "containerPort").unwrap_or(0));
             let shown = format!("{{Name:{name} HostPort:0 ContainerPort:{number} Protocol:{}", text(port, "protocol"));
-            out.push(format!("{path}: hostIP set without hostPort: {shown} HostIP:{}}}", text(port, "hostIP")));
+            out.push(format!("{path}: hostIP set without hostPort: {shown} HostIP:{address}}}"));
         }
-        let is_same = |other: &&(String, &Value)| {
-            ["containerPort", "protocol"].iter().all(|key| at(other.1, key) == at(port, key))
-        };
-        for (at, other) in seen.iter().filter(is_same) {
-            let (mine, its) = (text(port, "hostIP"), text(other, "hostIP"));
-            let what = match (host(port), host(other)) {
-                (a, b) if a == b && mine == its => "duplicate",
-                (0, _) | (_, 0) => "overlapping",
-                (a, b) if a == b && mine.is_empty() != its.is_empty() => "dangerously ambiguous",
-                _ => continue,
-            };
-            out.push(format!("{path}: {what} port definition with {at}"));
+        let own = (int(port, "containerPort"), text(port, "protocol"));
+        let other_address = if host == 0 { "overlapping" } else { "dangerously ambiguous" };
+        for (what, first) in [
+            ("duplicate", by_address.get(&(own, host, address))),
+            ("overlapping", by_use.get(&(own, host != 0))),
+            (other_address, by_number.get(&(own, host, !address.is_empty()))),
+        ] {
+            out.extend(first.map(|first: &String| format!("{path}: {what} port definition with {first}")));
         }
-        seen.push((path, port));
+        by_address.entry((own, host, address)).or_insert_with(|| path.clone());
+        by_number.entry((own, host, address.is_empty())).or_insert_with(|| path.clone());
+        by_use.entry((own, host == 0)).or_insert(path);
     }
     let mut names: BTreeMap<&str, String> = BTreeMap::new();
     for (path, port) in ports().filter(|(_, port)| !is_empty(port, "name")) {
@@ -259,5 +246,11 @@ mod tests {
         let template = json!({"spec": {"nodeSelector": {"beta.kubernetes.io/os": "linux"}}});
         let text = "spec.template.spec.nodeSelector[beta.kubernetes.io/os]: deprecated since v1.14; use \"kubernetes.io/os\" instead";
         assert_eq!(of(&template, "spec.template"), [text]);
+    }
+
+    #[test]
+    fn a_repeated_port_is_warned_of_once() {
+        let ports = vec![json!({"containerPort": 80}); 1000];
+        assert_eq!(of(&json!({"spec": {"containers": [{"ports": ports}]}}), "").len(), 999);
     }
 }

@@ -31,6 +31,11 @@ fn allocated(object: &Value) -> BTreeSet<Id<'_>> {
     items(object, "status.allocation.devices.results").iter().map(id).collect()
 }
 
+pub fn default(object: &mut Value) {
+    let results = object.pointer_mut("/status/allocation/devices/results").and_then(Value::as_array_mut);
+    results.into_iter().flatten().for_each(taints::default_tolerations);
+}
+
 /// Drops the status that drivers reported for devices that are no longer allocated.
 pub fn forget_returned_devices(new: &mut Value, old: &Value) {
     let (before, now) = (allocated(old), allocated(new));
@@ -132,14 +137,14 @@ fn check_names(device: &Value, path: &str, causes: &mut Causes) {
     check::driver_name(causes, &format!("{path}.driver"), text(device, "driver"));
     names::pool(causes, &format!("{path}.pool"), text(device, "pool"));
     check::dns_label(causes, &format!("{path}.device"), text(device, "device"));
-}
-
-fn check_device(device: &Value, path: &str, causes: &mut Causes) {
-    check_names(device, path, causes);
     if has(device, "shareID") && !is_uuid(text(device, "shareID")) {
         let detail = "must be a UUID in lower case, as `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx`";
         check::invalid(causes, &format!("{path}.shareID"), at(device, "shareID"), detail);
     }
+}
+
+fn check_device(device: &Value, path: &str, causes: &mut Causes) {
+    check_names(device, path, causes);
     let count = items(device, "conditions").len();
     if count > CONDITIONS_MAX {
         check::too_many(causes, &format!("{path}.conditions"), count, CONDITIONS_MAX);
@@ -184,7 +189,8 @@ fn is_interface_address(text: &str) -> bool {
     let Some((address, bits)) = text.split_once('/') else { return false };
     let Ok(parsed) = address.parse::<std::net::IpAddr>() else { return false };
     let bits_max = if parsed.is_ipv4() { 32 } else { 128 };
-    parsed.to_string() == address && bits.parse::<u8>().is_ok_and(|n| n <= bits_max && n.to_string() == bits)
+    parsed.to_canonical().to_string() == address
+        && bits.parse::<u8>().is_ok_and(|n| n <= bits_max && n.to_string() == bits)
 }
 
 #[cfg(test)]

@@ -48,17 +48,17 @@ fn refuse(causes: &mut Causes, path: &str, value: Quantity, detail: &str) {
 
 fn check_values(values: &[Value], whole: Quantity, default: Quantity, path: &str, causes: &mut Causes) {
     if values.len() > VALUES_MAX {
-        return check::too_many(causes, path, values.len(), VALUES_MAX);
+        check::too_many(causes, path, values.len(), VALUES_MAX);
+        return check_values(&[], whole, default, path, causes);
     }
     let values: Vec<Quantity> = values.iter().filter_map(|value| Quantity::from_value(value).ok()).collect();
     for (index, value) in values.iter().enumerate() {
         let path = format!("{path}[{index}]");
-        match index.checked_sub(1).map(|before| values[before].cmp(value)) {
-            Some(std::cmp::Ordering::Greater) => {
-                refuse(causes, &path, *value, "values must be sorted in ascending order");
-            }
-            Some(std::cmp::Ordering::Equal) => check::duplicate(causes, &path, &value.to_string()),
-            _ => {}
+        if values[..index].last().is_some_and(|before| before > value) {
+            refuse(causes, &path, *value, "values must be sorted in ascending order");
+        }
+        if values[..index].iter().any(|before| before.units() == value.units()) {
+            check::duplicate(causes, &path, &value.to_string());
         }
         if *value > whole {
             refuse(causes, &path, *value, &format!("option is larger than capacity value: {whole}"));
@@ -89,6 +89,9 @@ fn check_range(range: &Value, whole: Quantity, default: Quantity, path: &str, ca
         at_most("default", default, default, max, "default is more than max");
     }
     let Some(step) = step else { return };
+    let amounts = [("default", Some(default)), ("min", Some(min)), ("max", max), ("step", Some(step))];
+    let amounts = amounts.into_iter().filter_map(|(field, value)| Some((format!("{path}.{field}"), value?)));
+    let uncountable: Vec<(String, Quantity)> = amounts.filter(|(_, value)| !is_count(*value)).collect();
     let path = format!("{path}.step");
     if step.is_zero() || step.is_negative() {
         return refuse(causes, &path, step, "must be greater than zero");
@@ -96,11 +99,19 @@ fn check_range(range: &Value, whole: Quantity, default: Quantity, path: &str, ca
     if min.add(step) > whole {
         refuse(causes, &path, step, &format!("one step {} is larger than capacity value: {whole}", min.add(step)));
     }
-    for value in [Some(default), max].into_iter().flatten() {
-        if value.sub(min).milli() % step.milli() != 0 {
+    for (path, value) in &uncountable {
+        refuse(causes, path, *value, &format!("must be between 0 and {}", i64::MAX));
+    }
+    for value in [Some(default), max].into_iter().flatten().filter(|_| uncountable.is_empty()) {
+        if (value.units() - min.units()) % step.units() != 0 {
             refuse(causes, &path, value, &format!("value is not a multiple of a given step ({step}) from ({min})"));
         }
     }
+}
+
+/// Steps are counted in whole units of 64 bits. A larger amount is read as the largest.
+fn is_count(value: Quantity) -> bool {
+    !value.is_negative() && value.units() < i64::MAX
 }
 
 #[cfg(test)]
@@ -123,7 +134,7 @@ mod tests {
             let values: Vec<String> = (1..=count).map(|i| format!("{}Mi", i * 1024 / 2)).collect();
             errors(json!({"default": "1Gi", "validValues": values}))
         };
-        assert_eq!((many(VALUES_MAX), many(VALUES_MAX + 1)), (0, 1));
+        assert_eq!((many(VALUES_MAX), many(VALUES_MAX + 1)), (0, 2));
     }
 
     #[test]

@@ -14,7 +14,6 @@ const MODES: [&str; 2] = ["All", "ExactCount"];
 const REQUESTS_MAX: usize = 32;
 const CONSTRAINTS_MAX: usize = 32;
 const ALTERNATIVES_MAX: usize = 8;
-const TOLERATIONS_MAX: usize = 16;
 /// Selectors of one request or class.
 const SELECTORS_MAX: usize = 32;
 const EXPRESSION_BYTES_MAX: usize = 10 * 1024;
@@ -40,7 +39,7 @@ fn default_amount(request: &mut Value) {
     if text(request, "allocationMode") == "ExactCount" {
         default_if_zero(request, "count", 1);
     }
-    items_mut(request, "tolerations").for_each(|toleration| default_if_zero(toleration, "operator", "Equal"));
+    taints::default_tolerations(request);
 }
 
 /// Takes out what this version of Kubernetes has only as an experiment that is off.
@@ -99,10 +98,15 @@ impl<'a> RequestNames<'a> {
 
 /// False, with an error, for a list that is too long to be looked at.
 pub fn fits(list: &[Value], items_max: usize, path: &str, causes: &mut Causes) -> bool {
-    if list.len() > items_max {
-        check::too_many(causes, path, list.len(), items_max);
-    }
-    list.len() <= items_max
+    check::items_at_most(causes, path, list.len(), items_max)
+}
+
+/// The expressions of all selectors, but for those that are too long.
+fn expressions(devices: &Value) -> impl Iterator<Item = &str> {
+    let requests = items(devices, "requests").iter();
+    let amounts = requests.flat_map(|request| items(request, "firstAvailable").iter().chain([at(request, "exactly")]));
+    let all = amounts.flat_map(|amount| items(amount, "selectors")).map(|selector| text(selector, "cel.expression"));
+    all.filter(|expression| expression.len() <= EXPRESSION_BYTES_MAX)
 }
 
 /// The rules of a `ResourceClaimSpec`.
@@ -110,7 +114,9 @@ pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     let (names, path) = (RequestNames::of(spec), format!("{path}.devices"));
     let devices = at(spec, "devices");
     let requests = format!("{path}.requests");
-    if fits(items(devices, "requests"), REQUESTS_MAX, &requests, causes) {
+    if let Err(why) = DeviceSelector::check_patterns(expressions(devices)) {
+        check::forbidden(causes, &requests, &why);
+    } else if fits(items(devices, "requests"), REQUESTS_MAX, &requests, causes) {
         check_named(items(devices, "requests"), &requests, check_request, causes);
     }
     let constraints = format!("{path}.constraints");
@@ -162,10 +168,14 @@ fn check_request(request: &Value, path: &str, causes: &mut Causes) {
 
 /// Of alternatives beside an exact request, Kubernetes names some faults as well.
 fn check_stray_alternatives(alternatives: &[Value], path: &str, causes: &mut Causes) {
+    if !fits(alternatives, ALTERNATIVES_MAX, path, causes) {
+        return;
+    }
     let mut seen = BTreeSet::new();
     for (index, request) in alternatives.iter().enumerate() {
         let path = format!("{path}[{index}]");
         check_class(request, &path, causes);
+        fits(items(request, "selectors"), SELECTORS_MAX, &format!("{path}.selectors"), causes);
         check::one_of(causes, &format!("{path}.allocationMode"), text(request, "allocationMode"), &MODES);
         if !seen.insert(text(request, "name")) {
             check::duplicate(causes, &path, text(request, "name"));
@@ -190,11 +200,8 @@ fn check_devices(request: &Value, path: &str, causes: &mut Causes) {
         "ExactCount" if count <= 0 => refuse("must be greater than zero"),
         mode => check::one_of(causes, &format!("{path}.allocationMode"), mode, &MODES),
     }
-    let path = format!("{path}.tolerations");
-    if fits(items(request, "tolerations"), TOLERATIONS_MAX, &path, causes) {
-        for (index, toleration) in items(request, "tolerations").iter().enumerate() {
-            taints::check_toleration(toleration, &format!("{path}[{index}]"), causes);
-        }
+    for (index, toleration) in items(request, "tolerations").iter().enumerate() {
+        taints::check_toleration(toleration, &format!("{path}.tolerations[{index}]"), causes);
     }
 }
 
@@ -290,7 +297,6 @@ mod tests {
             json!({"selectors": [{"cel": {"expression": "x".repeat(EXPRESSION_BYTES_MAX + 1)}}]}),
             json!({"selectors": [{"cel": {"expression": "device.color"}}]}),
             json!({"selectors": vec![json!({"cel": {"expression": "true"}}); SELECTORS_MAX + 1]}),
-            json!({"tolerations": vec![json!({"operator": "Exists"}); TOLERATIONS_MAX + 1]}),
         ] {
             assert_eq!(one(wrong.clone()), 1, "{wrong}");
         }

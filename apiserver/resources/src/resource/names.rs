@@ -21,6 +21,8 @@ pub fn pool(causes: &mut Causes, path: &str, name: &str) {
 /// The name of an attribute or a capacity, perhaps with its driver's name before it.
 pub fn qualified(causes: &mut Causes, path: &str, name: &str) {
     let (domain, id) = match name.split_once('/') {
+        // Kubernetes has no rule for such a name.
+        Some((_, id)) if id.contains('/') => return,
         Some((domain, id)) => (Some(domain), id),
         None => (None, name),
     };
@@ -47,6 +49,9 @@ pub fn qualified(causes: &mut Causes, path: &str, name: &str) {
 /// As [`qualified`], where the driver's name is a must.
 pub fn fully_qualified(causes: &mut Causes, path: &str, name: &str) {
     qualified(causes, path, name);
+    if name.split_once('/').is_some_and(|(domain, id)| domain.contains(char::is_uppercase) && !id.contains('/')) {
+        check::invalid(causes, path, &name.into(), "the domain must be in lower case");
+    }
     if !name.contains('/') {
         let detail = "a fully qualified name must be a domain and a name separated by a slash";
         check::invalid(causes, path, &name.into(), detail);

@@ -36,6 +36,7 @@ pub static RESOURCE_CLAIMS: Kind = Kind {
         if let Some(spec) = get_mut(object, "spec") {
             claim_spec::default(spec);
         }
+        allocation::default(object);
     },
     prepare: |_, object| {
         if let Some(spec) = get_mut(object, "spec") {

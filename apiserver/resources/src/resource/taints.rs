@@ -7,7 +7,7 @@ use keelstone_registry::WriteContext;
 use serde_json::Value;
 
 use crate::check;
-use crate::json::{default_if_absent, items, text};
+use crate::json::{default_if_absent, default_if_zero, items, items_mut, text};
 
 const EFFECTS: [&str; 3] = ["NoExecute", "NoSchedule", "None"];
 const BINDING_CONDITIONS_MAX: usize = 4;
@@ -17,6 +17,10 @@ pub fn date(context: &WriteContext, taint: &mut Value) {
     if taint.is_object() {
         default_if_absent(taint, "timeAdded", meta::rfc3339_from_unix(context.now_unix_s));
     }
+}
+
+pub fn default_tolerations(owner: &mut Value) {
+    items_mut(owner, "tolerations").for_each(|toleration| default_if_zero(toleration, "operator", "Equal"));
 }
 
 pub fn check_taint(taint: &Value, path: &str, causes: &mut Causes) {

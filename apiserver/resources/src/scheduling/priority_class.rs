@@ -54,8 +54,11 @@ impl Resource for PriorityClasses {
     fn validate(&self, object: &Value, causes: &mut Causes) {
         let (name, value) = (text(object, "metadata.name"), int(object, "value").unwrap_or(0));
         if name.starts_with(SYSTEM_PREFIX) {
-            if !SYSTEM_CLASSES.contains(&(name, value)) {
+            if !SYSTEM_CLASSES.contains(&(name, value)) || flag(object, "globalDefault") {
                 let why = match SYSTEM_CLASSES.iter().find(|(known, _)| *known == name) {
+                    Some((_, known)) if *known == value => {
+                        format!("globalDefault of {name} PriorityClass must be false")
+                    }
                     Some((_, known)) => format!("value of {name} PriorityClass must be {known}"),
                     None => format!("{name} is not a known system priority class"),
                 };

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{int, items, remove, text};
+use crate::json::{by_name, int, items, remove, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -36,9 +36,9 @@ pub static CSI_NODES: Kind = Kind {
             remove(&mut driver, "allocatable");
             driver
         };
+        let mut known = by_name(items(old, "spec.drivers"));
         for driver in items(new, "spec.drivers") {
-            let before = items(old, "spec.drivers").iter().find(|old| text(old, "name") == text(driver, "name"));
-            if let Some(before) = before {
+            if let Some(before) = known.remove(text(driver, "name")) {
                 check::immutable(causes, "spec.drivers", &but_allocatable(driver), &but_allocatable(before));
             }
         }

@@ -82,7 +82,7 @@ pub static STORAGE_CLASSES: Kind = Kind {
 
 /// Where volumes can be made: each term once, and in it each label and value once.
 fn check_topologies(object: &Value, causes: &mut Causes) {
-    let mut terms = Vec::new();
+    let mut terms = BTreeSet::new();
     for (index, topology) in items(object, "allowedTopologies").iter().enumerate() {
         let (path, mut term) = (format!("allowedTopologies[{index}].matchLabelExpressions"), BTreeMap::new());
         for (index, expression) in items(topology, "matchLabelExpressions").iter().enumerate() {
@@ -102,10 +102,9 @@ fn check_topologies(object: &Value, causes: &mut Causes) {
             }
         }
         // Kubernetes refuses an empty term in this way.
-        if term.is_empty() || terms.contains(&term) {
+        if term.is_empty() || !terms.insert(term) {
             check::duplicate(causes, &path, "");
         }
-        terms.push(term);
     }
 }
 

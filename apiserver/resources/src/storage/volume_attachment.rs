@@ -4,7 +4,8 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::columns::{self, column};
-use crate::json::{flag, has, int, is_empty, set, text};
+use crate::core::persistent_volume::check_inline;
+use crate::json::{at, entries, flag, has, int, is_empty, set, text};
 use crate::kind::Kind;
 use crate::strategy;
 
@@ -28,6 +29,7 @@ static COLUMNS: &[Column] = &[
     columns::AGE,
 ];
 
+const METADATA_BYTES_MAX: usize = 256 * 1024;
 const MESSAGE_BYTES_MAX: usize = 1024;
 
 /// VolumeAttachment, storage.k8s.io/v1.
@@ -56,6 +58,10 @@ fn check(object: &Value, causes: &mut Causes) {
     match (has(object, "spec.source.inlineVolumeSpec"), has(object, volume)) {
         (false, false) => check::required(causes, "spec.source", detail),
         (true, true) => check::forbidden(causes, "spec.source", detail),
+        (true, false) => {
+            let path = "spec.source.inlineVolumeSpec";
+            check_inline(at(object, path), path, causes);
+        }
         (false, true) if is_empty(object, volume) => {
             check::required(causes, volume, "must specify non empty persistentVolumeName");
         }
@@ -65,6 +71,9 @@ fn check(object: &Value, causes: &mut Causes) {
         check::dns_subdomain(causes, volume, text(object, volume));
     }
     check::dns_subdomain(causes, "spec.nodeName", text(object, "spec.nodeName"));
+    let metadata = entries(object, "status.attachmentMetadata");
+    let bytes = metadata.map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum();
+    check::bytes_at_most(causes, "status.attachmentMetadata", bytes, METADATA_BYTES_MAX);
     for error in ["status.attachError", "status.detachError"] {
         let code = format!("{error}.errorCode");
         check::not_negative(causes, &code, int(object, &code));

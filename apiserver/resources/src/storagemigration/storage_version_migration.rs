@@ -75,7 +75,7 @@ fn is(object: &Value, kind: &str) -> bool {
 fn check_status(new: &Value, old: &Value, causes: &mut Causes) {
     let version = text(new, VERSION);
     let mut refuse = |path: &str, detail: &str| check::invalid(causes, path, &version.into(), detail);
-    if !version.is_empty() && version.parse::<u64>().is_err() {
+    if version.starts_with('0') || !version.bytes().all(|byte| byte.is_ascii_digit()) {
         refuse(VERSION, "must be a number");
     }
     if !is_empty(old, VERSION) && version != text(old, VERSION) {

@@ -1,22 +1,21 @@
 //! The rules of claims for devices: the pod's claims, and which of them a container uses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
 use crate::check;
 use crate::json::{has, items, text};
+use crate::pod_spec::containers;
 
 pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     let mut names = BTreeSet::new();
     for (index, claim) in items(spec, "resourceClaims").iter().enumerate() {
         check_claim(claim, &format!("{path}.resourceClaims[{index}]"), &mut names, causes);
     }
-    for list in ["containers", "initContainers"] {
-        for (index, container) in items(spec, list).iter().enumerate() {
-            check_uses(container, &format!("{path}.{list}[{index}].resources.claims"), &names, causes);
-        }
+    for (path, container) in containers(spec, path) {
+        check_uses(container, &format!("{path}.resources.claims"), &names, causes);
     }
     check_uses(spec, &format!("{path}.resources.claims"), &names, causes);
 }
@@ -49,7 +48,7 @@ fn check_claim<'a>(claim: &'a Value, path: &str, names: &mut BTreeSet<&'a str>, 
 
 /// Checks the claims that are used, whole or one request of them; `owner` has the field `resources`.
 fn check_uses(owner: &Value, path: &str, names: &BTreeSet<&str>, causes: &mut Causes) {
-    let mut used: BTreeSet<(&str, &str)> = BTreeSet::new();
+    let mut used: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (index, claim) in items(owner, "resources.claims").iter().enumerate() {
         let (name, request, path) = (text(claim, "name"), text(claim, "request"), format!("{path}[{index}]"));
         if name.is_empty() {
@@ -59,13 +58,12 @@ fn check_uses(owner: &Value, path: &str, names: &BTreeSet<&str>, causes: &mut Ca
         if !request.is_empty() {
             check::dns_label(causes, &format!("{path}.request"), request);
         }
-        let is_again = |(other, part): &(&str, &str)| {
-            *other == name && (request.is_empty() || part.is_empty() || *part == request)
-        };
-        if used.iter().any(is_again) {
+        // The empty request is the whole claim.
+        let requests = used.entry(name).or_default();
+        let overlaps = requests.contains("") || request.is_empty() && !requests.is_empty();
+        if !requests.insert(request) || overlaps {
             check::duplicate(causes, &path, name);
         }
-        used.insert((name, request));
         if !names.contains(name) {
             check::not_found(causes, &path, name);
         }

@@ -5,40 +5,44 @@ use std::collections::BTreeSet;
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use super::{env, probe, resources, security};
+use super::volume::Volumes;
+use super::{env, mounts, probe, resources, security};
 use crate::check;
-use crate::json::{at, flag, has, int, is_empty, items, text};
+use crate::json::{at, by_name, has, int, is_empty, items, text};
 
-/// Checks all containers. `volumes` are the names that may be mounted.
 const RESTART_RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
 
-pub fn check_all(spec: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mut Causes) {
+/// Checks all containers. `volumes` are those that may be mounted.
+pub fn check_all(spec: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     if is_empty(spec, "containers") {
         check::required(causes, &format!("{path}.containers"), "");
     }
     let (mut names, grace_s) = (BTreeSet::new(), int(spec, "terminationGracePeriodSeconds"));
+    let all_volumes = by_name(items(spec, "volumes"));
+    let targets = items(spec, "containers").iter().chain(items(spec, "initContainers"));
+    let targets: BTreeSet<&str> = targets.map(|container| text(container, "name")).collect();
     for list in ["containers", "initContainers", "ephemeralContainers"] {
         for (index, container) in items(spec, list).iter().enumerate() {
             let path = format!("{path}.{list}[{index}]");
             let name = text(container, "name");
-            if !name.is_empty() && !names.insert(name) {
+            if (list != "initContainers" || !name.is_empty()) && !names.insert(name) {
                 check::duplicate(causes, &format!("{path}.name"), name);
             }
             check_common(container, &path, volumes, causes);
-            env::check_files(container, &path, spec, causes);
+            env::check_files(container, &path, &all_volumes, causes);
             security::container(container, &path, at(spec, "hostUsers") == &Value::Bool(false), causes);
             check_resize_policy(container, &path, text(spec, "restartPolicy"), causes);
             match list {
                 "containers" => check_main(container, &path, grace_s, causes),
                 "initContainers" => check_init(container, &path, grace_s, causes),
-                _ => check_ephemeral(container, &path, spec, causes),
+                _ => check_ephemeral(container, &path, &targets, causes),
             }
         }
     }
 }
 
-fn check_common(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mut Causes) {
+fn check_common(container: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     let (name, image) = (text(container, "name"), text(container, "image"));
     if name.is_empty() {
         check::required(causes, &format!("{path}.name"), "");
@@ -47,9 +51,6 @@ fn check_common(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes:
     }
     if image.is_empty() {
         check::required(causes, &format!("{path}.image"), "");
-    } else if image.trim() != image {
-        let detail = "must not have leading or trailing whitespace";
-        check::invalid(causes, &format!("{path}.image"), &image.into(), detail);
     }
     let policies = ["Always", "IfNotPresent", "Never"];
     check::required_one_of(causes, &format!("{path}.imagePullPolicy"), text(container, "imagePullPolicy"), &policies);
@@ -57,8 +58,7 @@ fn check_common(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes:
     let policy = text(container, "terminationMessagePolicy");
     check::required_one_of(causes, &format!("{path}.terminationMessagePolicy"), policy, &policies);
     check_ports(container, path, causes);
-    check_mounts(container, path, volumes, causes);
-    check_devices(container, path, volumes, causes);
+    mounts::check(container, path, volumes, causes);
     env::check(container, path, causes);
     resources::check(at(container, "resources"), &format!("{path}.resources"), causes);
 }
@@ -81,6 +81,17 @@ fn check_init(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut 
         probe::lifecycle(container, path, grace_s, causes);
         return;
     }
+    for (index, policy) in items(container, "resizePolicy").iter().enumerate() {
+        if policy["restartPolicy"] == "RestartContainer" {
+            let detail = "must not be set to 'RestartContainer' for non-sidecar initContainers";
+            check::invalid(
+                causes,
+                &format!("{path}.resizePolicy[{index}].restartPolicy"),
+                &policy["restartPolicy"],
+                detail,
+            );
+        }
+    }
     for field in ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"] {
         if has(container, field) {
             let detail = "may not be set for init containers without restartPolicy=Always";
@@ -90,18 +101,17 @@ fn check_init(container: &Value, path: &str, grace_s: Option<i64>, causes: &mut 
 }
 
 /// Containers for debugging are no part of what the pod is for: nothing may count on them.
-fn check_ephemeral(container: &Value, path: &str, spec: &Value, causes: &mut Causes) {
+fn check_ephemeral(container: &Value, path: &str, targets: &BTreeSet<&str>, causes: &mut Causes) {
     const DETAIL: &str = "cannot be set for an Ephemeral Container";
     let target = text(container, "targetContainerName");
-    let mut targets = items(spec, "containers").iter().chain(items(spec, "initContainers"));
-    if !target.is_empty() && !targets.any(|container| text(container, "name") == target) {
+    if !target.is_empty() && !targets.contains(target) {
         check::not_found(causes, &format!("{path}.targetContainerName"), target);
     }
-    let fields = ["ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules"];
-    for field in fields.iter().chain(&["livenessProbe", "readinessProbe", "startupProbe", "lifecycle"]) {
-        if !is_empty(container, field) {
-            check::forbidden(causes, &format!("{path}.{field}"), DETAIL);
-        }
+    let lists = ["ports", "resizePolicy", "restartPolicyRules"];
+    let optional = ["restartPolicy", "livenessProbe", "readinessProbe", "startupProbe", "lifecycle"];
+    let given = lists.into_iter().chain(optional).filter(|field| has(container, field));
+    for field in given.chain(Some("resources").filter(|field| !is_empty(container, field))) {
+        check::forbidden(causes, &format!("{path}.{field}"), DETAIL);
     }
     for (index, mount) in items(container, "volumeMounts").iter().enumerate() {
         for field in ["subPath", "subPathExpr"] {
@@ -135,8 +145,9 @@ fn check_ports(container: &Value, path: &str, causes: &mut Causes) {
         let path = format!("{path}.ports[{index}]");
         let name = text(port, "name");
         if !name.is_empty() {
+            let faults = causes.len();
             check::port_name(causes, &format!("{path}.name"), name);
-            if !names.insert(name) {
+            if causes.len() == faults && !names.insert(name) {
                 check::duplicate(causes, &format!("{path}.name"), name);
             }
         }
@@ -148,97 +159,6 @@ fn check_ports(container: &Value, path: &str, causes: &mut Causes) {
             check::port(causes, &format!("{path}.hostPort"), number);
         }
         check::protocol(causes, &format!("{path}.protocol"), text(port, "protocol"));
-    }
-}
-
-fn check_mounts(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mut Causes) {
-    let mut mounted = BTreeSet::new();
-    for (index, mount) in items(container, "volumeMounts").iter().enumerate() {
-        let list = format!("{path}.volumeMounts");
-        let path = format!("{list}[{index}]");
-        let (name, target) = (text(mount, "name"), text(mount, "mountPath"));
-        if name.is_empty() {
-            check::required(causes, &format!("{path}.name"), "");
-        }
-        if !volumes.contains(name) {
-            check::not_found(causes, &format!("{path}.name"), name);
-        }
-        if target.is_empty() {
-            check::required(causes, &format!("{path}.mountPath"), "");
-        } else if !mounted.insert(target) {
-            check::invalid(causes, &format!("{path}.mountPath"), &target.into(), "must be unique");
-        }
-        let sub_path = text(mount, "subPath");
-        if !sub_path.is_empty() {
-            local_path(causes, &format!("{path}.subPath"), sub_path);
-        }
-        let expression = text(mount, "subPathExpr");
-        if !expression.is_empty() {
-            if !sub_path.is_empty() {
-                let detail = "subPathExpr and subPath are mutually exclusive";
-                check::invalid(causes, &format!("{path}.subPathExpr"), &expression.into(), detail);
-            }
-            local_path(causes, &format!("{path}.subPathExpr"), expression);
-        }
-        if has(mount, "mountPropagation") {
-            let supported = ["Bidirectional", "HostToContainer", "None"];
-            let value = text(mount, "mountPropagation");
-            check::one_of(causes, &format!("{list}.mountPropagation"), value, &supported);
-        }
-        check_recursive(mount, &format!("{list}.recursiveReadOnly"), causes);
-    }
-}
-
-/// Whether the mounts below a mount can be written to.
-fn check_recursive(mount: &Value, path: &str, causes: &mut Causes) {
-    if !has(mount, "recursiveReadOnly") {
-        return;
-    }
-    let wanted = text(mount, "recursiveReadOnly");
-    check::one_of(causes, path, wanted, &["Disabled", "Enabled", "IfPossible"]);
-    if ["Enabled", "IfPossible"].contains(&wanted) {
-        if !flag(mount, "readOnly") {
-            check::forbidden(causes, path, "may only be specified when readOnly is true");
-        }
-        if !["", "None"].contains(&text(mount, "mountPropagation")) {
-            check::forbidden(causes, path, "may only be specified when mountPropagation is None or not specified");
-        }
-    }
-}
-
-/// Volumes that a container gets as a device.
-fn check_devices(container: &Value, path: &str, volumes: &BTreeSet<&str>, causes: &mut Causes) {
-    let (mut names, mut targets) = (BTreeSet::new(), BTreeSet::new());
-    let mounts = items(container, "volumeMounts");
-    for (index, device) in items(container, "volumeDevices").iter().enumerate() {
-        let path = format!("{path}.volumeDevices[{index}]");
-        let (name, target) = (text(device, "name"), text(device, "devicePath"));
-        let mut wrong = |field: &str, value: &str, detail: &str| {
-            check::invalid(causes, &format!("{path}.{field}"), &value.into(), detail);
-        };
-        if !name.is_empty() && !names.insert(name) {
-            wrong("name", name, "must be unique");
-        }
-        if !targets.insert(target) {
-            wrong("devicePath", target, "must be unique");
-        }
-        if target.split('/').any(|part| part == "..") {
-            wrong("devicePath", target, "can not contain backsteps ('..')");
-        }
-        if mounts.iter().any(|mount| text(mount, "name") == name) {
-            wrong("name", name, "must not already exist in volumeMounts");
-        }
-        if mounts.iter().any(|mount| text(mount, "mountPath") == target) {
-            wrong("devicePath", target, "must not already exist as a path in volumeMounts");
-        }
-        for (field, value) in [("name", name), ("devicePath", target)] {
-            if value.is_empty() {
-                check::required(causes, &format!("{path}.{field}"), "");
-            }
-        }
-        if !volumes.contains(name) {
-            check::not_found(causes, &format!("{path}.name"), name);
-        }
     }
 }
 
@@ -271,16 +191,6 @@ fn check_restart_rules(container: &Value, path: &str, causes: &mut Causes) {
         } else {
             check::required(causes, &format!("{path}.exitCodes"), "must be specified");
         }
-    }
-}
-
-/// A path that stays inside where it starts.
-pub(super) fn local_path(causes: &mut Causes, path: &str, value: &str) {
-    if value.starts_with('/') {
-        check::invalid(causes, path, &value.into(), "must be a relative path");
-    }
-    if value.split('/').any(|part| part == "..") {
-        check::invalid(causes, path, &value.into(), "must not contain '..'");
     }
 }
 
@@ -337,8 +247,8 @@ mod tests {
             vec![
                 "spec.containers[0].volumeMounts[0].name: Not found: \"w\"",
                 "spec.containers[0].volumeMounts[1].mountPath: Invalid value: \"/a\": must be unique",
-                "spec.containers[0].volumeMounts[1].subPath: Invalid value: \"../b\": must not contain '..'",
                 "spec.containers[0].volumeMounts[2].mountPath: Required value",
+                "spec.containers[0].volumeMounts.subPath: Invalid value: \"../b\": must not contain '..'",
             ]
         );
     }

@@ -1,7 +1,10 @@
 //! The rules of volumes that a driver of their own serves, in pods and as persistent volumes. Hardly anybody makes new ones,
 //! but what is in a chart must be judged as elsewhere.
 
+use std::sync::LazyLock;
+
 use keelstone_machinery::field::Causes;
+use regex::Regex;
 use serde_json::Value;
 
 use crate::check;
@@ -10,6 +13,13 @@ use crate::json::{at, entries, flag, has, int, is_empty, items, text};
 /// The largest number of a partition or of a logical unit.
 const NUMBER_MAX: i64 = 255;
 const TENANT_BYTES_MAX: usize = 64;
+const INITIATOR_BYTES_MAX: usize = 64;
+
+/// `iqn.2001-04.com.example:storage`, `eui.` and 16 digits, or `naa.` and 32 of them.
+static ISCSI_NAME: LazyLock<Regex> = LazyLock::new(|| {
+    let qualified = r"(iqn.*)?iqn\.[0-9]{4}-[0-9]{2}\.[[:alnum:].-]+:[^,;*&$|[:space:]]+";
+    Regex::new(&format!("^({qualified}|eui.[[:alnum:]]{{16}}|naa.[[:alnum:]]{{32}})$")).expect("a constant pattern")
+});
 
 /// The fields that a source must have.
 fn required(kind: &str) -> &'static [&'static str] {
@@ -85,10 +95,7 @@ fn is_host_and_port(text: &str) -> bool {
 }
 
 fn number(source: &Value, field: &str, path: &str, causes: &mut Causes) {
-    if let Some(number) = int(source, field).filter(|number| !(0..=NUMBER_MAX).contains(number)) {
-        let detail = format!("must be between 0 and {NUMBER_MAX}, inclusive");
-        check::invalid(causes, &format!("{path}.{field}"), &number.into(), &detail);
-    }
+    check::in_range(causes, &format!("{path}.{field}"), int(source, field), 0, NUMBER_MAX);
 }
 
 fn azure_disk(source: &Value, path: &str, causes: &mut Causes) {
@@ -143,7 +150,7 @@ fn iscsi(source: &Value, path: &str, causes: &mut Causes) {
     number(source, "lun", path, causes);
     for (field, shown) in [("iqn", "iqn"), ("initiatorName", "initiatorname")] {
         let is_given = if field == "iqn" { !is_empty(source, field) } else { has(source, field) };
-        if is_given && !is_qualified(text(source, field)) {
+        if is_given && !ISCSI_NAME.is_match(text(source, field)) {
             let detail = "must be valid format starting with iqn, eui, or naa";
             check::invalid(causes, &format!("{path}.{shown}"), at(source, field), detail);
         }
@@ -153,21 +160,11 @@ fn iscsi(source: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// `iqn.2001-04.com.example:storage`, `eui.` and 16 hexadecimal digits, or `naa.` and 32 of them.
-fn is_qualified(name: &str) -> bool {
-    let is_hex = |text: &str, length: usize| text.len() == length && text.bytes().all(|b| b.is_ascii_hexdigit());
-    let Some((kind, rest)) = name.split_once('.') else { return false };
-    match kind {
-        "iqn" => {
-            let (date, authority) = rest.split_once('.').unwrap_or((rest, ""));
-            let is_date = date.len() == 7
-                && date.char_indices().all(|(index, c)| if index == 4 { c == '-' } else { c.is_ascii_digit() });
-            is_date && authority.starts_with(|c: char| c.is_ascii_alphanumeric())
-        }
-        "eui" => is_hex(rest, 16),
-        "naa" => is_hex(rest, 32),
-        _ => false,
-    }
+/// With an initiator of its own, the names of a volume and its portal together name an interface. Returns the fault of that name.
+pub fn iscsi_interface_fault(volume: &str, iscsi: &Value) -> Option<&'static str> {
+    let is_long =
+        has(iscsi, "initiatorName") && volume.len() + 1 + text(iscsi, "targetPortal").len() > INITIATOR_BYTES_MAX;
+    is_long.then_some("Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is specified.")
 }
 
 #[cfg(test)]
@@ -183,6 +180,7 @@ mod tests {
 
     #[test]
     fn names_of_targets() {
+        let is_qualified = |name: &str| ISCSI_NAME.is_match(name);
         for good in ["iqn.2001-04.com.example:storage", "eui.0123456789ABCDEF", &format!("naa.{}", "6".repeat(32))] {
             assert!(is_qualified(good), "{good}");
         }

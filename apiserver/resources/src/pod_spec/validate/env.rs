@@ -1,8 +1,9 @@
 //! The rules of environment variables.
 
-use keelstone_machinery::field::Causes;
+use keelstone_machinery::{field::Causes, quantity::Quantity};
 use serde_json::Value;
 
+use super::volume::Volumes;
 use crate::check;
 use crate::json::{has, is_empty, items, text};
 
@@ -37,6 +38,17 @@ const READABLE_FIELDS: &[&str] = &[
     "status.podIP",
     "status.podIPs",
 ];
+
+/// The amounts of a container that can be read, beside huge pages.
+const RESOURCES: [&str; 6] = [
+    "limits.cpu",
+    "limits.ephemeral-storage",
+    "limits.memory",
+    "requests.cpu",
+    "requests.ephemeral-storage",
+    "requests.memory",
+];
+const BYTE_DIVISORS: [&str; 13] = ["1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei"];
 
 pub fn check(container: &Value, path: &str, causes: &mut Causes) {
     for (index, variable) in items(container, "env").iter().enumerate() {
@@ -91,21 +103,18 @@ fn file_key_ref(selector: &Value, path: &str, causes: &mut Causes) {
             (_, "") => check::required(causes, &path, ""),
             ("key", key) => check::env_name(causes, &path, key),
             ("volumeName", name) => check::dns_label(causes, &path, name),
-            (_, file) if file.split('/').any(|part| part == "..") => {
-                check::invalid(causes, &path, &file.into(), "must not contain '..'");
-            }
-            _ => {}
+            (_, file) => check::no_backsteps(causes, &path, file),
         }
     }
 }
 
 /// A file of variables lies in an emptyDir of the pod, where another container has left it.
-pub fn check_files(container: &Value, path: &str, spec: &Value, causes: &mut Causes) {
+pub fn check_files(container: &Value, path: &str, volumes: &Volumes<'_>, causes: &mut Causes) {
     let variables = items(container, "env").iter().enumerate();
     for (index, variable) in variables.filter(|(_, variable)| has(variable, "valueFrom.fileKeyRef")) {
         let path = format!("{path}.env[{index}].valueFrom.fileKeyRef.volumeName");
         let name = text(variable, "valueFrom.fileKeyRef.volumeName");
-        match items(spec, "volumes").iter().find(|volume| text(volume, "name") == name) {
+        match volumes.get(name) {
             None => check::not_found(causes, &path, name),
             Some(volume) if has(volume, "emptyDir") => {}
             Some(_) => check::invalid(causes, &path, &name.into(), "referenced volume must be of type emptyDir"),
@@ -135,7 +144,7 @@ fn check_env_from(source: &Value, list: &str, index: usize, causes: &mut Causes)
         if name.is_empty() {
             check::required(causes, &format!("{path}.{kind}.name"), "");
         } else {
-            check::dns_subdomain(causes, &format!("{path}.{kind}.name"), name);
+            check::name_prefix(causes, &format!("{path}.{kind}.name"), name);
         }
     }
     match kinds.iter().filter(|kind| has(source, kind)).count() {
@@ -156,48 +165,39 @@ pub(super) fn field_ref(field: &Value, path: &str, fields: &[&str], causes: &mut
         check::required(causes, &format!("{path}.fieldPath"), "");
         return;
     }
-    let is_known = READABLE_FIELDS.contains(&name) || name.starts_with("metadata.") && name.ends_with("']");
-    if !is_known || text(field, "apiVersion") != "v1" {
-        let detail = format!("error converting fieldPath: field label not supported: {name}");
-        check::invalid(causes, &format!("{path}.fieldPath"), &name.into(), &detail);
-        return;
-    }
-    let subscript = name.strip_suffix(']').and_then(|name| name.split_once("['"));
-    if let Some((map, key)) = subscript {
-        if matches!(map, "metadata.labels" | "metadata.annotations") {
-            check::qualified_name(causes, path, key.trim_end_matches('\''));
-            return;
+    // The node's name has an older spelling.
+    let name = if name == "spec.host" { "spec.nodeName" } else { name };
+    match (text(field, "apiVersion"), name.strip_suffix("']").and_then(|name| name.split_once("['"))) {
+        ("v1", Some(("metadata.labels", key))) => check::qualified_name(causes, path, key),
+        ("v1", Some(("metadata.annotations", key))) => check::qualified_name(causes, path, &key.to_lowercase()),
+        ("v1", None) if READABLE_FIELDS.contains(&name) => {
+            check::one_of(causes, &format!("{path}.fieldPath"), name, fields)
         }
-        check::invalid(causes, path, &map.into(), "does not support subscript");
-        return;
+        _ => {
+            let detail = format!("error converting fieldPath: field label not supported: {name}");
+            check::invalid(causes, &format!("{path}.fieldPath"), &name.into(), &detail);
+        }
     }
-    check::one_of(causes, &format!("{path}.fieldPath"), name, fields);
 }
 
 /// A resource of a container; in volumes the container has to be named.
 pub(super) fn resource_field_ref(field: &Value, path: &str, named: bool, causes: &mut Causes) {
+    let resource = text(field, "resource");
+    let is_huge_pages = resource.starts_with("limits.hugepages-") || resource.starts_with("requests.hugepages-");
     if named && is_empty(field, "containerName") {
         check::required(causes, &format!("{path}.containerName"), "");
+    } else if !is_huge_pages {
+        check::required_one_of(causes, &format!("{path}.resource"), resource, &RESOURCES);
     }
-    let resource = text(field, "resource");
-    if resource.is_empty() {
-        check::required(causes, &format!("{path}.resource"), "");
-        return;
-    }
-    if !resource.starts_with("limits.hugepages-") && !resource.starts_with("requests.hugepages-") {
-        let supported = [
-            "limits.cpu",
-            "limits.ephemeral-storage",
-            "limits.memory",
-            "requests.cpu",
-            "requests.ephemeral-storage",
-            "requests.memory",
-        ];
-        check::one_of(causes, &format!("{path}.resource"), resource, &supported);
-    }
-    let divisor = crate::json::at(field, "divisor");
-    if !divisor.is_null() {
-        check::quantity(causes, &format!("{path}.divisor"), divisor);
+    let divisors: &[&str] = match resource {
+        "limits.cpu" | "requests.cpu" => &["1m", "1"],
+        _ if is_huge_pages || RESOURCES.contains(&resource) => &BYTE_DIVISORS,
+        _ => return,
+    };
+    let divisor = Quantity::from_value(&field["divisor"]).ok().filter(|divisor| !divisor.is_zero());
+    if divisor.is_some_and(|divisor| !divisors.contains(&divisor.to_string().as_str())) {
+        let detail = format!("only divisor's values {} are supported with this resource", divisors.join(", "));
+        check::invalid(causes, &format!("{path}.divisor"), &resource.into(), &detail);
     }
 }
 

@@ -5,6 +5,8 @@ mod claims;
 mod container;
 mod driver_source;
 mod env;
+mod mounts;
+mod os;
 mod probe;
 mod resources;
 mod scheduling;
@@ -14,24 +16,41 @@ mod volume;
 mod volume_source;
 
 pub use affinity::node_selector;
+pub use driver_source::iscsi_interface_fault;
 use keelstone_machinery::field::Causes;
-pub use resources::{check as container_resources, check_name as resource_name};
+pub use resources::{can_overcommit, check as container_resources, check_name as resource_name, is_resource, is_whole};
 pub use scheduling::toleration;
 use serde_json::Value;
-pub use volume_source::{check as volume_source, csi_driver};
+pub use volume_source::check as volume_source;
 
-use super::app_armor;
+use super::{annotations, containers};
 use crate::check;
-use crate::json::{at, is_empty, is_new};
+use crate::core::pod::is_static;
+use crate::json::{at, has, is_empty, is_new, items, text};
 
 /// The errors of a pod, beyond its metadata's.
 pub fn pod(pod: &Value, causes: &mut Causes) {
-    spec::check(at(pod, "spec"), "spec", causes);
+    let spec = at(pod, "spec");
+    spec::check(spec, text(pod, "metadata.name"), "spec", causes);
+    annotations::check(pod, "metadata.annotations", causes);
     if is_new(pod) {
-        app_armor::check(pod, "metadata.annotations", "spec", causes);
+        annotations::check_fields(pod, "spec", causes);
     }
-    volume::check_claim_names(pod, causes);
-    if !is_empty(pod, "spec.schedulingGates") && !is_empty(pod, "spec.nodeName") {
+    // A template may have a blank image, which a tool fills in later.
+    for (path, container) in containers(spec, "spec") {
+        let image = text(container, "image");
+        if image.trim() != image {
+            let detail = "must not have leading or trailing whitespace";
+            check::invalid(causes, &format!("{path}.image"), &image.into(), detail);
+        }
+    }
+    if is_empty(spec, "serviceAccountName") {
+        check_no_tokens(spec, causes);
+    }
+    if is_static(pod) && !is_empty(spec, "resourceClaims") {
+        check::forbidden(causes, check::WHOLE, "static pods do not support resource claims");
+    }
+    if is_new(pod) && !is_empty(pod, "spec.schedulingGates") && !is_empty(pod, "spec.nodeName") {
         check::forbidden(causes, "spec.nodeName", "cannot be set until all schedulingGates have been cleared");
     }
     if is_new(pod) && !is_empty(pod, "spec.ephemeralContainers") {
@@ -39,14 +58,24 @@ pub fn pod(pod: &Value, causes: &mut Causes) {
     }
 }
 
+fn check_no_tokens(spec: &Value, causes: &mut Causes) {
+    for (index, volume) in items(spec, "volumes").iter().enumerate() {
+        let sources = items(volume, "projected.sources").iter().enumerate();
+        for (number, _) in sources.filter(|(_, source)| has(source, "serviceAccountToken")) {
+            let path = format!("spec.volumes[{index}].projected.sources[{number}].serviceAccountToken");
+            check::forbidden(causes, &path, "must not be specified when serviceAccountName is not set");
+        }
+    }
+}
+
 /// The errors of a pod template at `path`.
 pub fn template(template: &Value, path: &str, causes: &mut Causes) {
+    let (of_annotations, of_spec) = (format!("{path}.annotations"), format!("{path}.spec"));
     check::labels(causes, &format!("{path}.labels"), template, "metadata.labels");
-    for key in at(template, "metadata.annotations").as_object().into_iter().flatten().map(|(key, _)| key) {
-        check::qualified_name(causes, &format!("{path}.annotations"), &key.to_lowercase());
-    }
-    spec::check(at(template, "spec"), &format!("{path}.spec"), causes);
-    app_armor::check(template, &format!("{path}.annotations"), &format!("{path}.spec"), causes);
+    check::annotations(causes, &of_annotations, template, "metadata.annotations");
+    spec::check(at(template, "spec"), "", &of_spec, causes);
+    annotations::check(template, &of_annotations, causes);
+    annotations::check_fields(template, &of_spec, causes);
     if !is_empty(template, "spec.ephemeralContainers") {
         let detail = "ephemeral containers not allowed in pod template";
         check::forbidden(causes, &format!("{path}.spec.ephemeralContainers"), detail);

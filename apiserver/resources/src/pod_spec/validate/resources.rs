@@ -7,7 +7,7 @@ use serde_json::{json, Value};
 
 use crate::check;
 use crate::core::resource_quota::COUNTED;
-use crate::json::{at, entries, has, is_empty};
+use crate::json::{at, entries, has, text};
 use crate::pod_spec::totals::{self, HUGE_PAGES};
 
 /// The resources that a container can ask for under a plain name, beside huge pages.
@@ -27,8 +27,11 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
         check(&json!({"limits": at(spec, "overhead")}), &format!("{path}.overhead"), causes);
     }
     let (resources, path) = (at(spec, "resources"), format!("{path}.resources"));
+    if !resources.is_null() && text(spec, "os.name") == "windows" {
+        return check::forbidden(causes, &path, "may not be set for a windows pod");
+    }
     check_amounts(resources, &path, check_name_of_pod, causes);
-    if !is_empty(resources, "claims") {
+    if has(resources, "claims") {
         check::forbidden(causes, &format!("{path}.claims"), "claims may not be set for Resources at pod-level");
     }
     totals::check(spec, &path, causes);
@@ -42,7 +45,8 @@ fn check_amounts(resources: &Value, path: &str, rule: NameRule, causes: &mut Cau
         for (name, amount) in entries(resources, list) {
             let path = format!("{path}.{list}[{name}]");
             rule(name, &path, causes);
-            check::amount(causes, &path, amount, COUNTED.contains(&name.as_str()) || is_extended(name));
+            check::amount(causes, &path, amount, is_whole(name));
+            check_pages(name, amount, &path, causes);
         }
     }
     for (name, amount) in entries(resources, "requests") {
@@ -52,6 +56,26 @@ fn check_amounts(resources: &Value, path: &str, rule: NameRule, causes: &mut Cau
     if names().any(|name| name.starts_with(HUGE_PAGES)) && !names().any(|name| OF_PODS.contains(&name)) {
         check::forbidden(causes, path, "HugePages require cpu or memory");
     }
+}
+
+/// Huge pages come whole.
+fn check_pages(name: &str, amount: &Value, path: &str, causes: &mut Causes) {
+    let (Some(size), Ok(amount)) = (name.strip_prefix(HUGE_PAGES), Quantity::from_value(amount)) else { return };
+    let size = Quantity::parse(size).ok().filter(|size| size.milli() > 0 && size.milli() % 1000 == 0);
+    if size.is_none_or(|size| amount.units() % size.units() != 0) {
+        let detail = format!("{amount} is not positive integer multiple of {name}");
+        check::invalid(causes, path, &amount.to_string().into(), &detail);
+    }
+}
+
+/// True if the amounts of a resource are whole numbers.
+pub fn is_whole(name: &str) -> bool {
+    COUNTED.contains(&name) || is_extended(name)
+}
+
+/// True if a container may request less of a resource than its limit.
+pub fn can_overcommit(name: &str) -> bool {
+    is_native(name) && !name.starts_with(HUGE_PAGES)
 }
 
 /// Of Kubernetes itself: a plain name, or one of its domain.
@@ -66,14 +90,14 @@ fn is_extended(name: &str) -> bool {
 }
 
 /// False, with an error, for a name that no resource can have.
-fn is_resource(name: &str, path: &str, causes: &mut Causes) -> bool {
+pub fn is_resource(name: &str, path: &str, causes: &mut Causes) -> bool {
     let faults = causes.len();
     check::qualified_name(causes, path, name);
     let counted = name.strip_prefix(IN_QUOTAS).or(name.strip_prefix("limits.")).unwrap_or(name);
     let is_known = || {
         OF_CONTAINERS.contains(&counted)
             || COUNTED.contains(&name)
-            || counted.starts_with(HUGE_PAGES)
+            || name.strip_prefix(IN_QUOTAS).unwrap_or(name).starts_with(HUGE_PAGES)
             || ["storage", "requests.storage"].contains(&name)
     };
     if causes.len() == faults && !name.contains('/') && !is_known() {
@@ -99,7 +123,7 @@ fn check_name_of_pod(name: &str, path: &str, causes: &mut Causes) {
 }
 
 fn compare(resources: &Value, path: &str, name: &str, amount: &Value, causes: &mut Causes) {
-    let can_exceed = is_native(name) && !name.starts_with(HUGE_PAGES);
+    let can_exceed = can_overcommit(name);
     let limit = at(resources, "limits").get(name);
     let Some(limit) = limit else {
         if !can_exceed {

@@ -8,14 +8,7 @@ use serde_json::Value;
 use crate::check;
 use crate::constants::SYSCTL_NAME_BYTES_MAX;
 use crate::json::{at, flag, has, int, is_empty, items, text};
-
-/// A user or group number.
-fn check_id(causes: &mut Causes, path: &str, id: Option<i64>) {
-    if let Some(id) = id.filter(|id| !(0..=i64::from(i32::MAX)).contains(id)) {
-        let detail = format!("must be between 0 and {}, inclusive", i32::MAX);
-        check::invalid(causes, path, &id.into(), &detail);
-    }
-}
+use crate::pod_spec::{app_armor, containers};
 
 fn check_seccomp(context: &Value, path: &str, causes: &mut Causes) {
     if !has(context, "seccompProfile") {
@@ -28,24 +21,12 @@ fn check_seccomp(context: &Value, path: &str, causes: &mut Causes) {
     if kind == "Localhost" && !is_named {
         let detail = "must be set when seccomp type is Localhost";
         check::required(causes, &format!("{path}.localhostProfile"), detail);
-    } else if kind != "Localhost" && is_named {
+    } else if kind == "Localhost" {
+        // The node looks for the file in its folder of profiles.
+        check::local_path(causes, &format!("{path}.localhostProfile"), profile);
+    } else if is_named {
         let detail = "can only be set when seccomp type is Localhost";
         check::invalid(causes, &format!("{path}.localhostProfile"), &profile.into(), detail);
-    }
-}
-
-/// Options of containers on Windows, which Linux nodes pass over.
-fn check_windows(context: &Value, path: &str, causes: &mut Causes) {
-    let (options, path) = (at(context, "windowsOptions"), format!("{path}.windowsOptions"));
-    if has(options, "gmsaCredentialSpecName") {
-        let (path, name) = (format!("{path}.gmsaCredentialSpecName"), text(options, "gmsaCredentialSpecName"));
-        check::dns_subdomain(causes, &path, name);
-    }
-    for field in ["gmsaCredentialSpec", "runAsUserName"] {
-        if has(options, field) && is_empty(options, field) {
-            let detail = format!("{field} cannot be an empty string");
-            check::invalid(causes, &format!("{path}.{field}"), &"".into(), &detail);
-        }
     }
 }
 
@@ -56,9 +37,14 @@ fn check_app_armor(context: &Value, path: &str, causes: &mut Causes) {
     let (kind, path) = (text(context, "appArmorProfile.type"), format!("{path}.appArmorProfile"));
     let profile = at(context, "appArmorProfile.localhostProfile");
     check::required_one_of(causes, &format!("{path}.type"), kind, &["Localhost", "RuntimeDefault", "Unconfined"]);
-    if kind == "Localhost" && profile.as_str().unwrap_or("").trim().is_empty() {
-        let detail = "must be set when AppArmor type is Localhost";
-        check::required(causes, &format!("{path}.localhostProfile"), detail);
+    if kind == "Localhost" {
+        let (name, path) = (profile.as_str().unwrap_or(""), format!("{path}.localhostProfile"));
+        if name.is_empty() {
+            check::required(causes, &path, "must be set when AppArmor type is Localhost");
+        } else if name.trim() != name {
+            check::invalid(causes, &path, profile, "must not be padded with whitespace");
+        }
+        check::bytes_at_most(causes, &path, name.len(), app_armor::NAME_BYTES_MAX);
     } else if ["RuntimeDefault", "Unconfined"].contains(&kind) && !profile.is_null() {
         let detail = "can only be set when AppArmor type is Localhost";
         check::invalid(causes, &format!("{path}.localhostProfile"), profile, detail);
@@ -72,7 +58,7 @@ fn check_sysctls(spec: &Value, path: &str, causes: &mut Causes) {
         let name = text(sysctl, "name");
         if name.is_empty() {
             check::required(causes, &path, "");
-        } else if name.len() > SYSCTL_NAME_BYTES_MAX || !name.split(['.', '/']).all(is_sysctl_segment) {
+        } else if name.len() > SYSCTL_NAME_BYTES_MAX || !name.split(['.', '/']).all(is_word) {
             let detail = format!("must have at most {SYSCTL_NAME_BYTES_MAX} characters and match regex {SYSCTL_NAME}");
             check::invalid(causes, &path, &name.into(), &detail);
         } else if !seen.insert(name) {
@@ -90,7 +76,8 @@ fn check_sysctls(spec: &Value, path: &str, causes: &mut Causes) {
 
 const SYSCTL_NAME: &str = r"^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$";
 
-fn is_sysctl_segment(segment: &str) -> bool {
+/// Lower case letters and digits, with dashes and underscores between them.
+pub(super) fn is_word(segment: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     segment.starts_with(plain)
         && segment.ends_with(plain)
@@ -109,33 +96,36 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     let context = at(spec, "securityContext");
     let (root, path) = (path, format!("{path}.securityContext"));
     for field in ["runAsUser", "runAsGroup", "fsGroup"] {
-        check_id(causes, &format!("{path}.{field}"), int(context, field));
+        check::id(causes, &format!("{path}.{field}"), int(context, field));
     }
     for (index, group) in items(context, "supplementalGroups").iter().enumerate() {
-        check_id(causes, &format!("{path}.supplementalGroups[{index}]"), group.as_i64());
+        check::id(causes, &format!("{path}.supplementalGroups[{index}]"), group.as_i64());
     }
-    if has(context, "fsGroupChangePolicy") {
-        let policy = text(context, "fsGroupChangePolicy");
-        check::one_of(causes, &format!("{path}.fsGroupChangePolicy"), policy, &["Always", "OnRootMismatch"]);
+    for (field, policies) in [
+        ("fsGroupChangePolicy", ["Always", "OnRootMismatch"]),
+        ("supplementalGroupsPolicy", ["Merge", "Strict"]),
+        ("seLinuxChangePolicy", ["MountOption", "Recursive"]),
+    ] {
+        if let Some(policy) = context[field].as_str() {
+            check::one_of(causes, &format!("{path}.{field}"), policy, &policies);
+        }
     }
-    if has(context, "supplementalGroupsPolicy") {
-        let policy = text(context, "supplementalGroupsPolicy");
-        check::one_of(causes, &format!("{path}.supplementalGroupsPolicy"), policy, &["Merge", "Strict"]);
-    }
-    check_windows(context, &path, causes);
     check_seccomp(context, &path, causes);
     check_app_armor(context, &path, causes);
     check_sysctls(spec, &format!("{path}.sysctls"), causes);
     if at(spec, "hostUsers").as_bool() == Some(false) {
-        for (field, shown) in [("hostPID", "HostPID"), ("hostIPC", "HostIPC")] {
+        for (field, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")] {
             if flag(spec, field) {
                 check::forbidden(causes, &format!("{root}.{shown}"), "when `hostUsers` is false");
             }
         }
+        for (path, _) in containers(spec, root).filter(|(_, container)| !is_empty(container, "volumeDevices")) {
+            check::forbidden(causes, &format!("{path}.volumeDevices"), "when `hostUsers` is false");
+        }
     }
     if flag(spec, "shareProcessNamespace") && flag(spec, "hostPID") {
         let detail = "ShareProcessNamespace and HostPID cannot both be enabled";
-        check::invalid(causes, &format!("{path}.shareProcessNamespace"), &true.into(), detail);
+        check::invalid(causes, &format!("{root}.shareProcessNamespace"), &true.into(), detail);
     }
 }
 
@@ -144,9 +134,8 @@ pub fn container(container: &Value, path: &str, has_own_users: bool, causes: &mu
     let context = at(container, "securityContext");
     let path = format!("{path}.securityContext");
     for field in ["runAsUser", "runAsGroup"] {
-        check_id(causes, &format!("{path}.{field}"), int(context, field));
+        check::id(causes, &format!("{path}.{field}"), int(context, field));
     }
-    check_windows(context, &path, causes);
     check_seccomp(context, &path, causes);
     check_app_armor(context, &path, causes);
     if has(context, "procMount") {
@@ -165,7 +154,7 @@ pub fn container(container: &Value, path: &str, has_own_users: bool, causes: &mu
         check::invalid(causes, &path, context, detail);
     }
     let capabilities = items(context, "capabilities.add");
-    if capabilities.iter().any(|c| matches!(c.as_str(), Some("SYS_ADMIN" | "CAP_SYS_ADMIN"))) {
+    if capabilities.iter().any(|c| c == "CAP_SYS_ADMIN") {
         let detail = "cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN";
         check::invalid(causes, &path, context, detail);
     }

@@ -5,16 +5,19 @@ use std::collections::BTreeSet;
 use keelstone_machinery::field::Causes;
 use serde_json::Value;
 
-use super::{affinity, claims, container, resources, scheduling, security, volume};
+use super::{affinity, claims, container, os, resources, scheduling, security, volume};
 use crate::check;
 use crate::json::{at, flag, has, int, is_empty, items, text};
 
 const NAMESERVERS_MAX: usize = 3;
 const HOSTNAME_BYTES_MAX: usize = 64;
 const SEARCH_PATHS_MAX: usize = 32;
+const SEARCH_LIST_BYTES_MAX: usize = 2048;
+const DOMAIN_BYTES_MAX: usize = 253;
 
-pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
-    let volumes = volume::check_all(items(spec, "volumes"), &format!("{path}.volumes"), causes);
+/// `pod` is the name of the pod; empty for a template.
+pub fn check(spec: &Value, pod: &str, path: &str, causes: &mut Causes) {
+    let volumes = volume::check_all(items(spec, "volumes"), pod, &format!("{path}.volumes"), causes);
     container::check_all(spec, path, &volumes, causes);
     let restart_policy = text(spec, "restartPolicy");
     let policies = ["Always", "Never", "OnFailure"];
@@ -28,16 +31,17 @@ pub fn check(spec: &Value, path: &str, causes: &mut Causes) {
     claims::check(spec, path, causes);
     resources::pod(spec, path, causes);
     check_host_ports(spec, path, causes);
-    if let Some(deadline) = int(spec, "activeDeadlineSeconds") {
-        if !(1..=i64::from(i32::MAX)).contains(&deadline) {
-            let detail = format!("must be between 1 and {}, inclusive", i32::MAX);
-            check::invalid(causes, &format!("{path}.activeDeadlineSeconds"), &deadline.into(), &detail);
-        }
-    }
-    let preemption = text(spec, "preemptionPolicy");
-    if !preemption.is_empty() {
+    os::check(spec, path, causes);
+    check::in_range(
+        causes,
+        &format!("{path}.activeDeadlineSeconds"),
+        int(spec, "activeDeadlineSeconds"),
+        1,
+        i32::MAX.into(),
+    );
+    if let Some(policy) = at(spec, "preemptionPolicy").as_str() {
         let supported = ["Never", "PreemptLowerPriority"];
-        check::one_of(causes, &format!("{path}.preemptionPolicy"), preemption, &supported);
+        check::required_one_of(causes, &format!("{path}.preemptionPolicy"), policy, &supported);
     }
 }
 
@@ -48,10 +52,10 @@ fn check_dns(spec: &Value, path: &str, causes: &mut Causes) {
     let path = format!("{path}.dnsConfig");
     let (servers, searches) = (items(spec, "dnsConfig.nameservers"), items(spec, "dnsConfig.searches"));
     if policy == "None" && !has(spec, "dnsConfig") {
-        check::required(causes, &path, "must provide `dnsConfig` when `dnsPolicy` is None");
+        return check::required(causes, &path, "must provide `dnsConfig` when `dnsPolicy` is None");
     } else if policy == "None" && servers.is_empty() {
         let detail = "must provide at least one DNS nameserver when `dnsPolicy` is None";
-        check::required(causes, &format!("{path}.nameservers"), detail);
+        return check::required(causes, &format!("{path}.nameservers"), detail);
     }
     if servers.len() > NAMESERVERS_MAX {
         let detail = format!("must not have more than {NAMESERVERS_MAX} nameservers");
@@ -64,18 +68,30 @@ fn check_dns(spec: &Value, path: &str, causes: &mut Causes) {
         let detail = format!("must not have more than {SEARCH_PATHS_MAX} search paths");
         check::invalid(causes, &format!("{path}.searches"), at(spec, "dnsConfig.searches"), &detail);
     }
-    for (index, search) in searches.iter().enumerate() {
-        let name = search.as_str().unwrap_or("");
-        let name = name.strip_suffix('.').filter(|n| !n.is_empty()).unwrap_or(name);
-        if name != "." {
-            check::dns_subdomain(causes, &format!("{path}.searches[{index}]"), name);
-        }
+    let names = searches.iter().map(|search| search.as_str().unwrap_or(""));
+    if names.clone().map(|name| name.len() + 1).sum::<usize>() > SEARCH_LIST_BYTES_MAX + 1 {
+        let detail =
+            format!("must not have more than {SEARCH_LIST_BYTES_MAX} characters (including spaces) in the search list");
+        check::invalid(causes, &format!("{path}.searches"), at(spec, "dnsConfig.searches"), &detail);
+    }
+    for (index, name) in names.enumerate().filter(|(_, name)| *name != "." && !is_search_domain(name)) {
+        let detail = format!(
+            "must be a domain of at most {DOMAIN_BYTES_MAX} lower case alphanumeric characters, '_', '-' or '.' (e.g. 'example.com')"
+        );
+        check::invalid(causes, &format!("{path}.searches[{index}]"), &name.into(), &detail);
     }
     for (index, option) in items(spec, "dnsConfig.options").iter().enumerate() {
         if is_empty(option, "name") {
             check::required(causes, &format!("{path}.options[{index}]"), "must not be empty");
         }
     }
+}
+
+/// A domain, whose labels may have underscores as those of SRV records do.
+fn is_search_domain(name: &str) -> bool {
+    let name = name.strip_suffix('.').unwrap_or(name);
+    name.len() <= DOMAIN_BYTES_MAX
+        && name.split('.').all(|label| security::is_word(label.strip_prefix('_').unwrap_or(label)))
 }
 
 fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
@@ -93,11 +109,6 @@ fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
     }
     if host.len() > HOSTNAME_BYTES_MAX {
         check::too_long(causes, &path_of_host, HOSTNAME_BYTES_MAX);
-    }
-    match text(spec, "os.name") {
-        _ if !has(spec, "os") => {}
-        "" => check::required(causes, &format!("{path}.os.name"), ""),
-        name => check::one_of(causes, &format!("{path}.os"), name, &["linux", "windows"]),
     }
     for field in ["hostname", "subdomain"] {
         let name = text(spec, field);
@@ -118,27 +129,31 @@ fn check_names(spec: &Value, path: &str, causes: &mut Causes) {
     }
 }
 
-/// Two containers cannot have the same port of the node; on the node's network the ports are the node's.
+/// Containers that run together cannot have the same port of the node; on the node's network the ports are the node's.
 fn check_host_ports(spec: &Value, path: &str, causes: &mut Causes) {
-    let host_network = at(spec, "hostNetwork").as_bool() == Some(true);
-    let mut taken = BTreeSet::new();
-    for (index, container) in items(spec, "containers").iter().enumerate() {
-        for (at, port) in items(container, "ports").iter().enumerate() {
-            let path = format!("{path}.containers[{index}].ports[{at}]");
-            let Some(number) = int(port, "hostPort").filter(|number| *number > 0) else { continue };
-            if host_network && int(port, "containerPort") != Some(number) {
-                let detail = "must match `containerPort` when `hostNetwork` is true";
-                check::invalid(causes, &format!("{path}.hostPort"), &number.into(), detail);
+    for list in ["containers", "initContainers"] {
+        let mut taken = BTreeSet::new();
+        for (index, container) in items(spec, list).iter().enumerate() {
+            if list == "initContainers" {
+                taken.clear();
             }
-            let key = format!("{}/{}/{number}", text(port, "protocol"), text(port, "hostIP"));
-            if !taken.insert(key.clone()) {
-                check::duplicate(causes, &format!("{path}.hostPort"), &key);
+            for (at, port) in items(container, "ports").iter().enumerate() {
+                let path = format!("{path}.{list}[{index}].ports[{at}].hostPort");
+                let Some(number) = int(port, "hostPort").filter(|number| *number != 0) else { continue };
+                if list == "containers" && flag(spec, "hostNetwork") && int(port, "containerPort") != Some(number) {
+                    check::invalid(
+                        causes,
+                        &path,
+                        &number.into(),
+                        "must match `containerPort` when `hostNetwork` is true",
+                    );
+                }
+                let key = format!("{}/{}/{number}", text(port, "protocol"), text(port, "hostIP"));
+                if !taken.insert(key.clone()) {
+                    check::duplicate(causes, &path, &key);
+                }
             }
         }
-    }
-    if host_network && has(spec, "hostUsers") && at(spec, "hostUsers").as_bool() == Some(false) {
-        let detail = "when `hostNetwork` is true, `hostUsers` must not be false";
-        check::forbidden(causes, &format!("{path}.hostNetwork"), detail);
     }
 }
 

@@ -1,13 +1,15 @@
 //! The rules of volumes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_machinery::{field::Causes, validation};
 use serde_json::Value;
 
-use super::volume_source;
+use super::{iscsi_interface_fault, volume_source};
 use crate::check;
-use crate::json::{at, has, items, text};
+use crate::json::{at, has, text};
+
+const NAME_BYTES_MAX: usize = 253;
 
 /// The sources that a volume can be made from, in the order in which they are looked for: of two sources, the second is
 /// reported as one too many.
@@ -44,42 +46,51 @@ const KINDS: [&str; 30] = [
     "image",
 ];
 
-/// Checks all volumes. Returns the names that can be mounted: the names of the volumes without a fault.
-pub fn check_all<'a>(volumes: &'a [Value], path: &str, causes: &mut Causes) -> BTreeSet<&'a str> {
-    let mut names = BTreeSet::new();
+/// Volumes by their names.
+pub type Volumes<'a> = BTreeMap<&'a str, &'a Value>;
+
+/// Checks all volumes of the pod with this name, which is empty for a template. Returns those without a fault: they can be mounted.
+pub fn check_all<'a>(volumes: &'a [Value], pod: &str, path: &str, causes: &mut Causes) -> Volumes<'a> {
+    let ephemeral = volumes.iter().filter(|volume| has(volume, "ephemeral") && !pod.is_empty());
+    let ephemeral: BTreeSet<&str> = ephemeral.map(|volume| text(volume, "name")).collect();
+    let mut valid = Volumes::new();
     for (index, volume) in volumes.iter().enumerate() {
-        let path = format!("{path}[{index}]");
-        let name = text(volume, "name");
-        let faults = causes.len();
+        let (path, faults) = (format!("{path}[{index}]"), causes.len());
+        let (name, of_name) = (text(volume, "name"), format!("{path}.name"));
         if name.is_empty() {
-            check::required(causes, &format!("{path}.name"), "");
+            check::required(causes, &of_name, "");
         } else {
-            check::dns_label(causes, &format!("{path}.name"), name);
-            if names.contains(name) {
-                check::duplicate(causes, &format!("{path}.name"), name);
-            }
+            check::dns_label(causes, &of_name, name);
+        }
+        if valid.contains_key(name) {
+            check::duplicate(causes, &of_name, name);
         }
         check_sources(volume, &path, causes);
+        if let Some(detail) = iscsi_interface_fault(name, at(volume, "iscsi")) {
+            check::invalid(causes, &of_name, &name.into(), detail);
+        }
+        if !name.is_empty() && ephemeral.contains(name) {
+            check_claim_name(pod, name, &of_name, causes);
+        }
         if causes.len() == faults {
-            names.insert(name);
+            valid.insert(name, volume);
+        }
+        let claim = text(volume, "persistentVolumeClaim.claimName");
+        if claim.strip_prefix(pod).and_then(|rest| rest.strip_prefix('-')).is_some_and(|name| ephemeral.contains(name))
+        {
+            let detail = "must not reference a PVC that gets created for an ephemeral volume";
+            check::invalid(causes, &format!("{path}.persistentVolumeClaim.claimName"), &claim.into(), detail);
         }
     }
-    names
+    valid
 }
 
 /// The claim of an ephemeral volume is named after the pod and the volume.
-pub fn check_claim_names(pod: &Value, causes: &mut Causes) {
-    for (index, volume) in items(pod, "spec.volumes").iter().enumerate().filter(|(_, volume)| has(volume, "ephemeral"))
-    {
-        let (owner, name) = (text(pod, "metadata.name"), text(volume, "name"));
-        if owner.is_empty() || name.is_empty() {
-            continue;
-        }
-        let claim = format!("{owner}-{name}");
-        for message in validation::dns1123_subdomain(&claim) {
-            let detail = format!("PVC name {claim:?}: {message}");
-            check::invalid(causes, &format!("spec.volumes[{index}].name"), &name.into(), &detail);
-        }
+fn check_claim_name(pod: &str, volume: &str, path: &str, causes: &mut Causes) {
+    // A pod's name that is too long has an error of its own, and is not repeated for each volume.
+    let claim = format!("{pod:.NAME_BYTES_MAX$}-{volume}");
+    for message in validation::dns1123_subdomain(&claim) {
+        check::invalid(causes, path, &volume.into(), &format!("PVC name {claim:?}: {message}"));
     }
 }
 

@@ -1,9 +1,10 @@
 //! The rules of what volumes are made from.
 
+use std::collections::BTreeSet;
+
 use keelstone_machinery::{field::Causes, quantity::Quantity};
 use serde_json::Value;
 
-use super::container::local_path;
 use super::driver_source;
 use super::env::{field_ref, resource_field_ref};
 use crate::certificates::signer;
@@ -11,11 +12,11 @@ use crate::check;
 use crate::core::persistent_volume_claim::check_spec as check_claim;
 use crate::json::{at, has, int, is_empty, items, text};
 
-const DRIVER_NAME_BYTES_MAX: usize = 63;
 const MODE_MAX: i64 = 0o777;
 const TOKEN_EXPIRATION_S_MIN: i64 = 600;
 const TOKEN_EXPIRATION_S_MAX: i64 = 1 << 32;
 const CERTIFICATE_EXPIRATION_S_MIN: i64 = 3600;
+const CERTIFICATE_FILES: [&str; 3] = ["credentialBundlePath", "keyPath", "certificateChainPath"];
 const KEY_TYPES: &[&str] = &["RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"];
 const HOST_PATH_TYPES: &[&str] =
     &["", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket"];
@@ -53,18 +54,27 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
         "projected" => projected(source, path, causes),
         "persistentVolumeClaim" => require(source, "claimName", path, causes),
         "csi" => {
-            csi_driver(source, path, causes);
-            if has(source, "nodePublishSecretRef") {
-                require(source, "nodePublishSecretRef.name", path, causes);
+            check::driver_name(causes, &format!("{path}.driver"), text(source, "driver"));
+            match text(source, "nodePublishSecretRef.name") {
+                _ if !has(source, "nodePublishSecretRef") => {}
+                "" => check::required(causes, &format!("{path}.nodePublishSecretRef.name"), ""),
+                secret => check::dns_subdomain(causes, &format!("{path}.name"), secret),
             }
         }
         "ephemeral" => match at(source, "volumeClaimTemplate") {
             Value::Null => check::required(causes, &format!("{path}.volumeClaimTemplate"), ""),
-            template => check_claim(at(template, "spec"), &format!("{path}.volumeClaimTemplate.spec"), causes),
+            template => {
+                check::template_metadata(
+                    causes,
+                    &format!("{path}.volumeClaimTemplate.metadata"),
+                    at(template, "metadata"),
+                );
+                check_claim(at(template, "spec"), &format!("{path}.volumeClaimTemplate.spec"), causes);
+            }
         },
         "gitRepo" => {
             require(source, "repository", path, causes);
-            local_path(causes, &format!("{path}.directory"), text(source, "directory"));
+            check::local_path(causes, &format!("{path}.directory"), text(source, "directory"));
         }
         "image" => {
             require(source, "reference", path, causes);
@@ -73,18 +83,6 @@ pub fn check(kind: &str, source: &Value, path: &str, causes: &mut Causes) {
         }
         _ => driver_source::check(kind, source, path, causes),
     }
-}
-
-/// The name of a driver of the Container Storage Interface.
-pub fn csi_driver(source: &Value, path: &str, causes: &mut Causes) {
-    let (driver, path) = (text(source, "driver"), format!("{path}.driver"));
-    if driver.is_empty() {
-        return check::required(causes, &path, "");
-    }
-    if driver.len() > DRIVER_NAME_BYTES_MAX {
-        check::too_long(causes, &path, DRIVER_NAME_BYTES_MAX);
-    }
-    check::dns_subdomain(causes, &path, &driver.to_lowercase());
 }
 
 fn require(source: &Value, field: &str, path: &str, causes: &mut Causes) {
@@ -96,10 +94,9 @@ fn require(source: &Value, field: &str, path: &str, causes: &mut Causes) {
 fn host_path(source: &Value, path: &str, causes: &mut Causes) {
     let target = text(source, "path");
     if target.is_empty() {
-        check::required(causes, &format!("{path}.path"), "");
-    } else if target.split('/').any(|part| part == "..") {
-        check::invalid(causes, &format!("{path}.path"), &target.into(), "must not contain '..'");
+        return check::required(causes, &format!("{path}.path"), "");
     }
+    check::no_backsteps(causes, &format!("{path}.path"), target);
     check::one_of(causes, &format!("{path}.type"), text(source, "type"), HOST_PATH_TYPES);
 }
 
@@ -126,8 +123,8 @@ fn inner_path(item: &Value, field: &str, path: &str, causes: &mut Causes) {
     if target.is_empty() {
         return;
     }
-    local_path(causes, &path, target);
-    if target.starts_with("..") && target.split('/').next() != Some("..") {
+    check::local_path(causes, &path, target);
+    if target.starts_with("..") && !target.starts_with("../") {
         check::invalid(causes, &path, &target.into(), "must not start with '..'");
     }
 }
@@ -149,6 +146,7 @@ fn downward_items(source: &Value, path: &str, causes: &mut Causes) {
             (true, true) => {
                 let detail = "fieldRef and resourceFieldRef can not be specified simultaneously";
                 check::invalid(causes, path, &"resource".into(), detail);
+                field_ref(&item["fieldRef"], &format!("{path}.fieldRef"), FILE_FIELDS, causes);
             }
             (true, false) => field_ref(&item["fieldRef"], &format!("{path}.fieldRef"), FILE_FIELDS, causes),
             (false, true) => {
@@ -163,16 +161,30 @@ fn downward_items(source: &Value, path: &str, causes: &mut Causes) {
 
 fn projected(source: &Value, path: &str, causes: &mut Causes) {
     mode(source, path, causes);
+    let mut files = BTreeSet::new();
     for (index, part) in items(source, "sources").iter().enumerate() {
         let of_source = format!("{path}.sources[{index}]");
         let mut found = 0;
         for (kind, value) in part.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
             found += 1;
             projection(kind, value, path, &format!("{of_source}.{kind}"), causes);
+            for file in projected_files(kind, value).into_iter().filter(|file| !file.is_empty() && !files.insert(*file))
+            {
+                check::invalid(causes, path, &file.into(), "conflicting duplicate paths");
+            }
         }
         if found > 1 {
             check::forbidden(causes, &of_source, "may not specify more than 1 volume type per source");
         }
+    }
+}
+
+/// The files of a source that no other source may have. The file of a token may be shared, with a warning.
+fn projected_files<'a>(kind: &str, source: &'a Value) -> Vec<&'a str> {
+    match kind {
+        "clusterTrustBundle" => vec![text(source, "path")],
+        "podCertificate" => CERTIFICATE_FILES.iter().map(|field| text(source, field)).collect(),
+        _ => items(source, "items").iter().map(|item| text(item, "path")).collect(),
     }
 }
 
@@ -210,10 +222,7 @@ fn trust_bundle(source: &Value, path: &str, causes: &mut Causes) {
         (true, false) => {
             require(source, "name", path, causes);
             // A bundle of a signer carries its name: domain, path, and the bundle's own.
-            let signer = match name.split(':').collect::<Vec<_>>()[..] {
-                [domain, rest, _] => format!("{domain}/{rest}"),
-                _ => String::new(),
-            };
+            let signer = name.rsplit_once(':').map_or(String::new(), |(signer, _)| signer.replace(':', "/"));
             for message in signer::bundle_name(name, &signer) {
                 let detail = format!("not a valid clustertrustbundlename: {message}");
                 check::invalid(causes, &format!("{path}.name"), &name.into(), &detail);
@@ -248,9 +257,8 @@ fn certificate(source: &Value, path: &str, causes: &mut Causes) {
             check::invalid(causes, &format!("{path}.maxExpirationSeconds"), &seconds.into(), &detail);
         }
     }
-    let paths = ["credentialBundlePath", "keyPath", "certificateChainPath"];
-    paths.iter().for_each(|field| inner_path(source, field, path, causes));
-    if paths.iter().all(|field| is_empty(source, field)) {
+    CERTIFICATE_FILES.iter().for_each(|field| inner_path(source, field, path, causes));
+    if CERTIFICATE_FILES.iter().all(|field| is_empty(source, field)) {
         let detail = "specify at least one of credentialBundlePath, keyPath, and certificateChainPath";
         check::required(causes, path, detail);
     }
@@ -263,6 +271,7 @@ mod tests {
 
     fn volume(kind: &str, source: Value) -> Vec<String> {
         errors(|s| {
+            s["serviceAccountName"] = json!("a");
             s["volumes"] = json!([{"name": "v"}]);
             s["volumes"][0][kind] = source;
         })
