@@ -152,6 +152,9 @@ endef
 chaos: build-chaos ## real processes under faults that overlap: SEED=n; report in CHAOS=folder (root)
 	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)
 	$(call chaos-runs,180,--overlap,200)
+	@# Without --faulty-disks, whose filesystem has no birth times.
+	$(BIN)/keelstone-chaos store --own-disks --seed $(SEED) --seconds 100 --folder $(CHAOS)-operator \
+		--nemeses empty-folder,old-folder,foreign-folder,start-twice,recover,restore
 
 chaos-short: build-chaos ## the same with a minute of faults, as in `make test`
 	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)

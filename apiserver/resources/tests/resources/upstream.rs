@@ -54,7 +54,8 @@ fn create(resource: &dyn Resource, mut object: Value) -> Outcome {
     meta::set_uid(&mut object, UID);
     meta::set_creation_timestamp(&mut object, CREATED);
     strategy::prepare_new(resource, &context(""), &mut object);
-    let causes = strategy::check_new(resource, &object);
+    let mut causes = strategy::check_new(resource, &object);
+    resource.validate_writer(&context(""), &object, None, &mut causes);
     if !causes.is_empty() {
         return Err(refusal(&causes));
     }
@@ -100,6 +101,36 @@ fn with(object: &Value, changes: &Value) -> Value {
         put(&mut object, pointer, value);
     }
     object
+}
+
+/// Writes out the long values of a case, as `long.go` describes them. `number` is that of the item that the value is part of.
+fn expand(value: &Value, number: &str) -> Value {
+    let numbers = || (0..value["times"].as_u64().unwrap_or(0)).map(|number| number.to_string());
+    match value {
+        Value::String(text) => expand_text(text, number).into(),
+        Value::Array(list) => list.iter().map(|item| expand(item, number)).collect(),
+        Value::Object(map) if !map.contains_key("times") => expand_entries(value, number).into_iter().collect(),
+        Value::Object(map) if map.contains_key("item") => numbers().map(|n| expand(&value["item"], &n)).collect(),
+        Value::Object(_) => numbers().flat_map(|number| expand_entries(&value["entry"], &number)).collect(),
+        _ => value.clone(),
+    }
+}
+
+fn expand_entries(map: &Value, number: &str) -> Vec<(String, Value)> {
+    let entries = map.as_object().into_iter().flatten();
+    entries.map(|(key, value)| (expand_text(key, number), expand(value, number))).collect()
+}
+
+fn expand_text(text: &str, number: &str) -> String {
+    let repeated = |piece: &str| {
+        let (short, rest) = piece.split_once('>')?;
+        let (part, count) = short.split_once('*')?;
+        Some(part.repeat(count.parse().ok()?) + rest)
+    };
+    let text = text.replace('#', number);
+    let mut pieces = text.split('<');
+    let start = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(start, |done, piece| done + &repeated(piece).unwrap_or_else(|| format!("<{piece}")))
 }
 
 /// The value without what the API does not tell from an absent one.
@@ -189,10 +220,12 @@ fn compare_rows(resource: &dyn Resource, object: &Value, theirs: &[Value]) -> Ve
 fn compare_change(resource: &dyn Resource, base: &Base, line: &Value) -> Vec<Difference> {
     let way = line["by"].as_str().unwrap_or("");
     let old = if way.is_empty() { &base.created } else { &base.stored };
-    let sent = with(old, &line["set"]);
+    let sent = with(old, &expand(&line["set"], "#"));
     let ours = if way.is_empty() { create(resource, sent.clone()) } else { update(resource, way, sent.clone(), old) };
     let theirs = match line["refused"].as_array() {
         Some(causes) => Err(causes.iter().filter_map(|c| Some(c.as_str()?.to_owned())).collect()),
+        // Of a long object the answers say no more than that it is accepted.
+        None if line["accepted"] == true && ours.is_ok() => return Vec::new(),
         None => Ok(with(&sent, &line["made"])),
     };
     let mut out = compare(&ours, &theirs);
@@ -232,14 +265,22 @@ fn file_name(resource: &dyn Resource) -> String {
 /// The differences of one kind, each with the case that shows it.
 fn differences(resource: &dyn Resource) -> Vec<(Difference, String)> {
     let name = file_name(resource);
-    let path = Path::new(UPSTREAM).join("answers").join(format!("{name}.jsonl"));
+    let folder =
+        std::env::var_os("UPSTREAM_ANSWERS").map_or_else(|| Path::new(UPSTREAM).join("answers"), PathBuf::from);
+    let path = folder.join(format!("{name}.jsonl"));
     #[allow(clippy::disallowed_methods, reason = "tests read their own cases")]
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("no answers for {name} ({error}): add one to the folder upstream/objects"));
-    let (mut base, mut out) = (None, Vec::new());
+    let (mut base, mut out) = (None::<Base>, Vec::new());
     for line in text.lines() {
         let line: Value = serde_json::from_str(line).expect("a line of JSON");
-        let (case, found) = match (&base, line.get("sent")) {
+        let (case, found) = match (&mut base, line.get("sent")) {
+            // The next updates find the object in another state.
+            (Some(base), None) if line.get("stored").is_some() => {
+                base.stored = line["stored"].clone();
+                base.row = line["row"].as_array().cloned().unwrap_or_default();
+                continue;
+            }
             (Some(base), None) => {
                 let case =
                     format!("{}{}", line["by"].as_str().map_or(String::new(), |by| format!("{by} ")), line["set"]);
@@ -262,7 +303,8 @@ fn known() -> PathBuf {
 }
 
 /// `known.txt` has what still differs. It may only shrink: what is new there is a fault, and what is mended leaves it.
-/// `UPSTREAM_REPORT=file` writes each difference with its cases, `UPSTREAM_KNOWN=1` the list anew.
+/// `UPSTREAM_REPORT=file` writes each difference with its cases, `UPSTREAM_KNOWN=1` the list anew. `UPSTREAM_ANSWERS=folder`
+/// reads other answers, such as those of `go run . -all -answers folder`.
 #[test]
 #[allow(clippy::disallowed_methods, reason = "tests read their own cases")]
 fn answers_are_those_of_upstream() {

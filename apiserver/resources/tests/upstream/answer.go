@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,6 +43,7 @@ var (
 type answer struct {
 	// Reason and field of each cause, sorted; nil if the object is accepted.
 	refused  []string
+	causes   []metav1.StatusCause
 	object   any
 	row      []any
 	warnings []string
@@ -56,10 +58,19 @@ func (k *kind) gv() schema.GroupVersion {
 	return schema.GroupVersion{Group: k.group, Version: k.version}
 }
 
-func (k *kind) context(verb, subresource string, w *warnings) context.Context {
+var codecs = map[*runtime.Scheme]serializer.CodecFactory{}
+
+func (k *kind) codecs() serializer.CodecFactory {
+	if _, known := codecs[k.scheme]; !known {
+		codecs[k.scheme] = serializer.NewCodecFactory(k.scheme)
+	}
+	return codecs[k.scheme]
+}
+
+func (k *kind) context(object runtime.Object, verb, subresource string, w *warnings) context.Context {
 	namespace := ""
 	if k.strategy.NamespaceScoped() {
-		namespace = "default"
+		namespace = cmp.Or(object.(metav1.Object).GetNamespace(), "default")
 	}
 	ctx := request.WithNamespace(context.Background(), namespace)
 	ctx = request.WithUser(ctx, &user.DefaultInfo{Name: "ann", UID: "7", Groups: []string{"system:authenticated"}})
@@ -76,7 +87,7 @@ func (k *kind) decode(object any) (runtime.Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return runtime.Decode(serializer.NewCodecFactory(k.scheme).UniversalDecoder(), data)
+	return runtime.Decode(k.codecs().UniversalDecoder(), data)
 }
 
 // encode writes an object as it is answered after it was stored: with defaults.
@@ -85,7 +96,7 @@ func (k *kind) encode(object runtime.Object) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answered, err := runtime.Encode(serializer.NewCodecFactory(k.scheme).LegacyCodec(k.gv()), read)
+	answered, err := runtime.Encode(k.codecs().LegacyCodec(k.gv()), read)
 	if err != nil {
 		return nil, err
 	}
@@ -95,24 +106,48 @@ func (k *kind) encode(object runtime.Object) (any, error) {
 
 // stored is the object as it is read after it was written. The time of this run becomes `now` on the way.
 func (k *kind) stored(object runtime.Object) (runtime.Object, error) {
-	written, err := runtime.Encode(serializer.NewCodecFactory(k.scheme).LegacyCodec(k.gv()), object)
+	written, err := runtime.Encode(k.codecs().LegacyCodec(k.gv()), object)
 	if err != nil {
 		return nil, err
 	}
 	written = today.ReplaceAll(written, []byte(now))
-	return runtime.Decode(serializer.NewCodecFactory(k.scheme).UniversalDecoder(), written)
+	return runtime.Decode(k.codecs().UniversalDecoder(), written)
 }
 
-// create answers a POST.
-func (k *kind) create(object any) (out answer, err error) {
+// ask answers a request: a POST if `way` is empty, else a PUT to the object (`update`) or to a subresource.
+func (k *kind) ask(way string, object, old any) (out answer, err error) {
 	defer recovered(&err)
-	internal, err := k.decode(object)
+	var w warnings
+	internal, err := k.validate(way, object, old, &w)
 	if err != nil {
-		return refusal(apierrors.NewBadRequest(err.Error()))
+		return refusal(err)
 	}
+	return k.accepted(internal, w.texts)
+}
+
+// validate runs the kind's strategy on the object of a request, and returns what would be stored.
+func (k *kind) validate(way string, object, old any, w *warnings) (internal runtime.Object, err error) {
+	defer recovered(&err)
+	if internal, err = k.decode(object); err != nil {
+		return nil, apierrors.NewBadRequest(err.Error())
+	}
+	if way == "" {
+		return internal, k.create(internal, w)
+	}
+	before, err := k.decode(old)
+	if err != nil {
+		return nil, err
+	}
+	if way == "update" {
+		return internal, rest.BeforeUpdate(k.strategy, k.context(internal, "update", "", w), internal, before)
+	}
+	return internal, rest.BeforeUpdate(k.subresources[way], k.context(internal, "update", way, w), internal, before)
+}
+
+func (k *kind) create(internal runtime.Object, w *warnings) error {
 	accessor, err := meta.Accessor(internal)
 	if err != nil {
-		return out, err
+		return err
 	}
 	accessor.SetUID(uid)
 	accessor.SetCreationTimestamp(created)
@@ -120,34 +155,9 @@ func (k *kind) create(object any) (out answer, err error) {
 	accessor.SetDeletionGracePeriodSeconds(nil)
 	accessor.SetManagedFields(nil)
 	accessor.SetResourceVersion("")
-	var w warnings
-	if err := rest.BeforeCreate(k.strategy, k.context("create", "", &w), internal); err != nil {
-		return refusal(err)
-	}
+	err = rest.BeforeCreate(k.strategy, k.context(internal, "create", "", w), internal)
 	accessor.SetResourceVersion(version)
-	return k.accepted(internal, w.texts)
-}
-
-// update answers a PUT, to a subresource if one is named.
-func (k *kind) update(subresource string, object, old any) (out answer, err error) {
-	defer recovered(&err)
-	internal, err := k.decode(object)
-	if err != nil {
-		return refusal(apierrors.NewBadRequest(err.Error()))
-	}
-	before, err := k.decode(old)
-	if err != nil {
-		return out, err
-	}
-	var strategy rest.RESTUpdateStrategy = k.strategy
-	if subresource != "" {
-		strategy = k.subresources[subresource]
-	}
-	var w warnings
-	if err := rest.BeforeUpdate(strategy, k.context("update", subresource, &w), internal, before); err != nil {
-		return refusal(err)
-	}
-	return k.accepted(internal, w.texts)
+	return err
 }
 
 func (k *kind) accepted(object runtime.Object, warnings []string) (out answer, err error) {
@@ -198,10 +208,13 @@ func refusal(err error) (answer, error) {
 	}
 	causes := []string{}
 	for _, cause := range status.ErrStatus.Details.Causes {
-		causes = append(causes, fmt.Sprintf("%s %s", cause.Type, cause.Field))
+		// Beside an address that is none, upstream also tells that it failed to find the family.
+		if cause.Type != "InternalError" || len(status.ErrStatus.Details.Causes) == 1 {
+			causes = append(causes, fmt.Sprintf("%s %s", cause.Type, cause.Field))
+		}
 	}
 	slices.Sort(causes)
-	return answer{refused: slices.Compact(causes)}, nil
+	return answer{refused: slices.Compact(causes), causes: status.ErrStatus.Details.Causes}, nil
 }
 
 // recovered makes an error of a panic: the server would answer 500.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiextensionsapi "k8s.io/apiextensions-apiserver/pkg/apiserver"
@@ -120,20 +121,35 @@ func (noPolicies) GetMutatingAdmissionPolicy(context.Context, string) (*admissio
 	return nil, errNoPolicy
 }
 
-// plainNamespaces says of every namespace that it exists and has no labels.
-type plainNamespaces struct {
+// adminNamespaces says of every namespace that it exists and allows `adminAccess`, which is a matter of admission here.
+type adminNamespaces struct {
 	corev1client.NamespaceInterface
 }
 
-func (plainNamespaces) Get(_ context.Context, name string, _ metav1.GetOptions) (*corev1.Namespace, error) {
-	return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, nil
+func (adminNamespaces) Get(_ context.Context, name string, _ metav1.GetOptions) (*corev1.Namespace, error) {
+	labels := map[string]string{"resource.kubernetes.io/admin-access": "true"}
+	return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}, nil
+}
+
+// stoppedClock shows the time of a request.
+type stoppedClock struct{}
+
+var _ clock.PassiveClock = stoppedClock{}
+
+func (stoppedClock) Now() time.Time {
+	at, _ := time.Parse(time.RFC3339, now)
+	return at
+}
+
+func (c stoppedClock) Since(then time.Time) time.Duration {
+	return c.Now().Sub(then)
 }
 
 // kinds are all that the API serves in stable versions and stores.
 func kinds() []kind {
 	allow := authorizerfactory.NewAlwaysAllowAuthorizer()
 	resolver := resolver.ResourceResolverFunc(resolve)
-	claims := resourceclaim.NewStrategy(plainNamespaces{}, allow)
+	claims := resourceclaim.NewStrategy(adminNamespaces{}, allow)
 	bundleRequests := podcertificaterequest.NewStrategy()
 	policies := validatingadmissionpolicy.NewStrategy(allow, resolver)
 	definitions := customresourcedefinition.NewStrategy(apiextensionsapi.Scheme)
@@ -179,7 +195,7 @@ func kinds() []kind {
 			"status": certificates.StatusStrategy, "approval": certificates.ApprovalStrategy,
 		}, nil},
 		{"certificates.k8s.io", "v1", "clustertrustbundles", clustertrustbundle.Strategy, nil, nil},
-		{"certificates.k8s.io", "v1", "podcertificaterequests", bundleRequests, status(podcertificaterequest.NewStatusStrategy(bundleRequests, allow, clock.RealClock{})), nil},
+		{"certificates.k8s.io", "v1", "podcertificaterequests", bundleRequests, status(podcertificaterequest.NewStatusStrategy(bundleRequests, allow, stoppedClock{})), nil},
 		{"coordination.k8s.io", "v1", "leases", lease.Strategy, nil, nil},
 		{"discovery.k8s.io", "v1", "endpointslices", endpointslice.Strategy, nil, nil},
 		{"events.k8s.io", "v1", "events", event.Strategy, nil, nil},
@@ -199,7 +215,7 @@ func kinds() []kind {
 		{"resource.k8s.io", "v1", "deviceclasses", deviceclass.Strategy, nil, nil},
 		{"resource.k8s.io", "v1", "devicetaintrules", devicetaintrule.Strategy, status(devicetaintrule.StatusStrategy), nil},
 		{"resource.k8s.io", "v1", "resourceclaims", claims, status(resourceclaim.NewStatusStrategy(claims)), nil},
-		{"resource.k8s.io", "v1", "resourceclaimtemplates", resourceclaimtemplate.NewStrategy(plainNamespaces{}), nil, nil},
+		{"resource.k8s.io", "v1", "resourceclaimtemplates", resourceclaimtemplate.NewStrategy(adminNamespaces{}), nil, nil},
 		{"resource.k8s.io", "v1", "resourceslices", resourceslice.Strategy, nil, nil},
 		{"scheduling.k8s.io", "v1", "priorityclasses", priorityclass.Strategy, nil, nil},
 		{"storage.k8s.io", "v1", "csidrivers", csidriver.Strategy, nil, nil},

@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"embed"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -15,13 +14,14 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/apitesting/fuzzer"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/klog/v2"
 	apitesting "k8s.io/kubernetes/pkg/api/testing"
 	"k8s.io/kubernetes/pkg/capabilities"
 	"sigs.k8s.io/yaml"
@@ -33,6 +33,9 @@ const (
 	updatesMax = 70
 	// Pairs of changes that are accepted one by one.
 	pairsMax = 40
+	// What is written down of an accepted object: its defaults and cells, and its warnings.
+	madeBytesMax = 1500
+	warningsMax  = 8
 	// Objects that upstream's fuzzer fills, and the longest value that is taken from one.
 	fuzzedObjects   = 6
 	fuzzedBytesMax  = 300
@@ -40,21 +43,26 @@ const (
 	linesBufferSize = 1 << 20
 )
 
-//go:embed objects/*.yaml
-var objects embed.FS
+var exhaustive = flag.Bool("all", false, "write every case that the search tries, also those that show nothing new")
 
 func main() {
 	folder := flag.String("answers", "answers", "folder for the files")
-	only := flag.String("only", "", "part of the name of a resource")
+	only := flag.String("only", "", "regular expression for the names of resources")
 	flag.Parse()
+	// Upstream logs where its two ways of validating differ.
+	klog.SetLogger(klog.Logger{})
 	capabilities.Setup(true, 0)
-	if err := run(*folder, *only); err != nil {
+	if err := run(*folder, regexp.MustCompile(*only)); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(folder, only string) error {
+func run(folder string, only *regexp.Regexp) error {
 	written, err := handwritten()
+	if err != nil {
+		return err
+	}
+	groups, err := caseGroups()
 	if err != nil {
 		return err
 	}
@@ -64,7 +72,9 @@ func run(folder, only string) error {
 	var faults []error
 	for _, k := range kinds() {
 		name := strings.TrimSuffix(k.plural+"."+k.version+"."+k.group, ".")
-		if !strings.Contains(name, only) {
+		ownGroups := groups[name]
+		delete(groups, name)
+		if !only.MatchString(name) {
 			continue
 		}
 		var own []any
@@ -75,29 +85,32 @@ func run(folder, only string) error {
 		}
 		if len(own) == 0 {
 			faults = append(faults, fmt.Errorf("there is no object of %s in the folder objects", name))
-		} else if err := k.write(filepath.Join(folder, name+".jsonl"), own); err != nil {
+		} else if err := k.write(filepath.Join(folder, name+".jsonl"), own, ownGroups); err != nil {
 			faults = append(faults, fmt.Errorf("%s: %w", name, err))
 		}
+	}
+	for name := range groups {
+		faults = append(faults, fmt.Errorf("the folder cases names %s, which is no resource", name))
 	}
 	return errors.Join(faults...)
 }
 
 // handwritten are the objects of the folder `objects`.
 func handwritten() ([]any, error) {
-	files, err := objects.ReadDir("objects")
+	files, err := filepath.Glob("objects/*.yaml")
 	if err != nil {
 		return nil, err
 	}
 	var out []any
 	for _, file := range files {
-		data, err := objects.ReadFile("objects/" + file.Name())
+		data, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
 		for _, text := range strings.Split(string(data), "\n---\n") {
 			var object any
 			if err := yaml.Unmarshal([]byte(text), &object); err != nil {
-				return nil, fmt.Errorf("%s: %w", file.Name(), err)
+				return nil, fmt.Errorf("%s: %w", file, err)
 			}
 			out = append(out, object)
 		}
@@ -116,7 +129,7 @@ func plural(k kind, gvk schema.GroupVersionKind) bool {
 	return slices.Contains([]string{name, name + "s", name + "es", strings.TrimSuffix(name, "y") + "ies"}, k.plural)
 }
 
-func (k *kind) write(path string, own []any) error {
+func (k *kind) write(path string, own []any, groups map[string][]group) error {
 	file, err := os.Create(path)
 	if err != nil {
 		return err
@@ -125,30 +138,53 @@ func (k *kind) write(path string, own []any) error {
 	out := bufio.NewWriterSize(file, linesBufferSize)
 	lines := json.NewEncoder(out)
 	lines.SetEscapeHTML(false)
+	seen := refusals{}
 	for _, object := range own {
-		if err := k.writeObject(lines, object); err != nil {
-			return err
+		name := children(children(object)["metadata"])["name"].(string)
+		if err := k.writeObject(lines, object, groups[name], seen); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
+		delete(groups, name)
+	}
+	if len(groups) > 0 {
+		return fmt.Errorf("the folder objects lacks %v", sorted(groups))
 	}
 	return out.Flush()
 }
 
-// writeObject writes a line for the object, what it is once stored and how it is shown; then one for each change.
-func (k *kind) writeObject(lines *json.Encoder, object any) error {
-	first, err := k.create(object)
+// base is an object to which cases make their changes.
+type base struct {
+	*kind
+	lines *json.Encoder
+	// As a creation answers it, and as it is stored with its status.
+	created, stored any
+	row             []any
+}
+
+// of is the form of the object that a request changes. A way is empty for a creation, `update`, or a subresource.
+func (b *base) of(way string) any {
+	if way == "" {
+		return b.created
+	}
+	return b.stored
+}
+
+// writeObject writes a line for the object, what it is once stored and how it is shown; then one for each case.
+func (k *kind) writeObject(lines *json.Encoder, object any, groups []group, seen refusals) error {
+	first, err := k.ask("", object, nil)
 	if err != nil {
 		return err
 	}
 	if first.refused != nil {
-		return fmt.Errorf("upstream refuses %v: %v", object, first.refused)
+		return fmt.Errorf("upstream refuses it: %v", first.causes)
 	}
 	stored := first
 	if state := object.(map[string]any)["status"]; state != nil && k.subresources["status"] != nil {
-		if stored, err = k.update("status", with(first.object, change{"/status", state}), first.object); err != nil {
+		if stored, err = k.ask("status", with(first.object, change{"/status", state}), first.object); err != nil {
 			return err
 		}
 		if stored.refused != nil {
-			return fmt.Errorf("upstream refuses the status of %v: %v", object, stored.refused)
+			return fmt.Errorf("upstream refuses its status: %v", stored.causes)
 		}
 	}
 	columns, err := k.columns(stored.object)
@@ -162,17 +198,27 @@ func (k *kind) writeObject(lines *json.Encoder, object any) error {
 	if err := lines.Encode(line); err != nil {
 		return err
 	}
-	gvk := gvkOf(object)
-	typed, err := k.scheme.New(gvk)
+	b := base{k, lines, first.object, stored.object, stored.row}
+	typed, err := k.scheme.New(gvkOf(object))
 	if err != nil {
 		return err
 	}
 	of := reflect.TypeOf(typed).Elem()
+	if err := b.writeSample(of); err != nil {
+		return err
+	}
+	if err := b.writeSearch(of, seen); err != nil {
+		return err
+	}
+	return b.writeGroups(groups)
+}
 
-	creates := pick(append(k.changes(of, first.object), k.fuzzed(gvk, first.object)...), createsMax, outside("status"))
+// writeSample writes some changes of each way, whatever comes of them.
+func (b *base) writeSample(of reflect.Type) error {
+	all := append(b.changes(usual, of, b.created), b.fuzzed(gvkOf(b.created), b.created)...)
 	var accepted []change
-	for _, c := range creates {
-		refused, err := k.line(lines, "", []change{c}, first.object, stored.row, k.create)
+	for _, c := range pick(all, createsMax, outside("status")) {
+		refused, err := b.line("", c)
 		if err != nil {
 			return err
 		}
@@ -181,24 +227,21 @@ func (k *kind) writeObject(lines *json.Encoder, object any) error {
 		}
 	}
 	for _, pair := range pairs(accepted) {
-		if _, err := k.line(lines, "", pair, first.object, stored.row, k.create); err != nil {
+		if _, err := b.line("", pair...); err != nil {
 			return err
 		}
 	}
-	all := k.changes(of, stored.object)
+	all = b.changes(usual, of, b.stored)
 	ways := map[string]func(change) bool{"update": outside("status")}
-	for subresource := range k.subresources {
+	for subresource := range b.subresources {
 		ways[subresource] = outside("metadata")
 		if subresource == "status" {
-			ways[subresource] = func(c change) bool { return !outside("status")(c) }
+			ways[subresource] = inStatus
 		}
 	}
 	for _, way := range sorted(ways) {
 		for _, c := range pick(all, updatesMax, ways[way]) {
-			update := func(new any) (answer, error) {
-				return k.update(strings.TrimPrefix(way, "update"), new, stored.object)
-			}
-			if _, err := k.line(lines, way, []change{c}, stored.object, stored.row, update); err != nil {
+			if _, err := b.line(way, c); err != nil {
 				return err
 			}
 		}
@@ -206,14 +249,22 @@ func (k *kind) writeObject(lines *json.Encoder, object any) error {
 	return nil
 }
 
-// line writes one case: the changes of the object, and what comes of them.
-func (k *kind) line(lines *json.Encoder, way string, set []change, base any, row []any, ask func(any) (answer, error)) (bool, error) {
-	object, changed := base, map[string]any{}
+// changed is the object of a request: the base with changes, their long values written out.
+func (b *base) changed(way string, set ...change) any {
+	object := b.of(way)
 	for _, c := range set {
-		object = with(object, c)
+		object = with(object, change{c.at, expand(c.value)})
+	}
+	return object
+}
+
+// line writes one case: the changes of the object, and what comes of them. It says whether the object is refused.
+func (b *base) line(way string, set ...change) (bool, error) {
+	object, changed := b.changed(way, set...), map[string]any{}
+	for _, c := range set {
 		changed[c.at] = c.value
 	}
-	got, err := ask(object)
+	got, err := b.ask(way, object, b.stored)
 	if err != nil {
 		// Upstream fails on its own account: there is nothing to learn.
 		return true, nil
@@ -224,37 +275,41 @@ func (k *kind) line(lines *json.Encoder, way string, set []change, base any, row
 	}
 	if got.refused != nil {
 		line["refused"] = got.refused
-		return true, lines.Encode(line)
+		return true, b.lines.Encode(line)
 	}
-	if made := map[string]any{}; true {
-		if differences(object, got.object, "", made); len(made) > 0 {
-			line["made"] = made
-		}
-	}
-	cells := map[string]any{}
+	made, cells := map[string]any{}, map[string]any{}
+	differences(object, got.object, "", made)
 	for i, cell := range got.row {
-		if !equal(cell, row[i]) {
+		if !equal(cell, b.row[i]) {
 			cells[fmt.Sprint(i)] = cell
 		}
+	}
+	if len(made) > 0 {
+		line["made"] = made
 	}
 	if len(cells) > 0 {
 		line["cells"] = cells
 	}
-	if len(got.warnings) > 0 {
+	// Of a long object it is enough to know that it is accepted.
+	if data, _ := json.Marshal([]any{made, cells}); len(data) > madeBytesMax {
+		delete(line, "made")
+		delete(line, "cells")
+		line["accepted"] = true
+	} else if len(got.warnings) > 0 && len(got.warnings) <= warningsMax {
 		line["warnings"] = got.warnings
 	}
-	return false, lines.Encode(line)
+	return false, b.lines.Encode(line)
 }
 
 // changes of the object; of its metadata only what kinds have rules for.
-func (k *kind) changes(of reflect.Type, object any) []change {
+func (k *kind) changes(from samples, of reflect.Type, object any) []change {
 	out := []change{
 		{"/metadata/name", "b"}, {"/metadata/name", "B"}, {"/metadata/name", "a.b"}, {"/metadata/name", "a:b"},
 		{"/metadata/name", strings.Repeat("a", 53)}, {"/metadata/name", strings.Repeat("a", 64)},
 		{"/metadata/name", strings.Repeat("a", 254)}, {"/metadata/labels", map[string]any{"a": "b"}},
 		{"/metadata/annotations", map[string]any{"a": "b"}},
 	}
-	for _, c := range changes(of, nil, "", plain(object), true) {
+	for _, c := range from.changes(of, nil, "", plain(object), true) {
 		isMeta := strings.HasPrefix(c.at, "/metadata/")
 		if c.at != "" && c.at != "/metadata" && (!isMeta || k.plural == "configmaps") && !decidedBefore(k.plural, c.at) {
 			out = append(out, c)
@@ -279,7 +334,7 @@ func decidedBefore(plural, at string) bool {
 func (k *kind) fuzzed(gvk schema.GroupVersionKind, object any) []change {
 	var out []change
 	funcs := fuzzer.MergeFuzzerFuncs(apitesting.FuzzerFuncs)
-	filler := fuzzer.FuzzerFor(funcs, rand.NewSource(seed), serializer.NewCodecFactory(k.scheme))
+	filler := fuzzer.FuzzerFor(funcs, rand.NewSource(seed), k.codecs())
 	for range fuzzedObjects {
 		typed, err := k.scheme.New(gvk.GroupKind().WithVersion(runtime.APIVersionInternal))
 		if err != nil {
@@ -371,6 +426,8 @@ func pairs(of []change) [][]change {
 func outside(part string) func(change) bool {
 	return func(c change) bool { return c.at != "/"+part && !strings.HasPrefix(c.at, "/"+part+"/") }
 }
+
+func inStatus(c change) bool { return !outside("status")(c) }
 
 func sorted[V any](of map[string]V) []string {
 	keys := make([]string, 0, len(of))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"strconv"
@@ -16,7 +17,7 @@ func put(object any, path []string, value any) any {
 	if len(path) == 0 {
 		return value
 	}
-	key := strings.ReplaceAll(strings.ReplaceAll(path[0], "~1", "/"), "~0", "~")
+	key := unescape(path[0])
 	switch object := object.(type) {
 	case map[string]any:
 		out := make(map[string]any, len(object))
@@ -43,13 +44,21 @@ func put(object any, path []string, value any) any {
 	}
 }
 
+// get is the value in a place; nil if there is none.
+func get(object any, at string) any {
+	for _, key := range strings.Split(at, "/")[1:] {
+		object = children(object)[unescape(key)]
+	}
+	return object
+}
+
 // hasParent says whether a value can be put to this place.
 func hasParent(object any, at string) bool {
-	path := strings.Split(at, "/")[1:]
-	for _, key := range path[:len(path)-1] {
-		object = children(object)[key]
-	}
-	return children(object) != nil
+	return children(get(object, at[:strings.LastIndex(at, "/")])) != nil
+}
+
+func unescape(key string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(key, "~1", "/"), "~0", "~")
 }
 
 // zero is what the API does not tell from an absent value.
@@ -121,4 +130,15 @@ func plain(value any) any {
 		panic(err)
 	}
 	return out
+}
+
+// strictly reads a value into a struct that must have all its fields.
+func strictly(value, into any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode(into)
 }

@@ -41,7 +41,14 @@ var leaves = map[reflect.Type][]any{
 	reflect.TypeFor[metav1.FieldsV1]():      {map[string]any{}},
 }
 
-var texts = []any{"a", "", "B/c d", "1.2.3.4", strings.Repeat("a", 64)}
+// samples are the values that plain fields are given; the first of each sort is a likely one.
+type samples struct {
+	texts, numbers []any
+	// Lists and maps are also made long.
+	long bool
+}
+
+var usual = samples{texts: []any{"a", "", "B/c d", "1.2.3.4", strings.Repeat("a", 64)}, numbers: []any{1, 0, -1, 5, 100000}}
 
 // field is one field of a struct as JSON names it.
 type field struct {
@@ -90,7 +97,7 @@ func element(t reflect.Type) reflect.Type {
 }
 
 // variants are values of a type, the first of them a likely one.
-func variants(t reflect.Type, enum []any, depth int) []any {
+func (s samples) variants(t reflect.Type, enum []any, depth int) []any {
 	t = element(t)
 	if values, ok := leaves[t]; ok {
 		return values
@@ -100,11 +107,11 @@ func variants(t reflect.Type, enum []any, depth int) []any {
 		if len(enum) > 0 {
 			return append(append([]any{}, enum...), "x", "")
 		}
-		return texts
+		return s.texts
 	case reflect.Bool:
 		return []any{true, false}
 	case reflect.Int32, reflect.Int64, reflect.Int:
-		return []any{1, 0, -1, 5, 100000}
+		return s.numbers
 	case reflect.Float64:
 		return []any{1.5}
 	case reflect.Slice:
@@ -112,29 +119,35 @@ func variants(t reflect.Type, enum []any, depth int) []any {
 			return []any{"YWJj", ""}
 		}
 		out := []any{}
-		items := variants(t.Elem(), enum, depth-1)
+		items := s.variants(t.Elem(), enum, depth-1)
 		for _, item := range items {
 			out = append(out, []any{item})
+		}
+		if s.long {
+			out = append(out, repeated("item", numbered(items[0])))
 		}
 		return append(out, []any{}, []any{items[0], items[0]})
 	case reflect.Map:
 		out := []any{}
-		for _, value := range variants(t.Elem(), enum, depth-1) {
+		for _, value := range s.variants(t.Elem(), enum, depth-1) {
 			out = append(out, map[string]any{"a": value})
 		}
-		first := variants(t.Elem(), enum, depth-1)[0]
+		first := s.variants(t.Elem(), enum, depth-1)[0]
 		for _, key := range []string{"B/c d", "cpu", "storage", "example.com/a"} {
 			out = append(out, map[string]any{key: first})
 		}
+		if s.long {
+			out = append(out, repeated("entry", map[string]any{"a#": first}))
+		}
 		return append(out, map[string]any{})
 	case reflect.Struct:
-		out := []any{likely(t, depth), map[string]any{}}
+		out := []any{s.likely(t, depth), map[string]any{}}
 		if depth <= 0 {
 			return out
 		}
 		for _, f := range fields(t) {
-			for _, value := range variants(f.of, f.enum, depth-1) {
-				object := likely(t, depth)
+			for _, value := range s.variants(f.of, f.enum, depth-1) {
+				object := s.likely(t, depth)
 				object[f.name] = value
 				out = append(out, object)
 			}
@@ -146,18 +159,18 @@ func variants(t reflect.Type, enum []any, depth int) []any {
 }
 
 // likely is a struct with the fields that it must have.
-func likely(t reflect.Type, depth int) map[string]any {
+func (s samples) likely(t reflect.Type, depth int) map[string]any {
 	object := map[string]any{}
 	for _, f := range fields(t) {
 		if f.required && depth > 0 {
-			object[f.name] = variants(f.of, f.enum, 0)[0]
+			object[f.name] = s.variants(f.of, f.enum, 0)[0]
 		}
 	}
 	return object
 }
 
 // changes of a value and of all that is in it. What is absent is varied if `full`.
-func changes(t reflect.Type, enum []any, at string, present any, full bool) []change {
+func (s samples) changes(t reflect.Type, enum []any, at string, present any, full bool) []change {
 	t = element(t)
 	var out []change
 	add := func(value any) {
@@ -174,8 +187,8 @@ func changes(t reflect.Type, enum []any, at string, present any, full bool) []ch
 			break
 		}
 		if t.Kind() == reflect.Map {
-			for key, inner := range value {
-				out = append(out, changes(t.Elem(), enum, at+"/"+escape(key), inner, false)...)
+			for _, key := range sorted(value) {
+				out = append(out, s.changes(t.Elem(), enum, at+"/"+escape(key), value[key], false)...)
 			}
 			break
 		}
@@ -184,7 +197,7 @@ func changes(t reflect.Type, enum []any, at string, present any, full bool) []ch
 		}
 		for _, f := range fields(t) {
 			if inner, ok := value[f.name]; ok || full {
-				out = append(out, changes(f.of, f.enum, at+"/"+f.name, inner, full)...)
+				out = append(out, s.changes(f.of, f.enum, at+"/"+f.name, inner, full)...)
 			}
 		}
 		return out
@@ -193,13 +206,16 @@ func changes(t reflect.Type, enum []any, at string, present any, full bool) []ch
 			break
 		}
 		add([]any{})
+		if s.long {
+			add(repeated("item", numbered(value[0])))
+		}
 		add(append([]any{value[0]}, value...))
 		for i, item := range value[:min(len(value), itemsMax)] {
-			out = append(out, changes(t.Elem(), enum, fmt.Sprintf("%s/%d", at, i), item, full && i == 0)...)
+			out = append(out, s.changes(t.Elem(), enum, fmt.Sprintf("%s/%d", at, i), item, full && i == 0)...)
 		}
 		return out
 	}
-	for _, value := range variants(t, enum, absentDepthMax) {
+	for _, value := range s.variants(t, enum, absentDepthMax) {
 		add(value)
 	}
 	return out

@@ -1,0 +1,106 @@
+# The group certificates.k8s.io. The keys were thrown away; the certificates begin at the time of the requests.
+certificatesigningrequests.v1.certificates.k8s.io:
+  a:
+  - each: {/spec/signerName: [kubernetes.io/legacy-unknown], /spec/expirationSeconds: [599, 600]}
+  - by: [approval, status]
+    each:
+      /status/conditions:
+      - [&approved {type: Approved, status: "True", lastUpdateTime: &t "2010-01-01T00:00:00Z", lastTransitionTime: *t}]
+      - [*approved, &denied {type: Denied, status: "True", lastUpdateTime: *t, lastTransitionTime: *t}]
+      - [*denied, *approved]
+      /status/certificate:
+      - LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCk1JSERNSGVnQXdJQkFnSUJBVEFGQmdNclpYQXdEREVLTUFnR0ExVUVBd3dCWVRBZUZ3MHlOakV5TWpBd01EQXdNREJhRncweU5qRXlNakF3TVRBd01EQmFNQXd4Q2pBSUJnTlZCQU1NQVdFd0tqQUZCZ01yWlhBRElRQTNpb2ExUWkzREE2UUs3bkszcUpxdU1VcjQySEsrcEI2c3NmY1FhMGlmbXpBRkJnTXJaWEFEUVFBSHMyUDJBRC9ycDY2N3MwN1hnODVwRER0TjdRNEVQR01xNmZmZWFmNW9SeUVzTlJtNWFXOUMxdkVMVGVyYUNkQ1dDQ0dZNS9Qa2wya3BhaE5Zb1pFTAotLS0tLUVORCBDRVJUSUZJQ0FURS0tLS0tCg==
+      - LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCllXSmoKLS0tLS1FTkQgQ0VSVElGSUNBVEUtLS0tLQo=
+      - LS0tLS1CRUdJTiBLRVktLS0tLQpZV0pqCi0tLS0tRU5EIEtFWS0tLS0tCg==
+  - by: [update, approval, status]
+    old: {/status/conditions: [*approved], /status/certificate: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCk1JSERNSGVnQXdJQkFnSUJBVEFGQmdNclpYQXdEREVLTUFnR0ExVUVBd3dCWVRBZUZ3MHlOakV5TWpBd01EQXdNREJhRncweU5qRXlNakF3TVRBd01EQmFNQXd4Q2pBSUJnTlZCQU1NQVdFd0tqQUZCZ01yWlhBRElRQTNpb2ExUWkzREE2UUs3bkszcUpxdU1VcjQySEsrcEI2c3NmY1FhMGlmbXpBRkJnTXJaWEFEUVFBSHMyUDJBRC9ycDY2N3MwN1hnODVwRER0TjdRNEVQR01xNmZmZWFmNW9SeUVzTlJtNWFXOUMxdkVMVGVyYUNkQ1dDQ0dZNS9Qa2wya3BhaE5Zb1pFTAotLS0tLUVORCBDRVJUSUZJQ0FURS0tLS0tCg==}
+    each: {/status/conditions: [null, [*denied]], /status/conditions/0/reason: [x], /status/certificate: [null, YWJj]}
+
+clustertrustbundles.v1.certificates.k8s.io:
+  a:
+  - each:
+      /spec/trustBundle:
+      - <a*1048577>
+      - "text\n-----BEGIN CERTIFICATE-----\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAjjQlhajXsyKwK+TjuL8Go9vkpFwq1IWVM0gBHBSTpOIx7lJ9X7Hi+oYr8eqwI05+tgqJSvPq0AWlWDtW7EyTCA==\n-----END CERTIFICATE-----\ntext"
+      - "-----BEGIN CERTIFICATE-----\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAjjQlhajXsyKwK+TjuL8Go9vkpFwq1IWVM0gBHBSTpOIx7lJ9X7Hi+oYr8eqwI05+tgqJSvPq0AWlWDtW7EyTCA==\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAjjQlhajXsyKwK+TjuL8Go9vkpFwq1IWVM0gBHBSTpOIx7lJ9X7Hi+oYr8eqwI05+tgqJSvPq0AWlWDtW7EyTCA==\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQAHs2P2AD/rp667s07Xg85pDDtN7Q4EPGMq6ffeaf5oRyEsNRm5aW9C1vELTeraCdCWCCGY5/Pkl2kpahNYoZEL\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN KEY-----\nYWJj\n-----END KEY-----\n"
+      - "-----BEGIN CERTIFICATE-----\nA: b\n\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAjjQlhajXsyKwK+TjuL8Go9vkpFwq1IWVM0gBHBSTpOIx7lJ9X7Hi+oYr8eqwI05+tgqJSvPq0AWlWDtW7EyTCA==\n-----END CERTIFICATE-----\n"
+
+podcertificaterequests.v1.certificates.k8s.io:
+  a:
+  - under: /spec
+    each:
+      podUID: &uids [<a*128>, <a*129>]
+      serviceAccountUID: *uids
+      nodeUID: *uids
+      maxExpirationSeconds: [3599, 7862400, 7862401]
+      stubPKCS10Request:
+      - <AAAA*3414>
+      # Ed25519, P-384, P-521, P-224, RSA of 3072 and 2048 bits, Ed448, another Ed25519, a wrong signature.
+      - &ed MIGLMD8CAQAwDDEKMAgGA1UEAwwBYTAqMAUGAytlcAMhADeKhrVCLcMDpArucreomq4xSvjYcr6kHqyx9xBrSJ+boAAwBQYDK2VwA0EAtDcKQ08lsM8lbmnpk+73QR671yWfKwrjXy5kZRMh/k7rANtv0yOUw82yIecF1S7LW/SFm5xTk+QH3l7HKYFzDw==
+      - MIIBBDCBiwIBADAMMQowCAYDVQQDDAFhMHYwEAYHKoZIzj0CAQYFK4EEACIDYgAE8vHkwIru38kKdAE2BecWLnsj87T7V0bA7lJWd99/ye3sSDoCzwm15I2kytnt50TsPFsEPk7zrMSV2TV9SadfmdBIPLX6T1fe2LfSfCJOAyt3Glg8el1m6Ew/8aEytcE5oAAwCgYIKoZIzj0EAwIDaAAwZQIwUiiyzP6HG0inZTy0QqPj8dcoyY3ZdXV4vItMdCJ0UiR/BdpZ/gXu1qSxrGJE/ly8AjEAg09fQMSlYqiLfZq2mtiIH0bWq3n5pwkbrcS/ScnF2ju0fTmqv6UzB6i/nPggVmey
+      - MIIBTTCBsQIBADAMMQowCAYDVQQDDAFhMIGbMBAGByqGSM49AgEGBSuBBAAjA4GGAAQASd0lBYvKIoq0j0Onn3giHL8CKCb9YljdYIDIqd15rGdp7BSvipCX99jJ+XL/7t4xGSubYYz8dfwnO4e/4e76oBkBom2b1zVsC2py+8a2+9J89k5hQXgzZCVtP195WC40BnS7zaPFb0qUamDad8crkVWZ54khA500ddYIXPxUIMU6pXKgADAKBggqhkjOPQQDAgOBigAwgYYCQQzGMH4ms7ou+shl9HLrhd9MKCRIyCybr6a6YTtwjokxiewM75LKOVaE4fSHI8j/rsWr/rFfZ5leOkWOEy4SSqEHAkFveWTp/OQx1UhOJ0Yo05q9ckkcIwiDV3CM8hCeo6CzSW7k7IL80ur0hau8iYlW/QBOEVtvQn7vSmkM3/gg0LNNIA==
+      - MIG0MGMCAQAwDDEKMAgGA1UEAwwBYTBOMBAGByqGSM49AgEGBSuBBAAhAzoABLG87HG7KEU+Sea6A7mhiJsIcbDjcBZvy8YpxaJxeGThVLKfPZRvKyapF67oF0c979XmpmEwnZVkoAAwCgYIKoZIzj0EAwIDQQAwPgIdAMrCjjQhmyzKuI80/71FnnLpMNXM+maDrD7C3BQCHQDKxKTngYpOQzjg2tQt1ZeRkQ5q0YHh+jdSnkj7
+      - &rsa MIIDUTCCAbkCAQAwDDEKMAgGA1UEAwwBYTCCAaIwDQYJKoZIhvcNAQEBBQADggGPADCCAYoCggGBAMP3J7IQvCOEjD++G2T2RjAjOMELF1JnFQULd7YusGUM6tdjh4AnUQ41sH3KF7DYPjEGWX1MZEvZ8kK8ZtEjSuoNohMNjMsQKul4orc1+Nb3T8RFNoSMbeNZ8uU9jx//Eu2Cu1Y9uP6vjWEwGki9nLJUMs/zfOhOK7S4ZoruCWMyP45PcOrEj6d+ubn/jGS10XpGrlrnzDK1dkvEWb9EP+IIpZAK507OEfxNhN+7mPj6drSJEx3KEVUn7UsfHjxihSiCzMIk55w/uK65D1d6TwK+thMOsg8WmdPsRFd/8xfs1Ha3icPJOuN2nXONokK/gHDoWWIf0yK7a+9WHvS7fx4FIehktpDu9T6MiHAOIKHhzwLoHW76s9wqVmG/mN5Bz7t9mE4wNa8hfaOvUCXYycKjQUo1IZ9bGQQ7MsyxiYfR/R+V3ok4xZj/SliU4ip6nCtjgSZs3YR5uWX7pFF5Lw7rnN+alN7BYZwqJlFn+gj/2gSLUIsbXhJxxxHhqKzbkwIDAQABoAAwDQYJKoZIhvcNAQELBQADggGBAHU5ymzjCT18VI9lpymuNgRAAOBkFPd7l+0Usj5CY1kj5ZpamJoh0oL5iR4ZMc4ET0/LbvaF2+L2GnMQCOqrCWyDeoIrn79T9Jo7fAlJolNvujJ8Emg8NFwzZOcENqRf2sk99F9biTS/TUGwOT1BRwoILcePFZvBoPxDXXHoQSnbKjQABEkbWAaM5/Pdeldmue7obAX1EbcCzas9My/edNOMliBYS+0QXZvEYHoEGqilZIGu1meAgW7cSEu5X1uLtLeWuHbbY1Rblg1nTj/EFq8c2n8yeNg5qOYNMaUa2ZlwY+t66Q738WMfZKlAtT9/EnJ5GfKWgOWi+eXx1XynPlLn1vwdu9rqhBug2L7N/qDfck0azNMAxpVkoKj5ZjPn8RzLfG9YgloWBVYmW6Zh8SBS88a6Zl8WNPMWray3Qb3+eUoXyqK/CtUwnKGf555+F5VOnvbj/7TgDLcEMdQWGqOim0JJDYnqOW6FPPXiFaYKdTHz92mexQ9wRRh906KbMA==
+      - MIICUTCCATkCAQAwDDEKMAgGA1UEAwwBYTCCASIwDQYJKoZIhvcNAQEBBQADggEPADCCAQoCggEBAJYaRJNodjSJSP6/Px3gH6oprJQlitRf5EwMc1zK3aKJ92U0ZOXjI3ZNUKga9Thuywe9PzcxCk8RAPglqW5kqjY5VKj5MFz2JsWzL49bRHFHnpT0s7h9uxmivO88zoaSRErJ/MQWXCaWD5MPFnouKvqXL+QfmO35RK/hjc4V16t0399BwpsJaoGUGngcy9A2kHrePKGI34+/EFB9jDGQMr7lxPl++k45V8XG5u2WVAAU99XD6WRWE4ds7UsZgTHcf04fUkVTLsbzrjCx7Rf5MmZmsQVNZOV25innj2SrsJCM+ACOnSvUrVAu+xNAIqdcPrnlBuMfSpG9UHPhlUVWCmkCAwEAAaAAMA0GCSqGSIb3DQEBCwUAA4IBAQBZ48OXAU+u8m7uhpTBIpkp+i5H8MPnK3CY2IfjjAuunJ7pus+9fLO4NXv/9x4608bQeP6i2Tu+wi8pKCX6vO+58FkXvJxde2XRs3W9ANddfuwVWSVa9iVo4KKwO7gCnC+DVg3GvEsIRsH7QbY7x5Eg8MfaQAXXTPKpHyzkfeS+SbjOe8beh9+qRJTQsbxjShm8duWGKzCIjJ9COTP9ZTz1J3a9du2Wqk4nzNvrExisfvrEKAQUhjinCd0wXFRDWsVb68SdhUunsZMpej6U0PguKaj8+G3OxO8rOaF52scWEzHv7vjGsLkn45GeEqpDRWkwNw89WTQUVRYAcMU/nE6M
+      - MIHWMFgCAQAwDDEKMAgGA1UEAwwBYTBDMAUGAytlcQM6AA1JXDsRYbvHfWggwd8z8ox0NbfoHvMF1fuGtsiIOWVSvpkF2znMG+LkOXR4Jj/UdlpQuhaUI2qWgKAAMAUGAytlcQNzANAsZ46ARJE/uTQsc3Z/cyL3sBwdaJ9PYmx2Yqjz7IxViA08iDa2KrT2qyQQCxaDwHF6+kJP7T4pALMm3XEICwXfnTCtmtHn5SxXBGQxJ9j/QZvjEKP75IGJeACMJ+gnGCX+yLXgY4mGNxzJu1e5vOsDAA==
+      - &other MIGLMD8CAQAwDDEKMAgGA1UEAwwBYTAqMAUGAytlcAMhAL4fR81yvJ0bafyNzHhBB36ziIsujVF7uCR5goDywQUYoAAwBQYDK2VwA0EAKMFeN/BvzHybouiAU2QazoWhLTrWUP75hZ/F8ovgS6LBH5kaTRoZjQDzWuZ3JnnxdDeJrD9la6MkKka/MlT2Ag==
+      - MIGLMD8CAQAwDDEKMAgGA1UEAwwBYTAqMAUGAytlcAMhADeKhrVCLcMDpArucreomq4xSvjYcr6kHqyx9xBrSJ+boAAwBQYDK2VwA0EAtDcKQ08lsM8lbmnpk+73QR671yWfKwrjXy5kZRMh/k7rANtv0yOUw82yIecF1S7LW/SFm5xTk+QH3l7GKYFzDw==
+  - {under: /spec, with: {signerName: kubernetes.io/a}, each: {maxExpirationSeconds: [86400, 86401]}}
+  - by: [status]
+    each:
+      /status/conditions:
+      - [&issued {type: Issued, status: "True", reason: R, message: m, lastTransitionTime: *t}]
+      - [&refused {type: Denied, status: "True", reason: R, message: m, lastTransitionTime: *t}]
+      - [*issued, *refused]
+      - [{type: Failed, status: "False", reason: R, message: m, lastTransitionTime: *t}]
+  - {by: [status], with: {/status/conditions: [*refused], /status/certificateChain: x}}
+  - {by: [status], old: {/status/conditions: [*refused]}, each: {/status/conditions: [null, [*refused], [*issued]]}}
+  - by: [status]
+    under: /status
+    old: &wantsEd {/spec/stubPKCS10Request: *ed}
+    with: &answer
+      conditions: [*issued]
+      certificateChain: "-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQAHs2P2AD/rp667s07Xg85pDDtN7Q4EPGMq6ffeaf5oRyEsNRm5aW9C1vELTeraCdCWCCGY5/Pkl2kpahNYoZEL\n-----END CERTIFICATE-----\n"
+      notBefore: "2026-12-20T00:00:00Z"
+      notAfter: "2026-12-20T01:00:00Z"
+      beginRefreshAt: "2026-12-20T00:30:00Z"
+    each:
+      notBefore: [null, *t]
+      notAfter: [null, *t]
+      beginRefreshAt: [null, "2026-12-20T00:09:59Z", "2026-12-20T00:10:00Z", "2026-12-20T00:50:00Z", "2026-12-20T00:50:01Z"]
+      certificateChain:
+      - <a*102401>
+      - x
+      - "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN KEY-----\nYWJj\n-----END KEY-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQAHs2P2AD/rp667s07Xg85pDDtN7Q4EPGMq6ffeaf5oRyEsNRm5aW9C1vELTeraCdCWCCGY5/Pkl2kpahNYoZEL\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAjjQlhajXsyKwK+TjuL8Go9vkpFwq1IWVM0gBHBSTpOIx7lJ9X7Hi+oYr8eqwI05+tgqJSvPq0AWlWDtW7EyTCA==\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQAHs2P2AD/rp667s07Xg85pDDtN7Q4EPGMq6ffeaf5oRyEsNRm5aW9C1vELTeraCdCWCCGY5/Pkl2kpahNYoZEL\n-----END CERTIFICATE-----\n-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQAHs2P2AD/rp667s07Xg85pDDtN7Q4EPGMq6ffeaf5oRyEsNRm5aW9C1vELTeraCdCWCCGY5/Pkl2kpahNYoZEL\n-----END CERTIFICATE-----\n-----BEGIN KEY-----\nYWJj\n-----END KEY-----\n"
+      # With the names "", a..b, .a, *.a, and the addresses a, a@b.
+      - "-----BEGIN CERTIFICATE-----\nMIHVMIGIoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujDzANMAsGA1UdEQQEMAKCADAFBgMrZXADQQDSJva2mcV2fSH2slRp0jLN5M04UIqObPpOs1rj4craoRWYSr6WIDsujqJQD8tqMBrG2mUSR/Fno7QeSsYrpMcA\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHZMIGMoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEzARMA8GA1UdEQQIMAaCBGEuLmIwBQYDK2VwA0EAvEGNPRcaxMP8Qah8HD3z/2PArjrXveZsWnETcOrrb1etR/eJ1A+AIooPtH8YUyGLelD3jhLPmW7xbsMTf4R6Aw==\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHXMIGKoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujETAPMA0GA1UdEQQGMASCAi5hMAUGAytlcANBABAQYddCQw8JspzAXYd4yTckWWrlD+m16M9Du4UYN8SpQh5plJagz5SScA6T+MMd45by0r4jZdIoQSfCZiTRmQc=\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHYMIGLoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEjAQMA4GA1UdEQQHMAWCAyouYTAFBgMrZXADQQDereQlz6LisOiD/zoRqL6nB0XjkI7bHhGwtcNF2PPJZWsq615DtIJz1U1oKldjguodlxXrtaPLexHkTiUnQp4C\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHWMIGJoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEDAOMAwGA1UdEQQFMAOBAWEwBQYDK2VwA0EA1rgJ3xtMw28ZDrzb4RCuemWFPtXzSXSDedRWaJh1tvA1bN3l8Frrxu5gbc3U1/BE4jr0/nBnhsCRsea/KVy8Aw==\n-----END CERTIFICATE-----\n"
+      - "-----BEGIN CERTIFICATE-----\nMIHYMIGLoAMCAQICAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEwHhcNMjYxMjIwMDAwMDAwWhcNMjYxMjIwMDEwMDAwWjAMMQowCAYDVQQDDAFhMCowBQYDK2VwAyEAN4qGtUItwwOkCu5yt6iarjFK+NhyvqQerLH3EGtIn5ujEjAQMA4GA1UdEQQHMAWBA2FAYjAFBgMrZXADQQCeG1IQtMqF/jJ7x3SOs5JXgOx0GbVx+5urEIg5A4J3QatUvqNxsu5duO/0Ap2l0YyKTYwadmnXtpLSa7zHfA0L\n-----END CERTIFICATE-----\n"
+  - {by: [status], under: /status, with: *answer}
+  - {by: [status], under: /status, with: *answer, old: {/spec/stubPKCS10Request: *other}}
+  - {by: [status], under: /status, with: *answer, old: {/spec/stubPKCS10Request: *rsa}}
+  - by: [status]
+    under: /status
+    old: *wantsEd
+    with: {conditions: [*issued], notBefore: "2026-12-19T23:55:00Z", notAfter: "2026-12-20T01:00:00Z", beginRefreshAt: "2026-12-20T00:30:00Z"}
+    each: {certificateChain: ["-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMTkyMzU1MDBaFw0yNjEyMjAwMTAwMDBaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQBv7M3AcQ4VLj6Mh7MQ2CN9EPkm6hhpHqq14rhsgtc/nHmIQOq1EJ4HXHvHFhxXniuvTcJXVCoWqyk6obN38NYN\n-----END CERTIFICATE-----\n"]}
+  - by: [status]
+    under: /status
+    old: *wantsEd
+    with: {conditions: [*issued], notAfter: "2026-12-20T00:59:59Z", notBefore: "2026-12-20T00:00:00Z", beginRefreshAt: "2026-12-20T00:30:00Z"}
+    each: {certificateChain: ["-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMDU5NTlaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQDdgFmrznqlIsB1t9uGDkpqjp513MFxeFoUe0vWzfcgUQlZeyLsHRmrE6AQLv43d2SyGiEilPKRF+DanfBYeQEC\n-----END CERTIFICATE-----\n"]}
+  - by: [status]
+    under: /status
+    old: *wantsEd
+    with: {conditions: [*issued], notAfter: "2026-12-20T01:00:01Z", notBefore: "2026-12-20T00:00:00Z", beginRefreshAt: "2026-12-20T00:30:00Z"}
+    each: {certificateChain: ["-----BEGIN CERTIFICATE-----\nMIHDMHegAwIBAgIBATAFBgMrZXAwDDEKMAgGA1UEAwwBYTAeFw0yNjEyMjAwMDAwMDBaFw0yNjEyMjAwMTAwMDFaMAwxCjAIBgNVBAMMAWEwKjAFBgMrZXADIQA3ioa1Qi3DA6QK7nK3qJquMUr42HK+pB6ssfcQa0ifmzAFBgMrZXADQQB88PSz/P4TEU9jQmwdEMmyAWoIvz+1YyctccY9O5vcY3u3PLtVaT0vdLY1OZuX39q7NruY6qfNCCcDvBpmExgL\n-----END CERTIFICATE-----\n"]}
