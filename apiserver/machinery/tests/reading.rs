@@ -83,6 +83,8 @@ fn aliases_are_bounded() {
     // One long text, many times.
     excessive(format!("a: &a {}\nb: [{}]\n", "x".repeat(1 << 20), "*a,".repeat(1000)));
     excessive(format!("a: &a {}\nb: [{}]\n", "x".repeat(1 << 20), "{*a : 1},".repeat(1000)));
+    // Merges that write nothing.
+    excessive(format!("[&a {{}}, {}]", "&b {<<: [*a, *a]}, &a {<<: [*b, *b]}, ".repeat(20)));
     // Lists and maps of lists and maps.
     let layers = |item: &str| {
         let mut text = format!("l0: &l0 {item}\n");

@@ -261,6 +261,8 @@ impl Writer {
     fn merge_one(&mut self, map: &mut Map<String, Value>, path: &Step) -> Result<(), String> {
         let node = self.at;
         self.at += 1;
+        // Maps that merge only empty maps write nothing, and still double the work at each level.
+        self.spend(0)?;
         match self.nodes[node] {
             Node::Map(end) => self.entries(end, map, path),
             Node::Alias(node) if matches!(self.nodes[node], Node::Map(_)) => {
