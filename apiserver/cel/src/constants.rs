@@ -49,8 +49,12 @@ pub const VALUE_DEPTH_MAX: u32 = 250;
 /// The steps of one evaluation through values within its own lists and maps; more is over its cost. A value can hold
 /// another many times, so that a cheap one has more parts than can ever be compared or written.
 pub const WEIGHT_MAX: u64 = 10_000_000;
-/// A text weighs one more for so many bytes.
+/// A text within such a value weighs one more for so many bytes.
 pub const TEXT_BYTES_PER_WEIGHT: usize = 32;
+/// The same for a text that a function makes: 40 MB in all, the most that Kubernetes' costs allow where types are known.
+pub const MADE_BYTES_PER_WEIGHT: usize = 4;
+/// The same for a text that is passed to a function.
+pub const PASSED_BYTES_PER_WEIGHT: usize = 1024;
 /// What a value that is written as text weighs, against one that is compared.
 pub const WRITING_WEIGHT: u64 = 32;
 /// How deep an evaluation's own lists and maps, and the types of an expression, may be nested.

@@ -178,17 +178,20 @@ impl<'a> Run<'_, 'a> {
             self.charge(1)?;
             return Err(error);
         }
+        self.weight.add_texts(&args)?;
         if let Some(usage) = call.usage {
             self.weight.add_arguments(&args, usage)?;
         }
         self.charge((call.charge)(&args))?;
-        if call.joins {
+        if call.joins && matches!(args.first(), Some(Value::List(_) | Value::Map(_))) {
             return self.join(call, args);
         }
         if let (true, [Value::Text(_), Value::Text(pattern), ..]) = (call.takes_pattern, args.as_slice()) {
             args[1] = self.pattern(pattern)?;
         }
-        (call.function)(&args)
+        let result = (call.function)(&args)?;
+        self.weight.add_result(&result)?;
+        Ok(result)
     }
 
     /// Compiles a regular expression, and charges for a large one.

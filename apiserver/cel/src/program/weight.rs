@@ -3,9 +3,13 @@
 //! Costs are Kubernetes', and count a list's items but not what is within them. Forty times `[x, x]` costs little, and
 //! makes a value of a trillion parts. So an evaluation weighs each value before it stores or reads it as a whole.
 
+use std::sync::Arc;
+
 use crate::{
-    constants::{NESTING_MAX, TEXT_BYTES_PER_WEIGHT, WEIGHT_MAX, WRITING_WEIGHT},
-    value::{Error, List, Map, Value},
+    constants::{
+        MADE_BYTES_PER_WEIGHT, NESTING_MAX, PASSED_BYTES_PER_WEIGHT, TEXT_BYTES_PER_WEIGHT, WEIGHT_MAX, WRITING_WEIGHT,
+    },
+    value::{Error, List, Map, Text, Value},
 };
 
 /// What is done with a value.
@@ -37,6 +41,27 @@ pub(super) fn use_of(function: &str) -> Option<Use> {
 pub(super) struct Weight(u64);
 
 impl Weight {
+    fn spend(&mut self, weight: u64) -> Result<(), Error> {
+        self.0 = self.0.saturating_add(weight);
+        (self.0 <= WEIGHT_MAX).then_some(()).ok_or(Error::Cost)
+    }
+
+    /// `size()`, and every operator on values of the type `dyn`, cost 1 however long their texts are.
+    pub fn add_texts(&mut self, args: &[Value]) -> Result<(), Error> {
+        self.spend((args.iter().map(text_bytes).sum::<usize>() / PASSED_BYTES_PER_WEIGHT) as u64)
+    }
+
+    /// Weighs what a function has made. While its arguments live, a result that it only hands on is shared with them.
+    pub fn add_result(&mut self, result: &Value) -> Result<(), Error> {
+        let weight = match result {
+            Value::Text(Text::Own(text)) if Arc::strong_count(text) == 1 => text.len() / MADE_BYTES_PER_WEIGHT,
+            Value::Bytes(bytes) if Arc::strong_count(bytes) == 1 => bytes.len() / MADE_BYTES_PER_WEIGHT,
+            Value::List(List::Own(list)) if Arc::strong_count(list) == 1 => list.len(),
+            _ => 0,
+        };
+        self.spend(weight as u64)
+    }
+
     pub fn add_arguments(&mut self, args: &[Value], usage: Use) -> Result<(), Error> {
         match (usage, args) {
             // The result of a comprehension grows in its place, and its items were weighed when they came.
@@ -62,15 +87,8 @@ impl Weight {
 
     fn walk(&mut self, value: &Value, usage: Use, times: u64, levels: u32) -> Result<(), Error> {
         let is_read = usage != Use::Store;
-        let bytes = match value {
-            Value::Text(text) if is_read => text.len(),
-            Value::Bytes(bytes) if is_read => bytes.len(),
-            _ => 0,
-        };
-        self.0 = self.0.saturating_add(times.saturating_mul(1 + (bytes / TEXT_BYTES_PER_WEIGHT) as u64));
-        if self.0 > WEIGHT_MAX {
-            return Err(Error::Cost);
-        }
+        let bytes = if is_read { text_bytes(value) } else { 0 };
+        self.spend(times.saturating_mul(1 + (bytes / TEXT_BYTES_PER_WEIGHT) as u64))?;
         let mut within = |part: &Value| match levels.checked_sub(1) {
             Some(levels) => self.walk(part, usage, times, levels),
             None => Err(Error::new(format!("the value is nested more than {NESTING_MAX} levels deep"))),
@@ -90,5 +108,13 @@ impl Weight {
             Value::Optional(Some(value)) => within(value),
             _ => Ok(()),
         }
+    }
+}
+
+fn text_bytes(value: &Value) -> usize {
+    match value {
+        Value::Text(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        _ => 0,
     }
 }

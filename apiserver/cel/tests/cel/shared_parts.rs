@@ -55,3 +55,13 @@ fn values_nest_up_to_the_bound() {
     assert_eq!(nested(NESTING_MAX / 10).as_deref(), Ok("true"));
     assert!(nested(NESTING_MAX / 10 + 1).unwrap_err().to_string().contains("more than 500 levels deep"));
 }
+
+#[test]
+fn texts_that_functions_make_are_weighed() {
+    assert_eq!(run(&rebound("dyn('a')", "dyn(x + x)", 20, "size(x)")).as_deref(), Ok("1048576"));
+    assert_eq!(run(&rebound("dyn('a')", "dyn(x + x)", 40, "size(x)")), Err(Error::Cost));
+    for each in ["x + x", "bytes(x)", "'aaaa'.replace('a', x)"] {
+        let many = format!("lists.range(1000).map(i, {each}).size()");
+        assert_eq!(run(&rebound("dyn('a')", "dyn(x + x)", 20, &many)), Err(Error::Cost), "{each}");
+    }
+}
