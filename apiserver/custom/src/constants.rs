@@ -6,3 +6,7 @@ pub const SELECTABLE_FIELDS_MAX: usize = 8;
 pub const DEPRECATION_WARNING_BYTES_MAX: usize = 256;
 /// Filters within filters in a column's JSONPath; a deeper path gives empty cells. Kubernetes reads only one level.
 pub const JSON_PATH_FILTER_DEPTH_MAX: usize = 2;
+/// The values of all defaults of a schema, each with the defaults within it filled in; a definition with more is refused.
+pub const DEFAULT_VALUES_MAX: usize = 1_000_000;
+/// A text counts as one more of those values for so many bytes.
+pub const DEFAULT_BYTES_PER_VALUE: usize = 32;

@@ -1,8 +1,13 @@
 //! Fills in what a schema says of missing values.
 
+use std::cell::Cell;
+
 use serde_json::Value;
 
-use crate::schema::{Additional, Schema};
+use crate::{
+    constants::{DEFAULT_BYTES_PER_VALUE, DEFAULT_VALUES_MAX},
+    schema::{Additional, Schema},
+};
 
 /// Fills the defaults below a value. A null that the schema does not allow counts as missing.
 pub fn fill(schema: &Schema, value: &mut Value) {
@@ -16,11 +21,7 @@ pub fn fill(schema: &Schema, value: &mut Value) {
                 }
             }
             map.retain(|name, value| {
-                let entry = match &schema.additional {
-                    Additional::Of(entry) => Some(&**entry),
-                    _ => None,
-                };
-                let schema = schema.properties.get(name).or(entry);
+                let schema = schema.properties.get(name).or(entry(schema));
                 schema.is_none_or(|schema| !missing(value, schema) || schema.default.is_some())
             });
             for (name, below) in map {
@@ -47,6 +48,49 @@ pub fn fill(schema: &Schema, value: &mut Value) {
     }
 }
 
+/// False if the defaults have too many values once they are filled. A default of two items, each with such a default,
+/// doubles at every level.
+pub fn are_bounded(schema: &Schema) -> bool {
+    let left = Cell::new(DEFAULT_VALUES_MAX);
+    let spend = |values: usize| left.get().checked_sub(values).map(|rest| left.set(rest));
+    let mut parts = vec![schema];
+    while let Some(part) = parts.pop() {
+        if part.default.as_ref().is_some_and(|default| count(Some(part), default, &spend).is_none()) {
+            return false;
+        }
+        parts.extend(part.properties.values().chain(part.items.as_deref()).chain(entry(part)));
+    }
+    true
+}
+
+/// The schema of the fields that have none by their name.
+fn entry(schema: &Schema) -> Option<&Schema> {
+    match &schema.additional {
+        Additional::Of(entry) => Some(entry),
+        _ => None,
+    }
+}
+
+/// Counts the work of [`fill`] without making its values; `None` as soon as `spend` refuses.
+fn count(schema: Option<&Schema>, value: &Value, spend: &impl Fn(usize) -> Option<()>) -> Option<()> {
+    let default =
+        schema.filter(|schema| value.is_null() && !schema.nullable).and_then(|schema| schema.default.as_ref());
+    let value = default.unwrap_or(value);
+    spend(1 + value.as_str().map_or(0, str::len) / DEFAULT_BYTES_PER_VALUE)?;
+    for item in value.as_array().into_iter().flatten() {
+        count(schema.and_then(|schema| schema.items.as_deref()), item, spend)?;
+    }
+    let Some(map) = value.as_object() else { return Some(()) };
+    let properties = schema.into_iter().flat_map(|schema| &schema.properties);
+    spend(schema.map_or(0, |schema| schema.properties.len()))?;
+    let missing = properties.filter(|(name, _)| !map.contains_key(*name));
+    for (name, below) in map.iter().chain(missing.filter_map(|(name, field)| Some((name, field.default.as_ref()?)))) {
+        spend(name.len() / DEFAULT_BYTES_PER_VALUE)?;
+        count(schema.and_then(|schema| schema.properties.get(name).or(entry(schema))), below, spend)?;
+    }
+    Some(())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -70,5 +114,15 @@ mod tests {
         assert_eq!(value, filled);
         fill(&schema, &mut value);
         assert_eq!(value, filled);
+    }
+
+    #[test]
+    fn defaults_are_bounded_with_the_defaults_within_them() {
+        let list_of = |count: usize| Schema::read(&json!({"default": vec![0; count]}));
+        assert!(are_bounded(&list_of(DEFAULT_VALUES_MAX - 1)));
+        assert!(!are_bounded(&list_of(DEFAULT_VALUES_MAX)));
+        let doubled = |inner, _| json!({"default": [{}, {}], "items": {"properties": {"a": inner}}});
+        assert!(are_bounded(&Schema::read(&(0..10).fold(json!({}), doubled))));
+        assert!(!are_bounded(&Schema::read(&(0..30).fold(json!({}), doubled))));
     }
 }

@@ -4,7 +4,7 @@ use keelstone_cel::Rules;
 use keelstone_machinery::field::{Causes, Path, Step};
 use serde_json::Value;
 
-use crate::{embedded, prune, schema::Schema, values};
+use crate::{constants::DEFAULT_VALUES_MAX, defaults, embedded, prune, schema::Schema, values};
 
 /// Errors of the defaults in a structural schema.
 pub fn check(schema: &Value, at: &Path, causes: &mut Causes) {
@@ -16,6 +16,15 @@ pub fn check(schema: &Value, at: &Path, causes: &mut Causes) {
     }
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         check(field, &at.child("properties").key(name), causes);
+    }
+}
+
+/// The error of defaults that multiply each other beyond the bound.
+pub fn check_size(schema: &Value, at: &Path, causes: &mut Causes) {
+    if !defaults::are_bounded(&Schema::read(schema)) {
+        let detail =
+            format!("the defaults have more than {DEFAULT_VALUES_MAX} values once they are filled into each other");
+        causes.forbidden(at, &detail);
     }
 }
 

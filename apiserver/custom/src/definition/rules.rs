@@ -65,6 +65,7 @@ pub fn check(schema: &Value, has_status: bool, at: &Path, causes: &mut Causes) {
     structure::check(schema, at, &mut structural);
     if structural.is_empty() {
         default_values::check(schema, at, &mut structural);
+        default_values::check_size(schema, at, &mut structural);
     }
     found.extend(structural);
     check_part(schema, Position { is_root: true, ..Position::default() }, at, &mut found);
