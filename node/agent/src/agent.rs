@@ -1,11 +1,11 @@
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
-use keelstone_client::{parse_version, Client, EventRecorder, Informer, InformerOptions, Object, StoreEvent};
+use keelstone_client::{parse_version, Client, EventRecorder, Informer, InformerOptions, Object, Store, StoreEvent};
 use keelstone_env::Env;
 use tokio::{sync::Notify, task::JoinHandle, time::Instant};
 
@@ -28,6 +28,7 @@ use crate::{
     server,
     shutdown::{self, Shutdown},
     statics::{self, is_mirror, is_static},
+    unlisted,
     volumes::{self, Volumes},
     worker::Worker,
 };
@@ -319,7 +320,6 @@ impl Shared {
             ..InformerOptions::fields(format!("spec.nodeName={}", self.config.node_name))
         };
         let informer = Informer::spawn(self.client.resource::<Pod>(), options);
-        let mut changes = informer.store().subscribe();
         // A pod may have been deleted while no agent ran, so the API is given the first word.
         let resuming = async {
             tokio::time::sleep(Duration::from_secs(RESUME_WAIT_S)).await;
@@ -331,6 +331,13 @@ impl Shared {
             () = informer.wait_synced() => {}
             () = resuming => {}
         }
+        let (listed, relisted) = (informer.store(), Notify::new());
+        unlisted::keep_from_checkpoints(&self, listed).await;
+        tokio::join!(self.follow_changes(listed, &relisted), unlisted::drop_forever(&self, listed, &relisted));
+    }
+
+    async fn follow_changes(self: &Arc<Self>, listed: &Store<Pod>, relisted: &Notify) {
+        let mut changes = listed.subscribe();
         loop {
             match changes.next().await {
                 StoreEvent::Added(pod) | StoreEvent::Updated { new: pod, .. } => {
@@ -340,14 +347,19 @@ impl Shared {
                         false => self.pod_changed(pod),
                     }
                 }
-                StoreEvent::Deleted(pod) => {
-                    let was_here = self.state().pods.remove(pod.uid()).is_some();
-                    match was_here {
-                        true => self.wake(&[pod.uid().to_owned()]),
-                        false => self.mirror_gone(&pod),
+                StoreEvent::Deleted(pod) => match self.pod(pod.uid()) {
+                    None => self.mirror_gone(&pod),
+                    // A deletion that a watch tells has a version of its own.
+                    Some(known) if parse_version(pod.resource_version()) > parse_version(known.resource_version()) => {
+                        self.state().pods.remove(pod.uid());
+                        self.wake(&[pod.uid().to_owned()]);
                     }
+                    Some(_) => relisted.notify_one(),
+                },
+                StoreEvent::Resync => {
+                    self.replace_pods(listed.list());
+                    relisted.notify_one();
                 }
-                StoreEvent::Resync => self.replace_pods(informer.store().list()),
             }
         }
     }
@@ -366,7 +378,7 @@ impl Shared {
         self.wake(&uids);
     }
 
-    /// Takes over a whole list of the API's pods.
+    /// Takes over a whole list of the API's pods. A pod whose name the list lacks is left to [`unlisted`].
     fn replace_pods(self: &Arc<Self>, listed: Vec<Arc<Pod>>) {
         {
             let mut state = self.state();
@@ -375,6 +387,8 @@ impl Shared {
             let (statics, told): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 std::mem::take(&mut state.pods).into_iter().partition(|(_, pod)| is_static(pod));
             state.pods = statics;
+            let names: BTreeSet<String> = pods.iter().map(|pod| pod.key()).collect();
+            state.pods.extend(told.clone().into_iter().filter(|(_, pod)| !names.contains(&pod.key())));
             for pod in pods {
                 // The version of a checkpoint says nothing: the store may have been restored since.
                 let newer = told.get(pod.uid()).filter(|old| {

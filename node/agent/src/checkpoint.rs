@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use crate::{
     config::AgentConfig,
-    constants::{REFRESH_PAUSE_S, REFRESH_WAIT_S_MAX},
+    constants::{CHECKPOINT_BYTES_MAX, REFRESH_PAUSE_S, REFRESH_WAIT_S_MAX},
     runtime::Runtime,
     volumes,
 };
@@ -113,6 +113,17 @@ struct State {
     parts: BTreeMap<String, Entry>,
     /// A request for this pod has timed out: until this time no other is waited for.
     paused_until: Option<Instant>,
+    /// A part was not saved, for lack of room.
+    is_full: bool,
+}
+
+impl State {
+    /// Whether a part may have this size. The pod itself always may: the API bounds it, and its deletion must be saved.
+    fn has_room(&self, part: Part<'_>, bytes: usize) -> bool {
+        let (own, pod) = (part.file(), Part::Pod.file());
+        let others = self.parts.iter().filter(|(file, _)| **file != own && **file != pod);
+        own == pod || bytes + others.map(|(_, entry)| entry.json.len()).sum::<usize>() <= CHECKPOINT_BYTES_MAX
+    }
 }
 
 #[derive(Clone)]
@@ -153,6 +164,11 @@ impl Checkpoints {
         self.of(uid).is_some_and(|checkpoint| lock(&checkpoint.state).parts.contains_key(&part.file()))
     }
 
+    /// True once a part was not saved because of [`CHECKPOINT_BYTES_MAX`].
+    pub fn is_full(&self, uid: &str) -> bool {
+        self.of(uid).is_some_and(|checkpoint| lock(&checkpoint.state).is_full)
+    }
+
     pub fn get<T: DeserializeOwned>(&self, uid: &str, part: Part<'_>) -> Option<T> {
         let checkpoint = self.of(uid)?;
         let json = lock(&checkpoint.state).parts.get(&part.file())?.json.clone();
@@ -168,12 +184,18 @@ impl Checkpoints {
         }
     }
 
-    /// Saves a part. A file that cannot be written stops no pod: this agent knows the part, and tries again at the next call.
+    /// Saves a part, if there is room. A file that cannot be written stops no pod: this agent knows the part, and tries again
+    /// at the next call.
     pub async fn put<T: Serialize>(&self, uid: &str, part: Part<'_>, value: &T) {
         let Some(checkpoint) = self.of(uid) else { return };
         let Ok(json) = serde_json::to_vec(&Versioned { version: VERSION, value }) else { return };
         let is_written = {
-            let (parts, file) = (&mut lock(&checkpoint.state).parts, part.file());
+            let mut state = lock(&checkpoint.state);
+            if !state.has_room(part, json.len()) {
+                state.is_full = true;
+                return;
+            }
+            let (parts, file) = (&mut state.parts, part.file());
             if parts.get(&file).is_none_or(|entry| *entry.json != *json) {
                 parts.insert(file, Entry { json: json.into(), is_written: false });
             }
@@ -192,13 +214,14 @@ impl Checkpoints {
         }
     }
 
-    /// Saves the answer of `request` as a part, unless the pod has that part. A failure is left to the next call.
-    pub async fn put_if_missing<T: Serialize, E>(&self, uid: &str, part: Part<'_>, request: Request<'_, T, E>) {
+    /// Saves the answer of `request` as a part, unless the pod has that part. False if the request fails.
+    pub async fn put_if_missing<T: Serialize, E>(&self, uid: &str, part: Part<'_>, request: Request<'_, T, E>) -> bool {
         if self.has(uid, part) {
-            return;
+            return true;
         }
-        let Ok(value) = request.await else { return };
+        let Ok(value) = request.await else { return false };
         self.put(uid, part, &value).await;
+        true
     }
 
     /// The answer of `request`, which is saved. If the request fails or takes long, the last answer counts.
@@ -211,18 +234,39 @@ impl Checkpoints {
         part: Part<'_>,
         request: Request<'_, T, E>,
     ) -> Result<T, E> {
-        let fresh = match self.get(pod.uid(), part) {
-            None => request.await?,
-            Some(last) => match self.in_time(pod.uid(), request).await {
-                Ok(fresh) => fresh,
-                Err(error) => {
-                    self.events.warning(pod, "FailedRefresh", format!("Using the last known {part}: {error}"));
-                    return Ok(last);
-                }
-            },
+        let Some(last) = self.get(pod.uid(), part) else { return self.fresh_unless_failed(pod, part, request).await };
+        match self.in_time(pod.uid(), request).await {
+            Ok(fresh) => {
+                self.put(pod.uid(), part, &fresh).await;
+                Ok(fresh)
+            }
+            Err(error) => Ok(self.fall_back(pod, part, last, &error)),
+        }
+    }
+
+    /// As [`Checkpoints::fresh_or_last`], but a slow request is waited for.
+    ///
+    /// # Errors
+    /// The request's, if it has never succeeded for this pod.
+    pub async fn fresh_unless_failed<T: Serialize + DeserializeOwned, E: fmt::Display>(
+        &self,
+        pod: &Pod,
+        part: Part<'_>,
+        request: Request<'_, T, E>,
+    ) -> Result<T, E> {
+        let fresh = match request.await {
+            Ok(fresh) => fresh,
+            Err(error) => {
+                return self.get(pod.uid(), part).map(|last| self.fall_back(pod, part, last, &error)).ok_or(error)
+            }
         };
         self.put(pod.uid(), part, &fresh).await;
         Ok(fresh)
+    }
+
+    fn fall_back<T>(&self, pod: &Pod, part: Part<'_>, last: T, error: &impl fmt::Display) -> T {
+        self.events.warning(pod, "FailedRefresh", format!("Using the last known {part}: {error}"));
+        last
     }
 
     /// Waits briefly for a request that the pod can do without. After one time-out the pod's next requests are not made,
@@ -305,6 +349,16 @@ fn file_name(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_checkpoint_has_room_up_to_its_bound_and_always_for_the_pod() {
+        let mut state = State::default();
+        for (part, bytes) in [(Part::Pod, 100), (Part::Variables("a"), CHECKPOINT_BYTES_MAX - 10)] {
+            state.parts.insert(part.file(), Entry { json: vec![0; bytes].into(), is_written: true });
+        }
+        assert_eq!([10, 11].map(|bytes| state.has_room(Part::Variables("b"), bytes)), [true, false]);
+        assert!(state.has_room(Part::Variables("a"), CHECKPOINT_BYTES_MAX) && state.has_room(Part::Pod, 200));
+    }
 
     #[test]
     fn files_that_are_damaged_or_of_another_version_count_as_missing() {

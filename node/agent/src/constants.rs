@@ -72,6 +72,13 @@ pub const OBJECT_AGE_S_MAX: u64 = 10;
 pub const REFRESH_WAIT_S_MAX: u64 = 2;
 /// After such a time-out the pod's restarts do not ask the API for so long.
 pub const REFRESH_PAUSE_S: u64 = 10;
+/// All parts of a pod's checkpoint but the pod itself. They lie in the node's memory twice: in the agent and as files.
+pub const CHECKPOINT_BYTES_MAX: usize = 16 << 20;
+/// One turn adds to a running pod's checkpoint for so long, and until so many containers have failed. Other pods wait for it.
+pub const CHECKPOINT_TURN_S_MAX: u64 = 2;
+pub const CHECKPOINT_FAILURES_MAX: usize = 4;
+/// The time-out of the question whether a pod that a list lacks is gone, and the pause before its retry.
+pub const UNLISTED_RETRY_S: u64 = 5;
 /// An agent that starts waits so long for the API's pods, then goes on with the pods of its checkpoints.
 pub const RESUME_WAIT_S: u64 = 5;
 /// The names and values of a container's variables; the same for its command and arguments. With the usual stack limit

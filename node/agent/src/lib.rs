@@ -44,6 +44,7 @@ mod statics;
 pub mod streams;
 mod tell;
 mod tree;
+mod unlisted;
 mod volumes;
 mod worker;
 

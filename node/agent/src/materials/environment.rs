@@ -23,11 +23,15 @@ impl Environment<'_> {
     /// # Errors
     /// If the variables are too large; at a container's first start also if something that is not optional is missing, or
     /// the cluster's services are not known yet.
-    pub async fn variables(&self) -> Result<Variables, MaterialError> {
+    pub async fn variables(&self, attempt: u32) -> Result<Variables, MaterialError> {
         let Self { shared, pod, container, .. } = *self;
         let request = Box::pin(FromApi::request(shared, pod, container));
-        let FromApi { services, env_from, mut keys } =
-            shared.checkpoints.fresh_or_last(pod, Part::Variables(&container.name), request).await?;
+        let part = Part::Variables(&container.name);
+        let FromApi { services, env_from, mut keys } = match attempt {
+            // The saved values may be older than what an init container has written since.
+            0 => shared.checkpoints.fresh_unless_failed(pod, part, request).await?,
+            _ => shared.checkpoints.fresh_or_last(pod, part, request).await?,
+        };
         let budget = Budget::of_variables();
         let mut all = services;
         all.extend(env_from);

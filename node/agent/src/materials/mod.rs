@@ -10,7 +10,7 @@ mod sandbox;
 mod security;
 mod service_variables;
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use container_mounts::{devices, mounts};
 use environment::{expand_words, Environment};
@@ -30,6 +30,7 @@ use crate::{
     cgroups,
     checkpoint::Part,
     config::AgentConfig,
+    constants::{CHECKPOINT_BYTES_MAX, CHECKPOINT_FAILURES_MAX, CHECKPOINT_TURN_S_MAX},
     runtime::{ContainerSpec, Device, Mount},
 };
 
@@ -75,7 +76,7 @@ pub async fn container_spec(
     live: bool,
 ) -> Result<ContainerSpec, MaterialError> {
     let volumes = shared.volumes.prepare(pod, pod_ips, live).await?;
-    let mut env = Environment { shared, pod, container, pod_ips, volumes: &volumes }.variables().await?;
+    let mut env = Environment { shared, pod, container, pod_ips, volumes: &volumes }.variables(attempt).await?;
     let mut mounts = mounts(shared, pod, container, pod_ips, attempt, &volumes, &env).await?;
     let mut devices = devices(container, &volumes)?;
     let (mut cdi_devices, mut annotations) = (Vec::new(), BTreeMap::new());
@@ -178,24 +179,39 @@ async fn handler_of(shared: &Shared, class: &str) -> Result<String, MaterialErro
 }
 
 /// Adds to a running pod's checkpoint what no start has put there: for containers whose turn has not come, and for pods that
-/// a release without checkpoints has started.
+/// a release without checkpoints has started. A call takes a short time, and leaves the rest to the next one.
 pub async fn complete_checkpoint(shared: &Shared, pod: &Pod) {
+    let _ = tokio::time::timeout(Duration::from_secs(CHECKPOINT_TURN_S_MAX), add_missing_parts(shared, pod)).await;
+    if shared.checkpoints.is_full(pod.uid()) {
+        let message = format!(
+            "Some containers need a master to restart: the pod's checkpoint would have more than {CHECKPOINT_BYTES_MAX} bytes. \
+             Give them large values as files, not as variables."
+        );
+        shared.events.warning(pod, "CheckpointTooLarge", message);
+    }
+}
+
+async fn add_missing_parts(shared: &Shared, pod: &Pod) {
     let (checkpoints, uid) = (&shared.checkpoints, pod.uid());
-    let Some(spec) = &pod.spec else { return };
+    let Some(spec) = pod.spec.as_ref().filter(|_| !checkpoints.is_full(uid)) else { return };
     if let Some(class) = runtime_class(pod) {
         checkpoints.put_if_missing(uid, Part::RuntimeHandler, Box::pin(handler_of(shared, class))).await;
     }
+    shared.volumes.complete_checkpoint(pod).await;
+    crate::images::complete_checkpoint(shared, pod).await;
+    let mut failures = 0;
     for container in spec.init_containers.iter().flatten().chain(&spec.containers) {
+        if failures == CHECKPOINT_FAILURES_MAX || checkpoints.is_full(uid) {
+            return;
+        }
         let name = &container.name;
         let request = Box::pin(FromApi::request(shared, pod, container));
-        checkpoints.put_if_missing(uid, Part::Variables(name), request).await;
+        failures += usize::from(!checkpoints.put_if_missing(uid, Part::Variables(name), request).await);
         if crate::claims::has_claims(pod) {
             let request = Box::pin(shared.claims.give(pod, container, true));
             checkpoints.put_if_missing(uid, Part::Devices(name), request).await;
         }
     }
-    shared.volumes.complete_checkpoint(pod).await;
-    crate::images::complete_checkpoint(shared, pod).await;
 }
 
 pub fn required<T>(

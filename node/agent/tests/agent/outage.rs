@@ -3,7 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
 use async_trait::async_trait;
@@ -341,4 +341,130 @@ async fn a_pod_whose_deletion_was_seen_is_not_restarted_by_a_new_agent() {
     let second = Process::start(&world).await;
     world.until("the pod is gone", || world.sandboxes().is_empty()).await;
     assert!(second.runtime.specs.lock().unwrap().is_empty());
+}
+
+/// A master that counts the requests for Secrets, can answer them slowly, and can fail to read pods.
+#[derive(Default)]
+struct Quirks {
+    secret_requests: AtomicUsize,
+    is_slow: AtomicBool,
+    warns: AtomicBool,
+}
+
+struct Quirky(FakeApi, Arc<Quirks>);
+
+#[async_trait]
+impl Transport for Quirky {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        let Self(api, quirks) = self;
+        if request.uri().path().contains("/secrets/") {
+            quirks.secret_requests.fetch_add(1, Ordering::SeqCst);
+            if quirks.is_slow.load(Ordering::SeqCst) {
+                tokio::time::sleep(Duration::from_secs(3)).await;
+            }
+        }
+        let mut response = api.send(request).await?;
+        if quirks.warns.load(Ordering::SeqCst) {
+            response.headers_mut().insert("warning", r#"299 - "objects are left out""#.parse().unwrap());
+        }
+        Ok(response)
+    }
+}
+
+async fn with_quirks(world: &World, quirks: &Arc<Quirks>) -> Process {
+    let hollow = HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1");
+    let runtime = Arc::new(Odd { files: true, ..Odd::new(hollow) });
+    let client = Client::new(Env::os(), Quirky(world.api.clone(), quirks.clone()));
+    Process { _agent: world.agent_with(client, runtime.clone()).await, runtime }
+}
+
+/// Runs the pod `web` up to its init container. Its other containers take their variables from the Secret `keys`.
+async fn run_init(world: &World, containers: usize, quirks: &Arc<Quirks>) -> Process {
+    let process = with_quirks(world, quirks).await;
+    let container =
+        |n: usize| json!({"name": format!("c{n}"), "image": "i", "envFrom": [{"secretRef": {"name": "keys"}}]});
+    let containers: Vec<Value> = (0..containers).map(container).collect();
+    let init = json!({"name": "init", "image": "i", "command": ["sleep", "3600"]});
+    world.pod("web", json!({"initContainers": [init], "containers": containers}));
+    world.until("the init container runs", || !world.running("web").is_empty()).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    process
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_checkpoint_ends_at_its_bound() {
+    if !may_mount() {
+        return;
+    }
+    let (world, quirks) = (World::new(), Arc::<Quirks>::default());
+    put(&world, "secrets", "keys", json!({"data": {"A": STANDARD.encode("a".repeat(3 << 20))}}));
+    let _process = run_init(&world, 50, &quirks).await;
+    world.until("the owner is told", || world.events().iter().any(|e| e.starts_with("CheckpointTooLarge"))).await;
+    assert_eq!(
+        files_with("aaaa", &world.dir.path().join("memory")).iter().filter(|f| !f.ends_with("pod.json")).count(),
+        5
+    );
+    assert_eq!(quirks.secret_requests.load(Ordering::SeqCst), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_source_is_asked_for_a_few_times_a_turn() {
+    if !may_mount() {
+        return;
+    }
+    let (world, quirks) = (World::new(), Arc::<Quirks>::default());
+    let _process = run_init(&world, 50, &quirks).await;
+    assert_eq!(quirks.secret_requests.load(Ordering::SeqCst), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_source_ends_the_turn() {
+    if !may_mount() {
+        return;
+    }
+    let (world, quirks) = (World::new(), Arc::new(Quirks { is_slow: true.into(), ..Quirks::default() }));
+    let _process = run_init(&world, 50, &quirks).await;
+    assert_eq!(quirks.secret_requests.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_start_waits_for_what_an_init_container_has_written() {
+    if !may_mount() {
+        return;
+    }
+    let (world, quirks) = (World::new(), Arc::<Quirks>::default());
+    put(&world, "secrets", "keys", json!({"data": {"A": STANDARD.encode("old")}}));
+    let process = run_init(&world, 1, &quirks).await;
+    assert_eq!(quirks.secret_requests.load(Ordering::SeqCst), 1, "the old value is saved");
+    put(&world, "secrets", "keys", json!({"data": {"A": STANDARD.encode("new")}}));
+    quirks.is_slow.store(true, Ordering::SeqCst);
+    // The init container's hour is over.
+    world.machine.sandboxes(i64::MAX / 2);
+    world.phase("web", "Running").await;
+    assert_eq!(process.variable("A").as_deref(), Some("new"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_a_list_lacks_runs_on_while_lists_warn_also_under_a_new_agent() {
+    if !may_mount() {
+        return;
+    }
+    let (world, quirks) = (World::new(), Arc::<Quirks>::default());
+    let first = with_quirks(&world, &quirks).await;
+    world.pod("web", plain());
+    world.phase("web", "Running").await;
+    let running = world.running("web");
+    quirks.warns.store(true, Ordering::SeqCst);
+    // No watch tells of this.
+    world.api.remove("pods", "default", "web");
+    world.api.compact();
+    world.api.break_watches();
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    assert_eq!(world.running("web"), running);
+    first.kill();
+    let _second = with_quirks(&world, &quirks).await;
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    assert_eq!(world.running("web"), running);
+    quirks.warns.store(false, Ordering::SeqCst);
+    world.until("the pod is gone", || world.sandboxes().is_empty()).await;
 }
