@@ -45,3 +45,5 @@ pub const ADDRESS_RENEW_S: u64 = 30;
 pub const ANNOUNCE_FIRST_MS: u64 = 500;
 /// An address that could not be announced is tried again after this long.
 pub const ANNOUNCE_RETRY_MS: u64 = 2_000;
+/// A node that starts records no event about its policies for so long: its masters may be starting too.
+pub const START_GRACE_S: u64 = 30;

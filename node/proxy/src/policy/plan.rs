@@ -16,7 +16,7 @@ use super::{
 use crate::{
     family::Family,
     objects::Protocol,
-    table::{digest, word, Part},
+    table::{name_hash, word, Part},
 };
 
 /// The policies that hold for pods of this node, and what they ask for.
@@ -89,7 +89,7 @@ impl Policies {
                 }
                 // With a chain for the ports, peers and ports add up instead of multiplying.
                 let ports: Vec<String> = allow(rule.port_conditions(family)).collect();
-                let name = format!("{direction}-ports-{}", digest(&ports.join("\n")));
+                let name = format!("{direction}-ports-{}", name_hash(&ports.join("\n")));
                 lines.extend(rule.peer_conditions(family, peer).iter().map(|peer| format!("{peer}jump {name}")));
                 part.chain(name, &ports);
             }
@@ -145,7 +145,7 @@ impl Policies {
                 }
                 rules.push("drop".into());
                 // Pods that the same policies hold for share their chain.
-                let name = format!("{direction}-pods-{}", digest(&rules.join("\n")));
+                let name = format!("{direction}-pods-{}", name_hash(&rules.join("\n")));
                 part.lead(map, address.to_string(), &format!("goto {name}"));
                 part.chain(name, &rules);
                 part.member("loops", format!("{address} . {address}"));
@@ -162,6 +162,6 @@ const EGRESS: &str = "egress";
 fn chain(direction: &str, policy: &str) -> String {
     match policy.len() {
         ..=200 => format!("{direction}-policy-{}", word(policy)),
-        _ => format!("{direction}-policy-{}", digest(policy)),
+        _ => format!("{direction}-policy-{}", name_hash(policy)),
     }
 }

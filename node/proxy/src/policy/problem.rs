@@ -15,6 +15,8 @@ pub enum Cause {
     BridgeNetfilter,
     /// The API does not answer, or does not know the certificate.
     Unreadable,
+    /// The API leaves out a policy that it cannot read.
+    DamagedPolicy,
     /// The rules for the pods' ports on the bridge cannot be written.
     BridgePorts,
 }
@@ -67,6 +69,11 @@ impl Cause {
                 "PoliciesUnreadable",
                 "Changes of network policies are not enforced: they cannot be read",
                 "Check the masters, and the addresses and the certificate in --services-kubeconfig",
+            ),
+            Self::DamagedPolicy => (
+                "DamagedPolicy",
+                "A network policy may not be enforced: a master cannot read it",
+                "Run kubectl get networkpolicies -A, whose warning names the policy and the next step",
             ),
             Self::BridgePorts => (
                 "BridgeRulesFailed",

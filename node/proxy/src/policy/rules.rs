@@ -15,7 +15,7 @@ use crate::{
     constants::{POLICY_RULES_MAX, POLICY_SELECTORS_MAX},
     family::Family,
     objects::{number, range, Protocol},
-    table::digest,
+    table::name_hash,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,7 +174,7 @@ impl Selected {
             Namespaces::One(name) => format!("={name}"),
             Namespaces::With(labels) => format!("{labels:?}"),
         };
-        format!("peers-{}", digest(&format!("{namespaces} {:?}", self.pods)))
+        format!("peers-{}", name_hash(&format!("{namespaces} {:?}", self.pods)))
     }
 
     /// `labels` has the labels of each namespace, by its name.
@@ -254,6 +254,6 @@ impl Port {
 
     /// The set of the places that are called so.
     pub fn set(protocol: Protocol, name: &str) -> String {
-        format!("ports-{}", digest(&format!("{protocol} {name}")))
+        format!("ports-{}", name_hash(&format!("{protocol} {name}")))
     }
 }

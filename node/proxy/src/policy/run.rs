@@ -5,8 +5,11 @@ use std::{
     time::Duration,
 };
 
+use http::{header::WARNING, Method};
 use k8s_openapi::api::{core::v1::Namespace, networking::v1::NetworkPolicy};
-use keelstone_client::{Client, Index, Informer, InformerOptions, ListOptions, Object, Store, StoreEvent};
+use keelstone_client::{
+    Client, ClientResult, Index, Informer, InformerOptions, ListOptions, Object, Store, StoreEvent,
+};
 
 use super::{
     frame,
@@ -57,8 +60,11 @@ impl Drop for StoppedAtEnd {
 async fn check_access(client: &Client, gate: &Gate) {
     let one = ListOptions { limit: Some(1), ..ListOptions::default() };
     loop {
-        let error = match client.resource::<NetworkPolicy>().list(&one).await {
-            Ok(_) => client.resource::<Pod>().list(&one).await.err(),
+        let error = match are_policies_left_out(client).await {
+            Ok(are_left_out) => {
+                gate.set_problem(Cause::DamagedPolicy, are_left_out.then_some(""));
+                client.resource::<Pod>().list(&one).await.err()
+            }
             Err(error) => Some(error),
         };
         let (is_forbidden, is_unserved) =
@@ -76,6 +82,12 @@ async fn check_access(client: &Client, gate: &Gate) {
         let pause_ms = if error.is_some() { UNREADABLE_RETRY_MS } else { UNSERVED_MS };
         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
     }
+}
+
+/// Whether a list of policies comes with a warning, which is all that tells of an unreadable one.
+async fn are_policies_left_out(client: &Client) -> ClientResult<bool> {
+    let request = client.request(Method::GET, "/apis/networking.k8s.io/v1/networkpolicies?limit=1", None)?;
+    Ok(client.stream(request).await?.headers().contains_key(WARNING))
 }
 
 async fn follow(client: &Client, node: &str, gate: &Gate, filter: Arc<dyn PacketFilter>) {

@@ -51,11 +51,12 @@ impl From<core::Node> for Neighbour {
 }
 
 /// The routes and ranges that the machine with the addresses `own` needs. A Node chooses its ranges itself, so only ranges
-/// within `cluster` count, if that is known. Of Nodes whose ranges meet, the older one is believed.
+/// within `cluster` count, if that has their family. Of Nodes whose ranges meet, the older one is believed.
 pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> Wanted {
     let is_here = |node: &Neighbour| node.addresses.iter().any(|address| own.contains(address));
     let is_for_pods = |range: &IpNet| {
-        (cluster.is_empty() || cluster.iter().any(|all| all.contains(range)))
+        let is_of_family = |all: &IpNet| all.addr().is_ipv4() == range.addr().is_ipv4();
+        (!cluster.iter().any(is_of_family) || cluster.iter().any(|all| all.contains(range)))
             && !is_special(&range.network())
             && !own.iter().any(|address| range.contains(address))
     };
@@ -177,6 +178,13 @@ mod tests {
         };
         assert_eq!(routed(&["10.88.0.0/16".parse().unwrap()]), ["10.88.2.0/24 10.0.0.2"]);
         assert_eq!(routed(&[]), ["10.88.2.0/24 10.0.0.2", "192.0.2.0/24 10.0.0.4"]);
+    }
+
+    #[test]
+    fn a_cluster_range_of_one_family_leaves_the_other_its_routes() {
+        let nodes = [node("w2", &["10.0.0.2", "fd00::2"], &["10.88.2.0/24", "fd01:2::/64"])];
+        let routes = |cluster: &str| wanted(&nodes, &[], &[cluster.parse().unwrap()]).routes.len();
+        assert_eq!(["10.88.0.0/16", "fd01::/16", "10.99.0.0/16"].map(routes), [2, 2, 1]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
-use super::item::{checksum, Item};
+use super::item::{digest, Item};
 
 /// The change to one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Changes {
                 for (number, rule) in rules.lines().enumerate() {
                     line(format_args!("add rule {table} {name} {rule}"));
                     match number {
-                        0 => line(format_args!(" comment \"{}\"\n", checksum(rules))),
+                        0 => line(format_args!(" comment \"{}\"\n", digest(rules))),
                         _ => line(format_args!("\n")),
                     }
                 }

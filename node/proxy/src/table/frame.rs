@@ -1,4 +1,4 @@
-use super::item::checksum;
+use super::item::digest;
 
 /// The fixed parts of a table: its sets and maps, and the chains that hooks of the kernel call.
 #[derive(Clone, Debug)]
@@ -14,7 +14,7 @@ pub struct Frame {
 impl Frame {
     /// The name of an empty chain that tells this frame from others.
     pub fn mark(&self) -> String {
-        format!("frame-{}", checksum(&self.declarations))
+        format!("frame-{}", digest(&self.declarations))
     }
 
     pub(super) fn is_numbered(&self, map: &str) -> bool {

@@ -25,7 +25,7 @@ impl Item {
     pub(super) fn trace(&self, value: &str) -> Box<str> {
         match self {
             Self::Set(_) | Self::Map(_) => Box::default(),
-            Self::Chain(_) => checksum(value).into(),
+            Self::Chain(_) => digest(value).into(),
             Self::Element { .. } | Self::Numbered { .. } => value.into(),
         }
     }
@@ -33,15 +33,15 @@ impl Item {
 
 /// Stands for a text in the name of a set or chain: 128 bits of its SHA-256. Owners of all namespaces share these names, so
 /// nobody may be able to find a second text for one.
-pub fn digest(text: &str) -> String {
+pub fn name_hash(text: &str) -> String {
     let mut digits = format!("{:x}", Sha256::digest(text));
     digits.truncate(32);
     digits
 }
 
 /// Tells whether an item's value or a frame has changed (FNV-1a). It names nothing that owners share. The tables of earlier
-/// releases carry these checksums, and are taken over by them.
-pub(super) fn checksum(text: &str) -> String {
+/// releases carry these digests, and are taken over by them.
+pub fn digest(text: &str) -> String {
     if text.is_empty() {
         return String::new();
     }

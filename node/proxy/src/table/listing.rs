@@ -95,14 +95,14 @@ fn text(value: &Value) -> String {
 struct Reader<'a> {
     frame: &'a Frame,
     found: Found,
-    /// Chains whose first rule was seen: its comment is the checksum of all.
+    /// Chains whose first rule was seen: its comment is the digest of all.
     ruled: BTreeSet<String>,
 }
 
 impl Reader<'_> {
     fn rule(&mut self, chain: String, comment: String) {
         if self.ruled.insert(chain.clone()) {
-            // Rules of others are no rules of ours: they never have the checksum that is wanted.
+            // Rules of others are no rules of ours: they never have the digest that is wanted.
             let trace = if comment.is_empty() { "foreign".into() } else { comment.into() };
             self.found.insert(Item::Chain(chain.into()), trace);
         }

@@ -12,7 +12,7 @@ mod wanted;
 
 pub use changes::Changes;
 pub use frame::Frame;
-pub use item::{digest, word, Item, Part, SetName};
+pub use item::{digest, name_hash, word, Item, Part, SetName};
 pub use keeper::Keeper;
 pub use listing::{read, Found};
 pub use wanted::Wanted;

@@ -178,3 +178,34 @@ async fn a_policy_past_a_bound_gets_an_event() {
     assert_eq!(node.problem().await, None);
     assert!(node.has_event("NetworkPolicy", "more than 1000 peers and ports"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn masters_that_start_with_the_node_cause_no_event() {
+    let (api, starting) = (cluster(), cluster());
+    starting.fail_all(Some(Fault::Unavailable));
+    let node = Node::start(&api, starting.client(), Arc::default());
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    starting.fail_all(None);
+    assert_eq!(node.problem().await, None);
+    assert!(!node.has_event("Node", ""));
+}
+
+/// Answers as a master does that cannot read one of the policies.
+struct LeavingOut(FakeApi);
+
+#[async_trait]
+impl Transport for LeavingOut {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        let mut response = self.0.send(request).await?;
+        response.headers_mut().insert("warning", r#"299 - "unable to read""#.parse().unwrap());
+        Ok(response)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_that_a_master_leaves_out_is_reported() {
+    let api = cluster();
+    let node = Node::start(&api, Client::new(Env::os(), LeavingOut(api.clone())), Arc::default());
+    assert_eq!(node.problem().await, Some("DamagedPolicy"));
+    assert_eq!(node.admit("closed", true).await, Ok(()));
+}

@@ -101,7 +101,8 @@ fn peers_and_ports_add_up_and_a_policy_past_a_bound_allows_nothing() {
 
 #[test]
 fn names_come_from_sha_256_and_tables_of_earlier_releases_are_still_known() {
-    assert_eq!(keelstone_proxy::table::digest("abc"), "ba7816bf8f01cfea414140de5dae2223");
+    assert_eq!(keelstone_proxy::table::digest("abc"), "e71fa2190541574b");
+    assert_eq!(keelstone_proxy::table::name_hash("abc"), "ba7816bf8f01cfea414140de5dae2223");
     assert_eq!(frame::frame(Family::V4).mark(), "frame-5cefa4312e1573a2");
 }
 
