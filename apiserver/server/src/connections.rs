@@ -3,9 +3,10 @@
 //! A connection is a newcomer until its first request has come, which must be soon; it needs a place then. When there
 //! are too many newcomers, the oldest are closed: silent clients do not keep out clients that send requests.
 //!
-//! Nodes, masters and the control plane have places of their own. They are known by their certificates and not by their
-//! addresses: behind a balancer, and on a machine with several nodes, many share one. All others are counted by the
-//! address that they come from, which has room for those behind a balancer and not for everything.
+//! Nodes, ingress proxies, administrators and the control plane have places of their own. They are known by their
+//! certificates and not by their addresses: behind a balancer, and on a machine with several nodes, many share one. All
+//! others are counted by the address that they come from, which has room for those behind a balancer and not for
+//! everything.
 //!
 //! Clients without credentials can take none of these places: until a request on it has been authenticated, a connection
 //! has a place of a third kind, or stays a newcomer.
@@ -33,6 +34,10 @@ use crate::constants::{
 
 /// The users that the cluster needs beside nodes and administrators.
 const CONTROL_PLANE: [&str; 2] = ["system:kube-controller-manager", "system:kube-scheduler"];
+/// The groups that have places of their own too. Unlike [`is_member`], this exempts them from nothing else.
+const GROUPS_WITH_PLACES: [&str; 2] = ["keelstone:ingress", "keelstone:cluster-admins"];
+/// The user that all ingress proxies of older clusters share.
+const SHARED_INGRESS_USER: &str = "system:keelstone-ingress";
 
 /// The client that a connection counts for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,8 +95,12 @@ pub fn is_member(user: &User) -> bool {
     user.in_group(MASTERS) || user.in_group(NODES_GROUP) || CONTROL_PLANE.contains(&user.name.as_str())
 }
 
+fn has_own_places(user: &User) -> bool {
+    is_member(user) || user.name == SHARED_INGRESS_USER || GROUPS_WITH_PLACES.iter().any(|group| user.in_group(group))
+}
+
 fn member_of(certificate: Option<&Identity>) -> Option<Holder> {
-    certificate.map(User::from_certificate).filter(is_member).map(|user| Holder::Member(user.name))
+    certificate.map(User::from_certificate).filter(has_own_places).map(|user| Holder::Member(user.name))
 }
 
 struct Newcomer {
@@ -286,6 +295,18 @@ mod tests {
         ] {
             assert_eq!(is_member(&User::new(name, groups)), member, "{name} {groups:?}");
         }
+    }
+
+    #[test]
+    fn ingress_proxies_and_administrators_have_places_and_no_other_exemption() {
+        for user in [
+            User::new("system:keelstone-ingress:w1", &["keelstone:ingress"]),
+            User::new("system:keelstone-ingress", &[]),
+            User::new("kubernetes-admin", &["keelstone:cluster-admins"]),
+        ] {
+            assert!(has_own_places(&user) && !is_member(&user), "{}", user.name);
+        }
+        assert!(!has_own_places(&User::new("ann", &["dev"])));
     }
 
     async fn arrive(connections: &Connections) -> (Connection, impl Future<Output = ()>) {

@@ -86,6 +86,8 @@ pub const READY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the `kubernetes` Service's endpoints and this master's identity lease are looked after.
 pub const IDENTITY_INTERVAL: Duration = Duration::from_secs(2);
+/// Ingress proxies of earlier releases keep their right until none was seen for so long: a reboot hides one too.
+pub const OLD_PROXIES_WAIT: Duration = Duration::from_secs(600);
 /// A master whose identity lease is older than this is taken out of the `kubernetes` Service.
 pub const IDENTITY_TTL_S: i64 = 10;
 /// How often what must exist is looked for again (namespaces, roles, the allocation of addresses and ports).

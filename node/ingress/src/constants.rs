@@ -36,6 +36,8 @@ pub const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// Secrets with certificates that a proxy follows. Each takes one of the 3,200 streams that a client may have to a master.
 pub const SECRETS_MAX: usize = 2_000;
+/// Those of one namespace among them.
+pub const NAMESPACE_SECRETS_MAX: usize = 250;
 /// A proxy that starts waits at most so long for the certificates: one that cannot be read must not stop all hosts.
 pub const SECRETS_WAIT: Duration = Duration::from_secs(10);
 

@@ -11,7 +11,7 @@ use keelstone_client::{split_key, Object};
 use keelstone_proxy::warnings::Warning;
 
 use crate::{
-    constants::SECRETS_MAX,
+    constants::{NAMESPACE_SECRETS_MAX, SECRETS_MAX},
     hosts::{wildcard, Owner, Owners, SHARE},
 };
 
@@ -183,7 +183,8 @@ impl Routes {
         self.warnings.entry(ingress.key()).or_insert_with(|| Warning::new(ingress, reason, message()));
     }
 
-    /// Keeps the certificates of at most [`SECRETS_MAX`] Secrets. Namespaces take turns, so that none crowds out the others.
+    /// Keeps the certificates of at most [`SECRETS_MAX`] Secrets, and [`NAMESPACE_SECRETS_MAX`] of a namespace. Namespaces
+    /// take turns, so that none crowds out the others.
     fn bound_secrets(&mut self, by_rank: &[&Ingress]) {
         let mut named: Vec<(&Owner, &String)> =
             self.certified_by.values().map(|by| &**by).zip(self.certificates.values()).collect();
@@ -195,14 +196,15 @@ impl Routes {
             *count += 1;
         }
         turns.sort();
-        let beyond = turns.split_off(turns.len().min(SECRETS_MAX));
+        let allowed = turns.partition_point(|(turn, ..)| *turn < NAMESPACE_SECRETS_MAX);
+        let beyond = turns.split_off(allowed.min(SECRETS_MAX));
         let secrets: BTreeSet<&String> = beyond.iter().map(|(.., secret)| secret).collect();
         self.certificates.retain(|_, secret| !secrets.contains(secret));
         for (_, rank, secret) in &beyond {
             self.warn(by_rank[*rank], "TooManyCertificates", || {
                 format!(
-                    "The certificate {secret} is not used: Ingresses name more than {SECRETS_MAX} Secrets. Put several hosts \
-                     into one certificate."
+                    "The certificate {secret} is not used: Ingresses name more than {NAMESPACE_SECRETS_MAX} Secrets in this \
+                     namespace, or {SECRETS_MAX} in all. Put several hosts into one certificate."
                 )
             });
         }

@@ -1,10 +1,13 @@
 //! Grants of earlier releases that are taken back.
 
+use std::time::Duration;
+
 use keelstone_access::{user::NODES_GROUP, Lister};
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
 use super::{objects::is_left_alone, ApiCaller};
+use crate::constants::{IDENTITY_INTERVAL, OLD_PROXIES_WAIT};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 const BINDINGS: &str = "clusterrolebindings";
@@ -56,11 +59,16 @@ fn is_all_nodes(subject: &Value) -> bool {
 /// certificates, and serves nothing until it has them: that much is left until the last such proxy has gone. The rule never
 /// comes back, whatever a proxy says of itself later.
 ///
-/// Only for a cluster whose masters all know the narrower rights.
+/// Only for a cluster whose masters all know the narrower rights. Called once each [`IDENTITY_INTERVAL`]; `unseen_for` adds up
+/// the calls in a row that saw no old proxy, so that a time in which this master saw nothing does not count.
 ///
 /// # Errors
 /// The API's.
-pub async fn take_back_from_ingress(lister: &dyn Lister, caller: &ApiCaller) -> ApiResult<()> {
+pub async fn take_back_from_ingress(
+    lister: &dyn Lister,
+    caller: &ApiCaller,
+    unseen_for: &mut Duration,
+) -> ApiResult<()> {
     let rule = |resources: &[&str]| json!({"verbs": ["list", "watch"], "apiGroups": [""], "resources": resources});
     let (all_secrets, all_certificates) = (rule(&["secrets", "services"]), rule(&["secrets/tls"]));
     let is_old = |rule: &Value| *rule == all_secrets || *rule == all_certificates;
@@ -70,7 +78,8 @@ pub async fn take_back_from_ingress(lister: &dyn Lister, caller: &ApiCaller) -> 
     }
     let path = format!("/apis/{GROUP}/v1/clusterroles/{INGRESS_ROLE}");
     let Some(stored) = caller.read(&path).await?.filter(has_old) else { return Ok(()) };
-    let waits = may_have_old_proxies(caller).await?;
+    *unseen_for = if may_have_old_proxies(caller).await? { Duration::ZERO } else { *unseen_for + IDENTITY_INTERVAL };
+    let waits = *unseen_for < OLD_PROXIES_WAIT;
     let kept = stored["rules"].as_array().into_iter().flatten().filter(|rule| !is_old(rule));
     let mut role = stored.clone();
     role["rules"] = kept.chain(waits.then_some(&all_certificates)).cloned().collect();

@@ -11,7 +11,10 @@ mod objects;
 mod storage;
 mod token_uses;
 
-use std::sync::{atomic::Ordering, Arc};
+use std::{
+    sync::{atomic::Ordering, Arc},
+    time::Duration,
+};
 
 use keelstone_access::User;
 use keelstone_machinery::status::ApiResult;
@@ -93,6 +96,7 @@ async fn repair(state: &State, caller: &ApiCaller) -> ApiResult<()> {
 
 async fn identity_loop(state: &State, caller: &ApiCaller) {
     let mut masters = identity::Masters::new(state);
+    let mut no_old_proxy_for = Duration::ZERO;
     loop {
         if let Err(error) = masters.renew(caller).await {
             tracing::info!(%error, "this server's identity lease was not renewed");
@@ -108,7 +112,9 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
                     }
                 }
                 if masters.all_authorize_ingress() {
-                    if let Err(error) = grants::take_back_from_ingress(&*state.lister, caller).await {
+                    if let Err(error) =
+                        grants::take_back_from_ingress(&*state.lister, caller, &mut no_old_proxy_for).await
+                    {
                         tracing::info!(%error, "the ingress proxies' old grant cannot be taken back yet");
                     }
                 }

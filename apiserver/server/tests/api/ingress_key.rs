@@ -125,6 +125,9 @@ async fn an_upgrade_leaves_all_certificates_only_while_old_proxies_need_them() {
     create(&server, SLICES, slice("w2", true)).await;
     assert_eq!(rights(&server).await, [Err(403), Ok(2), Ok(1)], "one proxy is still old");
     assert_eq!(ask(&server, "DELETE", &format!("{SLICES}/w1"), &Value::Null).await.0, 200);
+    tokio::time::sleep(Duration::from_secs(580)).await;
+    assert_eq!(rights(&server).await, [Err(403), Ok(2), Ok(1)], "its machine may be rebooting");
+    tokio::time::sleep(Duration::from_secs(20)).await;
     assert_eq!(rights(&server).await, [Err(403), Err(403), Ok(1)]);
     create(&server, SLICES, slice("w3", false)).await;
     assert_eq!(rights(&server).await, [Err(403), Err(403), Ok(1)], "the right does not come back");
@@ -150,6 +153,6 @@ async fn the_rule_goes_with_the_last_master_of_an_earlier_release() {
     assert_eq!(rights(&server).await, [Ok(3), Ok(2), Ok(1)], "the other master knows no narrower right");
     // It is gone once its lease has not been renewed for ten seconds.
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(rights(&server).await, [Err(403), Err(403), Ok(1)]);
+    assert_eq!(rights(&server).await, [Err(403), Ok(2), Ok(1)]);
     server.stop().await;
 }

@@ -80,12 +80,13 @@ fn every_request_goes_where_it_should() {
 #[test]
 fn no_namespace_crowds_out_the_certificates_of_others() {
     let classes = [class("keelstone", CONTROLLER, true)];
-    let with = |count: usize| {
-        let many = (0..count).map(|number| ingress(&format!("a/i{number}@1 tls=h{number}.example.com")));
+    let with = |count: usize, namespaces: usize| {
+        let many = (0..count).map(|n| ingress(&format!("a{}/i{n}@1 tls=h{n}.example.com", n % namespaces)));
         Routes::plan(&many.chain([ingress("b/last@2 tls=example.org")]).collect::<Vec<_>>(), &classes)
     };
-    assert_eq!(with(2_000 - 1).certificates().len(), 2_000);
-    let routes = with(2_000);
+    assert_eq!([250, 251].map(|count| with(count, 1).certificates().len()), [250 + 1; 2]);
+    assert_eq!(with(2_000 - 1, 10).certificates().len(), 2_000);
+    let routes = with(2_000, 10);
     assert_eq!(routes.certificates().len(), 2_000);
     assert_eq!(routes.certificates()["example.org"], "b/last");
 }
