@@ -14,6 +14,8 @@ use crate::{probe, Failure};
 const READY_WAIT: Duration = Duration::from_secs(120);
 const PROBE_LIMIT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
+/// Pods are refused until a controller has made this.
+const DEFAULT_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
 
 impl Cluster {
     fn admin(&self, env: &Env) -> Result<Arc<dyn TlsConnector>, Failure> {
@@ -22,7 +24,7 @@ impl Cluster {
         Ok(env.tls().client(&tls)?)
     }
 
-    /// Every master ready, every worker's node Ready, and the balancer answering.
+    /// Every master ready, every worker's node Ready, the balancer answering, and the namespace `default` taking pods.
     pub async fn wait_ready(&self) -> Result<(), Failure> {
         let env = Env::os();
         let tls = self.admin(&env)?;
@@ -57,7 +59,11 @@ impl Cluster {
         let mut missing = Vec::new();
         for (master, address) in self.spec.masters.iter().zip(self.spec.api_addresses()) {
             match probe::get(env, tls, &address, "/readyz", PROBE_LIMIT).await {
-                Ok((200, _)) => {}
+                Ok((200, _)) => {
+                    if !matches!(probe::get(env, tls, &address, DEFAULT_ACCOUNT, PROBE_LIMIT).await, Ok((200, _))) {
+                        missing.push(format!("{} does not show the ServiceAccount default/default", master.name));
+                    }
+                }
                 Ok((code, _)) => missing.push(format!("{} answers /readyz with {code}", master.name)),
                 Err(error) => missing.push(format!("{}: {error}", master.name)),
             }

@@ -130,6 +130,8 @@ fn start(dir: &Path) {
 #[test]
 fn a_master_whose_disk_is_lost_is_replaced() {
     let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let account = cluster.get(0, "/api/v1/namespaces/default/serviceaccounts/default").unwrap();
+    assert_eq!(account["kind"], "ServiceAccount", "`up` waits until pods are taken");
     assert!(cluster.creates(2, "before"));
     let mut arguments = cluster.arguments("m3");
     cluster.kill(&["m3"]);
