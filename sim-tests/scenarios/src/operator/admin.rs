@@ -17,6 +17,8 @@ use crate::{constants::STORE_CLIENT_PORT, member::peer_url, simulation::Wish};
 
 /// The operator waits so long for a command, and then breaks it off.
 pub const COMMAND_TIME_MAX: Duration = Duration::from_secs(2);
+/// A leader that has a quorum finishes a change of the membership within this time.
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// The smallest cluster that survives the loss of a folder.
 pub const MEMBERS_MIN: usize = 3;
 
@@ -82,10 +84,16 @@ impl Admin {
     /// Returns when each wanted host has a voter that serves, and no other host has a member.
     pub async fn repair(&mut self) {
         let listed = loop {
-            if let Some(listed) = self.repair_once().await {
-                break listed;
+            let listed = self.repair_once().await;
+            let before = self.membership();
+            tokio::time::sleep(if listed.is_some() { SETTLE_TIME } else { POLL_INTERVAL }).await;
+            // `member list` shows a voter from the first of the two entries that promote it, and until the second one the
+            // loss of another member costs the quorum.
+            if let Some(listed) = listed.filter(|_| before.is_some() && before == self.membership()) {
+                if self.repair_once().await.is_some() {
+                    break listed;
+                }
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         };
         let ids: Vec<u64> =
             self.machines.cluster_id().into_iter().chain(listed.iter().map(|member| member.id)).collect();
@@ -99,6 +107,11 @@ impl Admin {
             let folder = self.machines.disk(host).copy_folder(Path::new(DATA));
             self.old_folders.push(OldFolder { host: host.to_owned(), folder, ids: ids.clone() });
         }
+    }
+
+    /// The leader's term and the index of its membership, if that is committed.
+    fn membership(&self) -> Option<(u64, u64)> {
+        self.machines.members.leaders_view().map(|status| (status.term, status.membership_index))
     }
 
     /// Takes each step that is possible now. The members, if no step was left.
