@@ -309,7 +309,9 @@ mod tests {
             what,
         };
         let key = format!("/registry/coordination.k8s.io/leases/{CONTROLLERS_LEASE}");
-        let term = Event { revision: 5, key, value: Some(json!({"spec": {"acquireTime": "a"}}).to_string()) };
+        let envelope = "-".repeat(keelstone_checkers::objects::ENVELOPE_BYTES);
+        let term =
+            Event { revision: 5, key, value: Some(format!("{envelope}{}", json!({"spec": {"acquireTime": "a"}}))) };
         let loss = line(NEMESIS, "worker-loss", json!({}));
         assert_eq!(undisturbed(&[&loss, &line(STORE, "log", json!([]))]).len(), 1);
         assert_eq!(undisturbed(&[&loss, &line(STORE, "log", json!([term]))]).len(), 0);
