@@ -145,19 +145,24 @@ impl Core {
         status.failed.is_none().then_some(()).ok_or(RaftError::Stopped)
     }
 
+    pub(crate) fn foreign_caller(&self) -> Option<u64> {
+        Some(self.foreign_caller.load(Ordering::Relaxed)).filter(|id| *id != 0)
+    }
+
     pub(crate) fn owner(&self) -> DataOwner {
         self.owner.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Changes the file `member`, durably.
+    /// Changes the file `member`, durably. After an error the change counts until this process ends.
     pub(crate) async fn update_owner(&self, change: impl FnOnce(&mut DataOwner)) -> Result<(), RaftError> {
         let _turn = self.writing_owner.lock().await;
         let mut owner = self.owner();
         change(&mut owner);
         if owner != self.owner() {
-            let (env, dir, written) = (self.env.clone(), self.config.data_dir.clone(), owner.clone());
-            self.env.offload(move || written.write(&env, &dir)).await?;
+            let (env, dir, new) = (self.env.clone(), self.config.data_dir.clone(), owner.clone());
+            let written = self.env.offload(move || new.write(&env, &dir)).await;
             *self.owner.lock().unwrap_or_else(PoisonError::into_inner) = owner;
+            written?;
         }
         Ok(())
     }

@@ -228,6 +228,11 @@ impl RaftNode {
         self.core().status.borrow().clone()
     }
 
+    /// Whether a restore or a recovery has made this member's folder.
+    pub fn is_successor(&self) -> bool {
+        !self.core().owner().predecessors.is_empty()
+    }
+
     /// Whether this member leads and has no recent answer of `id`, or no such member.
     pub fn misses(&self, id: u64) -> bool {
         use openraft::async_runtime::WatchReceiver;

@@ -114,11 +114,16 @@ fn a_recovery_leaves_one_cluster() {
     let ([m1, m2, m3], flags) = (&three.sites, three.flags("new"));
     first.signal(Signal::SIGTERM);
     eventually("the other two go on", || m2.puts("old"));
-    ok(&["store", "recover", "--data-dir", m1.data(), "--yes"]);
-    assert!(m1.refused(&flags).contains("still takes writes"));
+    let recover = ["store", "recover", "--data-dir", m1.data(), "--yes"];
+    for _ in 0..2 {
+        ok(&recover);
+        assert!(m1.refused(&flags).contains("still takes writes"));
+    }
 
     second.signal(Signal::SIGKILL);
     third.signal(Signal::SIGKILL);
+    assert!(m1.refused(&flags).contains("recover or restore this member again"), "no restart ends the old cluster");
+    ok(&recover);
     let _first = m1.start(&flags);
     eventually("the recovered member goes on", || m1.puts("new"));
     for site in [m2, m3] {

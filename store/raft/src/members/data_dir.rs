@@ -43,6 +43,9 @@ pub struct DataOwner {
     /// The clusters that this one has succeeded, oldest first.
     #[prost(fixed64, repeated, tag = "9")]
     pub(crate) predecessors: Vec<u64>,
+    /// The first start after the recovery or restore has met the old cluster.
+    #[prost(bool, tag = "10")]
+    pub(crate) refused: bool,
 }
 
 /// The members that a member can ask for the state if it has lost its own, and with it the list of members.
@@ -64,10 +67,14 @@ impl DataOwner {
         Self { version: VERSION, cluster_id, member_id, others: Some(Others::default()), ..Self::default() }
     }
 
-    /// The owner of a folder that a restore or a recovery has made; `old_members` may still run as another cluster.
-    pub fn successor(cluster_id: u64, member_id: u64, old_members: &BTreeMap<u64, MemberInfo>) -> Self {
-        let old_members = Some(Others { peer_addresses: addresses_but(member_id, old_members) });
-        Self { old_members, ..Self::new(cluster_id, member_id) }
+    /// The owner of a folder that a restore or a recovery has made, to end the cluster of `old`; that may still run on
+    /// `old_members`, and on those that `old` has not asked yet.
+    pub fn successor(cluster_id: u64, old: &Self, old_members: &BTreeMap<u64, MemberInfo>) -> Self {
+        let mut others = old.old_members.clone().unwrap_or_default();
+        others.peer_addresses.extend(addresses_but(old.member_id, old_members));
+        let mut owner = Self { old_members: Some(others), ..Self::new(cluster_id, old.member_id) };
+        owner.succeed(old);
+        owner
     }
 
     /// Where the old cluster may still run; `None` unless this is the first start after a restore or a recovery.

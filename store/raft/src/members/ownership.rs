@@ -27,7 +27,11 @@ pub(crate) fn take(env: &Env, config: &RaftConfig, wal: &Wal, mvcc: &Mvcc) -> Re
     }
     let found = new.claim(env, &config.data_dir)?;
     let mut owner = found.clone();
-    let is_copy = found.log_birth_ns != 0 && log_birth_ns != 0 && found.log_birth_ns != log_birth_ns;
+    let record = config.member_record.as_ref().and_then(|path| DataOwner::read_file(env, path).ok().flatten());
+    // The record also tells the original from the copy on which the member has gone on.
+    let own_record = record.iter().filter(|last| (last.cluster_id, last.member_id) == (config.cluster_id, config.id));
+    let mut known = own_record.chain([&found]).map(|known| known.log_birth_ns);
+    let is_copy = log_birth_ns != 0 && known.any(|birth_ns| ![0, log_birth_ns].contains(&birth_ns));
     if is_copy && !bug::planted(Bug::OldFolderVotes) {
         tracing::warn!(
             dir = %config.data_dir.display(),
@@ -37,11 +41,8 @@ pub(crate) fn take(env: &Env, config: &RaftConfig, wal: &Wal, mvcc: &Mvcc) -> Re
         owner.catching_up = true;
     }
     owner.log_birth_ns = log_birth_ns;
-    if owner.old_members().is_some() {
-        // A restore does not know the cluster that it ends.
-        if let Some(Ok(Some(old))) = config.member_record.as_ref().map(|path| DataOwner::read_file(env, path)) {
-            owner.succeed(&old);
-        }
+    if let Some(old) = record.as_ref().filter(|_| found.old_members().is_some()) {
+        owner.succeed(old);
     }
     if owner != found {
         // The next start finds the same again, so a full disk need not stop this one.
@@ -87,7 +88,7 @@ pub(crate) fn check_name(config: &RaftConfig, owner: &DataOwner, members: &Store
     let is_taken = members.nodes().any(|(_, info)| info.name == config.name);
     let (dir, name) = (config.data_dir.display(), &config.name);
     match owner.old_members().is_some() {
-        true if is_taken || !config.witnesses.is_empty() => Err(RaftError::Fatal(format!(
+        true if is_taken || config.witnesses.len() > 1 => Err(RaftError::Fatal(format!(
             "{dir} was restored or recovered for the member {own}, not for {name}: restore it with --name {name} and with all \
              members in --initial-cluster"
         ))),

@@ -111,7 +111,8 @@ async fn record_membership(core: &Core) {
     let Some(path) = core.config.member_record.clone() else { return };
     let (env, file) = (core.env.clone(), path.display().to_string());
     let mut record = DataOwner::new(core.config.cluster_id, core.config.id);
-    record.predecessors = core.owner().predecessors;
+    let owner = core.owner();
+    (record.log_birth_ns, record.predecessors) = (owner.log_birth_ns, owner.predecessors);
     let write = move || match DataOwner::read_file(&env, &path) {
         Ok(Some(found)) if found == record => Ok(()),
         _ => record.write_file(&env, &path),

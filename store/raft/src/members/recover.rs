@@ -53,8 +53,7 @@ pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery
     let found = Found::read(env, data_dir, mvcc).await?;
     let id = found.recovery.member_id;
     // First of all it stops to be a member of the old cluster.
-    let mut owner = DataOwner::successor(env.random().next_u64().max(1), id, &found.members);
-    owner.succeed(&found.owner);
+    let owner = DataOwner::successor(env.random().next_u64().max(1), &found.owner, &found.members);
     let (disk, dir) = (env.clone(), data_dir.to_owned());
     env.offload(move || owner.write(&disk, &dir)).await?;
 

@@ -16,8 +16,8 @@ use crate::{
         describe::Description,
         formation::{cluster_exists, judge, objection, Answer, Verdict},
     },
-    types::{StoredMembership, Vote},
-    RaftError,
+    types::{log_id, StoredMembership, Vote},
+    MemberInfo, RaftError,
 };
 
 /// No member has this id: a vote for it closes a term to all candidates, and leaves it open to its leader.
@@ -74,7 +74,7 @@ async fn may_found(core: &Core) -> Result<bool, RaftError> {
         let (founders, witnesses) = tokio::join!(core.describe_others(), core.describe_hosts(witnesses, false));
         let answers: BTreeMap<u64, Answer> = founders.iter().map(|(id, found)| (*id, answer(core, found))).collect();
         let mut members = witnesses.iter().filter(|found| !found.young);
-        let caller = Some(core.foreign_caller.load(Ordering::Relaxed)).filter(|id| *id != 0 && is_careful);
+        let caller = core.foreign_caller().filter(|_| is_careful);
         let veto = members.find_map(|found| objection(config.cluster_id, &answer(core, found)));
         if let Some(why) = veto.or(caller.map(cluster_exists)) {
             return Err(RaftError::Fatal(why));
@@ -110,14 +110,18 @@ async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
     let owner = core.owner();
     let Some(old_members) = owner.old_members() else { return Ok(()) };
     let addresses: Vec<String> = old_members.chain(&core.config.witnesses).cloned().collect();
-    let found = core.describe_hosts(&addresses, false).await.into_iter();
-    let foreign = found.filter(|found| found.cluster_id != core.config.cluster_id);
-    let foreign: Vec<String> = foreign.map(|found| found.address).collect();
-    if let Some(old) = core.describe_hosts(&foreign, true).await.first() {
+    let old = match owner.refused {
+        true => Some("an earlier start has met the old cluster".to_owned()),
+        false => find_old_cluster(core, &addresses).await,
+    };
+    if let Some(old) = old {
+        // A service manager repeats the start, and a member that is alone would end the old cluster at its next election.
+        let is_alone = core.logged_membership().voter_ids().count() == 1;
+        core.update_owner(|owner| owner.refused = is_alone).await?;
+        let again = if is_alone { ", and recover or restore this member again" } else { "" };
         return Err(RaftError::Fatal(format!(
-            "this member was restored or recovered, but cluster {:x} still takes writes at {}: stop its members first; to \
-             keep that cluster, empty this member's data folder and replace the member",
-            old.cluster_id, old.address
+            "this member was restored or recovered, but {old}: stop its members{again}; to keep that cluster, empty this \
+             member's data folder and replace the member"
         )));
     }
     let is_late = is_restored_late(core).await?;
@@ -128,11 +132,25 @@ async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
     .await
 }
 
+/// Says where another cluster with a leader answers, if one does. Without `addresses`, listens for its calls.
+async fn find_old_cluster(core: &Core, addresses: &[String]) -> Option<String> {
+    if addresses.is_empty() {
+        tokio::time::sleep(core.config.founding_delay).await;
+        return core.foreign_caller().map(|id| format!("a member of cluster {id:x} still calls it"));
+    }
+    let found = core.describe_hosts(addresses, false).await.into_iter();
+    let foreign = found.filter(|found| found.cluster_id != core.config.cluster_id);
+    let foreign: Vec<String> = foreign.map(|found| found.address).collect();
+    let old = core.describe_hosts(&foreign, true).await.into_iter().next()?;
+    Some(format!("cluster {:x} still takes writes at {}", old.cluster_id, old.address))
+}
+
 /// Whether the restored cluster has begun without this folder. Then this member may have taken part with another folder,
 /// restored from the same backup. Waits until that is so, or until a majority is as new as this member.
 async fn is_restored_late(core: &Core) -> Result<bool, RaftError> {
     let (voters, own) = (core.logged_membership().voter_ids().count(), core.last_log_id()?);
     let is_ours = |found: &&Description| found.cluster_id == core.config.cluster_id;
+    let mut said = false;
     loop {
         let (others, witnesses) =
             tokio::join!(core.describe_others(), core.describe_hosts(&core.config.witnesses, false));
@@ -141,6 +159,12 @@ async fn is_restored_late(core: &Core) -> Result<bool, RaftError> {
         }
         if others.values().filter(is_ours).count() + 1 > voters / 2 {
             return Ok(false);
+        }
+        if !std::mem::replace(&mut said, true) {
+            tracing::info!(
+                "this member waits for a majority that was restored from the same backup, with the same --initial-cluster and \
+                 token; a recovery that was broken off has to be repeated"
+            );
         }
         tokio::time::sleep(FORMATION_INTERVAL).await;
     }
@@ -155,9 +179,8 @@ async fn check_lone_copy(core: &Core) -> Result<(), RaftError> {
     tokio::time::sleep(core.config.founding_delay).await;
     let witnesses = core.describe_hosts(&core.config.witnesses, false).await;
     let running = witnesses.iter().filter(|found| !found.young && found.instance != core.instance);
-    let caller = Some(core.foreign_caller.load(Ordering::Relaxed)).filter(|id| *id != 0);
     let ended = core.owner().predecessors;
-    match running.map(|found| found.cluster_id).chain(caller).find(|id| !ended.contains(id)) {
+    match running.map(|found| found.cluster_id).chain(core.foreign_caller()).find(|id| !ended.contains(id)) {
         None => Ok(()),
         Some(cluster_id) => Err(RaftError::Fatal(format!(
             "{} is a copy of the folder of a cluster with one member, and would serve beside cluster {cluster_id:x}: put this \
@@ -192,7 +215,10 @@ async fn catch_up(core: &Core) -> Result<(), RaftError> {
         if core.takes_part.load(Ordering::Acquire) && core.last_log_id()? >= floor {
             core.wal.sync().await?;
             tracing::info!("this member has caught up with the others");
-            return core.update_owner(|owner| owner.catching_up = false).await;
+            if let Err(error) = core.update_owner(|owner| owner.catching_up = false).await {
+                tracing::warn!(%error, "the file `member` could not be written: the next start catches up again");
+            }
+            return Ok(());
         }
     }
 }
@@ -204,8 +230,9 @@ async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Resul
         let mut members: BTreeMap<_, _> = membership.nodes().map(|(id, info)| (*id, info.clone())).collect();
         let mut configs = membership.membership().get_joint_config().clone();
         if members.is_empty() {
-            members.clone_from(&core.config.members);
-            configs = vec![members.keys().copied().collect()];
+            let at = |address: &String| MemberInfo { peer_address: address.clone(), ..MemberInfo::default() };
+            members = core.owner().others().into_iter().flatten().map(|(id, address)| (*id, at(address))).collect();
+            configs = vec![members.keys().copied().chain([own]).collect()];
         }
         let mut answers = core.describe_members(&members).await;
         check_successors(core, &answers)?;
@@ -222,8 +249,14 @@ async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Resul
             *membership = newer.clone();
             continue;
         }
+        // An older release tells only an index; at least that much of a log is needed.
+        let own_term = core.last_log_id()?.map_or(0, |last| last.committed_leader_id().term);
+        let last = |found: &Description| match found.instance {
+            0 => found.last_log_id.map(|last| log_id(own_term, last.index())),
+            _ => found.last_log_id,
+        };
         let report = |found: &Description| Report {
-            position: Position { term: found.term, last_log_id: found.last_log_id },
+            position: Position { term: found.term, last_log_id: last(found) },
             is_reliable: !found.catching_up && found.last_log_id.is_some(),
         };
         let reports = answers.values().map(|found| (found.member_id, report(found))).collect();

@@ -31,7 +31,9 @@ pub async fn restore_member<T: Send + 'static>(
     env.offload(move || {
         let filled = fill(&mvcc, applied)?;
         let cluster_id = identity::restored_cluster_id(&identity, mvcc.revision(), mvcc.state_hash().1);
-        let owner = DataOwner::successor(cluster_id, identity.member_id, &identity.members);
+        // A backup does not say which cluster it ends; often it is the one that the same flags have founded.
+        let old = DataOwner::new(identity.cluster_id, identity.member_id);
+        let owner = DataOwner::successor(cluster_id, &old, &identity.members);
         owner.write(&disk, &dir).map_err(RaftError::from)?;
         Ok(filled)
     })

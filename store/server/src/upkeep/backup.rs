@@ -46,8 +46,8 @@ pub(crate) async fn keep(member: Arc<Member>, options: RecorderOptions) {
 /// a leader: the other members may still have to be restored from it.
 async fn set_aside_old_backup(member: &Member, options: &RecorderOptions) {
     let (folder, cluster_id) = (Folder::new(&member.env, &options.dir), member.cluster_id);
-    // An error means that Raft has stopped.
-    if member.status_watch().wait_for(|status| status.leader.is_some()).await.is_err() {
+    // Any other member has been given the wrong folder. An error means that Raft has stopped.
+    if !member.raft.is_successor() || member.status_watch().wait_for(|status| status.leader.is_some()).await.is_err() {
         return;
     }
     match member.env.offload(move || folder.set_aside_other_cluster(cluster_id)).await {

@@ -215,3 +215,31 @@ async fn a_founder_that_has_lost_its_machine_founds_nothing_beside_its_cluster()
     assert_ne!(ids[0], ids[1]);
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_that_returns_to_the_original_of_its_folder_waits_for_the_others() {
+    let mut cluster =
+        Cluster::start_with(3, |config| config.member_record = Some(config.data_dir.with_extension("member"))).await;
+    let (env, dir) = (Env::os(), cluster.config(0).data_dir.clone());
+    let (disk, record, original) = (env.disk(), dir.with_extension("member"), dir.with_extension("original"));
+    eventually("the membership is recorded", || disk.exists(&record)).await;
+    cluster.stop(0).await;
+    let before = disk.read(&record).unwrap();
+    disk.rename(&dir, &original).unwrap();
+    disk.create_dir_all(&dir.join("wal")).unwrap();
+    for file in disk.list(&original.join("wal")).unwrap().into_iter().chain([original.join("member")]) {
+        disk.write_atomically(&dir.join(file.strip_prefix(&original).unwrap()), &disk.read(&file).unwrap()).unwrap();
+    }
+    cluster.restart(0).await;
+    eventually("the copy is recorded", || disk.read(&record).unwrap() != before).await;
+
+    cluster.stop(0).await;
+    cluster.stop(1).await;
+    disk.remove_dir_all(&dir).unwrap();
+    disk.rename(&original, &dir).unwrap();
+    cluster.restart(0).await;
+    let third = cluster.members[2].as_ref().unwrap().kv();
+    let written = tokio::time::timeout(Duration::from_secs(3), third.put(put("a", "1"))).await;
+    assert!(!matches!(written, Ok(Ok(_))), "the old folder is part of a quorum");
+    cluster.stop_all().await;
+}
