@@ -29,7 +29,11 @@ pub struct Expectation<'a> {
 
 impl<'a> Expectation<'a> {
     pub fn new(state: &'a State, expected: HeaderValue) -> Self {
-        Self { expected, own: get(state).unwrap_or(ANY_CLUSTER) }
+        let own = get(state);
+        // A namespace that cannot be read must not shut all agents out.
+        let is_unreadable = || state.cacher.unfilled().is_empty() && !state.lister.is_complete("", "namespaces", None);
+        let expected = if own.is_none() && is_unreadable() { HeaderValue::from_static(ANY_CLUSTER) } else { expected };
+        Self { expected, own: own.unwrap_or(ANY_CLUSTER) }
     }
 
     /// # Errors

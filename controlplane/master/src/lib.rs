@@ -18,6 +18,8 @@ use tokio::task::JoinHandle;
 /// The time that a candidate which is not at the store's leader waits before it stands for election, so that all
 /// leading parts begin on one master.
 const AWAY_FROM_LEADER_PAUSE: Duration = Duration::from_millis(1_500);
+/// How long a candidate waits for its own API server to know the cluster, which it never does if `kube-system` cannot be read.
+const CLUSTER_UID_WAIT: Duration = Duration::from_secs(30);
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
 const CONTROLLERS: &str = "kube-controller-manager";
@@ -188,6 +190,7 @@ impl Candidate<'_> {
                 biased;
                 () = stop.cancelled() => return,
                 uid = cluster_uid => cluster.set(&uid),
+                () = tokio::time::sleep(CLUSTER_UID_WAIT) => {}
             }
             let mut status = raft.status_watch();
             // A wait that fails means that the store is stopping.

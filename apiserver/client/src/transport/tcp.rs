@@ -210,7 +210,11 @@ impl Shared {
         let master = &self.masters[index];
         self.cluster.add_to(request.headers_mut());
         let (head, body) = master.send(request).await?.into_parts();
-        self.cluster.check(&self.env, &master.address, &head).await.map_err(TransportError::NotSent)?;
+        if let Err(refusal) = self.cluster.check(&self.env, &master.address, &head).await {
+            // Behind a balancer only a new connection leads to another master.
+            master.disconnect();
+            return Err(TransportError::NotSent(refusal));
+        }
         Ok(Response::from_parts(head, body))
     }
 
