@@ -49,7 +49,10 @@ pub fn removed_workers(plan: &Plan) -> String {
 }
 
 pub fn server_unit(plan: &Plan, master: &Machine) -> String {
-    let members: Vec<String> = plan.masters.iter().map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
+    let founds = plan.founds(master);
+    // The masters that begin the cluster do not wait for masters that join later.
+    let members = plan.masters.iter().filter(|m| !founds || plan.founds(m));
+    let members: Vec<String> = members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
     let servers: Vec<String> = plan.masters.iter().map(|m| m.at(API_PORT)).collect();
     let mut flags = vec![
         ("--name", master.name.clone()),
@@ -59,7 +62,7 @@ pub fn server_unit(plan: &Plan, master: &Machine) -> String {
         ("--listen-store-client", master.at(STORE_CLIENT_PORT)),
         ("--initial-cluster", members.join(",")),
     ];
-    flags.extend(plan.masters_changed.then(|| ("--initial-cluster-state", "existing".to_owned())));
+    flags.extend((!founds).then(|| ("--initial-cluster-state", "existing".to_owned())));
     flags.extend([("--masters", servers.join(",")), ("--pod-routes", String::new())]);
     flags.push(("--cluster-cidr", plan.cluster_cidr.to_string()));
     flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
@@ -152,9 +155,9 @@ pub fn install_master(plan: &Plan, master: &Machine) -> String {
         false => String::new(),
     };
     // A new cluster serves once most of its masters run, so the first does not wait.
-    let (known, first) = match plan.masters_changed {
-        true => (String::new(), ""),
-        false => (format!("known=$(ls {MASTER_DATA} 2>/dev/null || true)\n"), "[ -n \"$known\" ] || exit 0\n"),
+    let (known, first) = match plan.founds(master) {
+        false => (String::new(), ""),
+        true => (format!("known=$(ls {MASTER_DATA} 2>/dev/null || true)\n"), "[ -n \"$known\" ] || exit 0\n"),
     };
     let wait = format!(
         "# The next master may be installed once this one takes part.\n{first}\

@@ -55,7 +55,7 @@ pub struct Plan {
     /// Masters that come to a cluster which is there already, and begin with an empty folder.
     #[serde(default)]
     pub joining: Vec<String>,
-    /// A master has been added, moved, replaced or removed. From then on no unit may found a cluster.
+    /// A master has been moved, replaced or removed. From then on no unit may found a cluster.
     #[serde(default)]
     pub masters_changed: bool,
     /// The addresses of Services of type LoadBalancer, as masters take them.
@@ -155,6 +155,12 @@ impl Plan {
         [self.masters.clone(), self.workers()].concat()
     }
 
+    /// Whether a master's unit may found the cluster. Masters that are only added leave it so: the first ones may not be
+    /// installed yet.
+    pub fn founds(&self, master: &Machine) -> bool {
+        !self.masters_changed && !self.joining.contains(&master.name)
+    }
+
     pub fn serves_ingresses(&self, worker: &str) -> bool {
         self.ingress && self.ingress_workers.as_ref().is_none_or(|chosen| chosen.iter().any(|name| name == worker))
     }
@@ -187,6 +193,7 @@ pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
             return Err(format!("{name} is none of the masters {}", names(&plan.masters)));
         }
         plan.joins(name);
+        plan.masters_changed = true;
     }
     let leaving = removed.iter().map(|name| plan.remove(name)).collect::<Result<Vec<_>, _>>()?;
     if !(1..=MASTERS_MAX).contains(&plan.masters.len()) {
@@ -238,6 +245,7 @@ impl Plan {
                 Some(master) => {
                     moved.push(machine.name.clone());
                     master.address = machine.address;
+                    self.masters_changed = true;
                 }
                 None => self.masters.push(machine.clone()),
             }
@@ -247,7 +255,6 @@ impl Plan {
     }
 
     fn joins(&mut self, master: &str) {
-        self.masters_changed = true;
         if !self.joining.iter().any(|name| name == master) {
             self.joining.push(master.to_owned());
         }
@@ -349,12 +356,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_first_plan_founds_a_cluster() {
-        let changed = |wanted| join(Some(first()), wanted).unwrap().plan.masters_changed;
-        assert!(!changed(Wanted { masters: first().masters, removed: vec!["w1".into()], ..Wanted::default() }));
-        assert!(changed(Wanted { removed: vec!["m1".into()], ..Wanted::default() }));
-        assert!(changed(Wanted { replaced: vec!["m1".into()], ..Wanted::default() }));
-        assert!(changed(Wanted { masters: machines(&["m4=10.0.0.14"]), ..Wanted::default() }));
+    fn no_unit_founds_a_cluster_once_a_master_has_left_it() {
+        let founders = |wanted| {
+            let plan = join(Some(first()), wanted).unwrap().plan;
+            plan.masters.iter().filter(|master| plan.founds(master)).count()
+        };
+        assert_eq!(founders(Wanted { masters: first().masters, removed: vec!["w1".into()], ..Wanted::default() }), 3);
+        assert_eq!(founders(Wanted { masters: machines(&["m4=10.0.0.14"]), ..Wanted::default() }), 3);
+        assert_eq!(founders(Wanted { masters: machines(&["m2=10.0.0.32"]), ..Wanted::default() }), 0);
+        assert_eq!(founders(Wanted { removed: vec!["m1".into()], ..Wanted::default() }), 0);
+        assert_eq!(founders(Wanted { replaced: vec!["m1".into()], ..Wanted::default() }), 0);
     }
 
     #[test]
