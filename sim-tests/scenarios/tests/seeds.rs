@@ -107,9 +107,10 @@ fn whole_masters_and_workers_keep_their_invariants_and_a_seed_decides_their_run(
 /// The amount of each act is one with which it comes at the worst moment.
 #[test]
 fn the_operator_finds_members_that_mistake_their_identity() {
+    const DIVERGED: &[&str] = &["set (1, 2)", "equal state (4)", "one leader a term"];
     for (plant, act, invariants) in [
-        ("empty-log-votes", "empty_folder =24", &["set (1, 2)", "one leader a term"][..]),
-        ("old-folder-votes", "old_folder =5", &["set (1, 2)", "one leader a term"]),
+        ("empty-log-votes", "empty_folder =24", DIVERGED),
+        ("old-folder-votes", "old_folder =5", DIVERGED),
         ("founds-again", "empty_folder =4", &["one cluster"]),
     ] {
         let lines = format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 {act}");
