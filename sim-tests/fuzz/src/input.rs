@@ -91,8 +91,11 @@ pub fn repeat(input: &[u8], random: &mut impl Rng) -> Vec<u8> {
     [before, times.as_bytes(), open, b"~", inner, b"~", close, b">>", rest].concat()
 }
 
+/// What opens, what lies innermost, and what closes.
+type Pieces<'a> = [&'a [u8]; 3];
+
 /// Reads `3*[~1~]>>`: the count, the three pieces, and what follows.
-fn repetition(bytes: &[u8]) -> Option<(usize, [&[u8]; 3], &[u8])> {
+fn repetition(bytes: &[u8]) -> Option<(usize, Pieces<'_>, &[u8])> {
     let (times, rest) = split_once(bytes, b"*")?;
     let (body, rest) = split_once(rest, b">>")?;
     let mut pieces = body.splitn(3, |byte| *byte == b'~');
