@@ -96,7 +96,10 @@ impl Cluster {
 
     pub fn creates(&self, master: usize, name: &str) -> bool {
         let object = format!(r#"{{"apiVersion":"v1","kind":"ConfigMap","metadata":{{"name":"{name}"}}}}"#);
-        self.ask(master, "POST", CONFIG_MAPS, &object).contains(" 201 ")
+        let answer = self.ask(master, "POST", CONFIG_MAPS, &object);
+        // Shown if the test fails.
+        println!("{name} at master {master}: {answer}");
+        answer.contains(" 201 ")
     }
 
     pub fn get(&self, master: usize, path: &str) -> Option<Value> {
@@ -108,8 +111,11 @@ impl Cluster {
         Some(self.get(master, CONFIG_MAPS)?["items"].take()).filter(Value::is_array)
     }
 
-    /// Whether all three answer with the same objects, `name` among them.
+    /// Whether all three are ready and answer with the same objects, `name` among them.
     pub fn agree(&self, name: &str) -> bool {
+        if !(0..3).all(|master| self.ask(master, "GET", "/readyz", "").contains(" 200 ")) {
+            return false;
+        }
         let [first, second, third] = [0, 1, 2].map(|master| self.objects(master));
         first == second && second == third && first.is_some_and(|objects| objects.to_string().contains(name))
     }
