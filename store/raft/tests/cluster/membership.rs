@@ -153,7 +153,11 @@ fn a_member_that_lags_lets_nobody_in_again_who_lost_its_data() {
     cluster.member(lagging).crash();
     cluster.start_added(id, address.clone());
     let node = cluster.member(through).node();
-    eventually("it has said who it is", || node.status().members[&id].level > 0);
+    // The status shows a membership before it is committed, and the crashes below could still undo that.
+    eventually("it has said who it is", || {
+        let status = node.status();
+        status.members[&id].level > 0 && status.applied >= status.membership_index
+    });
     drop(node);
     let others: Vec<u64> = (1..=3).filter(|other| *other != lagging).collect();
     others.iter().chain([&id]).for_each(|other| cluster.member(*other).crash());
