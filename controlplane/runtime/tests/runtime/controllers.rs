@@ -160,11 +160,8 @@ async fn faults_make_it_neither_more_nor_less() {
     assert_eq!((api.all("pods").len(), counts(&api)), (3, (12, 9)));
 }
 
-/// A stuck leader of the store has a pod's creation in its log. Reads are answered and do not show it; renewals of the
-/// lease fail until it is carried out.
-#[tokio::test(start_paused = true)]
-async fn a_creation_that_lies_in_a_log_is_waited_for() {
-    let api = FakeApi::new();
+/// Runs the controller under a lease, and gives it the time to take that.
+async fn start_as_leader(api: &FakeApi) {
     let (client, stop) = (api.client(), CancellationToken::new());
     tokio::spawn(async move {
         let config = LeaderConfig::new("kube-system", "controllers", "one");
@@ -172,6 +169,14 @@ async fn a_creation_that_lies_in_a_log_is_waited_for() {
             .await;
     });
     sleep(Duration::from_millis(500)).await;
+}
+
+/// A stuck leader of the store has a pod's creation in its log. Reads are answered and do not show it; renewals of the
+/// lease fail until it is carried out.
+#[tokio::test(start_paused = true)]
+async fn a_creation_that_lies_in_a_log_is_waited_for() {
+    let api = FakeApi::new();
+    start_as_leader(&api).await;
     api.fail_next(Method::POST, Fault::Stuck);
     (0..3).for_each(|_| api.fail_next(Method::PUT, Fault::Unavailable));
     want(&api, 1);
@@ -185,13 +190,7 @@ async fn a_lost_answer_holds_up_an_owner_for_seconds_in_a_quiet_cluster() {
     for (bookmarks, relists) in [(Bookmarks::BeforeTimeOut, 0), (Bookmarks::NoOthers, 1)] {
         let api = FakeApi::new();
         api.set_bookmarks(bookmarks);
-        let (client, stop) = (api.client(), CancellationToken::new());
-        tokio::spawn(async move {
-            let config = LeaderConfig::new("kube-system", "controllers", "one");
-            run_when_leader(&client, config, &stop, |context| async move { run(&context.client, &context.stop).await })
-                .await;
-        });
-        sleep(Duration::from_millis(500)).await;
+        start_as_leader(&api).await;
         let lists = api.lists().len();
         api.fail_next(Method::POST, Fault::LoseAnswer);
         want(&api, 2);
