@@ -134,7 +134,7 @@ TABLES ?= kinds workloads dual-stack helm database
 e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$(.ci/go-program helm)";) $(if $(filter database,$(TABLES)),.ci/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
-		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/suite/tables/$$table.txt; done
+		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
 
 # A comma within an argument of a call.
 , := ,

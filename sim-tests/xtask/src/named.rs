@@ -10,7 +10,7 @@ use std::{
 /// Text in backquotes that begins with one of these is a path from the root.
 const ROOTS: [&str; 8] = ["store/", "apiserver/", "node/", "controlplane/", "sim-tests/", "chaos/", "docs/", ".ci/"];
 /// Has the name of every conformance test.
-const CONFORMANCE_RESULTS: &str = "chaos/conformance/results.tsv";
+const CONFORMANCE_RESULTS: &str = "chaos/e2e/conformance/results.tsv";
 /// Stands for any focus where a page explains the option.
 const ANY_FOCUS: &str = "part of a name";
 

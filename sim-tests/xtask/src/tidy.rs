@@ -85,6 +85,13 @@ fn folders(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
+/// The folders below `dir` that hold a crate, also those in a group such as `chaos/bench`.
+pub fn crate_folders(dir: &Path) -> Vec<PathBuf> {
+    let crates =
+        |folder: PathBuf| if folder.join("Cargo.toml").exists() { vec![folder] } else { crate_folders(&folder) };
+    folders(dir).into_iter().flat_map(crates).collect()
+}
+
 /// Names of our crates in `[dependencies]` of a manifest; development dependencies may point anywhere
 /// that does not close a circle, which cargo itself refuses.
 fn dependencies(manifest: &str) -> BTreeSet<String> {
@@ -115,7 +122,7 @@ fn package_name(manifest: &str) -> String {
 fn check_arrows(root: &Path, faults: &mut Vec<String>) {
     let mut crates: BTreeMap<String, (usize, BTreeSet<String>)> = BTreeMap::new();
     for (height, floor) in FLOORS.iter().enumerate() {
-        for folder in folders(&root.join(floor)) {
+        for folder in crate_folders(&root.join(floor)) {
             let Ok(manifest) = fs::read_to_string(folder.join("Cargo.toml")) else { continue };
             crates.insert(package_name(&manifest), (height, dependencies(&manifest)));
         }
@@ -140,7 +147,7 @@ fn check_arrows(root: &Path, faults: &mut Vec<String>) {
 
 fn check_dependencies(root: &Path, faults: &mut Vec<String>) {
     let mut manifests = Vec::new();
-    for folder in FLOORS.iter().flat_map(|floor| folders(&root.join(floor))) {
+    for folder in FLOORS.iter().flat_map(|floor| crate_folders(&root.join(floor))) {
         let Ok(manifest) = fs::read_to_string(folder.join("Cargo.toml")) else { continue };
         let unused = unused::of_crate(&manifest, &unused::sources(&folder));
         faults.extend(unused.iter().map(|name| format!("{} does not use {name}", package_name(&manifest))));

@@ -17,7 +17,8 @@ use crate::{
 };
 
 /// The tables of cases.
-const CASES: &str = concat!(include_str!("cases.txt"), include_str!("streams.txt"));
+const CASES: &str =
+    concat!(include_str!("../../../e2e/kubectl/cases.txt"), include_str!("../../../e2e/kubectl/streams.txt"));
 /// Versions that are tried at the same time.
 const PARALLEL: usize = 3;
 

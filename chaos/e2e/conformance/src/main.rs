@@ -73,7 +73,7 @@ struct Arguments {
     #[arg(long, default_value = "run/conformance")]
     report: PathBuf,
     /// The file of results.
-    #[arg(long, default_value = "chaos/conformance/results.tsv")]
+    #[arg(long, default_value = "chaos/e2e/conformance/results.tsv")]
     results: PathBuf,
     /// The page whose tables are made from it.
     #[arg(long, default_value = "docs/conformance.md")]
