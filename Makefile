@@ -14,51 +14,54 @@ HOURS ?= 1
 BEDS ?= 1
 CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
+SCRIPTS := sim-tests/xtask/scripts
 
 # Builds RocksDB's library if it is not there, and tells cargo where it is.
-ROCKS := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb dev)" ROCKSDB_STATIC=1
-ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$(.ci/rocksdb)" ROCKSDB_STATIC=1
+ROCKS := export ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb dev)" ROCKSDB_STATIC=1
+ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb)" ROCKSDB_STATIC=1
 
-.PHONY: fuzz real-short nightly app-images csi-images help where install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
+.PHONY: fuzz real-short nightly app-images csi-images help where deps install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
 
 help: ## says what there is
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
-	@.ci/where "$$WORD"
+	@$(SCRIPTS)/where "$$WORD"
 
-install: ## installs the Debian packages that are missing
-	@.ci/install
+install: deps
 
-build: install ## builds everything, tests too
+deps: ## installs the Debian packages that are missing
+	@$(SCRIPTS)/deps
+
+build: deps ## builds everything, tests too
 	@$(ROCKS) && cargo build --workspace --all-targets
 
 # A target builds the programs that it runs and no more; `--workspace` keeps the features, so that nothing is built twice.
 programs = $(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1))
 release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addprefix --bin ,$(1))
 
-build-sim: install
+build-sim: deps
 	@$(call programs,keelstone-sim)
 
-build-chaos: install
+build-chaos: deps
 	@$(call programs,keelstone keelstone-chaos)
 
-release: install ## builds the optimised program for machines of your own, and prints its path
+release: deps ## builds the optimised program for machines of your own, and prints its path
 	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
 
-up: install ## starts three masters and three workers on this machine
+up: deps ## starts three masters and three workers on this machine
 	@$(call programs,keelstone)
 	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
 
 down: ## stops them; the data stays
 	@$(BIN)/keelstone down --dir $(DIR)
 
-app-images: install ## makes the images of docs/application.yaml; the next `make up` imports them
-	@.ci/app-images $(DIR)
+app-images: deps ## makes the images of docs/application.yaml; the next `make up` imports them
+	@$(SCRIPTS)/app-images $(DIR)
 
-csi-images: install ## makes the image of docs/storage.yaml; the next `make up` imports it
+csi-images: deps ## makes the image of docs/storage.yaml; the next `make up` imports it
 	@$(call programs,keelstone-csi-driver)
-	@.ci/csi-images $(DIR) $(BIN)/keelstone-csi-driver
+	@$(SCRIPTS)/csi-images $(DIR) $(BIN)/keelstone-csi-driver
 
 demo: build-chaos ## loses a master, a quorum and workers of that cluster, and shows what happens
 	@$(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
@@ -77,26 +80,26 @@ real-short:
 nightly: sim madsim differential bugs chaos e2e e2e-long ## what takes longer than make test
 	@echo "all of it passed"
 
-lint: install ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
+lint: deps ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
 	cargo fmt --all --check
 	@$(ROCKS) && $(if $(CLIPPY_ARGS),cargo build,cargo clippy) --workspace --all-targets $(if $(CLIPPY_ARGS),,-- -D warnings)
 
-unit: install ## unit, golden, property, conformance and differential tests
-	@$(call programs,keelstone-xtask) && export ETCD_FOLDER="$$(.ci/etcd)" && $(BIN)/keelstone-xtask unit
+unit: deps ## unit, golden, property, conformance and differential tests
+	@$(call programs,keelstone-xtask) && export ETCD_FOLDER="$$($(SCRIPTS)/etcd)" && $(BIN)/keelstone-xtask unit
 
-containerd-2: install ## the agent's tests with a newer containerd than Debian's, which is built first (root, Go)
-	@$(ROCKS) && PATH="$$(.ci/containerd):$$PATH" cargo test -p keelstone-agent --test cri
+containerd-2: deps ## the agent's tests with a newer containerd than Debian's, which is built first (root, Go)
+	@$(ROCKS) && PATH="$$($(SCRIPTS)/containerd):$$PATH" cargo test -p keelstone-agent --test cri
 
-differential: install ## 10,000 random programs of requests against a real etcd and this store
-	@export ETCD_FOLDER="$$(.ci/etcd etcd)" && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
+differential: deps ## 10,000 random programs of requests against a real etcd and this store
+	@export ETCD_FOLDER="$$($(SCRIPTS)/etcd etcd)" && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test -p keelstone-store-server --test it -- differential::random_programs_are --nocapture
 
 # Not `SECONDS`, which is a variable of the shell.
 FUZZ_S ?= 600
 
-fuzz: install ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
-	@export RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/fuzz-rustc && $(call programs,keelstone-fuzz) --features keelstone-fuzz/libfuzzer
-	@nice .ci/fuzz $(BIN)/keelstone-fuzz $(DIR)/fuzz $(FUZZ_S) $(TARGET)
+fuzz: deps ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
+	@export RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/$(SCRIPTS)/fuzz-rustc && $(call programs,keelstone-fuzz) --features keelstone-fuzz/libfuzzer
+	@nice $(SCRIPTS)/fuzz $(BIN)/keelstone-fuzz $(DIR)/fuzz $(FUZZ_S) $(TARGET)
 
 SIM := nice $(BIN)/keelstone-sim
 
@@ -110,7 +113,7 @@ sim-short: build-sim ## four minutes of simulations, as `make test` runs them
 FUZZ := nice $(CARGO_TARGET_DIR)/fuzz/keelstone-sim
 SEEDS_LONG ?= 61..1000000
 
-build-fuzz: install
+build-fuzz: deps
 	@cargo build --profile fuzz -p keelstone-sim
 
 sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was (the seeds done are in sim.done)
@@ -132,7 +135,7 @@ e2e-short: build-chaos ## the oldest and the newest of them, as in `make test`
 TABLES ?= kinds workloads dual-stack helm database
 
 e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
-	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$(.ci/go-program helm)";) $(if $(filter database,$(TABLES)),.ci/app-images $(CACHE);) \
+	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
 
@@ -161,79 +164,79 @@ chaos-short: build-chaos ## the same with a minute of faults, as in `make test`
 	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
-chaos-long: install ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
+chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
 	@$(ROCKS_RELEASE) && cargo build --profile fuzz --workspace --bin keelstone --bin keelstone-chaos
 	@mkdir -p $(CHAOS)-long/programs && cp $(CARGO_TARGET_DIR)/fuzz/{keelstone,keelstone-chaos} $(CHAOS)-long/programs
 	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --beds $(BEDS) --seed $(SEED) --folder $(CHAOS)-long \
 		--revision $(REVISION) --program $(CHAOS)-long/programs/keelstone $(if $(FLAGS),-- $(FLAGS))
 
 chaos-compare: build-chaos ## one schedule of faults on etcd and on this store
-	$(BIN)/keelstone-chaos compare --etcd $$(.ci/etcd etcd)/etcd --seed $(SEED) --folder $(CHAOS)-compare
+	$(BIN)/keelstone-chaos compare --etcd $$($(SCRIPTS)/etcd etcd)/etcd --seed $(SEED) --folder $(CHAOS)-compare
 
 PROCS ?= 4
 # What is judged: the commit, and whether the product was changed since.
 REVISION = $(shell git rev-parse --short HEAD)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
 
-conformance: install ## Kubernetes' own conformance tests: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4 (root, Go)
+conformance: deps ## Kubernetes' own conformance tests: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
-	@programs="$$(.ci/conformance)" && images="$$(.ci/conformance-images "$$programs")" && \
+	@programs="$$($(SCRIPTS)/conformance)" && images="$$($(SCRIPTS)/conformance-images "$$programs")" && \
 		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" \
 		--revision $(REVISION) --procs $(PROCS) \
 		$(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") $(if $(PASSED),--passed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
 
-conformance-store: install ## Kubernetes' own API server on our store, while its members are killed: PROCS=4 (root, Go)
+conformance-store: deps ## Kubernetes' own API server on our store, while its members are killed: PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
-	@programs="$$(.ci/conformance ginkgo e2e.test kubectl kube-apiserver kube-controller-manager)" && \
+	@programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl kube-apiserver kube-controller-manager)" && \
 		$(BIN)/keelstone-conformance --on-store --keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
-conformance-etcd: install ## our API server and controllers on etcd: PROCS=4 (root, Go)
+conformance-etcd: deps ## our API server and controllers on etcd: PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
-	@programs="$$(.ci/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$(.ci/etcd etcd)/etcd \
+	@programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$($(SCRIPTS)/etcd etcd)/etcd \
 		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
 upstream: ## asks Kubernetes' own code for the answers that our API is held against, and lists its refusals that no case reaches (Go)
-	@.ci/upstream
+	@$(SCRIPTS)/upstream
 
-record: install ## records a kube-apiserver's answers to apiserver/server/tests/recorded (Go; RECORDED=part of a file's name)
+record: deps ## records a kube-apiserver's answers to apiserver/server/tests/recorded (Go; RECORDED=part of a file's name)
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
-		.ci/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
+		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
-bench: install ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
+bench: deps ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
 	@$(call release-programs,keelstone keelstone-store-bench)
 	@$(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
-		--etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
-bench-api: install ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
+bench-api: deps ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$(.ci/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
-bench-controllers: install ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
+bench-controllers: deps ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$(.ci/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@programs="$$($(SCRIPTS)/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$(.ci/etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$($(SCRIPTS)/etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
-bench-scheduler: install ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
+bench-scheduler: deps ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$(.ci/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-scheduler "$$programs/kube-scheduler" --etcd $$(.ci/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-scheduler "$$programs/kube-scheduler" --etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
-bench-node: install ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
+bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$(.ci/conformance kube-proxy kubelet)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@programs="$$($(SCRIPTS)/conformance kube-proxy kubelet)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
-		--kubelet "$$programs/kubelet" --coredns "$$(.ci/go-program coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
+		--kubelet "$$programs/kubelet" --coredns "$$($(SCRIPTS)/go-program coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
 
 perf-check: build-chaos ## etcdctl's own checks of performance, on one member: LOADS="s m"
-	@.ci/perf-check $(BIN)/keelstone "$$(.ci/etcd etcdctl)" $(LOADS)
+	@$(SCRIPTS)/perf-check $(BIN)/keelstone "$$($(SCRIPTS)/etcd etcdctl)" $(LOADS)
 
 # Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
 MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
 
-madsim: install ## the store's core on madsim, which shuffles the order of tasks (MADSIM="--seed 7": one seed), and its tests
+madsim: deps ## the store's core on madsim, which shuffles the order of tasks (MADSIM="--seed 7": one seed), and its tests
 	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
 		cargo run -q -p keelstone-interleavings -- $(MADSIM) && cargo test -q -p keelstone-interleavings
 

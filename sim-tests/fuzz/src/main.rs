@@ -1,4 +1,4 @@
-//! libFuzzer on the target that `FUZZ_TARGET` names; `.ci/fuzz` builds and runs this program.
+//! libFuzzer on the target that `FUZZ_TARGET` names; `sim-tests/xtask/scripts/fuzz` builds and runs this program.
 //!
 //! - `--list` prints the names of the targets.
 //! - `--prepare FOLDER` writes the target's seeds into `FOLDER/corpus`, and its dictionary into `FOLDER/dictionary`.

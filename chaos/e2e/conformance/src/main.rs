@@ -44,10 +44,10 @@ struct Arguments {
     /// Of which revision it is, for the record.
     #[arg(long, required_unless_present_any = ["on_store", "on_etcd"], default_value = "")]
     revision: String,
-    /// The folder of `.ci/conformance`.
+    /// The folder of `sim-tests/xtask/scripts/conformance`.
     #[arg(long)]
     programs: PathBuf,
-    /// The archive of `.ci/conformance-images`.
+    /// The archive of `sim-tests/xtask/scripts/conformance-images`.
     #[arg(long, required_unless_present_any = ["on_store", "on_etcd"])]
     images: Option<PathBuf>,
     /// Only tests of these gates: A needs the API alone, B controllers too, C containers, D the network between them

@@ -23,7 +23,7 @@ fn browser() -> PathBuf {
         let files = path.split(':').flat_map(|folder| BROWSERS.map(|b| Path::new(folder).join(b)));
         files.into_iter().find(|file| file.is_file())
     };
-    named.or_else(found).expect("no Chromium: install chromium-headless-shell (.ci/install), or name one in $CHROMIUM")
+    named.or_else(found).expect("no Chromium: install chromium-headless-shell (make deps), or name one in $CHROMIUM")
 }
 
 fn show(profile: &Path, file: &Path, flags: &[&str]) -> Output {

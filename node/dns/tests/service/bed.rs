@@ -117,7 +117,7 @@ impl Bed {
         let port = self.at.port().to_string();
         let mut dig = Command::new("dig");
         dig.args(["-r", "@127.0.0.1", "-p", &port, "+tries=1", "+time=8", what]);
-        let output = dig.args(arguments.split_whitespace()).output().await.expect("dig is installed by .ci/install");
+        let output = dig.args(arguments.split_whitespace()).output().await.expect("no dig: run `make deps`");
         String::from_utf8(output.stdout).unwrap()
     }
 

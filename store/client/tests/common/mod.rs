@@ -108,12 +108,12 @@ fn end(child: &mut Child) {
 }
 
 /// A program of the etcd that the store is held against (`etcd`, `etcdctl`, `etcdutl`), in the folder `$ETCD_FOLDER`, which
-/// `.ci/etcd` prints. `$ETCD35` is an older name of it. `None`, said on the output, if it is not there.
+/// `sim-tests/xtask/scripts/etcd` prints. `$ETCD35` is an older name of it. `None`, said on the output, if it is not there.
 pub fn newest(name: &str) -> Option<PathBuf> {
     let folder = ["ETCD_FOLDER", "ETCD35"].into_iter().find_map(std::env::var_os);
     let found = folder.map(|folder| PathBuf::from(folder).join(name)).filter(|path| path.exists());
     if found.is_none() {
-        println!("SKIPPED: there is no {name} to compare with (set $ETCD_FOLDER to what .ci/etcd prints)");
+        println!("SKIPPED: there is no {name} to compare with (set $ETCD_FOLDER)");
     }
     found
 }

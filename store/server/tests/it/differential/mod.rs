@@ -1,5 +1,5 @@
 //! The same requests to a real etcd and to this store: answers, revisions, error codes, texts and watch events must
-//! be equal. `.ci/etcd` builds the etcd that is taken.
+//! be equal. `sim-tests/xtask/scripts/etcd` builds the etcd that is taken.
 //!
 //! `$DIFFERENTIAL_PROGRAMS` and `$DIFFERENTIAL_SEED` choose how many random programs run and which ones.
 //! `make differential` runs 10,000.
