@@ -1,13 +1,13 @@
 //! The manual and `--help` agree: every flag has a help text, and each flag of masters and agents has a row with its
-//! default in docs/operating.md.
+//! default in docs/reference/processes.md.
 
 use clap::{Arg, Command, CommandFactory};
 
-const MANUAL: &str = include_str!("../../../docs/operating.md");
+const MANUAL: &str = include_str!("../../../docs/reference/processes.md");
 
 /// The rows of the tables below this heading, without marks and spaces.
 fn rows(heading: &str) -> Vec<String> {
-    let below = MANUAL.split(&format!("\n### {heading}\n")).nth(1).unwrap_or_default();
+    let below = MANUAL.split(&format!("\n## {heading}\n")).nth(1).unwrap_or_default();
     let section = below.split("\n#").next().unwrap_or_default();
     section.lines().filter(|line| line.starts_with('|')).map(|line| line.replace(['`', ' '], "")).collect()
 }

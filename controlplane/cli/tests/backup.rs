@@ -1,4 +1,4 @@
-//! The commands of docs/operating.md on backups, by the binary, on real processes and RocksDB.
+//! The commands of docs/guides/backup.md on backups, by the binary, on real processes and RocksDB.
 
 // Tests start processes and touch files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

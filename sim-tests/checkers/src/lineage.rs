@@ -1,5 +1,5 @@
 //! (1) One cluster answers at a time, and has every acknowledged write. Only a recovery or a restore begins another cluster,
-//! which lacks no more than docs/operating.md allows.
+//! which lacks no more than docs/guides/members.md allows.
 
 use crate::{
     set::{self, Call, Operation},

@@ -21,7 +21,7 @@ const STACK_BYTES: usize = 64 << 20;
 struct Arguments {
     #[arg(long)]
     seed: u64,
-    /// A plan of perturbation (docs/perturbation.md).
+    /// A plan of perturbation (docs/guides/perturbation.md).
     #[arg(long)]
     plan: PathBuf,
     /// Put the bug in.

@@ -1,12 +1,15 @@
-//! Checks that docs/verification.md has a row for each guarantee, so that no promise stands without its check.
+//! Checks that docs/contributing/verification.md has a row for each guarantee, so that no promise stands without its
+//! check.
 
 use std::{fs, path::Path};
 
 /// Says which guarantees lack their row.
 pub fn check(root: &Path, faults: &mut Vec<String>) {
     let read = |page: &str| fs::read_to_string(root.join(page)).unwrap_or_default();
-    let lacking = without_row(&read("docs/guarantees.md"), &read("docs/verification.md"));
-    faults.extend(lacking.iter().map(|title| format!("docs/verification.md: no row begins with \"{title}\"")));
+    let lacking = without_row(&read("docs/concepts/guarantees.md"), &read("docs/contributing/verification.md"));
+    faults.extend(
+        lacking.iter().map(|title| format!("docs/contributing/verification.md: no row begins with \"{title}\"")),
+    );
 }
 
 /// A guarantee is a paragraph that begins in bold. Its row begins with its number, or else with its title.

@@ -107,7 +107,7 @@ func (b *base) search(way string, all []change, seen refusals) (accepted []chang
 	return accepted, nil
 }
 
-// hasEmptyLifecycle finds a difference that docs/api.md names, and that would show as refusals of every sort.
+// hasEmptyLifecycle finds a difference that docs/reference/api.md names, and that would show as refusals of every sort.
 func hasEmptyLifecycle(c change) bool {
 	text, _ := json.Marshal(map[string]any{path.Base(c.at): c.value})
 	return strings.Contains(string(text), `"lifecycle":{}`)

@@ -19,7 +19,7 @@ const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
 
 #[derive(Args)]
 pub struct AccessArguments {
-    /// Issuers whose tokens are accepted, and requests that need none, as for kube-apiserver (docs/operating.md).
+    /// Issuers whose tokens are accepted, and requests that need none, as for kube-apiserver (docs/guides/access.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
     /// Accepts the bootstrap tokens in kube-system, with which kubelets ask for their first certificate.
@@ -34,7 +34,7 @@ pub struct AccessArguments {
     /// How long its answers are good.
     #[arg(long, default_value = "2m", value_parser = duration)]
     authentication_token_webhook_cache_ttl: Duration,
-    /// The authorizers that decide on requests, as for kube-apiserver (docs/operating.md).
+    /// The authorizers that decide on requests, as for kube-apiserver (docs/guides/access.md).
     #[arg(long, conflicts_with_all = ["authorization_mode", "authorization_webhook_config_file"])]
     authorization_config: Option<PathBuf>,
     /// The authorizers that decide on requests, in the order given: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.

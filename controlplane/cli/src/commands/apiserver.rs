@@ -39,17 +39,18 @@ pub struct ApiserverArguments {
     /// The ports that Services may have on every node, both ends included.
     #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
     service_node_port_range: (u16, u16),
-    /// The configuration of admission plug-ins, as for kube-apiserver (docs/operating.md).
+    /// The configuration of admission plug-ins, as for kube-apiserver (docs/guides/pod-security.md).
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
-    /// The resources that are encrypted in the store, as for kube-apiserver (docs/operating.md); the same on all masters.
+    /// The resources that are encrypted in the store, as for kube-apiserver (docs/guides/encryption.md); the same on
+    /// all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
     #[command(flatten)]
     audit: AuditArguments,
-    /// A plan that disturbs requests of some users on purpose (docs/perturbation.md).
+    /// A plan that disturbs requests of some users on purpose (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }

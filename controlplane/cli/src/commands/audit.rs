@@ -12,7 +12,8 @@ const MEGABYTE: u64 = 1024 * 1024;
 
 #[derive(Args)]
 pub struct AuditArguments {
-    /// An audit.k8s.io/v1 Policy: which requests the audit log records, and in how much detail (docs/operating.md).
+    /// An audit.k8s.io/v1 Policy: which requests the audit log records, and in how much detail
+    /// (docs/guides/audit-log.md).
     #[arg(long)]
     audit_policy_file: Option<PathBuf>,
     /// The audit log; '-' is the standard output.

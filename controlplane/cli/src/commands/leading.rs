@@ -34,7 +34,7 @@ pub struct LeadingArguments {
 pub struct SchedulerArguments {
     #[command(flatten)]
     leading: LeadingArguments,
-    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/controllers.md).
+    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/concepts/controllers.md).
     #[arg(long)]
     config: Option<PathBuf>,
 }

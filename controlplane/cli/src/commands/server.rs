@@ -77,7 +77,8 @@ pub struct ServerArguments {
     load_balancer: LoadBalancerArguments,
     #[command(flatten)]
     node_ipam: NodeIpamArguments,
-    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/controllers.md); the same on all masters.
+    /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/concepts/controllers.md); the same on all
+    /// masters.
     #[arg(long)]
     scheduler_config: Option<PathBuf>,
     /// How long a node may be silent before it counts as NotReady, in seconds.
@@ -98,12 +99,13 @@ pub struct ServerArguments {
     /// The time between two tries to become or to stay the leader, in seconds.
     #[arg(long, default_value_t = 2)]
     leader_elect_retry_s: u64,
-    /// The configuration of admission plug-ins, as for kube-apiserver (docs/operating.md).
+    /// The configuration of admission plug-ins, as for kube-apiserver (docs/guides/pod-security.md).
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
-    /// The resources that are encrypted in the store, as for kube-apiserver (docs/operating.md); the same on all masters.
+    /// The resources that are encrypted in the store, as for kube-apiserver (docs/guides/encryption.md); the same on
+    /// all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
     /// Keeps routes to the pods of all nodes, so that the master can call webhooks and API servers in them: for machines of one
@@ -112,7 +114,7 @@ pub struct ServerArguments {
     pod_routes: bool,
     #[command(flatten)]
     audit: AuditArguments,
-    /// A plan that disturbs API requests of some users on purpose (docs/perturbation.md).
+    /// A plan that disturbs API requests of some users on purpose (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }

@@ -48,7 +48,8 @@ pub struct UpArguments {
     /// Kubernetes' periods (a node is lost after 50 s, its pods after 300 s more) instead of short ones.
     #[arg(long)]
     default_timings: bool,
-    /// A plan by which the masters that start now disturb API requests of some users on purpose (docs/perturbation.md).
+    /// A plan by which the masters that start now disturb API requests of some users on purpose
+    /// (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }

@@ -1,5 +1,5 @@
-//! The commands of docs/operating.md on members, masters, disasters and upgrades, by the binary, on real processes and
-//! RocksDB.
+//! The commands of docs/guides/members.md on members, masters, disasters and upgrades, by the binary, on real processes
+//! and RocksDB.
 
 // Tests start processes and touch files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

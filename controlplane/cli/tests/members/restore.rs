@@ -1,4 +1,4 @@
-//! The restore of whole masters, as docs/operating.md has it.
+//! The restore of whole masters, as docs/guides/backup.md has it.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Faults of the membership, and the operator who mends them as docs/operating.md says: one member at a time, and
+//! Faults of the membership, and the operator who mends them as docs/guides/members.md says: one member at a time, and
 //! the next one only once the last one's successor votes.
 //!
 //! - `replace_member`: a member is removed, loses its disk, and joins again later as a new one;

@@ -1,5 +1,5 @@
-//! Recoveries and restores: as docs/operating.md says, with the power going half way and old members that return; and of one
-//! member while the cluster lives.
+//! Recoveries and restores: as docs/guides/members.md says, with the power going half way and old members that return;
+//! and of one member while the cluster lives.
 
 use std::{
     path::{Path, PathBuf},

@@ -1,6 +1,6 @@
 //! Members of the store, and an operator who makes mistakes while the other faults go on: wrong folders and flags
 //! ([`mistakes`]), changes of the membership ([`changes`]), recoveries and restores ([`disasters`]). After a mistake the
-//! operator does what docs/operating.md says ([`admin`]).
+//! operator does what docs/guides/members.md says ([`admin`]).
 //!
 //! Checked: one cluster answers and has every acknowledged write (`lineage.rs`); a member ends only after a mistake, and
 //! then names a reason; each cluster has one leader a term and equal states; the documented steps end in a whole cluster.

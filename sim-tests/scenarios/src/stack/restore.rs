@@ -1,5 +1,6 @@
 //! (3), (8) After the rest all masters lose their disks and are restored from a snapshot that is older than what clients
-//! have seen, as docs/operating.md says. No client sees an older state than before, and all comes to be as it should.
+//! have seen, as docs/guides/backup.md says. No client sees an older state than before, and all comes to be as it
+//! should.
 
 use std::{path::Path, sync::Arc, time::Duration};
 

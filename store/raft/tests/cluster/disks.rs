@@ -44,7 +44,7 @@ fn members_whose_disks_are_slow_elect_a_leader() {
     cluster.put_surely(other, "key", "x");
 }
 
-/// docs/operating.md advises an election time-out of six times the slowest sync.
+/// docs/guides/etcd.md advises an election time-out of six times the slowest sync.
 #[test]
 fn members_whose_syncs_take_500_ms_elect_a_leader_with_a_time_out_of_3_s() {
     let sync = Duration::from_millis(500);

@@ -1,5 +1,5 @@
 //! Users, roles and keys under several users, on the newest etcd and on this store: answers, codes and texts must be
-//! equal. The tests leave out the calls in which this store differs on purpose (docs/guarantees.md).
+//! equal. The tests leave out the calls in which this store differs on purpose (docs/concepts/guarantees.md).
 
 use std::collections::BTreeMap;
 
@@ -417,7 +417,7 @@ fn random_step(numbers: &mut Numbers) -> Step {
     let keys = ["a", "aa", "b", "bb", "c", "d"];
     let ends = ["", "", "b", "c", "d", "e", "\0"];
     // No range ends before it begins: whether such a range may be read depends on the shape that the grants gave
-    // etcd's interval tree (docs/guarantees.md).
+    // etcd's interval tree (docs/concepts/guarantees.md).
     let (key, end) = (pick(numbers, &keys), pick(numbers, &ends));
     let end = if end.is_empty() || end == "\0" || key < end { end } else { "" };
     let (name, role) = (pick(numbers, &["alice", "bob", "eve"]), pick(numbers, &roles));

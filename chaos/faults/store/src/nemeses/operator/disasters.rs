@@ -1,4 +1,4 @@
-//! A recovery and a restore as docs/operating.md says; the first try of each tool is broken off.
+//! A recovery and a restore as docs/guides/members.md says; the first try of each tool is broken off.
 
 use std::fs;
 
