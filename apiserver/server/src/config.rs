@@ -10,6 +10,7 @@ use crate::{
     authentication::TokenWebhookConfig,
     constants::{READS_IN_FLIGHT_MAX, WRITES_IN_FLIGHT_MAX},
     perturb::Plan,
+    version::BuildInfo,
 };
 
 /// The settings that an API server is started with. Texts of keys and certificates are PEM.
@@ -70,6 +71,8 @@ pub struct ApiServerConfig {
     pub audit: Option<AuditConfig>,
     /// The webhook that is sent audit events of requests.
     pub audit_webhook: Option<AuditWebhookConfig>,
+    /// What `/version` and `kubernetes_build_info` report.
+    pub build: BuildInfo,
 }
 
 impl ApiServerConfig {
@@ -126,6 +129,7 @@ impl ApiServerConfig {
             perturbation: None,
             audit: None,
             audit_webhook: None,
+            build: BuildInfo::default(),
         }
     }
 }

@@ -49,6 +49,7 @@ mod state;
 mod table;
 mod unread;
 mod usage;
+mod version;
 mod virtual_resources;
 mod webhook;
 mod websocket;
@@ -60,6 +61,7 @@ pub use config::{ApiServerConfig, ServiceCidr};
 pub use keelstone_storage::Encryption;
 pub use local::LocalService;
 pub use server::{ApiServer, RunningApiServer, StartError};
+pub use version::BuildInfo;
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

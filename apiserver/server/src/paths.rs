@@ -6,13 +6,7 @@ use http::{header, Method, Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde_json::{json, Value};
 
-use crate::{
-    body::Body,
-    constants::{GIT_VERSION, VERSION_MAJOR, VERSION_MINOR},
-    context::Context,
-    health, respond,
-    state::State,
-};
+use crate::{body::Body, context::Context, health, respond, state::State};
 
 const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 /// The writes of the users that a plan of perturbation names.
@@ -46,7 +40,7 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
     }
     match path.strip_suffix('/').unwrap_or(path) {
         "" => Ok(respond::json(&root(state), true)),
-        "/version" => Ok(respond::json(&version(), true)),
+        "/version" => Ok(respond::json(&state.config.build.to_json(), true)),
         "/metrics" => {
             let companions = state.companions.get().map(|companions| companions.metrics());
             let mut text = state.metrics.render(&state.flow) + &companions.unwrap_or_default();
@@ -72,27 +66,6 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
 /// The answer where not even a group of resources is.
 pub fn nowhere() -> Response<Body> {
     respond::text(StatusCode::NOT_FOUND, "404 page not found\n".into())
-}
-
-/// The answer of `/version`.
-pub fn version() -> Value {
-    json!({
-        "major": VERSION_MAJOR, "minor": VERSION_MINOR,
-        "emulationMajor": VERSION_MAJOR, "emulationMinor": VERSION_MINOR,
-        "minCompatibilityMajor": VERSION_MAJOR, "minCompatibilityMinor": VERSION_MINOR,
-        "gitVersion": GIT_VERSION, "gitCommit": "", "gitTreeState": "", "buildDate": "1970-01-01T00:00:00Z",
-        "goVersion": "", "compiler": "rustc",
-        "platform": format!("{}/{}", std::env::consts::OS, arch()),
-    })
-}
-
-/// The architecture under the name that container images use.
-fn arch() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    }
 }
 
 fn root(state: &State) -> Value {
