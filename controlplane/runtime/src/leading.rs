@@ -6,6 +6,7 @@ use std::{
 
 use keelstone_client::{CancellationToken, Client, ClientResult, LeaderConfig, LeaderElector, Leadership, WriteGuard};
 use keelstone_env::{
+    bug::{self, Bug},
     contained,
     fault::{self, Point},
 };
@@ -13,8 +14,8 @@ use tokio::time::Instant;
 
 use crate::{
     constants::{RESTART_CALM_S, RESTART_MS_MAX, RESTART_RETRY_PERIODS},
-    defect::{Defect, Outlived},
     metrics::{Level, Metrics},
+    outlived::Outlived,
     parts::Parts,
 };
 
@@ -37,7 +38,7 @@ struct Fence {
 
 impl WriteGuard for Fence {
     fn check(&self) -> ClientResult<()> {
-        if !Defect::OutlivedTerm.is_in() {
+        if !bug::planted(Bug::OutlivedTerm) {
             self.leadership.check()?;
         }
         let (identity, epoch) = (self.leadership.identity(), self.leadership.epoch());
@@ -46,7 +47,7 @@ impl WriteGuard for Fence {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!Defect::OutlivedTerm.is_in()).then(|| self.leadership.deadline())
+        (!bug::planted(Bug::OutlivedTerm)).then(|| self.leadership.deadline())
     }
 
     fn written_since(&self, since: Instant) -> Option<u64> {
@@ -78,7 +79,7 @@ where
     let outlived = Outlived::new();
     let mut lead = |leadership: Leadership| {
         let client = client.guarded(Arc::new(Fence { lease: name.clone(), leadership: leadership.clone() }));
-        let stop = match Defect::OutlivedTerm.is_in() {
+        let stop = match bug::planted(Bug::OutlivedTerm) {
             true => CancellationToken::new(),
             false => leadership.ended().clone(),
         };

@@ -14,12 +14,14 @@ mod expectations;
 mod informers;
 mod leading;
 mod metrics;
+mod outlived;
 mod parts;
 pub mod placement;
 mod queue;
 mod repeats;
 
 pub use controller::{Action, Controller, ReconcileError, Reconciler};
+#[allow(deprecated, reason = "released")]
 pub use defect::{Defect, PutIn};
 pub use expectations::Expectations;
 pub use informers::SharedInformers;

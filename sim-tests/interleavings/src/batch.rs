@@ -7,14 +7,14 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use crate::plant::Plant;
+use keelstone_env::bug::Bug;
 
 /// Many seeds, each in a fresh process.
 pub struct Batch {
     pub seeds: RangeInclusive<u64>,
     pub twice_first: u64,
     pub jobs: usize,
-    pub plant: Option<Plant>,
+    pub plant: Option<Bug>,
 }
 
 /// One seed's processes.

@@ -1,9 +1,10 @@
 use std::{fs::File, io::BufWriter, ops::RangeInclusive, path::PathBuf, process::ExitCode};
 
 use clap::Parser;
+use keelstone_env::bug::Bug;
 use keelstone_world::EventHash;
 
-use crate::{batch::Batch, plant::Plant, run::run};
+use crate::{batch::Batch, plant, run::run};
 
 /// Deep futures of a debug build need more than a thread's usual stack.
 const STACK_BYTES: usize = 256 << 20;
@@ -25,8 +26,8 @@ struct Arguments {
     #[arg(long, default_value_t = 1)]
     jobs: usize,
     /// Put a known bug of another system or a defect of the store in, by its id; with --seeds, one of them must find it.
-    #[arg(long, value_parser = Plant::parse)]
-    plant: Option<Plant>,
+    #[arg(long, value_parser = plant::parse)]
+    plant: Option<Bug>,
     /// Write every hashed event to this file.
     #[arg(long, conflicts_with = "seeds")]
     dump: Option<PathBuf>,

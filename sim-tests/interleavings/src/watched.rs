@@ -11,8 +11,11 @@ use keelstone_checkers::{
     watch::{self, Observed},
     Event, Violation,
 };
-use keelstone_env::Random;
-use keelstone_mvcc::{Defect, Mvcc, WatchBatch};
+use keelstone_env::{
+    bug::{self, Bug},
+    Random,
+};
+use keelstone_mvcc::{Mvcc, WatchBatch};
 use keelstone_world::{EventHash, SeededRandom};
 use tokio::{
     sync::oneshot,
@@ -122,7 +125,7 @@ impl Watched {
         loop {
             let batch = watcher.next().await.ok().flatten()?;
             // The server's task of a watch has this defect. That task does not run here, and this loop takes its place.
-            if Defect::SilentWatch.is_in() && life.node.status().term > term {
+            if bug::planted(Bug::SilentWatch) && life.node.status().term > term {
                 std::future::pending::<()>().await;
             }
             if let Some(compacted) = self.note(index, batch, hash) {

@@ -7,8 +7,6 @@ use std::{
 };
 
 use keelstone_env::bug::Bug;
-use keelstone_mvcc::Defect;
-use keelstone_runtime::Defect as ControllerDefect;
 
 use crate::{batch, shrink, Options, Plan, Plant, Scenario};
 
@@ -78,7 +76,7 @@ impl fmt::Display for Finding {
 /// The scenario in which the bug's component runs.
 fn scenario(bug: Plant) -> Scenario {
     let is_of_api = ["k8s-", "controller-runtime-"].iter().any(|tracker| bug.name().starts_with(tracker));
-    if is_of_api || matches!(bug, Plant::OfControllers(_) | Plant::InventedContainer) {
+    if is_of_api || bug.is_of_controllers() {
         Scenario::Stack
     } else if matches!(bug, Plant::Known(Bug::EmptyLogVotes | Bug::FoundsAgain | Bug::OldFolderVotes)) {
         Scenario::Operator
@@ -100,53 +98,49 @@ fn invariants(bug: Plant) -> &'static [&'static str] {
     const READS: &str = "reads of the log (2)";
     const WATCH: &str = "watch (5)";
     const REWIND: &str = "no rewind (8)";
+    if bug == Plant::InventedContainer {
+        return &[keelstone_checkers::ran::INVARIANT];
+    }
+    let Some(bug) = bug.bug() else { return &[] };
     match bug {
-        Plant::LostWrite | Plant::SkippedWatch => &[],
-        Plant::InventedContainer => &[keelstone_checkers::ran::INVARIANT],
-        Plant::Known(bug) => match bug {
-            Bug::AppliedIndexApart => &[EQUAL_STATE, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
-            Bug::FlushedBeforeSync | Bug::CommitWithoutQuorum => &[COMMIT, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
-            Bug::ProgressBeforeEvents | Bug::WatchGoesBack | Bug::SlowWatcherSkips => &[WATCH, "watch prev_kv (5)"],
-            Bug::RevisionFromRows => &[EQUAL_STATE, LINEARIZABLE, READS, WATCH],
-            Bug::DeposedLeaderRevokes => &["leases (6)", "lock (6)"],
-            Bug::VoteWithoutQuorum => &["one leader a term", EQUAL_STATE],
-            Bug::ReadBeforeOwnCommit => &[LINEARIZABLE, LISTS, SET, BANK],
-            Bug::ListRewinds | Bug::RestoreRewinds => &[REWIND],
-            Bug::ExpectationsForgotten => &["replicas (14)"],
-            Bug::SchedulerColdCache => &["no node overcommitted (15)"],
-            Bug::OddObjectStopsInformer => &["served beside odd objects (21)"],
-            Bug::CollectorColdCache => &["no wrongful collection (16)"],
-            Bug::EmptyLogVotes | Bug::OldFolderVotes => &[SET, EQUAL_STATE, "one leader a term"],
-            Bug::FoundsAgain => &[keelstone_checkers::lineage::INVARIANT],
-        },
-        Plant::Overlooked(defect) => match defect {
-            Defect::EarlierOfTwo | Defect::PresentForPast => &[READS, LINEARIZABLE, LISTS, SET, BANK],
-            Defect::IncompleteInstall => &[EQUAL_STATE, READS, LINEARIZABLE, LISTS, SET, BANK],
-            Defect::SilentWatch => &["watch tells all (5)"],
-            // The log is read by watches, too: it may lack the second half.
-            Defect::SplitRevision => &[WATCH, READS],
-            Defect::ForgottenLeases => &["leases end (6)"],
-            Defect::DeafMajority => &["a quorum serves"],
-            Defect::ImpatientLock => &["lock (6)"],
-            Defect::LastingAlarm => &["space comes back"],
-            Defect::EarlyPermission => &["users do what they may"],
-            Defect::ImpatientCandidate => &["one elected leader"],
-            Defect::QuietForOld => &["history by time"],
-        },
-        Plant::OfControllers(defect) => match defect {
-            ControllerDefect::OutlivedTerm => &["one acting leader (12)"],
-            ControllerDefect::UncountedMemory => &["no node overcommitted (15)"],
-            ControllerDefect::RestlessTaint => &["rest (17)"],
-            ControllerDefect::DoubleCount => &[keelstone_checkers::jobs::INVARIANT],
-            ControllerDefect::RepeatedRun => &[keelstone_checkers::jobs::INVARIANT],
-            ControllerDefect::HastyDaemon => &[keelstone_checkers::daemons::INVARIANT],
-            ControllerDefect::ForgottenEviction => &[keelstone_checkers::budget::INVARIANT],
-            ControllerDefect::UncountedObjects => &[keelstone_checkers::quota::INVARIANT],
-            ControllerDefect::LingeringEndpoint => &[keelstone_checkers::routes::INVARIANT],
-            ControllerDefect::SecondAttachment => &[keelstone_checkers::exclusive::ATTACHMENTS.invariant],
-            ControllerDefect::ReusedRange => &[keelstone_checkers::exclusive::POD_RANGES.invariant],
-            ControllerDefect::SilentForGone => &[keelstone_checkers::orphans::INVARIANT],
-        },
+        Bug::AppliedIndexApart => &[EQUAL_STATE, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
+        Bug::FlushedBeforeSync | Bug::CommitWithoutQuorum => &[COMMIT, LOST, LINEARIZABLE, READS, LISTS, SET, BANK],
+        Bug::ProgressBeforeEvents | Bug::WatchGoesBack | Bug::SlowWatcherSkips => &[WATCH, "watch prev_kv (5)"],
+        Bug::RevisionFromRows => &[EQUAL_STATE, LINEARIZABLE, READS, WATCH],
+        Bug::DeposedLeaderRevokes => &["leases (6)", "lock (6)"],
+        Bug::VoteWithoutQuorum => &["one leader a term", EQUAL_STATE],
+        Bug::ReadBeforeOwnCommit => &[LINEARIZABLE, LISTS, SET, BANK],
+        Bug::ListRewinds | Bug::RestoreRewinds => &[REWIND],
+        Bug::ExpectationsForgotten => &["replicas (14)"],
+        Bug::SchedulerColdCache => &["no node overcommitted (15)"],
+        Bug::OddObjectStopsInformer => &["served beside odd objects (21)"],
+        Bug::CollectorColdCache => &["no wrongful collection (16)"],
+        Bug::EmptyLogVotes | Bug::OldFolderVotes => &[SET, EQUAL_STATE, "one leader a term"],
+        Bug::FoundsAgain => &[keelstone_checkers::lineage::INVARIANT],
+        Bug::EarlierOfTwo | Bug::PresentForPast => &[READS, LINEARIZABLE, LISTS, SET, BANK],
+        Bug::IncompleteInstall => &[EQUAL_STATE, READS, LINEARIZABLE, LISTS, SET, BANK],
+        Bug::SilentWatch => &["watch tells all (5)"],
+        // The log is read by watches, too: it may lack the second half.
+        Bug::SplitRevision => &[WATCH, READS],
+        Bug::ForgottenLeases => &["leases end (6)"],
+        Bug::DeafMajority => &["a quorum serves"],
+        Bug::ImpatientLock => &["lock (6)"],
+        Bug::LastingAlarm => &["space comes back"],
+        Bug::EarlyPermission => &["users do what they may"],
+        Bug::ImpatientCandidate => &["one elected leader"],
+        Bug::QuietForOld => &["history by time"],
+        Bug::OutlivedTerm => &["one acting leader (12)"],
+        Bug::UncountedMemory => &["no node overcommitted (15)"],
+        Bug::RestlessTaint => &["rest (17)"],
+        Bug::DoubleCount => &[keelstone_checkers::jobs::INVARIANT],
+        Bug::RepeatedRun => &[keelstone_checkers::jobs::INVARIANT],
+        Bug::HastyDaemon => &[keelstone_checkers::daemons::INVARIANT],
+        Bug::ForgottenEviction => &[keelstone_checkers::budget::INVARIANT],
+        Bug::UncountedObjects => &[keelstone_checkers::quota::INVARIANT],
+        Bug::LingeringEndpoint => &[keelstone_checkers::routes::INVARIANT],
+        Bug::SecondAttachment => &[keelstone_checkers::exclusive::ATTACHMENTS.invariant],
+        Bug::ReusedRange => &[keelstone_checkers::exclusive::POD_RANGES.invariant],
+        Bug::SilentForGone => &[keelstone_checkers::orphans::INVARIANT],
     }
 }
 
@@ -156,7 +150,8 @@ impl Hunt {
     /// # Errors
     /// If a process cannot be started.
     pub fn run(&self, mut each: impl FnMut(&Finding)) -> io::Result<Vec<Finding>> {
-        let bugs: Vec<Plant> = Plant::hunted().filter(|bug| self.only.is_none_or(|only| only == *bug)).collect();
+        let bugs: Vec<Plant> =
+            Plant::hunted().filter(|bug| self.only.is_none_or(|only| only.name() == bug.name())).collect();
         let (waiting, silent) = (&Mutex::new(bugs.into_iter()), &Silent::default());
         let next = || waiting.lock().expect("no panic under this lock").next();
         std::thread::scope(|scope| {

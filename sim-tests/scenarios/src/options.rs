@@ -1,8 +1,6 @@
 use std::path::PathBuf;
 
 use keelstone_env::bug::Bug;
-use keelstone_mvcc::Defect;
-use keelstone_runtime::Defect as ControllerDefect;
 
 /// The system that runs on the simulated hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -47,21 +45,36 @@ pub enum Plant {
     SkippedWatch,
     /// The runtimes of the nodes report containers under ids that they never started.
     InventedContainer,
-    /// A known bug of another system is put back.
+    /// The product runs with this bug.
     Known(Bug),
-    /// The store has a defect that is easily overlooked.
-    Overlooked(Defect),
-    /// The scheduler or the controllers have one.
-    OfControllers(ControllerDefect),
+    #[deprecated(since = "0.2.0", note = "use `Plant::Known`")]
+    #[allow(deprecated, reason = "released")]
+    Overlooked(keelstone_mvcc::Defect),
+    #[deprecated(since = "0.2.0", note = "use `Plant::Known`")]
+    #[allow(deprecated, reason = "released")]
+    OfControllers(keelstone_runtime::Defect),
 }
 
+#[allow(deprecated, reason = "the released variants forward to bugs")]
 impl Plant {
     /// The planted defects that the general workloads and faults have to find.
     pub fn hunted() -> impl Iterator<Item = Self> {
-        let known = Bug::ALL.iter().map(|bug| Self::Known(*bug));
-        let overlooked = Defect::ALL.iter().map(|defect| Self::Overlooked(*defect));
-        let of_controllers = ControllerDefect::ALL.iter().map(|defect| Self::OfControllers(*defect));
-        known.chain(overlooked).chain(of_controllers).chain([Self::InventedContainer])
+        Bug::ALL.iter().copied().map(Self::Known).chain([Self::InventedContainer])
+    }
+
+    /// The bug in the product; `None` for a defect of the simulated world.
+    pub(crate) fn bug(self) -> Option<Bug> {
+        match self {
+            Self::LostWrite | Self::SkippedWatch | Self::InventedContainer => None,
+            Self::Known(bug) => Some(bug),
+            Self::Overlooked(defect) => Some(defect.into()),
+            Self::OfControllers(defect) => Some(defect.into()),
+        }
+    }
+
+    /// Whether it is a defect of the scheduler, a controller or a node.
+    pub(crate) fn is_of_controllers(self) -> bool {
+        self == Self::InventedContainer || self.bug().is_some_and(|bug| Bug::OF_CONTROLLERS.contains(&bug))
     }
 
     /// # Errors

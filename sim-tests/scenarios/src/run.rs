@@ -45,18 +45,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let (knobs, informers_lag) = (&plan.knobs, plan.knobs.stale_caches > 0);
     let points = Points::new(plan.seed, knobs.points_percent, knobs.overtake_percent, informers_lag, shared.clone());
     let _points = points.install();
-    let _bug = match plan.plant {
-        Some(Plant::Known(known)) => Some(bug::plant(known)),
-        _ => None,
-    };
-    let _defect = match plan.plant {
-        Some(Plant::Overlooked(defect)) => Some(defect.put_in()),
-        _ => None,
-    };
-    let _of_controllers = match plan.plant {
-        Some(Plant::OfControllers(defect)) => Some(defect.put_in()),
-        _ => None,
-    };
+    let _bug = plan.plant.and_then(Plant::bug).map(bug::plant);
     let leaders = Leaders::default();
     let _tracing = match &trace {
         None => {

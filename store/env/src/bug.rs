@@ -1,104 +1,135 @@
-//! Known bugs of other systems and of earlier releases, put back one at a time so that the simulation can prove that it finds them.
+//! The one switch for planted bugs: each is put in alone, so that the simulation can prove that it finds it.
 //!
 //! Only the simulation turns one on, on its own thread; in builds without debug assertions (release) the
 //! question is always answered with no, and the branch is not in the binary.
 
 use std::cell::Cell;
 
-/// A bug as it was, or its effect at the nearest seam of ours.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Bug {
-    /// etcd 13766: the applied index becomes durable apart from the data.
-    AppliedIndexApart,
-    /// etcd 14370: an entry counts as durable before it is synced.
-    FlushedBeforeSync,
-    /// etcd 15220: a progress notification overtakes the events before it.
-    ProgressBeforeEvents,
-    /// etcd 15271: after a snapshot is installed, a watch tells what it has told before.
-    WatchGoesBack,
-    /// etcd 17529: a slow watcher that compaction has passed goes on without what it missed.
-    SlowWatcherSkips,
-    /// etcd 17780: a crash beside compaction lowers the revision.
-    RevisionFromRows,
-    /// etcd 12528 and 15247: a deposed leader's expiry revokes a lease that was renewed elsewhere.
-    DeposedLeaderRevokes,
-    /// openraft 1802: an entry is committed without a quorum. Its effect: a follower that cannot be reached
-    /// counts as one that has the entries.
-    CommitWithoutQuorum,
-    /// raft-dev 2015 (single-server membership change): two leaders in one term. Its effect, quorums that do
-    /// not overlap: a vote that cannot be asked for counts as granted.
-    VoteWithoutQuorum,
-    /// tikv 6340: a new leader serves reads before it has committed anything in its term.
-    ReadBeforeOwnCommit,
-    /// kubernetes 59848: a client that was restarted lists at resourceVersion 0, from a cache behind what it has seen.
-    ListRewinds,
-    /// kubernetes 129795: expectations are given up before the cache shows the writes.
-    ExpectationsForgotten,
-    /// kubernetes 137308: the scheduler decides on an old cache after a failover. Its effect: pods that were bound
-    /// before it led are unknown to it until they change.
-    SchedulerColdCache,
-    /// kubernetes 88097 and 65200: the garbage collector takes an owner that its cache does not show for gone.
-    CollectorColdCache,
-    /// controller-runtime 2591: an informer stops at an object that does not fit its type, so that nobody hears of the others.
-    OddObjectStopsInformer,
-    /// kubernetes 107457: a restored store hands out revisions that clients have seen before.
-    RestoreRewinds,
-    /// Keelstone e72fb531: the identity that a refused start has left in an empty folder lets the next start vote.
-    EmptyLogVotes,
-    /// Keelstone e72fb531: a master whose flags name no other founder founds a second cluster after the loss of its disk.
-    FoundsAgain,
-    /// Keelstone e72fb531: a member votes on an older copy of its folder.
-    OldFolderVotes,
+/// Declares [`Bug`], its ids and its groups from one table.
+macro_rules! bugs {
+    ($($(#[$group_doc:meta])* $group:ident { $($(#[$doc:meta])* $bug:ident = $id:literal,)* })*) => {
+        /// A bug as it was, or its effect at the nearest seam of ours.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Bug {
+            $($($(#[$doc])* $bug,)*)*
+        }
+
+        impl Bug {
+            pub const ALL: &[Self] = &[$($(Self::$bug,)*)*];
+            $($(#[$group_doc])* pub const $group: &[Self] = &[$(Self::$bug,)*];)*
+
+            /// The bug's name on the simulator's command line: its tracker and number, if it has them.
+            pub fn id(self) -> &'static str {
+                match self {
+                    $($(Self::$bug => $id,)*)*
+                }
+            }
+        }
+    };
+}
+
+bugs! {
+    /// Known bugs of other systems and of earlier releases.
+    KNOWN {
+        /// etcd 13766: the applied index becomes durable apart from the data.
+        AppliedIndexApart = "etcd-13766",
+        /// etcd 14370: an entry counts as durable before it is synced.
+        FlushedBeforeSync = "etcd-14370",
+        /// etcd 15220: a progress notification overtakes the events before it.
+        ProgressBeforeEvents = "etcd-15220",
+        /// etcd 15271: after a snapshot is installed, a watch tells what it has told before.
+        WatchGoesBack = "etcd-15271",
+        /// etcd 17529: a slow watcher that compaction has passed goes on without what it missed.
+        SlowWatcherSkips = "etcd-17529",
+        /// etcd 17780: a crash beside compaction lowers the revision.
+        RevisionFromRows = "etcd-17780",
+        /// etcd 12528 and 15247: a deposed leader's expiry revokes a lease that was renewed elsewhere.
+        DeposedLeaderRevokes = "etcd-12528",
+        /// openraft 1802: an entry is committed without a quorum. Its effect: a follower that cannot be reached
+        /// counts as one that has the entries.
+        CommitWithoutQuorum = "openraft-1802",
+        /// raft-dev 2015 (single-server membership change): two leaders in one term. Its effect, quorums that do
+        /// not overlap: a vote that cannot be asked for counts as granted.
+        VoteWithoutQuorum = "raft-dev-2015",
+        /// tikv 6340: a new leader serves reads before it has committed anything in its term.
+        ReadBeforeOwnCommit = "tikv-6340",
+        /// kubernetes 59848: a client that was restarted lists at resourceVersion 0, from a cache behind what it has seen.
+        ListRewinds = "k8s-59848",
+        /// kubernetes 129795: expectations are given up before the cache shows the writes.
+        ExpectationsForgotten = "k8s-129795",
+        /// kubernetes 137308: the scheduler decides on an old cache after a failover. Its effect: pods that were bound
+        /// before it led are unknown to it until they change.
+        SchedulerColdCache = "k8s-137308",
+        /// kubernetes 88097 and 65200: the garbage collector takes an owner that its cache does not show for gone.
+        CollectorColdCache = "k8s-88097",
+        /// controller-runtime 2591: an informer stops at an object that does not fit its type, so that nobody hears of the others.
+        OddObjectStopsInformer = "controller-runtime-2591",
+        /// kubernetes 107457: a restored store hands out revisions that clients have seen before.
+        RestoreRewinds = "k8s-107457",
+        /// Keelstone e72fb531: the identity that a refused start has left in an empty folder lets the next start vote.
+        EmptyLogVotes = "empty-log-votes",
+        /// Keelstone e72fb531: a master whose flags name no other founder founds a second cluster after the loss of its disk.
+        FoundsAgain = "founds-again",
+        /// Keelstone e72fb531: a member votes on an older copy of its folder.
+        OldFolderVotes = "old-folder-votes",
+    }
+    /// Bugs of a store that are easily overlooked.
+    OF_STORE {
+        /// Of two writes of a key that follow each other at once, readers see the first.
+        EarlierOfTwo = "earlier-of-two",
+        /// A read of an older revision shows the newest state.
+        PresentForPast = "present-for-past",
+        /// An installed snapshot lacks keys, although its hash is right.
+        IncompleteInstall = "incomplete-install",
+        /// A watch that has seen another leader stays open and tells nothing more.
+        SilentWatch = "silent-watch",
+        /// The events of one revision come in two answers of a watch.
+        SplitRevision = "split-revision",
+        /// A new leader never ends the leases that were granted before it led and that nobody keeps alive.
+        ForgottenLeases = "forgotten-leases",
+        /// A leader that has lost its quorum keeps a member that still hears it from voting for another (openraft 2080).
+        DeafMajority = "deaf-majority",
+        /// The lock service answers before it is the caller's turn.
+        ImpatientLock = "impatient-lock",
+        /// The quota's alarm of a member that is away stays on.
+        LastingAlarm = "lasting-alarm",
+        /// Whether a user may read is decided when its call arrives, by what the member knows then.
+        EarlyPermission = "early-permission",
+        /// A candidate of an election is told that it leads before the others have gone.
+        ImpatientCandidate = "impatient-candidate",
+        /// Where no time was noted for as long as the retention, all history counts as old.
+        QuietForOld = "quiet-for-old",
+    }
+    /// Bugs of a scheduler and of controllers that are easily overlooked.
+    OF_CONTROLLERS {
+        /// Work goes on, and writes, when its leadership has ended (kthena 1793).
+        OutlivedTerm = "outlived-term",
+        /// The scheduler does not count the memory that pods ask for.
+        UncountedMemory = "uncounted-memory",
+        /// A taint comes and goes for ever.
+        RestlessTaint = "restless-taint",
+        /// A Job counts a pod that succeeded before the pod has lost its finalizer, and so counts it again.
+        DoubleCount = "double-count",
+        /// A CronJob forgets the time of its last run.
+        RepeatedRun = "repeated-run",
+        /// A DaemonSet acts on a cache that does not show its own pods yet.
+        HastyDaemon = "hasty-daemon",
+        /// A disruption budget counts pods whose eviction is on its way.
+        ForgottenEviction = "forgotten-eviction",
+        /// The controller of quotas takes objects that it has counted before for gone.
+        UncountedObjects = "uncounted-objects",
+        /// An EndpointSlice keeps its first endpoints for ever.
+        LingeringEndpoint = "lingering-endpoint",
+        /// A volume for one node is attached to the next before the last has let it go.
+        SecondAttachment = "second-attachment",
+        /// Each node gets the first range for pods.
+        ReusedRange = "reused-range",
+        /// The collector of pods takes a node that is not ready for one that does not exist.
+        SilentForGone = "silent-for-gone",
+    }
 }
 
 impl Bug {
-    pub const ALL: &[Self] = &[
-        Self::AppliedIndexApart,
-        Self::FlushedBeforeSync,
-        Self::ProgressBeforeEvents,
-        Self::WatchGoesBack,
-        Self::SlowWatcherSkips,
-        Self::RevisionFromRows,
-        Self::DeposedLeaderRevokes,
-        Self::CommitWithoutQuorum,
-        Self::VoteWithoutQuorum,
-        Self::ReadBeforeOwnCommit,
-        Self::ListRewinds,
-        Self::ExpectationsForgotten,
-        Self::SchedulerColdCache,
-        Self::CollectorColdCache,
-        Self::OddObjectStopsInformer,
-        Self::RestoreRewinds,
-        Self::EmptyLogVotes,
-        Self::FoundsAgain,
-        Self::OldFolderVotes,
-    ];
-
-    /// The tracker and number under which it is known.
-    pub fn id(self) -> &'static str {
-        match self {
-            Self::AppliedIndexApart => "etcd-13766",
-            Self::FlushedBeforeSync => "etcd-14370",
-            Self::ProgressBeforeEvents => "etcd-15220",
-            Self::WatchGoesBack => "etcd-15271",
-            Self::SlowWatcherSkips => "etcd-17529",
-            Self::RevisionFromRows => "etcd-17780",
-            Self::DeposedLeaderRevokes => "etcd-12528",
-            Self::CommitWithoutQuorum => "openraft-1802",
-            Self::VoteWithoutQuorum => "raft-dev-2015",
-            Self::ReadBeforeOwnCommit => "tikv-6340",
-            Self::ListRewinds => "k8s-59848",
-            Self::ExpectationsForgotten => "k8s-129795",
-            Self::SchedulerColdCache => "k8s-137308",
-            Self::CollectorColdCache => "k8s-88097",
-            Self::OddObjectStopsInformer => "controller-runtime-2591",
-            Self::RestoreRewinds => "k8s-107457",
-            Self::EmptyLogVotes => "empty-log-votes",
-            Self::FoundsAgain => "founds-again",
-            Self::OldFolderVotes => "old-folder-votes",
-        }
-    }
-
     pub fn by_id(id: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|bug| bug.id() == id)
     }
@@ -128,6 +159,47 @@ impl Drop for Planted {
 pub fn planted(bug: Bug) -> bool {
     // A thread that is ending has no thread-local values any more.
     cfg!(debug_assertions) && PLANTED.try_with(Cell::get) == Ok(Some(bug))
+}
+
+/// Declares the released `Defect` and `PutIn` of a crate as forwards to these bugs.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! deprecated_defects {
+    ($($bug:ident),*) => {
+        /// The bugs that can be planted in this crate and the crates above it.
+        #[deprecated(since = "0.2.0", note = "use `keelstone_env::bug::Bug`")]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Defect {
+            $($bug,)*
+        }
+
+        #[deprecated(since = "0.2.0", note = "use `keelstone_env::bug::Planted`")]
+        pub type PutIn = $crate::bug::Planted;
+
+        impl From<Defect> for $crate::bug::Bug {
+            fn from(defect: Defect) -> Self {
+                match defect {
+                    $(Defect::$bug => Self::$bug,)*
+                }
+            }
+        }
+
+        impl Defect {
+            pub const ALL: &[Self] = &[$(Self::$bug,)*];
+
+            pub fn id(self) -> &'static str {
+                $crate::bug::Bug::from(self).id()
+            }
+
+            pub fn is_in(self) -> bool {
+                $crate::bug::planted(self.into())
+            }
+
+            pub fn put_in(self) -> PutIn {
+                $crate::bug::plant(self.into())
+            }
+        }
+    };
 }
 
 #[cfg(test)]

@@ -42,6 +42,7 @@ mod watch;
 pub use auth::{AuthChange, AuthCommand, AuthContent, AuthEnable, AuthStatus, AuthView, Caller, UserPassword};
 pub use command::{Applied, Command, Entry, LeaseExpire, Moment, Op, Payload, Reply, Response};
 pub use damage::is_quarantined;
+#[allow(deprecated, reason = "released")]
 pub use defect::{Defect, PutIn};
 pub use error::MvccError;
 pub use export::{etcd_revision, Export, Import, ImportHead, Row, ETCD_DELETION_MARK, ETCD_REVISION_BYTES};

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 use keelstone_engine::{Column, EngineError};
+use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{
     mvccpb,
     pb::{
@@ -17,10 +18,10 @@ use crate::{
     constants::{RANGE_KEY_OVERHEAD_BYTES, VALUES_PAGE, VALUES_PAGE_BYTES},
     index::{Index, Version},
     record::{self, Revision},
-    Defect, MvccError, RangeBounds,
+    MvccError, RangeBounds,
 };
 
-/// Is told the number of bytes before an answer grows by it; an error ends the read.
+/// Reserves memory before a response grows by that many bytes; an error ends the read.
 pub type Admit<'a> = &'a mut dyn FnMut(usize) -> Result<(), ApiError>;
 
 #[derive(Debug)]
@@ -82,7 +83,7 @@ pub fn range(
             ..Default::default()
         });
     }
-    let Found { keys, count, more } = find(index, request, admit)?;
+    let SelectedKeys { keys, count, more } = find(index, request, admit)?;
     if !reads_values(request) {
         let kvs = keys.into_iter().map(|(key, version)| key_only(key, version)).collect();
         return Ok(pb::RangeResponse { header, kvs, more, count });
@@ -115,15 +116,15 @@ pub fn admit_range(
     Ok(())
 }
 
-/// The result of a range before any value is read.
-struct Found {
+/// The keys that a range selects, before any value is read.
+struct SelectedKeys {
     /// The keys, sorted and cut to the limit, unless their values decide the order.
     keys: Vec<(Bytes, Version)>,
     count: i64,
     more: bool,
 }
 
-fn find(index: Index<'_>, request: &pb::RangeRequest, admit: Admit<'_>) -> Result<Found, ReadError> {
+fn find(index: Index<'_>, request: &pb::RangeRequest, admit: Admit<'_>) -> Result<SelectedKeys, ReadError> {
     let at = at(index, request);
     let bounds = RangeBounds::new(&request.key, &request.range_end);
     let limit = limit(request);
@@ -132,7 +133,7 @@ fn find(index: Index<'_>, request: &pb::RangeRequest, admit: Admit<'_>) -> Resul
     let wanted = if takes_all(request) { usize::MAX } else { limit.saturating_add(1) };
     admit_keys(index, &bounds, at, wanted, admit)?;
     let mut keys = index.page(&bounds, at, wanted)?;
-    if Defect::EarlierOfTwo.is_in() {
+    if bug::planted(Bug::EarlierOfTwo) {
         show_earlier(index, &mut keys)?;
     }
     let count = if keys.len() < wanted { whole(keys.len()) } else { index.count(&bounds, at)? };
@@ -142,10 +143,10 @@ fn find(index: Index<'_>, request: &pb::RangeRequest, admit: Admit<'_>) -> Resul
         sort_by(&mut keys, request, |a, b| compare(a, b, request));
         keys.truncate(limit);
     }
-    Ok(Found { keys, count, more })
+    Ok(SelectedKeys { keys, count, more })
 }
 
-/// Carries out [`Defect::EarlierOfTwo`].
+/// Carries out [`Bug::EarlierOfTwo`].
 fn show_earlier(index: Index<'_>, keys: &mut [(Bytes, Version)]) -> Result<(), ReadError> {
     for (key, version) in keys {
         let before = index.before(key, version.at)?.filter(|before| !before.is_tombstone());
@@ -159,7 +160,7 @@ fn show_earlier(index: Index<'_>, keys: &mut [(Bytes, Version)]) -> Result<(), R
 
 /// The revision that a range reads.
 fn at(index: Index<'_>, request: &pb::RangeRequest) -> i64 {
-    if request.revision > 0 && !Defect::PresentForPast.is_in() {
+    if request.revision > 0 && !bug::planted(Bug::PresentForPast) {
         request.revision
     } else {
         index.revision
@@ -178,7 +179,7 @@ fn reads_values(request: &pb::RangeRequest) -> bool {
     !request.keys_only || is_by_value(request)
 }
 
-/// Takes room for the keys that a range may find.
+/// Reserves memory for the keys that a range may find.
 fn admit_keys(
     index: Index<'_>,
     bounds: &RangeBounds,
@@ -194,7 +195,7 @@ fn admit_keys(
     Ok(admit(keys.saturating_mul(RANGE_KEY_OVERHEAD_BYTES))?)
 }
 
-/// The key-values of versions, read some at a time, once room is taken for all of them.
+/// The key-values of versions, read in pages after memory is reserved for all of them.
 pub fn values(
     index: Index<'_>,
     found: &[(Bytes, Version)],

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 /// A node that has the volume, or is about to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub fn plan(wanted: &BTreeSet<String>, attachments: &[Attachment], is_shared: bo
         if attachments.iter().any(|found| found.node == *node) {
             continue;
         }
-        if is_shared || holders.is_empty() || Defect::SecondAttachment.is_in() {
+        if is_shared || holders.is_empty() || bug::planted(Bug::SecondAttachment) {
             steps.push(Step::Attach(node.clone()));
             holders.push(node.clone());
         } else {

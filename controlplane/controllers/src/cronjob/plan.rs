@@ -10,7 +10,7 @@ use k8s_openapi::{
 };
 use keelstone_client::Object;
 use keelstone_cron::Schedule;
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 use crate::common::{clock, ownership};
 
@@ -118,7 +118,7 @@ pub fn started(status: &CronJobStatus, job: &Job, due: Timestamp, replaced: &[Ar
     active.retain(|run| !replaced.iter().any(|job| run.uid.as_deref() == Some(job.uid())));
     active.push(reference(job));
     let last_schedule_time =
-        if Defect::RepeatedRun.is_in() { status.last_schedule_time.clone() } else { Some(Time(due)) };
+        if bug::planted(Bug::RepeatedRun) { status.last_schedule_time.clone() } else { Some(Time(due)) };
     CronJobStatus { active: Some(active), last_schedule_time, ..status.clone() }
 }
 

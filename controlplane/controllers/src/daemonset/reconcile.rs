@@ -10,8 +10,9 @@ use k8s_openapi::api::{
     core::v1::{Node, Pod},
 };
 use keelstone_client::{split_key, Client, Object, Store};
+use keelstone_env::bug::{self, Bug};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Defect, ReconcileError, Reconciler, SharedInformers,
+    constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
 };
 use tokio::time::Instant;
 
@@ -92,7 +93,7 @@ impl Reconciler for DaemonSetController {
             return Ok(Action::Done);
         }
         let pods = match caught_up {
-            _ if Defect::HastyDaemon.is_in() => cached,
+            _ if bug::planted(Bug::HastyDaemon) => cached,
             true => self.pods.current(&*set, cached, all).await?,
             false => return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS))),
         };

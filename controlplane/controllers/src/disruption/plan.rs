@@ -12,7 +12,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use keelstone_client::Object;
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 use crate::{
     common::{clock, pods, share::share},
@@ -78,7 +78,9 @@ pub fn status(
 fn going(status: &PodDisruptionBudgetStatus, pods: &[Arc<Pod>], now: Timestamp) -> BTreeMap<String, Time> {
     let is_going = |(name, since): &(&String, &Time)| {
         let pod = pods.iter().find(|pod| pod.name() == *name);
-        pod.is_some_and(|pod| !pod.is_terminating()) && left(since, now).is_some() && !Defect::ForgottenEviction.is_in()
+        pod.is_some_and(|pod| !pod.is_terminating())
+            && left(since, now).is_some()
+            && !bug::planted(Bug::ForgottenEviction)
     };
     let all = status.disrupted_pods.iter().flatten().filter(is_going);
     all.map(|(name, since)| (name.clone(), since.clone())).collect()

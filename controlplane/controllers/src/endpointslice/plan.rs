@@ -11,7 +11,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use keelstone_client::{Object, Store};
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 use super::topology::{self, CpuByZone};
 use crate::{
@@ -95,7 +95,8 @@ pub(super) fn plan_with_topology(
         }
     }
     let mut plan = Plan::default();
-    if Defect::LingeringEndpoint.is_in() && existing.iter().any(|slice| slice.endpoints.iter().flatten().count() > 2) {
+    if bug::planted(Bug::LingeringEndpoint) && existing.iter().any(|slice| slice.endpoints.iter().flatten().count() > 2)
+    {
         return plan;
     }
     let mut by_group: BTreeMap<Group, Vec<&Arc<EndpointSlice>>> = BTreeMap::new();

@@ -11,7 +11,7 @@ use k8s_openapi::api::{
     core::v1::Pod,
 };
 use keelstone_client::Object;
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 use super::{
     indexes::Indexes,
@@ -45,8 +45,10 @@ pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
     let tracked: BTreeSet<&str> = all.iter().filter(|pod| pods::is_tracked(pod)).map(|pod| pod.uid()).collect();
     let old = status.uncounted_terminated_pods.unwrap_or_default();
     let split = |uids: Option<Vec<String>>| -> (BTreeSet<String>, i32) {
-        let (held, free): (BTreeSet<String>, BTreeSet<String>) =
-            uids.into_iter().flatten().partition(|uid| tracked.contains(uid.as_str()) && !Defect::DoubleCount.is_in());
+        let (held, free): (BTreeSet<String>, BTreeSet<String>) = uids
+            .into_iter()
+            .flatten()
+            .partition(|uid| tracked.contains(uid.as_str()) && !bug::planted(Bug::DoubleCount));
         (held, number(free.len()))
     };
     let ((mut succeeded, more_succeeded), (mut failed, more_failed)) = (split(old.succeeded), split(old.failed));

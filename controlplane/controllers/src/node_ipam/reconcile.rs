@@ -3,8 +3,9 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use k8s_openapi::api::{core::v1::Node, networking::v1::ServiceCIDR};
 use keelstone_client::{Client, EventRecorder, Object, Patch, PatchOptions, Store};
+use keelstone_env::bug::{self, Bug};
 use keelstone_runtime::{
-    constants::CATCH_UP_RETRY_MS, Action, Controller, Defect, Expectations, ReconcileError, Reconciler, SharedInformers,
+    constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
 };
 use serde_json::json;
 
@@ -74,7 +75,7 @@ impl Reconciler for NodeIpam {
         let mut free: Vec<_> = self.ranges.iter().map(|range| range.free(&taken)).collect();
         let mut outcome = Ok(Action::Done);
         for node in waiting {
-            if Defect::ReusedRange.is_in() {
+            if bug::planted(Bug::ReusedRange) {
                 free = self.ranges.iter().map(|range| range.free(&[])).collect();
             }
             let parts: Option<Vec<String>> = free.iter_mut().map(|free| Some(free.next()?.to_string())).collect();

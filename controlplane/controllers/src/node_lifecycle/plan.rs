@@ -3,7 +3,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 
 pub const NOT_READY: &str = "node.kubernetes.io/not-ready";
 pub const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
@@ -108,7 +108,7 @@ pub fn taints(node: &Node, eviction: Eviction, now: Timestamp) -> Option<Vec<Tai
     }
     let holds = |kind: &str| condition(node, kind).is_some_and(|condition| condition.status == "True");
     wanted.extend(PRESSURES.iter().filter(|(kind, _)| holds(kind)).map(|(_, key)| (*key, NO_SCHEDULE)));
-    if Defect::RestlessTaint.is_in() && now.as_second() % 4 < 2 {
+    if bug::planted(Bug::RestlessTaint) && now.as_second() % 4 < 2 {
         wanted.push((PRESSURES[0].1, NO_SCHEDULE));
     }
     if spec.unschedulable == Some(true) {

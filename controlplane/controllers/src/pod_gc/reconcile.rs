@@ -6,8 +6,11 @@ use std::{
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelstone_client::{CancellationToken, Client, ClientResult, DeleteOptions, Object, Store};
-use keelstone_env::contained;
-use keelstone_runtime::{Defect, SharedInformers};
+use keelstone_env::{
+    bug::{self, Bug},
+    contained,
+};
+use keelstone_runtime::SharedInformers;
 use tokio::time::Instant;
 
 use super::plan;
@@ -64,7 +67,7 @@ impl PodGc {
     async fn collect(&mut self) {
         let all = self.pods.list();
         let mut gone = self.gone(&all).await;
-        if Defect::SilentForGone.is_in() {
+        if bug::planted(Bug::SilentForGone) {
             gone.extend(self.nodes.list().iter().filter(|node| ready(node) != Ready::True).map(|node| node.key()));
         }
         let finished_max = if self.config.finished_max == 0 { usize::MAX } else { self.config.finished_max };

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use keelstone_access::quota::{amounts, Amounts};
 use keelstone_client::Object;
+use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::gvk::GroupVersionResource;
-use keelstone_runtime::Defect;
 use serde_json::Value;
 
 use super::plan::charge;
@@ -45,7 +45,7 @@ impl<'a> Count<'a> {
                 used.retain(|name, _| !now.contains_key(name));
                 amounts::add(&mut self.charges.released, std::mem::replace(&mut used, now));
             }
-            let is_overlooked = Defect::UncountedObjects.is_in() && version == object.resource_version();
+            let is_overlooked = bug::planted(Bug::UncountedObjects) && version == object.resource_version();
             amounts::add(if is_overlooked { &mut self.charges.released } else { &mut self.sum }, used.clone());
             self.charges.by_object.insert(object.uid().to_owned(), (object.resource_version().to_owned(), used));
         }

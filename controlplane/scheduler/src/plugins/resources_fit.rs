@@ -1,6 +1,6 @@
 use std::{borrow::Cow, sync::Arc};
 
-use keelstone_runtime::Defect;
+use keelstone_env::bug::{self, Bug};
 use serde::Deserialize;
 
 use super::scoring_strategy::ScoringStrategy;
@@ -73,7 +73,7 @@ impl Judge for Judgement {
         if lacks(wanted.cpu_milli, free.cpu_milli, taken.cpu_milli) {
             reasons.push("Insufficient cpu".into());
         }
-        if lacks(wanted.memory_bytes, free.memory_bytes, taken.memory_bytes) && !Defect::UncountedMemory.is_in() {
+        if lacks(wanted.memory_bytes, free.memory_bytes, taken.memory_bytes) && !bug::planted(Bug::UncountedMemory) {
             reasons.push("Insufficient memory".into());
         }
         if lacks(wanted.storage_bytes, free.storage_bytes, taken.storage_bytes) {

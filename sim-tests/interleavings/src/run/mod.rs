@@ -3,7 +3,10 @@ mod settle;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use keelstone_checkers::{commit_quorum, state_hash::StateHashes, terms::Terms, Violation};
-use keelstone_env::{bug, fault};
+use keelstone_env::{
+    bug::{self, Bug},
+    fault,
+};
 use keelstone_world::{EventHash, SeededRandom};
 use madsim::{
     runtime::{Handle, Runtime},
@@ -23,7 +26,6 @@ use crate::{
     log::Log,
     member::{Knobs, Life, Member},
     membership::{self, Operator},
-    plant::Plant,
     points::Points,
     watched::Watched,
     workloads::{self, Load, Workload},
@@ -73,16 +75,12 @@ impl fmt::Display for Report {
 ///
 /// # Panics
 /// If the code under test panics, or does not end.
-pub fn run(seed: u64, planted: Option<Plant>, hash: EventHash) -> (Report, Result<(), Violation>) {
+pub fn run(seed: u64, planted: Option<Bug>, hash: EventHash) -> (Report, Result<(), Violation>) {
     let mut config = Config::default();
     config.net.send_latency = LATENCY;
     let mut runtime = Runtime::with_seed_and_config(seed, config);
     runtime.set_time_limit(RUN_TIME_MAX);
-    let _planted = match planted {
-        Some(Plant::Known(known)) => (Some(bug::plant(known)), None),
-        Some(Plant::Overlooked(defect)) => (None, Some(defect.put_in())),
-        None => (None, None),
-    };
+    let _planted = planted.map(bug::plant);
     let points = Points::new(seed);
     let _points = fault::install(points.clone());
     let targets =

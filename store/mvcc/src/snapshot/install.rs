@@ -2,6 +2,7 @@ use std::sync::{atomic::Ordering, Arc};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use keelstone_engine::{Batch, Column};
+use keelstone_env::bug::{self, Bug};
 
 use super::chunk::Chunk;
 use crate::{
@@ -12,10 +13,10 @@ use crate::{
         SWEPT_KEY,
     },
     shared::Shared,
-    Applied, Defect, LeaseEvent, MvccError,
+    Applied, LeaseEvent, MvccError,
 };
 
-/// Keys with this end are left out with [`Defect::IncompleteInstall`].
+/// Keys with this end are left out with [`Bug::IncompleteInstall`].
 const LACKING: &[u8] = b"3";
 
 /// Takes a snapshot's chunks. Until [`Installer::finish`] returns, and after a crash before that, the old
@@ -55,7 +56,7 @@ impl Installer {
             key.put_slice(&pair.key);
             let column = pair.column()?;
             let is_key = column == Column::Index && index::rows::is_current(&key);
-            if Defect::IncompleteInstall.is_in() && is_key && key.ends_with(LACKING) {
+            if bug::planted(Bug::IncompleteInstall) && is_key && key.ends_with(LACKING) {
                 continue;
             }
             // A copy: a slice would keep the whole chunk.

@@ -1,9 +1,9 @@
-//! When leases end. Only the leader counts, by its monotonic clock.
+//! Lease deadlines. Only the leader keeps them, by its monotonic clock.
 //!
-//! A new leader gives every lease its full time to live from the moment at which the leader before it acknowledged a renewal
-//! at the latest, without touching any of them: only leases that were granted or renewed in its term have a deadline of their
-//! own at once, the others are listed in the background. So a lease never ends earlier than its time to live after the last
-//! keep-alive that was acknowledged, whichever member acknowledged it.
+//! A new leader gives every lease its full TTL, counted from the last moment at which the old leader can have
+//! acknowledged a renewal. Only leases that are granted or renewed in its term get a deadline at once; the
+//! others are listed in the background. So a lease never expires earlier than its TTL after the last
+//! acknowledged keep-alive, whichever member acknowledged it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,11 +11,14 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::Env;
-use keelstone_mvcc::{Defect, LeaseEvent, LeaseInfo};
+use keelstone_env::{
+    bug::{self, Bug},
+    Env,
+};
+use keelstone_mvcc::{LeaseEvent, LeaseInfo};
 use tokio::time::Instant;
 
-/// Longest time that is counted; the longest lease allowed is longer than any machine runs.
+/// The cap on a TTL: etcd allows longer ones, but no machine runs that long.
 const TTL_S_COUNTED_MAX: u64 = 10 * 365 * 24 * 3600;
 
 #[derive(Default)]
@@ -26,7 +29,7 @@ struct Clocks {
     unlisted: bool,
     deadlines: BTreeMap<i64, Instant>,
     queue: BTreeSet<(Instant, i64)>,
-    /// Their expiry is proposed: they cannot be renewed any more.
+    /// The leases whose expiry has been proposed. They cannot be renewed any more.
     expiring: BTreeSet<i64>,
 }
 
@@ -50,8 +53,8 @@ impl Clocks {
 
 pub(crate) struct LeaseClocks {
     env: Env,
-    /// For so long a leader may go on to acknowledge renewals when another leads already: a member that restarted, or
-    /// was told of a hand-over, votes at once for another than the leader that it has just confirmed.
+    /// How long a deposed leader may still acknowledge renewals: a member that has restarted, or was told of
+    /// a leadership transfer, votes for another leader right after confirming the old one.
     outlived_max: Duration,
     clocks: Mutex<Clocks>,
 }
@@ -79,7 +82,7 @@ impl LeaseClocks {
         *clocks = Clocks { leading: term.map(|term| (term, since)), unlisted: term.is_some(), ..Clocks::default() };
     }
 
-    /// Follows what was applied.
+    /// Updates the deadlines for a grant, revoke or reset that was applied.
     pub(crate) fn observe(&self, event: LeaseEvent) {
         let mut clocks = self.lock();
         if clocks.leading.is_none() {
@@ -97,10 +100,10 @@ impl LeaseClocks {
         std::mem::take(&mut self.lock().unlisted)
     }
 
-    /// Gives leases that have no deadline yet their full time.
+    /// Gives leases that have no deadline yet their full TTL.
     pub(crate) fn list(&self, leases: &[LeaseInfo]) {
         let mut clocks = self.lock();
-        let Some((_, since)) = clocks.leading.filter(|_| !Defect::ForgottenLeases.is_in()) else { return };
+        let Some((_, since)) = clocks.leading.filter(|_| !bug::planted(Bug::ForgottenLeases)) else { return };
         for lease in leases {
             if !clocks.deadlines.contains_key(&lease.id) && !clocks.expiring.contains(&lease.id) {
                 clocks.set(lease.id, since + ttl(lease.ttl_s));
@@ -108,8 +111,8 @@ impl LeaseClocks {
         }
     }
 
-    /// The term in which this member leads, and leases whose time is over, at most `max`. They cannot be
-    /// renewed any more in this term.
+    /// The term in which this member leads, and at most `max` expired leases, which cannot be renewed any
+    /// more in this term.
     pub(crate) fn due(&self, max: usize) -> Option<(u64, Vec<i64>)> {
         let now = self.env.now();
         let mut clocks = self.lock();
@@ -129,8 +132,8 @@ impl LeaseClocks {
         Some((term, due))
     }
 
-    /// The expiry of `id` was not carried out, or nobody knows: it is due again after `pause`. It still cannot be
-    /// renewed: what was proposed may be in the log, and be carried out after the renewal was acknowledged.
+    /// Retries the expiry of `id` after `pause`, because it failed or its outcome is unknown. The lease still
+    /// cannot be renewed: the proposal may be in the log, and be applied after the renewal was acknowledged.
     pub(crate) fn retry(&self, term: u64, id: i64, pause: Duration) {
         let deadline = self.env.now() + pause;
         let mut clocks = self.lock();
@@ -139,7 +142,7 @@ impl LeaseClocks {
         }
     }
 
-    /// The expiry of `id` was carried out.
+    /// Notes that the expiry of `id` was applied.
     pub(crate) fn settled(&self, id: i64) {
         self.lock().expiring.remove(&id);
     }
@@ -159,8 +162,8 @@ impl LeaseClocks {
         });
     }
 
-    /// Starts a lease's time anew. The caller has had its leadership confirmed. False if this member does
-    /// not lead or the lease is being revoked.
+    /// Restarts a lease's TTL (keep-alive). The caller has had its leadership confirmed. False if this member
+    /// does not lead or the lease is being revoked.
     pub(crate) fn renew(&self, lease: LeaseInfo) -> bool {
         let deadline = self.env.now() + ttl(lease.ttl_s);
         let mut clocks = self.lock();
@@ -171,7 +174,7 @@ impl LeaseClocks {
         true
     }
 
-    /// How long the lease still lives; `None` if this member does not lead.
+    /// The remaining TTL of a lease; `None` if this member does not lead.
     pub(crate) fn remaining(&self, lease: LeaseInfo) -> Option<Duration> {
         let now = self.env.now();
         let clocks = self.lock();

@@ -9,8 +9,10 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::Env;
-use keelstone_mvcc::Defect;
+use keelstone_env::{
+    bug::{self, Bug},
+    Env,
+};
 use openraft::{RaftMetrics, ServerState};
 use tokio::time::Instant;
 
@@ -20,7 +22,7 @@ use crate::{types::TypeConfig, Timing};
 /// the leader whenever all members are slow for a moment.
 const VOTERS_MAX_HEARD: usize = 3;
 
-/// Says when this member must hold its heartbeats back. Cheap to clone.
+/// Heartbeat suppression: says when this leader must hold its heartbeats back. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Silence {
     env: Env,
@@ -38,7 +40,7 @@ impl Silence {
     pub(crate) fn note(&self, metrics: &RaftMetrics<TypeConfig>) {
         let applies = metrics.state == ServerState::Leader
             && metrics.membership_config.voter_ids().count() > VOTERS_MAX_HEARD
-            && !Defect::DeafMajority.is_in();
+            && !bug::planted(Bug::DeafMajority);
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         *heard = applies.then(|| {
             let now = self.env.now();

@@ -2,13 +2,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::Stream;
+use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{
     mvccpb::{event::EventType, Event},
     pb::{self, request_op::Request},
     v3electionpb::{self, LeaderKey, LeaderResponse},
     ApiError,
 };
-use keelstone_mvcc::{Defect, WatchBatch, WatchSpec, Watcher};
+use keelstone_mvcc::{WatchBatch, WatchSpec, Watcher};
 use keelstone_raft::RaftError;
 
 use super::queue::{created_at, delete, op};
@@ -27,7 +28,7 @@ impl Member {
         if queued.found.as_ref().is_some_and(|found| *found != value) {
             self.say(&leader, value, credentials).await?;
         }
-        if !Defect::ImpatientCandidate.is_in() {
+        if !bug::planted(Bug::ImpatientCandidate) {
             self.wait_for_turn(&leader.name, &queued, credentials).await?;
         }
         Ok(v3electionpb::CampaignResponse { header: queued.header, leader: Some(leader) })

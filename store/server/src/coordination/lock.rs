@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{pb, v3lockpb, ApiError};
-use keelstone_mvcc::Defect;
 use keelstone_raft::RaftError;
 
 use super::queue::delete;
@@ -16,7 +16,7 @@ impl Member {
         credentials: &Credentials,
     ) -> Result<v3lockpb::LockResponse, RaftError> {
         let queued = self.enter(&request.name, request.lease, &Bytes::new(), credentials).await?;
-        if !Defect::ImpatientLock.is_in() {
+        if !bug::planted(Bug::ImpatientLock) {
             self.wait_for_turn(&request.name, &queued, credentials).await?;
         }
         // While it waited its lease may have ended, and its place with it.

@@ -1,8 +1,11 @@
 use std::sync::Arc;
 
-use keelstone_env::fault::{self, Point};
+use keelstone_env::{
+    bug::{self, Bug},
+    fault::{self, Point},
+};
 use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{check, txn_writes, Defect, Mvcc, Op, Reads, Response};
+use keelstone_mvcc::{check, txn_writes, Mvcc, Op, Reads, Response};
 use keelstone_raft::RaftError;
 use prost::Message;
 
@@ -14,11 +17,11 @@ use crate::{
     upkeep::retention,
 };
 
-/// Is told the number of bytes before an answer grows by it.
+/// Reserves memory before a response grows by that many bytes.
 type Admit<'a> = &'a mut dyn FnMut(usize) -> Result<(), ApiError>;
 
 impl Member {
-    /// Reads; linearizable unless `serializable`.
+    /// Serves a Range; linearizable unless `serializable`.
     pub async fn range(
         &self,
         request: pb::RangeRequest,
@@ -26,7 +29,7 @@ impl Member {
     ) -> Result<Held<pb::RangeResponse>, RaftError> {
         check::range(&request)?;
         let permit = self.admit(request.encoded_len())?;
-        let is_early = Defect::EarlyPermission.is_in();
+        let is_early = bug::planted(Bug::EarlyPermission);
         if is_early {
             self.mvcc.auth().check_read(self.caller(credentials)?.as_ref(), &request.key, &request.range_end)?;
         }
@@ -62,8 +65,9 @@ impl Member {
         Ok(answer)
     }
 
-    /// Reads from the state; on another thread if that may take long. Single keys are at most a few blocks, less work
-    /// than handing them over. The permit goes along: an answer that nobody waits for any longer is still being read.
+    /// Reads from the state machine, on the blocking pool if that may take long. Single keys are at most a
+    /// few blocks, less work than a change of thread. The permit goes along, because the read goes on even if
+    /// its caller is cancelled.
     async fn read<T: Send + 'static>(
         &self,
         mut permit: Admitted,
@@ -137,8 +141,8 @@ impl Member {
         }
     }
 
-    /// Replicates a command once there is room for what it reads. Every member reads that when the command is applied,
-    /// whatever room it has then.
+    /// Proposes a command, after reserving memory for what it reads. Every member does these reads when the
+    /// command is applied, whatever memory it has then.
     ///
     /// # Errors
     /// `request is too large` if it reads more than [`WRITE_READS_BYTES_MAX`].
@@ -185,7 +189,7 @@ impl Member {
         }
     }
 
-    /// Removes what compaction made unreadable, in small steps beside traffic, until nothing is left.
+    /// Physical compaction: removes what has become unreadable, in small steps between requests, until nothing is left.
     pub async fn compact_physically(&self) -> Result<(), RaftError> {
         let _alone = self.compaction.lock().await;
         loop {
@@ -205,7 +209,7 @@ impl Member {
         }
     }
 
-    /// As [`Member::admit`], for what enters the log.
+    /// [`Member::admit`] for a write, which must also be within `--max-request-bytes`.
     pub fn admit_write(&self, request: &impl Message) -> Result<Admitted, ApiError> {
         let bytes = request.encoded_len();
         if bytes > self.limits.request_bytes_max {
@@ -215,8 +219,8 @@ impl Member {
     }
 }
 
-/// An answer of another kind than the command: the state machine and this member disagree on the command, so
-/// nothing can be said about its outcome.
+/// The error for a response of another kind than the command: the state machine and this member disagree on
+/// the command, so its outcome is unknown.
 pub(super) fn unexpected(response: &Response) -> RaftError {
     RaftError::Unknown(format!("the state machine answered {response:?}"))
 }

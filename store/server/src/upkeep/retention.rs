@@ -3,8 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{Defect, Moment, MvccError, Op};
+use keelstone_mvcc::{Moment, MvccError, Op};
 use keelstone_raft::RaftError;
 
 use crate::{
@@ -63,7 +64,7 @@ pub(crate) async fn allowed(
     };
     let old_ms = unix_ms(member).saturating_sub(retention_ms);
     let kept_from = member.mvcc.revision_at(old_ms).map_err(unreadable)?;
-    if Defect::QuietForOld.is_in() {
+    if bug::planted(Bug::QuietForOld) {
         let last = member.mvcc.last_moment().map_err(unreadable)?;
         if last.is_some_and(|(noted_ms, _)| noted_ms <= old_ms) {
             return Ok(Some(request));

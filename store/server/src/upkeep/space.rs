@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::pb::{self, alarm_request::AlarmAction, AlarmType};
-use keelstone_mvcc::{Defect, Op};
+use keelstone_mvcc::Op;
 
 use crate::{
     constants::{NOSPACE_CLEAR_PERCENT, SPACE_POLL_INTERVAL},
@@ -27,7 +28,7 @@ pub(crate) async fn watch(member: Arc<Member>) {
             }
         };
         let on: Vec<u64> = member.mvcc.alarms().iter().filter(is_nospace).map(|alarm| alarm.member_id).collect();
-        let misses = |id| member.raft.misses(id) && !Defect::LastingAlarm.is_in();
+        let misses = |id| member.raft.misses(id) && !bug::planted(Bug::LastingAlarm);
         for (id, action) in changes(in_use, member.limits.quota_bytes, &on, member.member_id, misses) {
             let alarm = AlarmType::Nospace as i32;
             let request = pb::AlarmRequest { action: action as i32, member_id: id, alarm };

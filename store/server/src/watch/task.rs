@@ -3,9 +3,12 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::fault::{self, Point};
+use keelstone_env::{
+    bug::{self, Bug},
+    fault::{self, Point},
+};
 use keelstone_etcd_api::{mvccpb, pb, ApiError};
-use keelstone_mvcc::{Defect, MvccError, WatchBatch, Watcher};
+use keelstone_mvcc::{MvccError, WatchBatch, Watcher};
 use tokio::{
     sync::{mpsc, Notify},
     time::{interval_at, Instant, Interval, MissedTickBehavior},
@@ -73,7 +76,7 @@ impl WatchTask {
         let mut ticks = progress_interval.map(ticks);
         let control = self.control.clone();
         let (mut session_asked, mut tick_asked, mut busy) = (false, false, false);
-        let since = Defect::SilentWatch.is_in().then(|| self.member.status().term);
+        let since = bug::planted(Bug::SilentWatch).then(|| self.member.status().term);
         loop {
             let batch = tokio::select! {
                 biased;
@@ -165,7 +168,7 @@ impl WatchTask {
         let mut room = room.cut(&whole);
         let parts = match self.fragment {
             true => split(whole, WATCH_FRAGMENT_BYTES),
-            false if Defect::SplitRevision.is_in() => in_two(whole),
+            false if bug::planted(Bug::SplitRevision) => in_two(whole),
             false => vec![whole],
         };
         let mut parts = parts.into_iter().peekable();
@@ -194,7 +197,7 @@ fn compacted_reason() -> String {
     ApiError::Compacted.text().trim_start_matches(keelstone_etcd_api::PREFIX).to_owned()
 }
 
-/// The last event in an answer of its own: what [`Defect::SplitRevision`] does.
+/// The last event in an answer of its own: what [`Bug::SplitRevision`] does.
 fn in_two(mut whole: pb::WatchResponse) -> Vec<pb::WatchResponse> {
     let last = whole.events.split_off(whole.events.len().saturating_sub(1));
     let rest = pb::WatchResponse { events: last, ..whole.clone() };
