@@ -43,3 +43,26 @@ pub const STRICT_ERRORS_MAX: usize = 100;
 pub const UPDATE_MANAGERS_MAX: usize = 10;
 /// Characters of a parsed quantity.
 pub const QUANTITY_BYTES_MAX: usize = 256;
+
+/// The sysctls that touch nothing but the pod, by the version of the Pod Security Standards that allowed them first.
+/// The kubelet allows them all.
+pub const SAFE_SYSCTLS: [&str; 14] = [
+    "kernel.shm_rmid_forced",
+    "net.ipv4.ip_local_port_range",
+    "net.ipv4.tcp_syncookies",
+    "net.ipv4.ping_group_range",
+    "net.ipv4.ip_unprivileged_port_start",
+    // since v1.27
+    "net.ipv4.ip_local_reserved_ports",
+    // since v1.29
+    "net.ipv4.tcp_keepalive_time",
+    "net.ipv4.tcp_fin_timeout",
+    "net.ipv4.tcp_keepalive_intvl",
+    "net.ipv4.tcp_keepalive_probes",
+    // since v1.32
+    "net.ipv4.tcp_rmem",
+    "net.ipv4.tcp_wmem",
+    // since v1.37
+    "net.ipv4.tcp_slow_start_after_idle",
+    "net.ipv4.tcp_notsent_lowat",
+];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Container, ContainerPort, Node, Pod, PodSpec, Volume};
 use keelstone_client::Object;
+use keelstone_machinery::constants::SAFE_SYSCTLS;
 use keelstone_pki::KeyKind;
 
 use crate::{
@@ -13,24 +14,6 @@ use crate::{
     eviction::signals::Condition,
     volumes::key_kind,
 };
-
-/// Kernel parameters that each pod has for itself, and that harm no other.
-const SAFE_SYSCTLS: [&str; 14] = [
-    "kernel.shm_rmid_forced",
-    "net.ipv4.ip_local_port_range",
-    "net.ipv4.tcp_syncookies",
-    "net.ipv4.ping_group_range",
-    "net.ipv4.ip_unprivileged_port_start",
-    "net.ipv4.ip_local_reserved_ports",
-    "net.ipv4.tcp_keepalive_time",
-    "net.ipv4.tcp_fin_timeout",
-    "net.ipv4.tcp_keepalive_intvl",
-    "net.ipv4.tcp_keepalive_probes",
-    "net.ipv4.tcp_rmem",
-    "net.ipv4.tcp_wmem",
-    "net.ipv4.tcp_slow_start_after_idle",
-    "net.ipv4.tcp_notsent_lowat",
-];
 
 /// The pods and the node's state against which a new pod is checked for admission.
 pub struct AdmitContext {
