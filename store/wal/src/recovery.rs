@@ -102,7 +102,7 @@ pub(crate) fn is_blank(env: &Env, dir: &Path) -> Result<bool, WalError> {
     }
     let mut memory = Memory::default();
     scan(env, &segment::path(dir, 1), 1, true, &mut memory)?;
-    Ok(memory.last().is_none() && memory.marks.vote.is_none() && memory.marks.purged.is_none())
+    Ok(crate::WalState::of(&memory).is_blank())
 }
 
 /// The first entry that is left must not come after a gap.

@@ -9,10 +9,10 @@ use tokio::sync::{mpsc, oneshot, watch, OwnedSemaphorePermit, Semaphore};
 
 use crate::{constants, health::HealthCell, memory::Memory, recovery, writer, LogEntry, WalError, WalHealth};
 
-/// Called once the entries are durable, or never will be. Calls come in the order of the appends.
+/// The callback for when appended entries are durable, or never will be. Calls come in the order of the appends.
 pub type Flushed = Box<dyn FnOnce(Result<(), WalError>) + Send>;
 
-/// Where the log lies and how large its parts are.
+/// The WAL's folder and sizes.
 #[derive(Clone, Debug)]
 pub struct WalOptions {
     pub dir: PathBuf,
@@ -29,7 +29,7 @@ impl WalOptions {
         }
     }
 
-    /// Bytes by which a segment grows beyond what is written to it.
+    /// The bytes that a segment preallocates beyond what is written to it.
     pub(crate) fn reserve_bytes(&self) -> usize {
         usize::try_from(self.segment_bytes_max / constants::RESERVES_PER_SEGMENT).unwrap_or(usize::MAX)
     }
@@ -48,6 +48,24 @@ pub struct WalState {
     pub purged: Option<(u64, Bytes)>,
     /// All entries before this index are durable.
     pub durable: u64,
+}
+
+impl WalState {
+    pub(crate) fn of(memory: &Memory) -> Self {
+        Self {
+            first: memory.first(),
+            last: memory.last(),
+            vote: memory.marks.vote.clone(),
+            committed: memory.marks.committed.clone(),
+            purged: memory.marks.purged.clone(),
+            durable: memory.durable,
+        }
+    }
+
+    /// Whether the log has never had a vote or an entry.
+    pub fn is_blank(&self) -> bool {
+        self.vote.is_none() && self.last.is_none() && self.purged.is_none()
+    }
 }
 
 /// An operation, and the committed mark as of when it was queued, which is written with it.
@@ -133,21 +151,13 @@ impl Wal {
         Ok(Self { shared, operations, queue_kib })
     }
 
-    /// How the disk does at this moment.
+    /// The current health of the WAL's disk.
     pub fn health(&self) -> WalHealth {
         self.shared.health.get()
     }
 
     pub fn state(&self) -> WalState {
-        let memory = self.shared.memory();
-        WalState {
-            first: memory.first(),
-            last: memory.last(),
-            vote: memory.marks.vote.clone(),
-            committed: memory.marks.committed.clone(),
-            purged: memory.marks.purged.clone(),
-            durable: memory.durable,
-        }
+        WalState::of(&self.shared.memory())
     }
 
     /// The newest vote: also one that is not durable yet, of which nobody has been told then.
@@ -199,7 +209,7 @@ impl Wal {
         self.shared.memory().marks.committed = Some(mark);
     }
 
-    /// Voids entry `from` and all later ones; durable on return.
+    /// Removes entry `from` and all later ones; durable on return.
     pub async fn truncate(&self, from: u64) -> Result<(), WalError> {
         let published = Arc::clone(&self.shared);
         self.durably(move |memory, done| {
@@ -210,7 +220,7 @@ impl Wal {
         .await
     }
 
-    /// Voids entry `through` and all earlier ones; `through` may lie beyond the end. Durable on return.
+    /// Removes entry `through` and all earlier ones; `through` may lie beyond the end. Durable on return.
     pub async fn purge(&self, through: u64, mark: Bytes) -> Result<(), WalError> {
         let published = Arc::clone(&self.shared);
         self.durably(move |memory, done| {

@@ -14,11 +14,10 @@ use crate::{members::data_dir::DataOwner, types::StoredMembership, MemberInfo, R
 /// # Errors
 /// If the folder is another member's, or this member has lost its log.
 pub(crate) fn take(env: &Env, config: &RaftConfig, wal: &Wal, mvcc: &Mvcc) -> Result<DataOwner, RaftError> {
-    let log = wal.state();
     let log_birth_ns = env.disk().birth_time_ns(&config.wal_dir()).unwrap_or(0);
     let mut new = DataOwner::new(config.cluster_id, config.id).among(&config.members);
     new.log_birth_ns = log_birth_ns;
-    if log.vote.is_none() && log.last.is_none() && log.purged.is_none() {
+    if wal.state().is_blank() {
         check_first_start(env, config, mvcc)?;
         // A founder has a name and a vote before its first start. A member that was added has neither.
         new.catching_up = !config.bootstrap && config.members.get(&config.id).is_some_and(MemberInfo::has_started);

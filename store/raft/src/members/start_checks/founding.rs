@@ -1,0 +1,54 @@
+//! The first start of a founder: a cluster is founded once.
+
+use std::collections::BTreeMap;
+
+use keelstone_env::bug::{self, Bug};
+
+use super::poll;
+use crate::{
+    core::Core,
+    members::{
+        describe::Description,
+        formation::{cluster_exists, judge, objection, Answer, Verdict},
+    },
+    types::StoredMembership,
+    RaftError,
+};
+
+/// Waits until it is sure that this founder never took part before. False if the others have founded the cluster already.
+pub(super) async fn may_found(core: &Core) -> Result<bool, RaftError> {
+    let config = &core.config;
+    let is_careful = !bug::planted(Bug::FoundsAgain);
+    let witnesses = if is_careful { &config.witnesses[..] } else { &[] };
+    if is_careful && config.members.len() == 1 {
+        tokio::time::sleep(config.founding_delay).await;
+    }
+    poll("the others to form the cluster", || async move {
+        let (founders, witnesses) = tokio::join!(core.describe_others(), core.describe_hosts(witnesses, false));
+        let answers: BTreeMap<u64, Answer> = founders.iter().map(|(id, found)| (*id, answer(core, found))).collect();
+        let mut members = witnesses.iter().filter(|found| !found.young);
+        let caller = core.foreign_caller().filter(|_| is_careful);
+        let veto = members.find_map(|found| objection(config.cluster_id, &answer(core, found)));
+        if let Some(why) = veto.or(caller.map(cluster_exists)) {
+            return Err(RaftError::Fatal(why));
+        }
+        match judge(config.cluster_id, config.members.len(), &answers) {
+            Verdict::TakePart => Ok(Some(answers.values().all(|answer| answer.young))),
+            Verdict::Refuse(why) => Err(RaftError::Fatal(why)),
+            Verdict::Wait => Ok(None),
+        }
+    })
+    .await
+}
+
+fn answer(core: &Core, found: &Description) -> Answer {
+    let level = |of: &StoredMembership| of.membership().get_node(&core.config.id).map(|info| info.level);
+    let applied = level(&found.membership);
+    Answer {
+        cluster_id: found.cluster_id,
+        young: found.young,
+        lists_us: applied.is_some(),
+        // A member whose log has the entry may not have heard yet that it is committed.
+        knows_us: applied.max(level(&found.logged)) > Some(0),
+    }
+}

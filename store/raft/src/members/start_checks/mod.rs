@@ -1,0 +1,69 @@
+//! The task by which a member that has started asks the others whether it may take part, and stand for election: as a
+//! founder ([`founding`]), after a restore or a recovery ([`restored`]), or on a log that may lack entries ([`stale_log`]).
+
+mod founding;
+mod restored;
+mod stale_log;
+
+use std::{
+    collections::BTreeMap,
+    future::Future,
+    sync::{atomic::Ordering, Arc},
+};
+
+use crate::{constants::FORMATION_INTERVAL, core::Core, members::describe::Description, RaftError};
+
+pub(crate) async fn run(core: Arc<Core>) {
+    match check(&core).await {
+        Ok(()) => core.raft.runtime_config().elect(true),
+        Err(RaftError::Stopped) => {}
+        Err(error) => core.fail(&error.to_string()),
+    }
+}
+
+async fn check(core: &Core) -> Result<(), RaftError> {
+    let is_founder = core.config.bootstrap && !core.takes_part.load(Ordering::Acquire) && core.is_fresh();
+    if is_founder && !core.owner().catching_up {
+        if founding::may_found(core).await? {
+            return core.initialize().await;
+        }
+        core.update_owner(|owner| owner.catching_up = true).await?;
+    }
+    restored::check_old_cluster(core).await?;
+    if core.owner().catching_up {
+        stale_log::check_lone_copy(core).await?;
+        stale_log::catch_up(core).await?;
+    }
+    core.take_part()?;
+    // Members that a recovery has left behind may be a quorum among themselves.
+    check_successors(core, &core.describe_others().await)
+}
+
+/// Refuses to go on if one of the `others` belongs to a cluster that has succeeded this one.
+pub(crate) fn check_successors(core: &Core, others: &BTreeMap<u64, Description>) -> Result<(), RaftError> {
+    let Some(successor) = others.values().find(|found| found.predecessors.contains(&core.config.cluster_id)) else {
+        return Ok(());
+    };
+    Err(RaftError::Fatal(format!(
+        "a recovery or a restore at {} has ended this member's cluster {:x}: move the data folder away and add this \
+         member to the new cluster {:x}",
+        successor.address, core.config.cluster_id, successor.cluster_id
+    )))
+}
+
+/// Repeats `ask` until it has an answer, and logs once for whom this member waits.
+async fn poll<T, F>(waits_for: &str, ask: impl Fn() -> F) -> Result<T, RaftError>
+where
+    F: Future<Output = Result<Option<T>, RaftError>>,
+{
+    let mut is_logged = false;
+    loop {
+        if let Some(answer) = ask().await? {
+            return Ok(answer);
+        }
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::info!("this member waits for {waits_for}");
+        }
+        tokio::time::sleep(FORMATION_INTERVAL).await;
+    }
+}

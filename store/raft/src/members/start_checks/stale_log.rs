@@ -1,0 +1,135 @@
+//! A start on a log that may lack what this member has acknowledged, such as a copy of its folder: the member votes only
+//! after it has caught up.
+
+use std::{
+    collections::BTreeMap,
+    sync::{atomic::Ordering, PoisonError},
+};
+
+use openraft::raft::VoteRequest;
+
+use super::check_successors;
+use crate::{
+    constants::FORMATION_INTERVAL,
+    core::Core,
+    members::{
+        catch_up::{self, Position, Report},
+        describe::Description,
+    },
+    types::{log_id, StoredMembership, Vote},
+    MemberInfo, RaftError,
+};
+
+/// No member has this id: a vote for it closes a term to all candidates, and leaves it open to its leader.
+const NOBODY: u64 = 0;
+
+/// A folder that lists no other member has nobody to compare its log with. Like a lone founder, its member is refused if a
+/// cluster answers at the witnesses or calls.
+pub(super) async fn check_lone_copy(core: &Core) -> Result<(), RaftError> {
+    if !core.logged_membership().nodes().map(|(id, _)| *id).eq([core.config.id]) {
+        return Ok(());
+    }
+    tokio::time::sleep(core.config.founding_delay).await;
+    let witnesses = core.describe_hosts(&core.config.witnesses, false).await;
+    let running = witnesses.iter().filter(|found| !found.young && found.instance != core.instance);
+    let ended = core.owner().predecessors;
+    match running.map(|found| found.cluster_id).chain(core.foreign_caller()).find(|id| !ended.contains(id)) {
+        None => Ok(()),
+        Some(cluster_id) => Err(RaftError::Fatal(format!(
+            "{} is a copy of the folder of a cluster with one member, and would serve beside cluster {cluster_id:x}: put this \
+             member's own folder back, or empty the folder and replace the member",
+            core.config.data_dir.display()
+        ))),
+    }
+}
+
+/// Returns once this member has all that it can have acknowledged. From when that is known it takes entries, and votes for
+/// candidates that have as much.
+pub(super) async fn catch_up(core: &Core) -> Result<(), RaftError> {
+    let mut membership = core.logged_membership();
+    let mut said = false;
+    loop {
+        if let Some(target) = ask_for_target(core, &mut membership).await? {
+            *core.vote_floor.lock().unwrap_or_else(PoisonError::into_inner) = target.last_log_id;
+            close_term(core, target.term).await?;
+            core.take_part()?;
+        } else if !std::mem::replace(&mut said, true) {
+            tracing::warn!(
+                "this member may lack acknowledged writes and waits for more members to answer; if they are lost for good, \
+                 see `keelstone store recover`"
+            );
+        }
+        // Under load the target moves, so the log gets a moment to reach this one.
+        tokio::time::sleep(FORMATION_INTERVAL).await;
+        if core.status.borrow().failed.is_some() {
+            return Err(RaftError::Stopped);
+        }
+        let floor = *core.vote_floor.lock().unwrap_or_else(PoisonError::into_inner);
+        if core.takes_part.load(Ordering::Acquire) && core.last_log_id()? >= floor {
+            core.wal.sync().await?;
+            tracing::info!("this member has caught up with the others");
+            if let Err(error) = core.update_owner(|owner| owner.catching_up = false).await {
+                tracing::warn!(%error, "the file `member` could not be written: the next start catches up again");
+            }
+            return Ok(());
+        }
+    }
+}
+
+/// Asks the members of `membership`, which becomes the newest that any of them knows.
+async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Result<Option<Position>, RaftError> {
+    let own = core.config.id;
+    loop {
+        let mut members: BTreeMap<_, _> = membership.nodes().map(|(id, info)| (*id, info.clone())).collect();
+        let mut configs = membership.membership().get_joint_config().clone();
+        if members.is_empty() {
+            let at = |address: &String| MemberInfo { peer_address: address.clone(), ..MemberInfo::default() };
+            members = core.owner().others().into_iter().flatten().map(|(id, address)| (*id, at(address))).collect();
+            configs = vec![members.keys().copied().chain([own]).collect()];
+        }
+        let mut answers = core.describe_members(&members).await;
+        check_successors(core, &answers)?;
+        answers.retain(|_, found| found.cluster_id == core.config.cluster_id && found.instance != core.instance);
+        if let Some(original) = answers.values().find(|found| found.member_id == own) {
+            return Err(RaftError::Fatal(format!(
+                "{} is a copy of the folder of the member that runs at {}: a new member needs an empty folder",
+                core.config.data_dir.display(),
+                original.address
+            )));
+        }
+        let newest = answers.values().map(|found| &found.logged).max_by_key(|logged| *logged.log_id());
+        if let Some(newer) = newest.filter(|newest| newest.log_id() > membership.log_id()) {
+            *membership = newer.clone();
+            continue;
+        }
+        // An older release tells only an index; at least that much of a log is needed.
+        let own_term = core.last_log_id()?.map_or(0, |last| last.committed_leader_id().term);
+        let last = |found: &Description| match found.instance {
+            0 => found.last_log_id.map(|last| log_id(own_term, last.index())),
+            _ => found.last_log_id,
+        };
+        let report = |found: &Description| Report {
+            position: Position { term: found.term, last_log_id: last(found) },
+            is_reliable: !found.catching_up && found.last_log_id.is_some(),
+        };
+        let reports = answers.values().map(|found| (found.member_id, report(found))).collect();
+        return Ok(catch_up::target(own, &configs, &reports));
+    }
+}
+
+/// This member may have voted in every term up to `term`, and must neither vote again nor follow a leader of an earlier one.
+async fn close_term(core: &Core, term: u64) -> Result<(), RaftError> {
+    if core.takes_part.load(Ordering::Acquire) || core.saved_term()? >= term {
+        return Ok(());
+    }
+    let mut request = VoteRequest::new(Vote::new(term, NOBODY), core.last_log_id()?);
+    // The lease of the leader in the old folder does not count.
+    request.leadership_transfer = true;
+    match core.raft.vote(request).await {
+        Ok(answer) if answer.vote_granted => Ok(()),
+        Ok(answer) => {
+            Err(RaftError::Fatal(format!("term {term} could not be recorded beside the vote {}", answer.vote)))
+        }
+        Err(_) => Err(RaftError::Stopped),
+    }
+}
