@@ -79,12 +79,15 @@ impl Core {
             if !self.status.borrow().is_leader() {
                 return Err(RaftError::NoLeader);
             }
-            let (step, fresh_id) = {
+            let (step, fresh_id, voters) = {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();
                 let seen = Seen::of(self, &metrics);
-                (rules::step(change, &seen.view())?, seen.new_id(self))
+                (rules::step(change, &seen.view())?, seen.new_id(self), seen.voters)
             };
+            if let Some(voters) = step.voters_after(voters) {
+                self.confirm_quorum(&voters, deadline).await?;
+            }
             let (id, changes) = match (step, change_id(change)) {
                 (Step::Nothing, id) => return Ok(MemberChanged { id, index: 0 }),
                 (Step::AddLearner(info), _) => (fresh_id, ChangeMembers::AddNodes(BTreeMap::from([(fresh_id, info)]))),
@@ -101,6 +104,23 @@ impl Core {
                 None if self.env.now() < deadline => tokio::time::sleep(RETRY_PAUSE).await,
                 None => return Err(RaftError::Timeout),
             }
+        }
+    }
+
+    /// Waits until a majority of `voters` has answered a heartbeat that is sent from now on. A membership counts once it is
+    /// appended, so earlier answers will not do: with a member that has just died, the change would cost the quorum.
+    async fn confirm_quorum(&self, voters: &[u64], deadline: Instant) -> Result<(), RaftError> {
+        let start = self.env.now();
+        let has_quorum = |metrics: &RaftMetrics<TypeConfig>| {
+            let answered = voters.iter().filter(|id| has_answered(self, metrics, **id, self.env.now() - start));
+            answered.count() > voters.len() / 2
+        };
+        self.raft.trigger().heartbeat().await?;
+        let time_max = silence_max(self).min(deadline - start);
+        match self.raft.wait(Some(time_max)).metrics(has_quorum, "the new voters answer").await {
+            Ok(_) => Ok(()),
+            Err(_) if self.status.borrow().is_leader() => Err(ApiError::Unhealthy.into()),
+            Err(_) => Err(RaftError::NoLeader),
         }
     }
 
@@ -161,11 +181,7 @@ impl Seen {
         let membership = &metrics.membership_config;
         let members: BTreeMap<_, _> = membership.nodes().map(|(id, info)| (*id, info.clone())).collect();
         let voters: Vec<u64> = membership.voter_ids().collect();
-        let silence_max = core.config.timing.election_timeout() * SILENCE_ELECTIONS_MAX;
-        let heard = |id: u64| {
-            let last = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id)).and_then(Option::as_ref);
-            id == core.config.id || last.is_some_and(|last| openraft::Instant::elapsed(&**last) < silence_max)
-        };
+        let heard = |id: u64| has_answered(core, metrics, id, silence_max(core));
         let last_index = metrics.last_log_index.unwrap_or(0);
         let matched: BTreeMap<u64, u64> = {
             let all = metrics.replication.iter().flatten().filter(|(id, _)| heard(**id));
@@ -228,6 +244,16 @@ impl Seen {
             }
         }
     }
+}
+
+fn silence_max(core: &Core) -> Duration {
+    core.config.timing.election_timeout() * SILENCE_ELECTIONS_MAX
+}
+
+/// Whether member `id` is the leader, or has answered a message that the leader sent less than `age_max` ago.
+fn has_answered(core: &Core, metrics: &RaftMetrics<TypeConfig>, id: u64, age_max: Duration) -> bool {
+    let sent = metrics.heartbeat.as_ref().and_then(|sent| sent.get(&id)).and_then(Option::as_ref);
+    id == core.config.id || sent.is_some_and(|sent| openraft::Instant::elapsed(&**sent) < age_max)
 }
 
 /// etcd's measure (nine tenths of the leader's log), and a bound for large logs.

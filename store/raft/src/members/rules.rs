@@ -50,6 +50,18 @@ pub(crate) enum Step {
     AddVoter(u64),
 }
 
+impl Step {
+    /// The voters after this step, if it changes them.
+    pub(crate) fn voters_after(&self, mut voters: Vec<u64>) -> Option<Vec<u64>> {
+        match self {
+            Self::AddVoter(id) => voters.push(*id),
+            Self::RemoveVoter(id) => voters.retain(|voter| voter != id),
+            Self::Nothing | Self::AddLearner(_) | Self::RemoveLearner(_) | Self::SetInfo(..) => return None,
+        }
+        Some(voters)
+    }
+}
+
 /// The membership as the leader has it.
 pub(crate) struct View<'a> {
     pub members: &'a BTreeMap<u64, MemberInfo>,

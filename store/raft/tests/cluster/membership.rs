@@ -70,6 +70,19 @@ fn a_new_member_catches_up_however_much_is_written_while_it_is_sent_the_state() 
 }
 
 #[test]
+fn a_member_is_not_removed_while_one_that_has_just_died_would_be_needed() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    eventually("all have said who they are", || {
+        cluster.up().all(|member| member.node().status().members.values().all(|info| info.level > 0))
+    });
+    let (leader, dead) = (cluster.leader(), cluster.follower());
+    let third = (1..=3).find(|id| ![leader, dead].contains(id)).unwrap();
+    cluster.member(dead).crash();
+    assert_eq!(refused(&mut cluster, third, MemberChange::Remove { id: third }), ApiError::Unhealthy);
+    cluster.put_surely(third, "key", "x");
+}
+
+#[test]
 fn a_removed_member_refuses_to_start_again() {
     let mut cluster = Cluster::start(3, Limits::default());
     let gone = cluster.follower();
