@@ -40,6 +40,8 @@ const CLIENT: &str = "client";
 const HOSTS: [&str; 5] = ["m1", "m2", "m3", "m4", "m5"];
 /// A host that never has one: for another cluster, or the clone of a member.
 const OUTSIDER: &str = "outsider";
+/// No act begins after this. Acts wait for each other and for repairs, and the last one needs its time before the run ends.
+const ACTS_TIME_MAX: Duration = SAFETY_TIME_MAX.saturating_sub(LIVENESS_TIME_MAX);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The hosts that faults may strike.
@@ -90,6 +92,9 @@ impl Admin {
         self.in_time("the founding", async |admin| admin.found().await).await?;
         for fault in acts {
             tokio::time::sleep(Duration::from_millis(fault.at_ms).saturating_sub(now())).await;
+            if now() > ACTS_TIME_MAX {
+                break;
+            }
             self.in_time(&fault.to_string(), async |admin| admin.act(fault).await).await?;
         }
         while self.clients.effort.goes_on() {
