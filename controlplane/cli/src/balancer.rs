@@ -1,6 +1,6 @@
 //! A small TCP balancer for one machine: hands each connection to a master whose `/readyz` answers 200; if no master
 //! is ready (quorum is lost), to a master that answers at all and so can serve from memory. A master that refuses, or
-//! sends nothing while it is asked (frozen), counts as dead. Connections to a dead master, or to one that is not ready
+//! sends nothing while it is asked (frozen), counts as dead. Connections to a master that stays dead, or is not ready
 //! while another is, are cut, so that clients come back through a better one. A master of another cluster than most
 //! masters gets no connection.
 
@@ -28,6 +28,9 @@ const SILENCE_MS_MAX: u64 = 600;
 const CHECK_MS_MAX: u64 = 5_000;
 /// The number of failed checks in a row that make a master dead; one good check makes it alive.
 const CHECK_FAILURES_MAX: u32 = 2;
+/// A dead master keeps its connections for so long. A process that has ended has closed them anyway, and one that only
+/// stalls under load has `kubectl exec` sessions and writes on them that no client repeats.
+const DEAD_GRACE_MS: u64 = 5_000;
 const CONNECT_TIMEOUT_MS: u64 = 500;
 
 /// The settings of the balancer.
@@ -86,7 +89,7 @@ enum Health {
 }
 
 type Healths = BTreeMap<String, Health>;
-/// For each master, whether it has sent a client something since its check last looked.
+/// For each master, whether it has sent a client something since its check last asked.
 type Heard = BTreeMap<String, AtomicBool>;
 
 /// The cluster that each master has named last.
@@ -167,7 +170,9 @@ fn order(all: &Healths, turn: usize) -> Vec<String> {
 async fn outlived(mut all: watch::Receiver<Healths>, master: &str) {
     // While all are dead there is nowhere better to go.
     let is_worse = |all: &Healths| all.get(master) < all.values().max();
+    let is_dead = |all: &Healths| all.get(master) == Some(&Health::Dead);
     while all.wait_for(is_worse).await.is_ok() {
+        let _ = timeout(Duration::from_millis(DEAD_GRACE_MS), all.wait_for(|all| !is_dead(all))).await;
         // Masters that recover together are not checked at the same moment.
         tokio::time::sleep(Duration::from_millis(CHECK_EVERY_MS)).await;
         if is_worse(&all.borrow()) {
@@ -206,7 +211,17 @@ mod tests {
         let mut cut = std::pin::pin!(outlived(all, "a"));
         for (other, is_cut) in [(Health::Dead, false), (Health::Unready, true)] {
             sender.send_replace(healths(&[Health::Dead, other]));
-            assert_eq!(timeout(Duration::from_secs(1), &mut cut).await.is_ok(), is_cut);
+            assert_eq!(timeout(Duration::from_millis(2 * DEAD_GRACE_MS), &mut cut).await.is_ok(), is_cut);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_master_that_stalls_keeps_its_connections_and_one_without_a_quorum_does_not() {
+        let (sender, all) = watch::channel(healths(&[Health::Ready, Health::Ready]));
+        let mut cut = std::pin::pin!(outlived(all, "a"));
+        for (health, is_cut) in [(Health::Dead, false), (Health::Ready, false), (Health::Unready, true)] {
+            sender.send_replace(healths(&[health, Health::Ready]));
+            assert_eq!(timeout(Duration::from_millis(DEAD_GRACE_MS - 1), &mut cut).await.is_ok(), is_cut, "{health:?}");
         }
     }
 
