@@ -2,14 +2,12 @@
 //! of another cluster with the same keys carries out none of its requests.
 
 use http::{HeaderValue, Response};
-use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_machinery::{
+    cluster_header::{ANY_CLUSTER, CLUSTER_HEADER},
+    status::{ApiResult, ApiStatus},
+};
 
 use crate::{body::Body, state::State};
-
-/// In a request, the cluster that the client expects; in the response to such a request, the cluster of this server.
-pub const CLUSTER_HEADER: &str = "keelstone-cluster";
-/// In a request, any cluster will do; in a response, this server does not know its cluster yet.
-const ANY_CLUSTER: &str = "*";
 
 /// The uid; `None` until the namespace is in the cache.
 pub fn get(state: &State) -> Option<&str> {
@@ -21,6 +19,11 @@ pub fn get(state: &State) -> Option<&str> {
     state.cluster_uid.get().map(String::as_str)
 }
 
+/// Whether the namespace is stored but cannot be read, so that waiting for the uid is of no use.
+pub fn is_unreadable(state: &State) -> bool {
+    get(state).is_none() && state.cacher.unfilled().is_empty() && !state.lister.is_complete("", "namespaces", None)
+}
+
 /// The cluster that a client expects, beside this server's at the arrival of the request.
 pub struct Expectation<'a> {
     expected: HeaderValue,
@@ -29,11 +32,9 @@ pub struct Expectation<'a> {
 
 impl<'a> Expectation<'a> {
     pub fn new(state: &'a State, expected: HeaderValue) -> Self {
-        let own = get(state);
         // A namespace that cannot be read must not shut all agents out.
-        let is_unreadable = || state.cacher.unfilled().is_empty() && !state.lister.is_complete("", "namespaces", None);
-        let expected = if own.is_none() && is_unreadable() { HeaderValue::from_static(ANY_CLUSTER) } else { expected };
-        Self { expected, own: own.unwrap_or(ANY_CLUSTER) }
+        let expected = if is_unreadable(state) { HeaderValue::from_static(ANY_CLUSTER) } else { expected };
+        Self { expected, own: get(state).unwrap_or(ANY_CLUSTER) }
     }
 
     /// # Errors

@@ -11,14 +11,17 @@ use keelstone_access::{
     Attributes, User,
 };
 use keelstone_env::Identity;
-use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_machinery::{
+    cluster_header::CLUSTER_HEADER,
+    status::{ApiResult, ApiStatus},
+};
 use tokio::time::timeout;
 
 use crate::{
     aggregation,
     backend::Upgrade,
     body::{self, Body},
-    cluster_uid::{Expectation, CLUSTER_HEADER},
+    cluster_uid::Expectation,
     connections::Connection,
     constants::{REQUEST_TIMEOUT, RETRY_AFTER_S},
     context::Context,

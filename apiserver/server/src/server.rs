@@ -244,16 +244,15 @@ impl RunningApiServer {
         self.state.perturber.as_ref().map(|perturber| perturber.report())
     }
 
-    /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server knows it.
-    pub fn cluster_uid(&self) -> impl std::future::Future<Output = String> + Send + 'static {
+    /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server knows it; to `None` if
+    /// the namespace cannot be read.
+    pub fn cluster_uid(&self) -> impl std::future::Future<Output = Option<String>> + Send + 'static {
         let state = self.state.clone();
         async move {
-            loop {
-                if let Some(uid) = crate::cluster_uid::get(&state) {
-                    return uid.to_owned();
-                }
+            while crate::cluster_uid::get(&state).is_none() && !crate::cluster_uid::is_unreadable(&state) {
                 tokio::time::sleep(crate::constants::CLUSTER_UID_POLL_INTERVAL).await;
             }
+            crate::cluster_uid::get(&state).map(str::to_owned)
         }
     }
 

@@ -3,6 +3,7 @@
 use std::{io, time::Duration};
 
 use keelstone_env::{Env, TlsConnector};
+use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::timeout,
@@ -49,7 +50,7 @@ pub async fn exchange(
         let mut io = tls.connect(io, host).await?.io;
         // HTTP/1.0: the body ends with the connection and is never chunked.
         let request = format!(
-            "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\nKeelstone-Cluster: *\r\n\r\n"
+            "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n{CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
         );
         io.write_all(request.as_bytes()).await?;
         io.flush().await?;
@@ -70,6 +71,7 @@ fn parse(answer: &[u8]) -> io::Result<Answer> {
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let code = head.split(' ').nth(1).and_then(|c| c.parse().ok());
     let code = code.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an HTTP answer"))?;
-    let cluster = head.lines().find_map(|line| line.strip_prefix("keelstone-cluster: ")).filter(|uid| *uid != "*");
+    let cluster = head.lines().find_map(|line| line.strip_prefix(CLUSTER_HEADER)?.strip_prefix(": "));
+    let cluster = cluster.filter(|uid| *uid != ANY_CLUSTER);
     Ok(Answer { code, cluster: cluster.map(str::to_owned), body: body.to_owned() })
 }

@@ -3,7 +3,7 @@
 //!
 //! The binary and the simulation start masters through this crate, so that both run the same code.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
 use keelstone_client::{CancellationToken, Client, ClusterPin, LeaderConfig, SharedObjects, TcpOptions};
@@ -18,8 +18,6 @@ use tokio::task::JoinHandle;
 /// The time that a candidate which is not at the store's leader waits before it stands for election, so that all
 /// leading parts begin on one master.
 const AWAY_FROM_LEADER_PAUSE: Duration = Duration::from_millis(1_500);
-/// How long a candidate waits for its own API server to know the cluster, which it never does if `kube-system` cannot be read.
-const CLUSTER_UID_WAIT: Duration = Duration::from_secs(30);
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
 const CONTROLLERS: &str = "kube-controller-manager";
@@ -129,6 +127,11 @@ impl Master {
         &self.api
     }
 
+    /// Sets the `cluster` of a client beside this master to the master's own. The client waits for that.
+    pub fn pin(&self, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static {
+        pin(&self.api, cluster)
+    }
+
     /// Gives leaderships away, ends streams with a retryable error, flushes the state.
     pub async fn shutdown(self) {
         self.stop.cancel();
@@ -143,6 +146,16 @@ impl Master {
         }
         self.api.shutdown().await;
         self.store.shutdown().await;
+    }
+}
+
+/// Sets `cluster` to that of this master once `api` knows it, and not to that of whichever master answers first.
+fn pin(api: &RunningApiServer, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static {
+    let uid = api.cluster_uid();
+    async move {
+        if let Some(uid) = uid.await {
+            cluster.set(&uid);
+        }
     }
 }
 
@@ -174,7 +187,7 @@ impl Candidate<'_> {
     fn stand<W, F>(&self, lease: &str, store: &RunningStore, client: Client, work: W) -> JoinHandle<()>
     where
         W: FnMut(LeaderContext) -> F + Send + 'static,
-        F: std::future::Future<Output = ()> + Send,
+        F: Future<Output = ()> + Send,
     {
         let identity = format!("{}_{}", self.name, self.env.random().uuid());
         let mut config = LeaderConfig::new("kube-system", lease, &identity);
@@ -183,14 +196,12 @@ impl Candidate<'_> {
         config.retry_period = self.election.retry_period;
         let raft = store.raft().clone();
         let (stop, parts) = (self.stop.clone(), self.parts.clone());
-        let (cluster, cluster_uid) = (self.cluster.clone(), self.api.cluster_uid());
+        let pinned = pin(self.api, self.cluster.clone());
         self.env.spawn(async move {
-            // The cluster is that of this master, whichever master answers first.
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                uid = cluster_uid => cluster.set(&uid),
-                () = tokio::time::sleep(CLUSTER_UID_WAIT) => {}
+                () = pinned => {}
             }
             let mut status = raft.status_watch();
             // A wait that fails means that the store is stopping.

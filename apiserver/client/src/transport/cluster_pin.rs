@@ -12,10 +12,7 @@ use std::{
 
 use http::{response, HeaderMap, HeaderValue, StatusCode};
 use keelstone_env::Env;
-
-/// In a request, the cluster that the client expects or [`ANY_CLUSTER`]; in its response, the cluster of the server.
-const CLUSTER_HEADER: &str = "keelstone-cluster";
-const ANY_CLUSTER: HeaderValue = HeaderValue::from_static("*");
+use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
 
 /// The cluster of a client: the first that answers it. Masters of any other refuse its requests. Clones share the cluster.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +47,7 @@ impl ClusterPin {
     }
 
     pub(super) fn add_to(&self, headers: &mut HeaderMap) {
-        headers.insert(CLUSTER_HEADER, self.0.uid.get().cloned().unwrap_or(ANY_CLUSTER));
+        headers.insert(CLUSTER_HEADER, self.0.uid.get().cloned().unwrap_or(HeaderValue::from_static(ANY_CLUSTER)));
     }
 
     /// Learns the cluster from the first response that names one.

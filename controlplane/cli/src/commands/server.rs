@@ -133,9 +133,15 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
     let master = Master::start_on(env.clone(), config, store.map_err(MasterError::Store)?).await?;
     if let Some(tls) = nodes {
-        let client = Client::tcp(&env, TcpOptions::new(masters).tls(tls))?.named("keelstone-routes");
+        let options = TcpOptions::new(masters).tls(tls);
+        let pinned = master.pin(options.cluster.clone());
+        let client = Client::tcp(&env, options)?.named("keelstone-routes");
         let own = master.api().address().and_then(|address| address.parse::<SocketAddr>().ok());
-        pod_routes(&env, client, own.iter().map(SocketAddr::ip).collect(), arguments.node_ipam.cluster_cidr());
+        let (routes_env, cluster_cidr) = (env.clone(), arguments.node_ipam.cluster_cidr());
+        env.spawn(async move {
+            pinned.await;
+            pod_routes(&routes_env, client, own.iter().map(SocketAddr::ip).collect(), cluster_cidr);
+        });
     }
     state.discard_damaged().await;
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
