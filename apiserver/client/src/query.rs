@@ -1,4 +1,6 @@
-use std::fmt::{Display, Write};
+use std::fmt::Display;
+
+use keelstone_machinery::percent;
 
 /// A query string in the making, for paths that no [`crate::Api`] asks.
 #[derive(Default)]
@@ -29,16 +31,7 @@ impl Query {
 
     /// Percent-encodes everything but the unreserved characters of RFC 3986.
     pub fn escape(text: &str) -> String {
-        let mut escaped = String::with_capacity(text.len());
-        for byte in text.bytes() {
-            if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-                escaped.push(char::from(byte));
-            } else {
-                // Writing to a String cannot fail.
-                let _ = write!(escaped, "%{byte:02X}");
-            }
-        }
-        escaped
+        percent::encode(text)
     }
 }
 

@@ -5,6 +5,7 @@
 
 pub mod amounts;
 pub mod apply;
+pub mod cluster_header;
 pub mod codec;
 pub mod constants;
 pub mod facts;
@@ -12,8 +13,10 @@ pub mod field;
 pub mod gvk;
 pub mod kept;
 pub mod meta;
+pub mod names;
 pub mod openapi;
 pub mod patch;
+pub mod percent;
 pub mod quantity;
 pub mod readable;
 mod resource_info;

@@ -66,8 +66,10 @@ pub use version::BuildInfo;
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]
 pub mod parsers {
+    pub use keelstone_machinery::percent::encode as percent_encode;
+
     pub use crate::handlers::proxy::{html, urls};
     pub use crate::negotiate::{negotiate, Encoding, Form};
-    pub use crate::query::{encode as percent_encode, Query};
+    pub use crate::query::Query;
     pub use crate::request_info::RequestInfo;
 }

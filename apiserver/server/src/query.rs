@@ -1,4 +1,7 @@
-use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_machinery::{
+    percent,
+    status::{ApiResult, ApiStatus},
+};
 
 /// The parameters of a URL, decoded, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,7 +12,7 @@ impl Query {
     pub fn parse(text: &str) -> Self {
         let pairs = text.split('&').filter(|p| !p.is_empty()).map(|pair| {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(key, true), decode(value, true))
+            (percent::decode_query(key), percent::decode_query(value))
         });
         Self(pairs.collect())
     }
@@ -45,38 +48,6 @@ impl Query {
     }
 }
 
-/// Percent-encodes a value for a query.
-pub fn encode(text: &str) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(byte);
-    let encoded = |byte: u8| if is_plain(&byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    text.bytes().map(encoded).collect()
-}
-
-/// Decodes percent-encoding; in queries `+` is a space.
-pub fn decode(text: &str, plus_is_space: bool) -> String {
-    if !text.contains(['%', '+']) {
-        return text.to_owned();
-    }
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut i = 0;
-    while i < bytes.len() {
-        let hex = (bytes[i] == b'%').then(|| bytes.get(i + 1..i + 3)).flatten();
-        let byte = hex.and_then(|h| std::str::from_utf8(h).ok()).and_then(|h| u8::from_str_radix(h, 16).ok());
-        match byte {
-            Some(byte) => {
-                out.push(byte);
-                i += 3;
-            }
-            None => {
-                out.push(if plus_is_space && bytes[i] == b'+' { b' ' } else { bytes[i] });
-                i += 1;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,12 +62,5 @@ mod tests {
         assert_eq!(query.all("watch").collect::<Vec<_>>(), ["1", "0"]);
         assert!(query.number("labelSelector").is_err());
         assert_eq!(query.number("missing").unwrap(), None);
-    }
-
-    #[test]
-    fn what_is_encoded_is_decoded_again() {
-        let text = "a b+c&d=%é/~";
-        assert_eq!(encode(text), "a%20b%2Bc%26d%3D%25%C3%A9%2F~");
-        assert_eq!(decode(&encode(text), true), text);
     }
 }

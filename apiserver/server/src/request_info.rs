@@ -1,8 +1,11 @@
 use http::Method;
 use keelstone_access::{Attributes, User};
-use keelstone_machinery::selector::{FieldSelector, LabelSelector};
+use keelstone_machinery::{
+    percent,
+    selector::{FieldSelector, LabelSelector},
+};
 
-use crate::query::{decode, Query};
+use crate::query::Query;
 
 /// The verb and target of a request, read from its method and path alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +36,7 @@ impl RequestInfo {
     /// Never fails: a path that is not a resource's is a plain path.
     pub fn parse(method: &Method, path: &str, query: &Query) -> Self {
         let plain = Self { verb: method.as_str().to_lowercase(), path: path.to_owned(), ..Self::default() };
-        let parts: Vec<String> = path.split('/').filter(|p| !p.is_empty()).map(|p| decode(p, false)).collect();
+        let parts: Vec<String> = path.split('/').filter(|p| !p.is_empty()).map(percent::decode).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let (group, version, rest) = match parts.as_slice() {
             ["api", version, rest @ ..] if !rest.is_empty() => ("", *version, rest),

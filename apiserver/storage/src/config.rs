@@ -3,6 +3,7 @@ use std::sync::Arc;
 use keelstone_etcd_api::mvccpb::{self, KeyValue};
 use keelstone_machinery::{
     gvk::GroupResource,
+    percent,
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
@@ -131,8 +132,20 @@ impl StorageConfig {
 
 /// A name as part of a URL that an administrator pastes into a shell: the names of roles may have any character.
 fn escaped(name: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte);
-    name.bytes()
-        .map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
-        .collect()
+    percent::encode_except(name, |byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_in_a_url_has_no_character_that_a_shell_reads() {
+        for byte in 0..128_u8 {
+            let name = char::from(byte).to_string();
+            let is_plain = byte.is_ascii_alphanumeric() || b"-._:".contains(&byte);
+            assert_eq!(escaped(&name), if is_plain { name } else { format!("%{byte:02X}") });
+        }
+        assert_eq!(escaped("é"), "%C3%A9");
+    }
 }

@@ -1,4 +1,7 @@
-use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_machinery::{
+    percent,
+    status::{ApiResult, ApiStatus},
+};
 
 use crate::{
     user::{ALL_AUTHENTICATED, ALL_UNAUTHENTICATED, ANONYMOUS, SERVICE_ACCOUNTS},
@@ -33,7 +36,7 @@ pub fn impersonated_user<'a, V: AsRef<[u8]>>(headers: impl Iterator<Item = (&'a 
             _ => {
                 let key = name.strip_prefix(EXTRA);
                 let key = key.ok_or_else(|| ApiStatus::bad_request(format!("the header {name} is not known")))?;
-                user.extra.entry(percent_decode(key)).or_default().push(value.to_owned());
+                user.extra.entry(percent::decode(key)).or_default().push(value.to_owned());
             }
         }
     }
@@ -80,26 +83,6 @@ impl User {
         self.add_group(if unauthenticated { ALL_UNAUTHENTICATED } else { ALL_AUTHENTICATED });
         self
     }
-}
-
-fn percent_decode(text: &str) -> String {
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut i = 0;
-    while i < bytes.len() {
-        let hex = (bytes[i] == b'%').then(|| text.get(i + 1..i + 3)).flatten();
-        match hex.and_then(|h| u8::from_str_radix(h, 16).ok()) {
-            Some(byte) => {
-                out.push(byte);
-                i += 3;
-            }
-            None => {
-                out.push(bytes[i]);
-                i += 1;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
 }
 
 #[cfg(test)]

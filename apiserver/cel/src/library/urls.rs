@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use super::{text, Function};
 use crate::value::{Error, Key, Map, Value};
-use keelstone_machinery::field::quoted;
+use keelstone_machinery::{field::quoted, percent};
 
 /// An absolute URL, or the path of one.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -178,15 +178,7 @@ fn escaped(path: &str) -> String {
     if path.chars().all(|c| plain(c) || "!'()*[]%".contains(c)) {
         return path.to_owned();
     }
-    let mut out = String::new();
-    for c in unescaped(path).unwrap_or_default().chars() {
-        if plain(c) {
-            out.push(c);
-        } else {
-            c.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| out.push_str(&format!("%{byte:02X}")));
-        }
-    }
-    out
+    percent::encode_except(&unescaped(path).unwrap_or_default(), |byte| plain(char::from(byte)))
 }
 
 impl fmt::Display for Url {

@@ -15,7 +15,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use keelstone_client::{Body, BoxError, Client, Transport, TransportError};
 use keelstone_env::Env;
-use keelstone_machinery::{gvk::GroupResource, meta, selector::LabelSelector, ApiResult, ApiStatus};
+use keelstone_machinery::{gvk::GroupResource, meta, percent, selector::LabelSelector, ApiResult, ApiStatus};
 use serde_json::{json, Value};
 use tokio::{sync::watch, time::sleep};
 
@@ -424,22 +424,6 @@ fn merge(target: &mut Value, patch: &Value) {
     }
 }
 
-fn unescape(text: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        if *first == b'%' && tail.len() >= 2 {
-            let hex = std::str::from_utf8(&tail[..2]).unwrap();
-            bytes.push(u8::from_str_radix(hex, 16).unwrap());
-            rest = &tail[2..];
-        } else {
-            bytes.push(*first);
-            rest = tail;
-        }
-    }
-    String::from_utf8(bytes).unwrap()
-}
-
 fn target(uri: &http::Uri) -> Target {
     let mut parts: Vec<&str> = uri.path().trim_start_matches('/').split('/').collect();
     let api_version = match parts.remove(0) {
@@ -451,9 +435,9 @@ fn target(uri: &http::Uri) -> Target {
         namespace = parts[1].to_owned();
         parts.drain(..2);
     }
-    let part = |i: usize| parts.get(i).map(|p| unescape(p)).unwrap_or_default();
+    let part = |i: usize| parts.get(i).map(|p| percent::decode(p)).unwrap_or_default();
     let pairs = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
-    let query = pairs.map(|(k, v)| (k.to_owned(), unescape(v))).collect();
+    let query = pairs.map(|(k, v)| (k.to_owned(), percent::decode(v))).collect();
     Target { resource: part(0), api_version, namespace, name: part(1), subresource: part(2), query }
 }
 

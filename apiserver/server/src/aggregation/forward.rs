@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http::{header, HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
 use keelstone_access::User;
+use keelstone_machinery::percent;
 
 use super::remote::Remote;
 use crate::{
@@ -89,9 +90,7 @@ pub fn introduce(headers: &mut HeaderMap, user: &User) {
 
 /// A key as the name of a header: other characters, and the percent sign, are percent-encoded.
 fn escaped(key: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte);
-    let encoded = |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    key.bytes().map(encoded).collect()
+    percent::encode_except(key, |byte| byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte))
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 //! protocols of all clients.
 
 use http::{header, HeaderMap, HeaderName, Request, Response, Uri};
-use keelstone_machinery::status::{ApiResult, ApiStatus};
+use keelstone_machinery::{
+    percent,
+    status::{ApiResult, ApiStatus},
+};
 use serde_json::{json, Value};
 
 use super::{
@@ -13,7 +16,7 @@ use super::{
 use crate::{
     body::{self, Body},
     node_client::{agent_of_pod, unreachable},
-    query::{encode, Query},
+    query::Query,
 };
 
 /// Headers that choose the protocol. No others reach the agent: it believes this server and nobody else.
@@ -115,7 +118,7 @@ fn agent_query(options: &Value) -> String {
     let names = [("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")];
     let flags = names.into_iter().filter(|(name, _)| options[*name] == true).map(|(_, name)| format!("{name}=1"));
     let list = |field: &str| options[field].as_array().into_iter().flatten();
-    let command = list("command").filter_map(Value::as_str).map(|word| format!("command={}", encode(word)));
+    let command = list("command").filter_map(Value::as_str).map(|word| format!("command={}", percent::encode(word)));
     let ports = list("ports").map(|port| format!("port={port}"));
     flags.chain(command).chain(ports).collect::<Vec<_>>().join("&")
 }

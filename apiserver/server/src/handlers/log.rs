@@ -3,6 +3,7 @@ use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::GroupKind,
+    percent,
     status::{ApiResult, ApiStatus},
 };
 
@@ -13,7 +14,7 @@ use super::{
 use crate::{
     body::{self, Body},
     node_client,
-    query::{encode, Query},
+    query::Query,
 };
 
 /// The parameters that are passed on to the node's agent.
@@ -85,7 +86,7 @@ async fn agent_answer(answer: Response<Body>) -> ApiResult<Response<Body>> {
 }
 
 fn passed_on(query: &Query) -> String {
-    let pairs = PASSED_ON.iter().filter_map(|key| Some(format!("{key}={}", encode(query.find(key)?))));
+    let pairs = PASSED_ON.iter().filter_map(|key| Some(format!("{key}={}", percent::encode(query.find(key)?))));
     pairs.collect::<Vec<_>>().join("&")
 }
 

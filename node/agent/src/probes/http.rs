@@ -9,6 +9,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, HTTPHeader};
 use keelstone_env::{BoxedIo, Env};
+use keelstone_machinery::percent;
 use tokio::time::timeout;
 
 use super::check::{not_connected, port_of};
@@ -139,8 +140,7 @@ async fn ask(env: &Env, url: &Url, headers: &[HTTPHeader], purpose: &str) -> Res
 
 /// The given headers replace the usual ones; an empty `Accept` removes it, `Host` names the host.
 fn request(url: &Url, headers: &[HTTPHeader], purpose: &str) -> Result<Request<Empty<Bytes>>, String> {
-    let path: String =
-        url.path.chars().map(|c| if c.is_ascii_graphic() { c.to_string() } else { escaped(c) }).collect();
+    let path = percent::encode_except(&url.path, |byte| byte.is_ascii_graphic());
     let mut request = Request::get(path).body(Empty::new()).map_err(|e| e.to_string())?;
     let all = request.headers_mut();
     for given in headers {
@@ -156,10 +156,6 @@ fn request(url: &Url, headers: &[HTTPHeader], purpose: &str) -> Result<Request<E
     all.entry(header::HOST).or_insert(host);
     all.entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
     Ok(request)
-}
-
-fn escaped(c: char) -> String {
-    c.encode_utf8(&mut [0; 4]).bytes().map(|b| format!("%{b:02X}")).collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use http::{header, HeaderMap, Method, Request};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
+use keelstone_machinery::percent;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::{agent::Shared, streams::Upgrade};
@@ -26,7 +27,7 @@ impl Call {
         let uri = request.uri();
         Self {
             shared,
-            path: uri.path().split('/').filter(|part| !part.is_empty()).map(|part| decode(part, false)).collect(),
+            path: uri.path().split('/').filter(|part| !part.is_empty()).map(percent::decode).collect(),
             query: Query::parse(uri.query().unwrap_or_default()),
             method: request.method().clone(),
             headers: std::mem::take(request.headers_mut()),
@@ -54,7 +55,7 @@ impl Query {
     pub fn parse(text: &str) -> Self {
         let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(key, true), decode(value, true))
+            (percent::decode_query(key), percent::decode_query(value))
         });
         Self(pairs.collect())
     }
@@ -73,19 +74,6 @@ impl Query {
     }
 }
 
-/// Percent-decoding; in queries `+` is a space.
-fn decode(text: &str, plus_is_space: bool) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let hex = after.first_chunk::<2>().filter(|hex| *first == b'%' && hex.iter().all(u8::is_ascii_hexdigit));
-        let decoded = hex.and_then(|hex| u8::from_str_radix(std::str::from_utf8(hex).ok()?, 16).ok());
-        rest = if decoded.is_some() { &after[2..] } else { after };
-        out.push(decoded.unwrap_or(if plus_is_space && *first == b'+' { b' ' } else { *first }));
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,6 +84,5 @@ mod tests {
         assert_eq!(query.find("sinceTime"), Some("2026-01-01T00:00:00Z"));
         assert_eq!(query.all("command").collect::<Vec<_>>(), ["a b", "+c"]);
         assert!(query.flag("follow") && query.flag("bare") && !query.flag("x") && !query.flag("absent"));
-        assert_eq!(decode("100%+%4%+4", false), "100%+%4%+4");
     }
 }
