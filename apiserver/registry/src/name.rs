@@ -1,18 +1,12 @@
 use keelstone_env::Env;
+use keelstone_machinery::names;
 
 use crate::constants::{GENERATED_PREFIX_CHARS_MAX, GENERATED_SUFFIX_CHARS};
 
-/// Without vowels and without what is easily misread, so that no words come out.
-const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-
 /// A name that begins with `prefix` (cut to fit) and ends in random characters.
 pub fn generate(env: &Env, prefix: &str) -> String {
-    let mut name: String = prefix.chars().take(GENERATED_PREFIX_CHARS_MAX).collect();
-    for _ in 0..GENERATED_SUFFIX_CHARS {
-        let at = env.random().below(ALPHABET.len() as u64);
-        name.push(char::from(ALPHABET[usize::try_from(at).unwrap_or(0)]));
-    }
-    name
+    let prefix: String = prefix.chars().take(GENERATED_PREFIX_CHARS_MAX).collect();
+    prefix + &names::suffix((0..GENERATED_SUFFIX_CHARS).map(|_| env.random().next_u64()))
 }
 
 #[cfg(test)]

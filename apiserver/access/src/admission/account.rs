@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use keelstone_env::Random;
-use keelstone_machinery::{meta, status::ApiResult};
+use keelstone_machinery::{meta, names, status::ApiResult};
 use serde_json::{json, Value};
 
 use super::{Operation, Request};
@@ -206,8 +206,7 @@ fn push(object: &mut Value, key: &str, item: Value) {
 
 /// Five characters of the alphabet that generated names use.
 fn suffix(random: &dyn Random) -> String {
-    const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
     let mut bytes = [0u8; 5];
     random.fill(&mut bytes);
-    bytes.iter().map(|b| char::from(ALPHABET[usize::from(*b) % ALPHABET.len()])).collect()
+    names::suffix(bytes)
 }

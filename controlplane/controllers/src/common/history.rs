@@ -6,7 +6,7 @@ use k8s_openapi::{
     Resource,
 };
 use keelstone_client::{Client, ClientResult, DeleteOptions, Index, Object, Store};
-use keelstone_machinery::selector::LabelSelector;
+use keelstone_machinery::{names::suffix, selector::LabelSelector};
 use keelstone_runtime::{ReconcileError, SharedInformers};
 use serde_json::{json, Value};
 use sha2::{Digest, Sha256};
@@ -153,9 +153,8 @@ pub fn hash_of(revision: &ControllerRevision) -> &str {
 }
 
 fn hash(data: &Value) -> String {
-    const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
     let digest = Sha256::digest(data.to_string());
-    digest.iter().take(10).map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])).collect()
+    suffix(digest.into_iter().take(10))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use keelstone_client::Object;
+use keelstone_machinery::names::suffix;
 use sha2::{Digest, Sha256};
 
 use super::names::{DESIRED_REPLICAS, HASH_LABEL, MAX_REPLICAS, REVISION};
@@ -123,7 +124,6 @@ pub fn same_template(a: Option<&PodTemplateSpec>, b: Option<&PodTemplateSpec>) -
 /// The value of [`HASH_LABEL`]: ten letters and digits that no word can be made of. `collisions` is the
 /// Deployment's count of hashes that turned out to be taken.
 pub fn template_hash(template: &PodTemplateSpec, collisions: Option<i32>) -> String {
-    const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = serde_json::to_vec(&bare(template)).unwrap_or_default();
     let mut hasher = Sha256::new();
     hasher.update(&text);
@@ -131,7 +131,7 @@ pub fn template_hash(template: &PodTemplateSpec, collisions: Option<i32>) -> Str
         hasher.update(collisions.to_le_bytes());
     }
     let digest = hasher.finalize();
-    digest.iter().take(10).map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])).collect()
+    suffix(digest.into_iter().take(10))
 }
 
 /// The set that has the Deployment's current template: the oldest if there are several.
