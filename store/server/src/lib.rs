@@ -9,7 +9,6 @@ mod config;
 pub mod constants;
 mod coordination;
 mod error;
-mod exposition;
 mod features;
 pub mod flags;
 mod gateway;

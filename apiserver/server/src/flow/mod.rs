@@ -9,10 +9,10 @@
 //! a client that sends or reads slowly holds none.
 
 mod cost;
-mod counters;
 mod defaults;
 mod follow;
 mod levels;
+mod metrics;
 mod queues;
 mod schemas;
 mod seats;
@@ -35,8 +35,8 @@ use tokio::{
 
 use self::{
     cost::{Cost, Watches, Watching},
-    counters::{InFlight, Refusal},
     levels::Level,
+    metrics::{InFlight, Refusal},
     schemas::Schema,
     seats::{Arrival, Seats, Ticket},
     table::{Objects, Table},
@@ -160,7 +160,7 @@ impl Flow {
     /// Adds the metrics of the levels and schemas, in Prometheus' text form.
     pub fn render(&self, out: &mut String) {
         let table = self.table();
-        counters::render(table.schemas.iter().map(|schema| &**schema), out);
+        metrics::render(table.schemas.iter().map(|schema| &**schema), out);
         let mut gauge = |name: &str, limit: fn(&Level) -> usize| {
             // Writing to a String cannot fail.
             let _ = writeln!(out, "# TYPE apiserver_flowcontrol_{name} gauge");

@@ -12,8 +12,8 @@ use keelstone_machinery::meta;
 use serde_json::Value;
 
 use super::{
-    counters::Counter,
     levels::{uid, Level},
+    metrics::Counter,
 };
 
 const PRECEDENCE_DEFAULT: i64 = 1000;

@@ -15,7 +15,7 @@ use serde_json::{json, Value};
 
 use super::{
     configurations::Hook,
-    figures::{Call, Outcome},
+    metrics::{Call, Outcome},
     review::{self, Answer},
     Rounds, Version, Versions, Webhooks,
 };
@@ -182,7 +182,7 @@ impl Webhooks {
             Err(Trouble::Failed(_)) => Outcome::Failed,
         };
         let (name, operation) = (hook.name.as_str(), request.operation.as_str());
-        self.figures.record(&Call { name, mutates, operation, took: asking.took, outcome });
+        self.metrics.record(&Call { name, mutates, operation, took: asking.took, outcome });
     }
 
     async fn answer(

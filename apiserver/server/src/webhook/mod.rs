@@ -7,8 +7,8 @@ mod authorities;
 mod client;
 mod configurations;
 mod convert;
-mod figures;
 pub mod kubeconfig;
+mod metrics;
 mod review;
 mod target;
 mod versions;
@@ -19,12 +19,12 @@ pub use admission::Asked;
 pub use asker::Asker;
 pub use client::Client;
 use configurations::Configurations;
-use figures::Figures;
 pub use keelstone_access::admission::Rounds;
 use keelstone_access::Lister;
 use keelstone_env::Env;
 use keelstone_machinery::gvk::GroupResource;
 use keelstone_storage::Cacher;
+use metrics::Metrics;
 pub use target::Target;
 pub use versions::{Version, Versions};
 
@@ -35,7 +35,7 @@ pub struct Webhooks {
     env: Env,
     lister: Arc<dyn Lister>,
     client: Client,
-    figures: Figures,
+    metrics: Metrics,
     mutating: Arc<Configurations>,
     validating: Arc<Configurations>,
 }
@@ -49,7 +49,7 @@ impl Webhooks {
             env: env.clone(),
             lister: lister.clone(),
             client: Client::new(env.clone(), lister.clone()),
-            figures: Figures::default(),
+            metrics: Metrics::default(),
             mutating,
             validating,
         }
@@ -57,7 +57,7 @@ impl Webhooks {
 
     /// Writes the metrics of the webhooks' calls, for `/metrics`.
     pub fn render(&self, out: &mut String) {
-        self.figures.render(out);
+        self.metrics.render(out);
     }
 }
 

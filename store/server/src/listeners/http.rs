@@ -8,8 +8,8 @@ use keelstone_etcd_api::pb;
 use crate::{
     auth::Credentials,
     constants::{CLUSTER_VERSION, ETCD_VERSION, STORAGE_VERSION},
-    exposition::metrics,
     member::Member,
+    metrics::scrape::metrics,
 };
 
 const JSON: &str = "application/json";

@@ -1,3 +1,5 @@
+pub(crate) mod scrape;
+
 use std::{
     fmt::Write,
     sync::{

@@ -42,9 +42,9 @@ struct Inner {
 }
 
 #[derive(Default)]
-pub struct Figures(Mutex<Inner>);
+pub struct Metrics(Mutex<Inner>);
 
-impl Figures {
+impl Metrics {
     /// Counts a call. Webhooks that come after too many others are not counted, or the rows of removed webhooks would
     /// fill the memory.
     pub fn record(&self, call: &Call<'_>) {
@@ -115,12 +115,12 @@ mod tests {
 
     #[test]
     fn dashboards_find_what_they_look_for() {
-        let figures = Figures::default();
+        let metrics = Metrics::default();
         for outcome in [Outcome::Allowed, Outcome::Refused(403), Outcome::Failed, Outcome::FailedOpen] {
-            figures.record(&call("w.example.com", outcome));
+            metrics.record(&call("w.example.com", outcome));
         }
         let mut text = String::new();
-        figures.render(&mut text);
+        metrics.render(&mut text);
         let own = "name=\"w.example.com\",type=\"validating\",operation=\"CREATE\"";
         for wanted in [
             format!("webhook_request_total{{{own},code=\"200\",rejected=\"false\"}} 1"),
@@ -137,9 +137,9 @@ mod tests {
 
     #[test]
     fn rows_are_bounded() {
-        let figures = Figures::default();
-        (0..=WEBHOOK_ROWS_MAX).for_each(|number| figures.record(&call(&number.to_string(), Outcome::Allowed)));
-        figures.record(&call("0", Outcome::Allowed));
-        assert_eq!(figures.0.lock().unwrap().durations.len(), WEBHOOK_ROWS_MAX);
+        let metrics = Metrics::default();
+        (0..=WEBHOOK_ROWS_MAX).for_each(|number| metrics.record(&call(&number.to_string(), Outcome::Allowed)));
+        metrics.record(&call("0", Outcome::Allowed));
+        assert_eq!(metrics.0.lock().unwrap().durations.len(), WEBHOOK_ROWS_MAX);
     }
 }
