@@ -4,8 +4,9 @@
 //! (`sim-tests/world`) supplies its own parts. Timers are `tokio::time`, which is virtual under simulation,
 //! so [`Env::now`] is tokio's clock; everything else goes through the traits here.
 //!
-//! Invariant: no other product crate names `std::fs`, `std::net`, `tokio::net`, `SystemTime::now`,
-//! `Instant::now`, a random number generator or a thread. `clippy.toml` enforces it.
+//! Invariant: code that is simulated names no `std::fs`, `std::net`, `tokio::net`, `SystemTime::now`, `Instant::now`,
+//! random number generator or thread. `clippy.toml` enforces it. Code that exists only on a real machine (the node's
+//! runtimes, mounts and packet filter, RocksDB, the command line) is exempt by an `allow` in its file.
 
 // See that crate.
 #[cfg(madsim)]
