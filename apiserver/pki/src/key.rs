@@ -1,9 +1,13 @@
-use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
+use p521::ecdsa::{signature::hazmat::PrehashVerifier, Signature, VerifyingKey};
+use ring::{
+    digest,
+    signature::{self, UnparsedPublicKey, VerificationAlgorithm},
+};
 use x509_parser::{
     oid_registry::{
         Oid, OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_NIST_EC_P384, OID_NIST_EC_P521, OID_PKCS1_RSAENCRYPTION,
         OID_PKCS1_SHA256WITHRSA, OID_PKCS1_SHA384WITHRSA, OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA256,
-        OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ED25519,
+        OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512, OID_SIG_ED25519,
     },
     prelude::FromDer,
     x509::SubjectPublicKeyInfo,
@@ -47,7 +51,8 @@ impl PublicKey {
             KeyKind::P256 => &signature::ECDSA_P256_SHA256_ASN1,
             KeyKind::P384 => &signature::ECDSA_P384_SHA256_ASN1,
             KeyKind::Rsa { .. } => &signature::RSA_PSS_2048_8192_SHA256,
-            KeyKind::P521 | KeyKind::Unknown => return false,
+            KeyKind::P521 => return self.verify_p521(&digest::SHA256, text, proof),
+            KeyKind::Unknown => return false,
         };
         UnparsedPublicKey::new(algorithm, &self.bits).verify(text, proof).is_ok()
     }
@@ -68,6 +73,15 @@ impl PublicKey {
             KeyKind::P256 if *algorithm == OID_SIG_ECDSA_WITH_SHA384 => fits(&signature::ECDSA_P256_SHA384_ASN1),
             KeyKind::P384 if *algorithm == OID_SIG_ECDSA_WITH_SHA256 => fits(&signature::ECDSA_P384_SHA256_ASN1),
             KeyKind::P384 if *algorithm == OID_SIG_ECDSA_WITH_SHA384 => fits(&signature::ECDSA_P384_SHA384_ASN1),
+            KeyKind::P521 if *algorithm == OID_SIG_ECDSA_WITH_SHA256 => {
+                self.verify_p521(&digest::SHA256, text, signature)
+            }
+            KeyKind::P521 if *algorithm == OID_SIG_ECDSA_WITH_SHA384 => {
+                self.verify_p521(&digest::SHA384, text, signature)
+            }
+            KeyKind::P521 if *algorithm == OID_SIG_ECDSA_WITH_SHA512 => {
+                self.verify_p521(&digest::SHA512, text, signature)
+            }
             KeyKind::Rsa { .. } if *algorithm == OID_PKCS1_SHA256WITHRSA => {
                 fits(&signature::RSA_PKCS1_2048_8192_SHA256)
             }
@@ -79,6 +93,16 @@ impl PublicKey {
             }
             _ => false,
         }
+    }
+
+    /// ring does not know this curve.
+    fn verify_p521(&self, hash: &'static digest::Algorithm, text: &[u8], signature: &[u8]) -> bool {
+        // The library takes no digest that is shorter than half of the key; leading zeros leave its number as it is.
+        let mut number = [0; digest::MAX_OUTPUT_LEN];
+        number[digest::MAX_OUTPUT_LEN - hash.output_len()..].copy_from_slice(digest::digest(hash, text).as_ref());
+        let verify =
+            || VerifyingKey::from_sec1_bytes(&self.bits)?.verify_prehash(&number, &Signature::from_der(signature)?);
+        verify().is_ok()
     }
 }
 

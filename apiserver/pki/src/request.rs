@@ -89,6 +89,19 @@ mod tests {
         assert_eq!(read.alt_names.addresses, ["10.0.0.1".parse::<std::net::IpAddr>().unwrap()]);
     }
 
+    /// Made by `openssl req`.
+    #[test]
+    fn a_request_may_have_a_p521_key() {
+        for text in
+            [include_str!("../tests/requests/p521-sha256.csr"), include_str!("../tests/requests/p521-sha512.csr")]
+        {
+            let mut der = pem::parse(text).unwrap().into_contents();
+            assert_eq!(Request::from_der(&der).unwrap().key.kind, KeyKind::P521);
+            *der.last_mut().unwrap() ^= 1;
+            assert_eq!(Request::from_der(&der), Err(RequestError::Signature));
+        }
+    }
+
     #[test]
     fn a_request_is_signed_with_its_own_key() {
         for algorithm in [&PKCS_ED25519, &PKCS_ECDSA_P384_SHA384] {
