@@ -5,7 +5,7 @@ use std::cell::Cell;
 use serde_json::Value;
 
 use crate::{
-    constants::{DEFAULT_BYTES_PER_VALUE, DEFAULT_VALUES_MAX},
+    constants::{DEFAULT_BYTES_PER_VALUE, DEFAULT_VALUES_MAX, FILLED_VALUES_MAX},
     schema::{Additional, Schema},
 };
 
@@ -51,16 +51,32 @@ pub fn fill(schema: &Schema, value: &mut Value) {
 /// False if the defaults have too many values once they are filled. A default of two items, each with such a default,
 /// doubles at every level.
 pub fn are_bounded(schema: &Schema) -> bool {
-    let left = Cell::new(DEFAULT_VALUES_MAX);
-    let spend = |values: usize| left.get().checked_sub(values).map(|rest| left.set(rest));
+    let budget = Budget { left: Cell::new(DEFAULT_VALUES_MAX), per_field: 1 };
     let mut parts = vec![schema];
     while let Some(part) = parts.pop() {
-        if part.default.as_ref().is_some_and(|default| count(Some(part), default, &spend).is_none()) {
+        if part.default.as_ref().is_some_and(|default| count(Some(part), default, &budget).is_none()) {
             return false;
         }
         parts.extend(part.properties.values().chain(part.items.as_deref()).chain(entry(part)));
     }
     true
+}
+
+/// False if [`fill`] would give `object` too many values: each empty item of a long list may take a large default.
+pub fn fit(schema: &Schema, object: &Value) -> bool {
+    count(Some(schema), object, &Budget { left: Cell::new(FILLED_VALUES_MAX), per_field: 0 }).is_some()
+}
+
+struct Budget {
+    left: Cell<usize>,
+    /// The cost of each field that a map's schema has, whether the map gets it or not.
+    per_field: usize,
+}
+
+impl Budget {
+    fn spend(&self, values: usize) -> Option<()> {
+        self.left.get().checked_sub(values).map(|rest| self.left.set(rest))
+    }
 }
 
 /// The schema of the fields that have none by their name.
@@ -71,22 +87,22 @@ fn entry(schema: &Schema) -> Option<&Schema> {
     }
 }
 
-/// Counts the work of [`fill`] without making its values; `None` as soon as `spend` refuses.
-fn count(schema: Option<&Schema>, value: &Value, spend: &impl Fn(usize) -> Option<()>) -> Option<()> {
+/// Counts the work of [`fill`] without making its values; `None` as soon as `budget` is spent.
+fn count(schema: Option<&Schema>, value: &Value, budget: &Budget) -> Option<()> {
     let default =
         schema.filter(|schema| value.is_null() && !schema.nullable).and_then(|schema| schema.default.as_ref());
     let value = default.unwrap_or(value);
-    spend(1 + value.as_str().map_or(0, str::len) / DEFAULT_BYTES_PER_VALUE)?;
+    budget.spend(1 + value.as_str().map_or(0, str::len) / DEFAULT_BYTES_PER_VALUE)?;
     for item in value.as_array().into_iter().flatten() {
-        count(schema.and_then(|schema| schema.items.as_deref()), item, spend)?;
+        count(schema.and_then(|schema| schema.items.as_deref()), item, budget)?;
     }
     let Some(map) = value.as_object() else { return Some(()) };
     let properties = schema.into_iter().flat_map(|schema| &schema.properties);
-    spend(schema.map_or(0, |schema| schema.properties.len()))?;
+    budget.spend(budget.per_field * schema.map_or(0, |schema| schema.properties.len()))?;
     let missing = properties.filter(|(name, _)| !map.contains_key(*name));
     for (name, below) in map.iter().chain(missing.filter_map(|(name, field)| Some((name, field.default.as_ref()?)))) {
-        spend(name.len() / DEFAULT_BYTES_PER_VALUE)?;
-        count(schema.and_then(|schema| schema.properties.get(name).or(entry(schema))), below, spend)?;
+        budget.spend(name.len() / DEFAULT_BYTES_PER_VALUE)?;
+        count(schema.and_then(|schema| schema.properties.get(name).or(entry(schema))), below, budget)?;
     }
     Some(())
 }
@@ -114,6 +130,14 @@ mod tests {
         assert_eq!(value, filled);
         fill(&schema, &mut value);
         assert_eq!(value, filled);
+    }
+
+    #[test]
+    fn an_object_is_bounded_with_its_defaults() {
+        let schema = Schema::read(&json!({"items": {"properties": {"a": {"default": 1}, "b": {}}}}));
+        let list_of = |count: usize| json!(vec![json!({}); count]);
+        let items_max = (FILLED_VALUES_MAX - 1) / 2;
+        assert!(fit(&schema, &list_of(items_max)) && !fit(&schema, &list_of(items_max + 1)));
     }
 
     #[test]

@@ -5,13 +5,13 @@ use keelstone_machinery::{
     kept, meta,
     openapi::SELECTABLE_FIELDS,
     schema::CustomFields,
-    ResourceInfo, SubresourceInfo,
+    ApiResult, ApiStatus, ResourceInfo, SubresourceInfo,
 };
 use serde_json::{json, Value};
 
 use crate::{
-    columns::Columns, defaults, embedded, json_path::JsonPath, lists, openapi, ownership, prune, scale::Scale,
-    schema::Schema, values,
+    columns::Columns, constants::FILLED_VALUES_MAX, defaults, embedded, json_path::JsonPath, lists, openapi, ownership,
+    prune, scale::Scale, schema::Schema, values,
 };
 
 const VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -61,6 +61,15 @@ impl Version {
 
     pub fn has_status(&self) -> bool {
         self.info.subresource("status").is_some()
+    }
+
+    /// # Errors
+    /// 413 if the defaults would make `object` too large to store.
+    pub fn check_defaults(&self, object: &Value) -> ApiResult<()> {
+        if defaults::fit(&self.schema, object) {
+            return Ok(());
+        }
+        Err(ApiStatus::too_large(&format!("with its defaults the object has more than {FILLED_VALUES_MAX} values")))
     }
 
     /// Fills in what the schema says of missing values.

@@ -26,10 +26,10 @@ impl ResourceStore {
         if !matches!(meta::resource_version(&object), "" | "0") {
             return Err(ApiStatus::bad_request("resourceVersion should not be set on objects to be created"));
         }
-        self.resource.default(&mut object);
+        self.fill_defaults(&mut object)?;
         self.track_new(request, &mut object);
         hook.mutate(Operation::Create, &mut object, None).await?;
-        self.resource.default(&mut object);
+        self.fill_defaults(&mut object)?;
         let generated = meta::name(&object).is_empty() && !meta::generate_name(&object).is_empty();
         let mut tries = if generated { GENERATE_NAME_TRIES_MAX } else { 1 };
         loop {
@@ -73,6 +73,14 @@ impl ResourceStore {
     pub(crate) fn check_new(&self) -> ApiResult<()> {
         let refusal = self.resource.refuses_new();
         refusal.map_or(Ok(()), |why| Err(ApiStatus::forbidden(&self.group_resource, "", why)))
+    }
+
+    /// # Errors
+    /// 413 if the defaults would make `object` too large.
+    pub(crate) fn fill_defaults(&self, object: &mut Value) -> ApiResult<()> {
+        self.resource.check_defaults(object)?;
+        self.resource.default(object);
+        Ok(())
     }
 
     /// A new object as it will be stored: its system fields, strategy and validation.

@@ -1,6 +1,6 @@
 use std::{collections::BTreeSet, ops::Deref, sync::Arc};
 
-use keelstone_machinery::{field::Causes, gvk::GroupResource, schema::Schema, ResourceInfo};
+use keelstone_machinery::{field::Causes, gvk::GroupResource, schema::Schema, ApiResult, ResourceInfo};
 use keelstone_storage::Convert;
 use serde_json::{json, Value};
 
@@ -36,6 +36,12 @@ pub trait Resource: Send + Sync + 'static {
     /// The kind, with the known facts about its fields.
     fn schema(&self) -> Schema {
         self.info().gvk().into()
+    }
+
+    /// # Errors
+    /// If filling the defaults would make a written object too large.
+    fn check_defaults(&self, _object: &Value) -> ApiResult<()> {
+        Ok(())
     }
 
     /// Fills defaults, on write and when an older stored object is read.

@@ -154,12 +154,12 @@ impl Step<'_> {
         if !matches!(meta::resource_version(&object), "" | "0") {
             return Err(ApiStatus::conflict_modified(&store.group_resource, self.name));
         }
-        store.resource.default(&mut object);
+        store.fill_defaults(&mut object)?;
         if self.track {
             store.track_new(self.request, &mut object);
         }
         self.hook.mutate(Operation::Create, &mut object, None).await?;
-        store.resource.default(&mut object);
+        store.fill_defaults(&mut object)?;
         let object = store.prepare_new(self.request, object)?;
         self.hook.warn(store.resource.warnings(&object, None));
         self.hook.validate(Operation::Create, Some(&object), None).await?;
@@ -196,13 +196,13 @@ impl Step<'_> {
         let mut new = (self.make)(Some(old))?;
         store.check_identity(self.namespace, Some(self.name), &mut new)?;
         self.check_version(&mut new, old)?;
-        store.resource.default(&mut new);
+        store.fill_defaults(&mut new)?;
         if self.track {
             let (schema, request) = (store.resource.schema(), self.request);
             apply::track_update(&schema, Some(old), &mut new, &request.manager, &request.subresource, &store.now());
         }
         self.hook.mutate(Operation::Update, &mut new, Some(old)).await?;
-        store.resource.default(&mut new);
+        store.fill_defaults(&mut new)?;
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
         store.invalid_if_any(&new, strategy::check_change(&*store.resource, &context, &new, old))?;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use keelstone_custom::Version;
-use keelstone_machinery::{field::Causes, meta, schema::Schema, ResourceInfo};
+use keelstone_machinery::{field::Causes, meta, schema::Schema, ApiResult, ResourceInfo};
 use keelstone_registry::{Column, Resource, Scale, WriteContext};
 use serde_json::Value;
 
@@ -32,6 +32,10 @@ impl Resource for CustomResource {
 
     fn openapi(&self, is_v2: bool) -> Option<Value> {
         Some(self.version.openapi(is_v2))
+    }
+
+    fn check_defaults(&self, object: &Value) -> ApiResult<()> {
+        self.version.check_defaults(object)
     }
 
     fn default(&self, object: &mut Value) {

@@ -59,6 +59,23 @@ async fn delete(server: &RunningApiServer, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_object_is_refused_before_its_defaults_make_it_huge() {
+    let server = start_on(Env::os(), MemoryKv::new(), |_| {}).await;
+    let mut large = definition();
+    let numbers = json!({"type": "array", "items": {"type": "integer"}, "default": vec![0; 1_000]});
+    large["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"] =
+        json!({"type": "array", "items": {"type": "object", "properties": {"numbers": numbers}}});
+    assert_eq!(call(&server, "POST", DEFINITIONS, &large).await.0, 201);
+    until_established(&server, "widgets.example.com").await;
+    let widget = |items: usize| json!({"metadata": {"name": "a"}, "spec": vec![json!({}); items]});
+    assert_eq!(call(&server, "POST", WIDGETS, &widget(2)).await.0, 201);
+    for (method, path) in [("POST", WIDGETS), ("PATCH", &format!("{WIDGETS}/a"))] {
+        let (code, status) = call(&server, method, path, &widget(1_000)).await;
+        assert!(code == 413 && status["message"].as_str().unwrap().contains("with its defaults"), "{status}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_kind_is_served_by_all_masters_once_it_is_established() {
     let kv = MemoryKv::new();
     let one = start_on(Env::os(), kv.clone(), |_| {}).await;
