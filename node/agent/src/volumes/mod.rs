@@ -18,6 +18,7 @@ mod claims;
 mod content;
 mod empty_dir;
 pub mod files;
+mod folders;
 mod host_path;
 mod hosts;
 mod local;
@@ -46,6 +47,7 @@ use claims::Foreign;
 pub(crate) use content::fs_group;
 use content::Source;
 use files::Files;
+pub use folders::{make_root, memory_dir, mount_memory};
 use k8s_openapi::{
     api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, Volume},
     jiff::Timestamp,
@@ -483,64 +485,6 @@ impl Volumes {
             false => Ok(None),
         }
     }
-
-    /// Pods of which something is left on the disk.
-    pub fn left(&self) -> Vec<String> {
-        let names = |dir: PathBuf| {
-            let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-            entries.map(|e| e.file_name().to_string_lossy().into_owned())
-        };
-        match self.has_files {
-            true => {
-                let named = names(self.config.root_dir.join("pods")).chain(names(memory_dir(&self.config)));
-                named.chain(self.csi.pods()).collect()
-            }
-            false => Vec::new(),
-        }
-    }
-
-    /// Removes a pod's volumes and logs; what is on the host's own paths stays.
-    ///
-    /// # Errors
-    /// If something is still mounted: nothing is removed then, or it would go with what lies behind the mount.
-    pub async fn discard(&self, uid: &str) -> io::Result<()> {
-        self.tokens.forget(uid);
-        self.certificates.forget(uid);
-        let folders = self.folders(uid);
-        if self.has_files {
-            folders.are_gone.store(true, SeqCst);
-            self.take_back(uid).await.map_err(io::Error::other)?;
-            self.csi.forget(uid);
-            let (dir, memory) = (self.pod_dir(uid), memory_dir(&self.config).join(uid));
-            let (logs, suffix) = (self.config.root_dir.join("logs"), format!("_{uid}"));
-            let remove = move || {
-                // Taking the lock waits for a write that is under way there.
-                drop(folders.writing.lock());
-                remove_unmounted(&dir)?;
-                remove_unmounted(&memory)?;
-                for entry in std::fs::read_dir(logs).into_iter().flatten().flatten() {
-                    if entry.file_name().to_string_lossy().ends_with(&suffix) {
-                        tree::remove(&entry.path())?;
-                    }
-                }
-                Ok::<(), io::Error>(())
-            };
-            self.env.offload(remove).await?;
-        }
-        self.pods.lock().expect("no panic under this lock").remove(uid);
-        Ok(())
-    }
-}
-
-/// Makes the agent's root folder its own user's, also one that an older version has left open to others. Returns its
-/// whole path: other programs are told of places in it.
-///
-/// # Errors
-/// If it cannot be made.
-pub fn make_root(dir: &Path) -> io::Result<PathBuf> {
-    files::make_folders(dir, 0o700)?;
-    files::make_folders(&dir.join(provisioned::FOLDER), 0o711)?;
-    dir.canonicalize()
 }
 
 fn volumes_of(pod: &Pod) -> &[Volume] {
@@ -561,42 +505,11 @@ fn is_from_api(volume: &Volume) -> bool {
         || volume.projected.is_some()
 }
 
-/// The folder of all pods' files from the API, and of their checkpoints.
-pub fn memory_dir(config: &AgentConfig) -> PathBuf {
-    config.root_dir.join("memory")
-}
-
-/// Makes sure that this folder lies in memory. Blocks.
-///
-/// # Errors
-/// If this process may not mount.
-pub fn mount_memory(dir: &Path) -> io::Result<()> {
-    // A second mount would hide the files that another pod has written to the first.
-    static MOUNTING: Mutex<()> = Mutex::new(());
-    let _mounting = MOUNTING.lock().unwrap_or_else(PoisonError::into_inner);
-    if mounts::is_mounted(dir)? {
-        return Ok(());
-    }
-    files::make_folders(dir, 0o700)?;
-    mounts::memory(dir, 0o700, None)
-}
-
 /// An older version kept these files on the disk. Containers that it has started look there for as long as they run.
 fn follow_older(dir: &Path, files: &Files, group: Option<u32>, moment: &str, live: bool) -> io::Result<()> {
     match (dir.exists(), live) {
         (false, _) => Ok(()),
         (true, true) => files::write(dir, files, group, moment),
         (true, false) => tree::remove(dir),
-    }
-}
-
-fn remove_unmounted(dir: &Path) -> io::Result<()> {
-    if !dir.exists() {
-        return Ok(());
-    }
-    mounts::undo_below(dir)?;
-    match mounts::below(dir)?.first() {
-        Some(left) => Err(io::Error::other(format!("{} is still mounted", left.display()))),
-        None => tree::remove(dir),
     }
 }
