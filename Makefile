@@ -16,90 +16,153 @@ CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
 SCRIPTS := sim-tests/xtask/scripts
 
-# Builds RocksDB's library if it is not there, and tells cargo where it is.
-ROCKS := export ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb dev)" ROCKSDB_STATIC=1
-ROCKS_RELEASE := export ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb)" ROCKSDB_STATIC=1
+# COMPLETE=1 fails where a check cannot run on this machine; without it, the check is skipped and named (sim-tests/skip).
+export COMPLETE ?=
+# `make test` sets it once all is built: from then on only the docs take cargo's lock.
+BUILT :=
 
-.PHONY: fuzz real-short nightly app-images csi-images help where deps install build release build-sim build-chaos up down demo test lint unit sim sim-short sim-long sim-speed build-fuzz madsim containerd-2 differential e2e e2e-short e2e-long conformance-etcd chaos chaos-short chaos-long chaos-compare conformance conformance-store upstream record bench bench-api bench-controllers bench-scheduler bench-node figures bugs fmt perf-check failover
-
-help: ## says what there is
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
-
-where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
-	@$(SCRIPTS)/where "$$WORD"
-
-install: deps
-
-deps: ## installs the Debian packages that are missing
-	@$(SCRIPTS)/deps
-
-build: deps ## builds everything, tests too
-	@$(ROCKS) && cargo build --workspace --all-targets
+# Builds RocksDB's library if it is not there, and tells cargo where it is. What a script prints is always assigned to a
+# variable first: as an argument, of `export` too, the script's failure would be lost.
+ROCKS := ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb dev)" && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+ROCKS_RELEASE := ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb)" && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+# The same for the etcd that the store is compared with.
+WITH_ETCD := ETCD_FOLDER="$$($(SCRIPTS)/etcd etcd)"
+IS_ROOT := $(filter 0,$(shell id -u))
+# Only root can use what containers need.
+DEPS_UP := deps-build $(if $(IS_ROOT),deps-run)
+SUBMAKE := $(MAKE) --no-print-directory
 
 # A target builds the programs that it runs and no more; `--workspace` keeps the features, so that nothing is built twice.
-programs = $(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1))
+programs = $(if $(BUILT),true,$(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1)))
 release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addprefix --bin ,$(1))
 
-build-sim: deps
-	@$(call programs,keelstone-sim)
+# Makes the targets $1, then counts and names what they skipped, also after a failure.
+with-summary = export KEELSTONE_SKIPS=$(abspath $(CARGO_TARGET_DIR))/skips.txt && : >"$$KEELSTONE_SKIPS" && $(SUBMAKE) $(1); \
+	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "all that ran has passed"
 
-build-chaos: deps
-	@$(call programs,keelstone keelstone-chaos)
+# No target is a file.
+.PHONY: $(shell sed -nE 's/^([a-z][a-z0-9-]*):.*/\1/p' $(MAKEFILE_LIST))
 
-release: deps ## builds the optimised program for machines of your own, and prints its path
-	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
+##@ Daily
 
-up: deps ## starts three masters and three workers on this machine
+up: $(DEPS_UP) ## starts three masters and three workers on this machine
+	@[ -e $(BIN)/keelstone ] || printf '%s\n' \
+		"The first build compiles RocksDB (C++), then about 400 Rust crates, into $(CACHE)." \
+		"It took 24 minutes on a fresh machine with two busy cores. Later builds compile only what has changed."
+	@echo "This build is not optimised. For real work and for measurements, \`make release\` builds the one that is."
 	@$(call programs,keelstone)
 	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
-
-down: ## stops them; the data stays
-	@$(BIN)/keelstone down --dir $(DIR)
-
-app-images: deps ## makes the images of docs/application.yaml; the next `make up` imports them
-	@$(SCRIPTS)/app-images $(DIR)
-
-csi-images: deps ## makes the image of docs/storage.yaml; the next `make up` imports it
-	@$(call programs,keelstone-csi-driver)
-	@$(SCRIPTS)/csi-images $(DIR) $(BIN)/keelstone-csi-driver
 
 demo: build-chaos ## loses a master, a quorum and workers of that cluster, and shows what happens
 	@$(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
 
-# COMPLETE=1 fails where a test or a target leaves something out; without it, that is only said.
-export COMPLETE ?=
+down: ## stops that cluster; the data stays
+	@$(BIN)/keelstone down --dir $(DIR)
 
-# Simulations only compute, and real processes under faults mostly wait: they run at the same time.
-test: build lint unit ## all that CI runs (COMPLETE=1: nothing may be left out)
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=recurse sim-short real-short
-	@echo "$(if $(COMPLETE),all of it passed,it passed, but for what was LEFT OUT or skipped above)"
+# The docs are built at a low priority, in the time that the tests leave while they wait.
+test: deps build lint-code build-tests ## all that CI runs; ends with what was skipped (COMPLETE=1: nothing may be)
+	@$(call with-summary,--jobs=2 BUILT=1 doc suites)
 
-real-short:
-	@$(MAKE) --no-print-directory --jobs=1 e2e-short chaos-short
+where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
+	@$(SCRIPTS)/where "$$WORD"
 
-nightly: sim madsim differential bugs chaos e2e e2e-long ## what takes longer than make test
-	@echo "all of it passed"
+##@ Build and install
 
-lint: deps ## formatting, clippy with the determinism bans (licences and arrows are unit tests of xtask)
+release: deps-build ## builds the optimised program for machines of your own, and prints its path
+	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
+
+build: deps-build ## builds everything, tests too
+	@$(ROCKS) && cargo build --workspace --all-targets
+
+build-sim: deps-build
+	@$(call programs,keelstone-sim)
+
+build-chaos: $(DEPS_UP)
+	@$(call programs,keelstone keelstone-chaos keelstone-skip)
+
+deps: ## installs the missing Debian packages of all three lists; starts no service
+	@$(SCRIPTS)/deps
+
+deps-build: ## only those for building
+	@$(SCRIPTS)/deps build
+
+deps-run: ## only those for running containers
+	@$(SCRIPTS)/deps run
+
+deps-test: ## only those for the tests
+	@$(SCRIPTS)/deps test
+
+# The old name.
+install: deps
+
+app-images: deps-run ## makes the images of docs/application.yaml; the next `make up` imports them
+	@$(SCRIPTS)/app-images $(DIR)
+
+csi-images: deps-build deps-run ## makes the image of docs/storage.yaml; the next `make up` imports it
+	@$(call programs,keelstone-csi-driver)
+	@$(SCRIPTS)/csi-images $(DIR) $(BIN)/keelstone-csi-driver
+
+help: ## lists the targets
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
+		/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Quick checks
+
+fmt: ## formats the code
+	cargo fmt --all
+
+lint: lint-code doc ## formatting, clippy with the determinism bans, `deny` and `doc`
+
+lint-code: deps-build deny
 	cargo fmt --all --check
 	@$(ROCKS) && $(if $(CLIPPY_ARGS),cargo build,cargo clippy) --workspace --all-targets $(if $(CLIPPY_ARGS),,-- -D warnings)
 
-unit: deps ## unit, golden, property, conformance and differential tests
-	@$(call programs,keelstone-xtask) && export ETCD_FOLDER="$$($(SCRIPTS)/etcd)" && $(BIN)/keelstone-xtask unit
+deny: ## checks the licences, bans and sources of all dependencies against deny.toml
+	@deny="$$($(SCRIPTS)/program cargo-deny)" && "$$deny" --locked check licenses bans sources
+
+# Without clippy, which has seen the code, and without make's job server, which cargo cannot reach from here.
+doc: deps-build ## builds the crates' documentation; a warning is an error
+	@$(ROCKS) && nice env -u RUSTC_WORKSPACE_WRAPPER -u MAKEFLAGS -u MFLAGS cargo doc --workspace --no-deps --keep-going $(if $(BUILT),--quiet)
+	@echo "the documentation is in $(CARGO_TARGET_DIR)/doc"
+
+# What cargo says of the test programs that it built.
+TESTS := $(CARGO_TARGET_DIR)/tests.json
+
+build-tests: deps-build
+	@$(call programs,keelstone-xtask) $(if $(BUILT),,&& cargo test --workspace --no-run --message-format=json-render-diagnostics >$(TESTS))
+
+unit: deps build-tests ## unit, golden, property, conformance and differential tests, and the tutorial
+	@ETCD_FOLDER="$$($(SCRIPTS)/etcd)" && ETCD="$${ETCD:-$$($(SCRIPTS)/program etcd)}" && export ETCD_FOLDER ETCD && \
+		$(BIN)/keelstone-xtask unit $(TESTS)
+
+# Simulations only compute, and real processes under faults mostly wait: they run at the same time.
+suites:
+	@$(SUBMAKE) unit
+	@$(SUBMAKE) --jobs=2 --output-sync=recurse sim-short real-short
+
+real-short: build-chaos
+	@$(if $(IS_ROOT),$(SUBMAKE) --jobs=1 e2e-short chaos-short,$(BIN)/keelstone-skip check "e2e-short and chaos-short" "not root")
+
+##@ Longer checks
+
+nightly: build-chaos ## what takes longer than make test
+	@$(call with-summary,sim madsim differential bugs chaos e2e e2e-long)
 
 containerd-2: deps ## the agent's tests with a newer containerd than Debian's, which is built first (root, Go)
-	@$(ROCKS) && PATH="$$($(SCRIPTS)/containerd):$$PATH" cargo test -p keelstone-agent --test cri
+	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test -p keelstone-agent --test cri
 
-differential: deps ## 10,000 random programs of requests against a real etcd and this store
-	@export ETCD_FOLDER="$$($(SCRIPTS)/etcd etcd)" && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
+differential: deps-build ## 10,000 random programs of requests against a real etcd and this store
+	@$(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test -p keelstone-store-server --test it -- differential::random_programs_are --nocapture
 
 # Not `SECONDS`, which is a variable of the shell.
 FUZZ_S ?= 600
 
-fuzz: deps ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
+fuzz: deps-build ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
 	@export RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/$(SCRIPTS)/fuzz-rustc && $(call programs,keelstone-fuzz) --features keelstone-fuzz/libfuzzer
 	@nice $(SCRIPTS)/fuzz $(BIN)/keelstone-fuzz $(DIR)/fuzz $(FUZZ_S) $(TARGET)
+
+##@ Simulation
 
 SIM := nice $(BIN)/keelstone-sim
 
@@ -113,7 +176,7 @@ sim-short: build-sim ## four minutes of simulations, as `make test` runs them
 FUZZ := nice $(CARGO_TARGET_DIR)/fuzz/keelstone-sim
 SEEDS_LONG ?= 61..1000000
 
-build-fuzz: deps
+build-fuzz: deps-build
 	@cargo build --profile fuzz -p keelstone-sim
 
 sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was (the seeds done are in sim.done)
@@ -122,19 +185,32 @@ sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was
 sim-speed: build-fuzz ## prints how long 3 masters and 6 nodes take to simulate, idle and loaded
 	@for load in idle loaded; do echo "$$load:"; time $(FUZZ) --case sim-tests/scenarios/speed/$$load.txt; done
 
-# What needs kubectl is left out, and said to be, where there is none (KUBECTL=/path/to/kubectl names one).
-with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set -x; $(1); \
-	else echo "LEFT OUT, there is no kubectl on PATH: $(1)"; $(if $(COMPLETE),exit 1,true); fi
+bugs: build-fuzz ## puts known bugs and other defects in, one at a time, and counts the seeds that find them (BUG=name: this one)
+	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
 
-e2e: build-chaos ## every kubectl that is found against a real cluster
-	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone)
+# Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
+MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
 
-e2e-short: build-chaos ## the oldest and the newest of them, as in `make test`
-	$(call with-kubectl,$(BIN)/keelstone-chaos kubectl-e2e --keelstone $(BIN)/keelstone --oldest-and-newest)
+madsim: deps-build ## the store's core on madsim, which shuffles the order of tasks (MADSIM="--seed 7": one seed), and its tests
+	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
+		cargo run -q -p keelstone-interleavings -- $(MADSIM) && cargo test -q -p keelstone-interleavings
+
+##@ Real clusters: kubectl and faults
+
+# Runs the subcommand $1 of keelstone-chaos, or skips it where there is no kubectl.
+with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set -x; $(BIN)/keelstone-chaos $(1) --keelstone $(BIN)/keelstone; \
+	else $(BIN)/keelstone-skip check "keelstone-chaos $(1)" "there is no kubectl on PATH (KUBECTL=/path/to/kubectl names one)"; fi
+
+e2e: deps build-chaos ## every kubectl that is found against a real cluster, with pods as processes and as containers (root)
+	$(call with-kubectl,kubectl-e2e)
+	$(call with-kubectl,kubectl-e2e --runtime cri)
+
+e2e-short: deps build-chaos ## the oldest and the newest of them, with pods as processes, as in `make test`
+	$(call with-kubectl,kubectl-e2e --oldest-and-newest)
 
 TABLES ?= kinds workloads dual-stack helm database
 
-e2e-long: build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
+e2e-long: deps build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
@@ -152,15 +228,15 @@ define chaos-runs
 	$(BIN)/keelstone-chaos divergence
 endef
 
-chaos: build-chaos ## real processes under faults that overlap: SEED=n; report in CHAOS=folder (root)
-	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)
+chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; report in CHAOS=folder (root)
+	$(call with-kubectl,story)
 	$(call chaos-runs,180,--overlap,200)
 	@# Without --faulty-disks, whose filesystem has no birth times.
 	$(BIN)/keelstone-chaos store --own-disks --seed $(SEED) --seconds 100 --folder $(CHAOS)-operator \
 		--nemeses empty-folder,old-folder,foreign-folder,start-twice,recover,restore
 
-chaos-short: build-chaos ## the same with a minute of faults, as in `make test`
-	$(call with-kubectl,$(BIN)/keelstone-chaos story --keelstone $(BIN)/keelstone)
+chaos-short: deps build-chaos ## the same with a minute of faults, as in `make test`
+	$(call with-kubectl,story)
 	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
@@ -170,8 +246,10 @@ chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side 
 	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --beds $(BEDS) --seed $(SEED) --folder $(CHAOS)-long \
 		--revision $(REVISION) --program $(CHAOS)-long/programs/keelstone $(if $(FLAGS),-- $(FLAGS))
 
-chaos-compare: build-chaos ## one schedule of faults on etcd and on this store
-	$(BIN)/keelstone-chaos compare --etcd $$($(SCRIPTS)/etcd etcd)/etcd --seed $(SEED) --folder $(CHAOS)-compare
+chaos-compare: deps build-chaos ## one schedule of faults on etcd and on this store
+	@$(WITH_ETCD) && $(BIN)/keelstone-chaos compare --etcd $$ETCD_FOLDER/etcd --seed $(SEED) --folder $(CHAOS)-compare
+
+##@ Comparisons with Kubernetes
 
 PROCS ?= 4
 # What is judged: the commit, and whether the product was changed since.
@@ -191,7 +269,7 @@ conformance-store: deps ## Kubernetes' own API server on our store, while its me
 
 conformance-etcd: deps ## our API server and controllers on etcd: PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
-	@programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$($(SCRIPTS)/etcd etcd)/etcd \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$ETCD_FOLDER/etcd \
 		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
 upstream: ## asks Kubernetes' own code for the answers that our API is held against, and lists its refusals that no case reaches (Go)
@@ -201,53 +279,43 @@ record: deps ## records a kube-apiserver's answers to apiserver/server/tests/rec
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
 		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
+##@ Benchmarks
+
 bench: deps ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
 	@$(call release-programs,keelstone keelstone-store-bench)
-	@$(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
-		--etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+	@$(WITH_ETCD) && $(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
+		--etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-api: deps ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-controllers: deps ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$($(SCRIPTS)/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$($(SCRIPTS)/etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-scheduler: deps ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-scheduler "$$programs/kube-scheduler" --etcd $$($(SCRIPTS)/etcd etcd)/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-scheduler "$$programs/kube-scheduler" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@programs="$$($(SCRIPTS)/conformance kube-proxy kubelet)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@programs="$$($(SCRIPTS)/conformance kube-proxy kubelet)" && coredns="$$($(SCRIPTS)/go-program coredns)" && \
+		$(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
-		--kubelet "$$programs/kubelet" --coredns "$$($(SCRIPTS)/go-program coredns)" $(if $(QUICK),--quick,--write docs/performance.md)
+		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/performance.md)
 
 perf-check: build-chaos ## etcdctl's own checks of performance, on one member: LOADS="s m"
-	@$(SCRIPTS)/perf-check $(BIN)/keelstone "$$($(SCRIPTS)/etcd etcdctl)" $(LOADS)
-
-# Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
-MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
-
-madsim: deps ## the store's core on madsim, which shuffles the order of tasks (MADSIM="--seed 7": one seed), and its tests
-	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
-		cargo run -q -p keelstone-interleavings -- $(MADSIM) && cargo test -q -p keelstone-interleavings
+	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 
 failover: ## how long writes stop when the leader is killed, 20 times; prints figures
 	@nice cargo run -p keelstone-store-server --example failover
 
-figures: build-chaos ## the other figures, on a cluster of its own (root)
+figures: deps build-chaos ## the other figures, on a cluster of its own (root)
 	@$(BIN)/keelstone-chaos bench --keelstone $(BIN)/keelstone
-
-bugs: build-fuzz ## puts known bugs and other defects in, one at a time, and counts the seeds that find them (BUG=name: this one)
-	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
-
-fmt: ## formats the code
-	cargo fmt --all

@@ -84,5 +84,5 @@ pub fn run(arguments: ClusterRunArguments, block_on: impl Fn(Work) -> Outcome<()
         work: work.path().to_owned(),
         folder,
     };
-    recorded(options, arguments.faults.pause(), title, block_on)
+    recorded(options, &arguments.faults, title, block_on)
 }

@@ -94,13 +94,13 @@ pub fn run(arguments: StoreArguments, block_on: impl Fn(Work) -> Outcome<()>) ->
         folder,
     };
     let title = format!("{} members of {}, seed {}", options.members, options.target.name(), options.seed);
-    recorded(options, arguments.faults.pause(), title, block_on)
+    recorded(options, &arguments.faults, title, block_on)
 }
 
 /// Makes the run and judges it; the one command that makes it again is kept with it.
 pub fn recorded(
     options: chaos::Options,
-    pause: Duration,
+    faults: &FaultArguments,
     title: String,
     block_on: impl Fn(Work) -> Outcome<()>,
 ) -> Outcome<()> {
@@ -110,9 +110,15 @@ pub fn recorded(
     std::fs::write(folder.join("command.txt"), format!("{command}\n"))?;
     let about = About { title, target: options.target.name().to_owned(), command };
     std::fs::write(folder.join(ABOUT_FILE), serde_json::to_string(&about).unwrap_or_default())?;
+    let (pause, asked_for) = (faults.pause(), faults.nemeses.clone());
     block_on(Box::pin(async move {
         let recorded = until_interrupted(chaos::run_paced(&options, pause)).await?;
-        tell(&recorded.lines, &options.workloads, &folder)
+        tell(&recorded.lines, &options.workloads, &folder)?;
+        // Without `--nemeses`, only the faults that can work here are asked for.
+        let mut skipped = recorded.impossible.iter().filter(|(name, _)| asked_for.contains(name));
+        skipped
+            .try_for_each(|(name, why)| keelstone_skip::check(format!("the fault {name}"), why))
+            .map_err(Failure::impossible)
     }))
 }
 

@@ -59,7 +59,8 @@ fn disk_is_mounted_by(pid: u32) -> bool {
 fn two_runs_at_once_do_not_meet_and_a_killed_one_is_cleaned_by_the_next() {
     if !root() {
         let output = Command::new(SUITE).args(["divergence", "--program", "/bin/sleep"]).output().unwrap();
-        return one_line(&output, "this needs root");
+        one_line(&output, "this needs root");
+        return keelstone_skip::test("not root");
     }
     let folder = tempfile::tempdir().unwrap();
     let (mut a, mut b) = (started(&folder.path().join("a")), started(&folder.path().join("b")));

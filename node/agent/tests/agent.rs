@@ -183,7 +183,7 @@ fn now_unix_ns() -> i64 {
 fn may_mount() -> bool {
     let is_root = nix::unistd::geteuid().is_root();
     if !is_root {
-        eprintln!("SKIPPED: only root can mount");
+        keelstone_skip::test("only root can mount");
     }
     is_root
 }

@@ -25,10 +25,6 @@ fn main() -> ExitCode {
             return ExitCode::from(u8::try_from(shim_main(Path::new(dir))).unwrap_or(1));
         }
     }
-    if let Some(why) = unusable() {
-        println!("skipped: {why}");
-        return ExitCode::SUCCESS;
-    }
     let filter = words.iter().skip(1).find(|w| !w.starts_with('-')).cloned().unwrap_or_default();
     let tests: [Test; 7] = [
         ("containers_run_tell_and_end", |bed| block_on(containers_run_tell_and_end(bed))),
@@ -41,6 +37,12 @@ fn main() -> ExitCode {
         ("containers_outlive_the_agent", |bed| block_on(containers_outlive_the_agent(bed))),
         ("starts_that_cannot_be_are_told", |bed| block_on(starts_that_cannot_be_are_told(bed))),
     ];
+    if let Some(why) = unusable() {
+        for (name, _) in tests {
+            keelstone_skip::check(format!("{name} ({})", file!()), &why).unwrap();
+        }
+        return ExitCode::SUCCESS;
+    }
     let mut failed = false;
     for (name, test) in tests.into_iter().filter(|(name, _)| name.contains(&filter)) {
         // Each in a thread with a network of its own; what it starts inherits it.

@@ -2,24 +2,34 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a tool for people, outside the simulation
 
 mod facts;
-mod licences;
 mod named;
 mod promises;
+mod released;
 mod tidy;
 mod unit;
 mod unused;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 fn main() -> ExitCode {
     match std::env::args().nth(1).as_deref() {
         Some("facts") => facts::run(std::env::args().skip(2).collect()),
-        Some("licences") => licences::run(),
+        Some("licences") => licences(),
+        Some("released") => released::run(&std::env::args().skip(2).collect::<Vec<_>>()),
         Some("tidy") => tidy::run(),
-        Some("unit") => unit::run(),
+        Some("unit") => unit::run(std::env::args().nth(2)),
         _ => {
-            eprintln!("usage: keelstone-xtask facts|licences|tidy|unit");
+            eprintln!("usage: keelstone-xtask facts|licences|released|tidy|unit");
             ExitCode::from(2)
         }
+    }
+}
+
+/// The old name of `make deny`.
+fn licences() -> ExitCode {
+    let made = Command::new("make").args(["-C", concat!(env!("CARGO_MANIFEST_DIR"), "/../.."), "deny"]).status();
+    match made.inspect_err(|error| eprintln!("make: {error}")) {
+        Ok(status) if status.success() => ExitCode::SUCCESS,
+        _ => ExitCode::FAILURE,
     }
 }

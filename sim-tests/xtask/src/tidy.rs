@@ -1,5 +1,5 @@
 //! The tidy test: arrows between crates, unused dependencies and public functions, file lengths, marks that must not
-//! stay, one TLS provider, names in the docs that lead nowhere, and guarantees without a check.
+//! stay, names in the docs that lead nowhere, and guarantees without a check.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,12 +14,13 @@ const FILE_LINES_MAX: usize = 1_200;
 const FILE_LINES_MEDIAN_MAX: usize = 250;
 
 /// The floors, from the ground: an arrow never points up.
-const FLOORS: [&str; 6] = ["store", "apiserver", "node", "controlplane", "sim-tests", "chaos"];
+pub const FLOORS: [&str; 6] = ["store", "apiserver", "node", "controlplane", "sim-tests", "chaos"];
 
-/// The crates of its own floor that a crate may name (docs/architecture.md), beside `keelstone-env`, which all may.
+/// The crates of its own floor that a crate may name (docs/architecture.md), beside `env` and `metrics`, which all may.
 const ARROWS: &[(&str, &[&str])] = &[
     ("madsim", &[]),
     ("env", &["madsim"]),
+    ("metrics", &[]),
     ("allocator", &[]),
     ("etcd-api", &[]),
     ("engine", &["env"]),
@@ -72,7 +73,6 @@ fn check(root: &Path) -> Vec<String> {
     check_dependencies(root, &mut faults);
     unused::functions::check(root, &sources(root), &mut faults);
     check_files(root, &mut faults);
-    check_lock(root, &mut faults);
     named::check(root, &mut faults);
     promises::check(root, &mut faults);
     faults
@@ -129,7 +129,7 @@ fn check_arrows(root: &Path, faults: &mut Vec<String>) {
     }
     let allowed: BTreeMap<&str, &[&str]> = ARROWS.iter().copied().collect();
     for (name, (height, needs)) in &crates {
-        for need in needs.iter().filter(|n| *n != "env") {
+        for need in needs.iter().filter(|n| *n != "env" && *n != "metrics") {
             let Some((ground, _)) = crates.get(need) else { continue };
             if ground > height {
                 faults.push(format!("{name} names {need}, which is on a higher floor"));
@@ -203,16 +203,6 @@ fn check_files(root: &Path, faults: &mut Vec<String>) {
     let median = lengths.get(lengths.len() / 2).copied().unwrap_or(0);
     if median > FILE_LINES_MEDIAN_MAX {
         faults.push(format!("the median file has {median} lines, at most {FILE_LINES_MEDIAN_MAX}"));
-    }
-}
-
-/// Two rustls providers in one build panic at the first handshake: only ring may be in the lock file.
-fn check_lock(root: &Path, faults: &mut Vec<String>) {
-    let lock = fs::read_to_string(root.join("Cargo.lock")).unwrap_or_default();
-    for provider in ["aws-lc-rs", "aws-lc-sys", "rustls-openssl"] {
-        if lock.contains(&format!("name = \"{provider}\"")) {
-            faults.push(format!("Cargo.lock has {provider}: ring is the only TLS provider"));
-        }
     }
 }
 

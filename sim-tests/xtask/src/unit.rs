@@ -17,13 +17,9 @@ use serde_json::Value;
 const PROGRAMS_MAX: usize = 3;
 /// How long a program may take.
 const PROGRAM_S_MAX: u64 = 1_200;
-const LOOK_MS: u64 = 50;
-/// With this variable set, a test that leaves something out has failed.
-const COMPLETE: &str = "COMPLETE";
-/// How tests begin to say so.
-const LEFT_OUT: [&str; 2] = ["skipped", "left out"];
+const POLL_MS: u64 = 50;
 /// The programs that take minutes start first, so that no other waits for them at the end.
-const LONG: [&str; 6] = ["seeds", "it", "world", "api", "cluster", "fleet"];
+const LONG: [&str; 7] = ["seeds", "it", "world", "api", "cluster", "fleet", "tutorial"];
 
 /// A test program that cargo built.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,8 +36,9 @@ impl Program {
     }
 }
 
-pub fn run() -> ExitCode {
-    match build().and_then(|programs| run_all(&programs)) {
+/// `built` is a file with the messages of the cargo that built the tests. With it, this waits for no lock of cargo.
+pub fn run(built: Option<String>) -> ExitCode {
+    match built.map_or_else(build, fs::read_to_string).and_then(|messages| run_all(&programs(&messages))) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(failed) => {
             eprintln!("{failed} test programs failed; what they printed stands above");
@@ -54,14 +51,15 @@ pub fn run() -> ExitCode {
     }
 }
 
-fn build() -> io::Result<Vec<Program>> {
+/// Returns cargo's messages.
+fn build() -> io::Result<String> {
     let mut cargo = Command::new("cargo");
     cargo.args(["test", "--workspace", "--no-run", "--message-format=json-render-diagnostics"]);
     let built = cargo.stderr(Stdio::inherit()).output()?;
     if !built.status.success() {
         return Err(io::Error::other("cargo built no tests"));
     }
-    Ok(programs(&String::from_utf8_lossy(&built.stdout)))
+    Ok(String::from_utf8_lossy(&built.stdout).into_owned())
 }
 
 /// The test programs that cargo's messages name, in the order in which they start.
@@ -79,6 +77,9 @@ fn programs(messages: &str) -> Vec<Program> {
 
 /// Returns how many failed.
 fn run_all(programs: &[Program]) -> io::Result<usize> {
+    if programs.is_empty() {
+        return Err(io::Error::other("cargo names no test program"));
+    }
     let printed = env::temp_dir().join(format!("keelstone-unit-{}", std::process::id()));
     fs::create_dir_all(&printed)?;
     let next = Mutex::new(programs.iter().enumerate());
@@ -99,9 +100,18 @@ fn run_all(programs: &[Program]) -> io::Result<usize> {
                     if ended.is_ok() { "ok    " } else { "FAILED" },
                     program.name()
                 );
-                if let Err(cause) = ended {
-                    *failed += 1;
-                    println!("{}\n{}: {cause}", fs::read_to_string(&output).unwrap_or_default(), program.name());
+                let output = String::from_utf8_lossy(&fs::read(&output).unwrap_or_default()).into_owned();
+                match ended {
+                    Ok(()) => {
+                        output.lines().filter(|line| line.starts_with("SKIPPED ")).for_each(|line| println!("{line}"))
+                    }
+                    Err(cause) => {
+                        *failed += 1;
+                        println!("{output}\n{}: {cause}", program.name());
+                    }
+                }
+                for (test, why) in ignored(&output) {
+                    keelstone_skip::defer(format!("{test} ({})", program.name()), why);
                 }
             });
         }
@@ -112,9 +122,7 @@ fn run_all(programs: &[Program]) -> io::Result<usize> {
 
 fn run_one(program: &Program, printed: &Path) -> io::Result<()> {
     let output = File::create(printed)?;
-    let complete = env::var_os(COMPLETE).is_some_and(|value| !value.is_empty());
     let mut child = Command::new(&program.path)
-        .args(complete.then_some("--show-output"))
         .current_dir(&program.folder)
         .env("CARGO_MANIFEST_DIR", &program.folder)
         .stdin(Stdio::null())
@@ -122,18 +130,12 @@ fn run_one(program: &Program, printed: &Path) -> io::Result<()> {
         .stderr(output)
         .spawn()?;
     let status = wait(&mut child, Duration::from_secs(PROGRAM_S_MAX))?;
-    let left = if complete { left_out(&fs::read_to_string(printed)?) } else { None };
-    match left {
-        _ if !status.success() => Err(io::Error::other(status.to_string())),
-        Some(line) => Err(io::Error::other(format!("something was left out: {line}"))),
-        None => Ok(()),
-    }
+    status.success().then_some(()).ok_or_else(|| io::Error::other(status.to_string()))
 }
 
-/// The first line in which a test says that it left something out.
-fn left_out(printed: &str) -> Option<String> {
-    let says_so = |line: &&str| LEFT_OUT.iter().any(|words| line.to_lowercase().starts_with(words));
-    printed.lines().find(says_so).map(str::to_owned)
+/// The ignored tests in a program's output, with their reasons.
+fn ignored(output: &str) -> impl Iterator<Item = (&str, &str)> {
+    output.lines().filter_map(|line| line.strip_prefix("test ")?.split_once(" ... ignored, "))
 }
 
 fn wait(child: &mut Child, longest: Duration) -> io::Result<std::process::ExitStatus> {
@@ -147,7 +149,7 @@ fn wait(child: &mut Child, longest: Duration) -> io::Result<std::process::ExitSt
             child.wait()?;
             return Err(io::Error::other(format!("not done after {} s", longest.as_secs())));
         }
-        thread::sleep(Duration::from_millis(LOOK_MS));
+        thread::sleep(Duration::from_millis(POLL_MS));
     }
 }
 
@@ -172,9 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_left_out_is_found() {
-        assert_eq!(left_out("test a ... ok\nSKIPPED: no etcd\n"), Some("SKIPPED: no etcd".to_owned()));
-        assert_eq!(left_out("test what_is_left_out ... ok\n"), None);
+    fn ignored_tests_are_found() {
+        let output = "test a ... ok\ntest b::c ... ignored, long: make d\ntest result: ok. 1 passed; 1 ignored\n";
+        assert_eq!(ignored(output).collect::<Vec<_>>(), [("b::c", "long: make d")]);
     }
 
     #[test]

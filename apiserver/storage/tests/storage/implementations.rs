@@ -58,14 +58,14 @@ impl Drop for Etcd {
     }
 }
 
-/// Starts etcd. Where etcd is not installed, this prints `SKIPPED` and returns `None`.
+/// Starts `$ETCD`, else the etcd on PATH. Without one, the test is skipped.
 #[allow(clippy::disallowed_methods)]
 async fn etcd() -> Option<Etcd> {
     let data = tempfile::tempdir().unwrap();
     let ports = crate::ports::free_ports(2);
     let (client, peer) = (ports[0], ports[1]);
     let (client_url, peer_url) = (format!("http://127.0.0.1:{client}"), format!("http://127.0.0.1:{peer}"));
-    let process = Command::new("etcd")
+    let process = Command::new(std::env::var_os("ETCD").unwrap_or_else(|| "etcd".into()))
         .arg("--data-dir")
         .arg(data.path())
         .args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url])
@@ -74,7 +74,7 @@ async fn etcd() -> Option<Etcd> {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .inspect_err(|error| println!("SKIPPED: etcd cannot be started: {error}"))
+        .inspect_err(|error| keelstone_skip::test(format!("etcd cannot be started (set $ETCD): {error}")))
         .ok()?;
     let options = GrpcKvOptions::new(vec![format!("127.0.0.1:{client}")]);
     let etcd = Etcd { process, _data: data, kv: Arc::new(GrpcKv::new(&Env::os(), options).unwrap()) };

@@ -16,20 +16,20 @@ use serde_json::json;
 
 const BROWSERS: [&str; 4] = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
 
-fn browser() -> PathBuf {
+fn browser() -> Option<PathBuf> {
     let named = std::env::var_os("CHROMIUM").map(PathBuf::from);
     let found = || {
         let path = std::env::var("PATH").unwrap_or_default();
         let files = path.split(':').flat_map(|folder| BROWSERS.map(|b| Path::new(folder).join(b)));
         files.into_iter().find(|file| file.is_file())
     };
-    named.or_else(found).expect("no Chromium: install chromium-headless-shell (make deps), or name one in $CHROMIUM")
+    named.or_else(found)
 }
 
-fn show(profile: &Path, file: &Path, flags: &[&str]) -> Output {
+fn show(browser: &Path, profile: &Path, file: &Path, flags: &[&str]) -> Output {
     let output = Command::new("timeout")
         .args(["--kill-after=5", "60"])
-        .arg(browser())
+        .arg(browser)
         .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=1200,2400"])
         .arg(format!("--user-data-dir={}", profile.display()))
         .args(flags)
@@ -84,7 +84,10 @@ fn the_report_is_shown_by_a_browser() {
     // It needs nothing else.
     assert!(!text.contains("src=") && !text.contains("href=") && !text.contains("<script"));
 
-    let dom = show(folder.path(), &file, &["--dump-dom"]);
+    let Some(browser) = browser() else {
+        return keelstone_skip::test("there is no Chromium (run `make deps-test`, or set $CHROMIUM)");
+    };
+    let dom = show(&browser, folder.path(), &file, &["--dump-dom"]);
     let dom = String::from_utf8_lossy(&dom.stdout);
     assert!(dom.contains("id=\"verdict\" class=\"violated\""), "{dom}");
     // Rates, latencies, and the timeline of what was violated; a browser that cannot parse one closes it early.
@@ -94,7 +97,7 @@ fn the_report_is_shown_by_a_browser() {
     assert_eq!(dom.matches("class=\"band\"").count(), 4);
 
     let picture = folder.path().join("report.png");
-    show(folder.path(), &file, &[&format!("--screenshot={}", picture.display())]);
+    show(&browser, folder.path(), &file, &[&format!("--screenshot={}", picture.display())]);
     let picture = std::fs::read(&picture).unwrap();
     assert!(picture.starts_with(b"\x89PNG"));
     // A blank page of this size takes about ten kilobytes.

@@ -56,6 +56,10 @@ pub fn run(lines: &[Line], workloads: &[Arc<dyn Workload>], plants: &[&Plant]) -
         let mut damaged = lines.to_vec();
         if !(plant.place)(&mut damaged) {
             told.push(format!("{:22} has no place in this history", plant.name));
+            keelstone_skip::defer(
+                format!("the planted defect {}", plant.name),
+                "this history has no place for it; make chaos",
+            );
             continue;
         }
         let verdict = judge(&damaged, workloads);

@@ -55,8 +55,14 @@ pub async fn run(keelstone: &Path, options: &Options) -> Outcome<()> {
     with_cluster_of(keelstone, &options.runtime, flags, |cluster| all_versions(cluster, programs, table)).await
 }
 
-async fn all_versions(cluster: Cluster, programs: Vec<Program>, table: Vec<cases::Case>) -> Outcome<()> {
+async fn all_versions(cluster: Cluster, programs: Vec<Program>, mut table: Vec<cases::Case>) -> Outcome<()> {
     let begun = Instant::now();
+    let all = table.len();
+    table.retain(|case| case.runtime.is_empty() || case.runtime == cluster.runtime);
+    if table.len() < all {
+        let why = format!("they need another runtime than {}; make e2e", cluster.runtime);
+        keelstone_skip::defer(format!("{} of {all} kubectl cases", all - table.len()), why);
+    }
     let table = Arc::new(table);
     let permits = Arc::new(tokio::sync::Semaphore::new(PARALLEL));
     let mut running = tokio::task::JoinSet::new();

@@ -36,9 +36,7 @@ pub async fn run_version(cluster: &Cluster, program: &Program, table: &[Case]) -
     let bed = Bed::new(cluster, program)?;
     let minor: u32 = program.version.rsplit('.').next().and_then(|m| m.parse().ok()).unwrap_or(u32::MAX);
     let mut result = VersionResult { version: program.version.clone(), passed: 0, failures: Vec::new() };
-    let runtime = &cluster.runtime;
-    let fits = |c: &&Case| c.from_minor <= minor && (c.runtime.is_empty() || c.runtime == *runtime);
-    for case in table.iter().filter(fits) {
+    for case in table.iter().filter(|case| case.from_minor <= minor) {
         match bed.try_case(case).await {
             Ok(()) => result.passed += 1,
             Err(story) => result.failures.push(story),

@@ -86,7 +86,7 @@ impl Ctl {
     pub fn find(endpoints: &[String]) -> Option<Self> {
         let binary = PathBuf::from(std::env::var_os("ETCDCTL").unwrap_or_else(|| "/usr/bin/etcdctl".into()));
         if !binary.exists() {
-            println!("SKIPPED: {} is missing (set $ETCDCTL)", binary.display());
+            keelstone_skip::test(format!("{} is missing (set $ETCDCTL)", binary.display()));
             return None;
         }
         Some(Self { binary, arguments: vec![format!("--endpoints={}", endpoints.join(","))] })

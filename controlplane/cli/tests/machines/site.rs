@@ -59,7 +59,7 @@ impl Site {
     pub fn new() -> Option<Self> {
         let site = Self { dir: TempDir::new().unwrap(), tag: format!("ksm{}", std::process::id()) };
         if let Err(why) = run("nft", "list tables").and_then(|()| run("ip", &format!("netns add {}", site.tag))) {
-            println!("left out, because it needs root, ip and nft: {why}");
+            keelstone_skip::test(format!("it needs root, ip and nft: {why}"));
             return None;
         }
         site.ip("link set lo up");

@@ -27,12 +27,12 @@ const KEYS: usize = 10;
 fn with_own_mounts(test: fn(&Path)) {
     let thread = std::thread::spawn(move || {
         let (nothing, private) = (None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE);
-        match unshare(CloneFlags::CLONE_NEWNS).and_then(|()| mount(nothing, "/", nothing, private, nothing)) {
-            Ok(()) => test(TempDir::new().unwrap().path()),
-            Err(error) => println!("SKIPPED: a mount namespace cannot be made: {error}"),
-        }
+        let made = unshare(CloneFlags::CLONE_NEWNS).and_then(|()| mount(nothing, "/", nothing, private, nothing));
+        made.map(|()| test(TempDir::new().unwrap().path()))
     });
-    thread.join().unwrap();
+    if let Err(error) = thread.join().unwrap() {
+        keelstone_skip::test(format!("a mount namespace cannot be made: {error}"));
+    }
 }
 
 /// A member whose data folder is a small file system.

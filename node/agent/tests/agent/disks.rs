@@ -17,7 +17,7 @@ struct Mounted(PathBuf);
 impl Mounted {
     fn new(at: &Path, kind: &str, options: &str) -> Option<Self> {
         let mounted = mount(Some(kind), at, Some(kind), MsFlags::empty(), Some(options));
-        mounted.inspect_err(|error| eprintln!("SKIPPED: {kind} cannot be mounted: {error}")).ok()?;
+        mounted.inspect_err(|error| keelstone_skip::test(format!("{kind} cannot be mounted: {error}"))).ok()?;
         Some(Self(at.to_owned()))
     }
 }
@@ -59,7 +59,7 @@ async fn a_pod_on_a_hung_mount_holds_nobody_up_and_can_be_deleted() {
     let (world, hung) = (World::new(), tempfile::tempdir().unwrap());
     // Nobody reads the kernel's questions from this file, so they wait until it is closed.
     let Ok(server) = File::options().read(true).write(true).open("/dev/fuse") else {
-        return eprintln!("SKIPPED: /dev/fuse cannot be opened");
+        return keelstone_skip::test("/dev/fuse cannot be opened");
     };
     let options = format!("fd={},rootmode=40000,user_id=0,group_id=0", server.as_raw_fd());
     let Some(_mount) = Mounted::new(hung.path(), "fuse", &options) else { return };

@@ -42,13 +42,13 @@ impl Bed {
     /// `None`, and the reason is printed, where containers cannot run.
     pub fn new() -> Option<Self> {
         if let Err(why) = containerd::usable() {
-            println!("skipped: {why}");
+            keelstone_skip::test(why);
             return None;
         }
         let namespace = format!("kst-{}-{}", std::process::id(), BEDS.fetch_add(1, Ordering::SeqCst));
         let made = Command::new("ip").args(["netns", "add", &namespace]).output();
         if !made.as_ref().is_ok_and(|o| o.status.success()) {
-            println!("skipped: no network namespace can be made: {made:?}");
+            keelstone_skip::test(format!("no network namespace can be made: {made:?}"));
             return None;
         }
         let dir = TempDir::new().unwrap();

@@ -32,7 +32,7 @@ async fn root_in_a_pod_with_its_own_users_is_nobody_on_the_node() {
         world.phase("one", "Failed").await;
         let message = world.status("one")["message"].as_str().unwrap_or_default().to_owned();
         assert!(message.ends_with("does not implement user namespaces (hostUsers: false)"), "{message}");
-        return;
+        return keelstone_skip::defer("pods in user namespaces", "containerd 1 refuses them; make containerd-2");
     }
     let mut ranges = Vec::new();
     for name in names {

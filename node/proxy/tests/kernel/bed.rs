@@ -41,7 +41,7 @@ impl Bed {
         let bed = Self { tag: format!("ksp{}{name}", std::process::id()) };
         let probe = format!("netns add {}-node", bed.tag);
         if let Err(why) = run("nft", "list tables").and_then(|_| run("ip", &probe)) {
-            println!("left out, because it needs root, ip and nft: {why}");
+            keelstone_skip::test(format!("it needs root, ip and nft: {why}"));
             return None;
         }
         bed.make().unwrap();

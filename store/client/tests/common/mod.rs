@@ -29,7 +29,7 @@ pub struct Etcd {
 
 impl Etcd {
     /// Starts `members` members and waits until they answer. `None`, with the reason printed, if there is no
-    /// `etcd` binary: `$ETCD`, else `/usr/bin/etcd` (Debian: `apt-get install etcd-server`).
+    /// `etcd` binary: `$ETCD`, else `/usr/bin/etcd` (`make unit` names Debian's).
     pub async fn start(members: usize) -> Option<Self> {
         Self::start_binary(find("ETCD", "/usr/bin/etcd")?, members).await
     }
@@ -113,7 +113,7 @@ pub fn newest(name: &str) -> Option<PathBuf> {
     let folder = ["ETCD_FOLDER", "ETCD35"].into_iter().find_map(std::env::var_os);
     let found = folder.map(|folder| PathBuf::from(folder).join(name)).filter(|path| path.exists());
     if found.is_none() {
-        println!("SKIPPED: there is no {name} to compare with (set $ETCD_FOLDER)");
+        keelstone_skip::test(format!("there is no {name} to compare with (set $ETCD_FOLDER)"));
     }
     found
 }
@@ -124,6 +124,6 @@ pub fn find(variable: &str, default: &str) -> Option<PathBuf> {
     if path.exists() {
         return Some(path);
     }
-    println!("SKIPPED: {} is missing (set ${variable})", path.display());
+    keelstone_skip::test(format!("{} is missing (set ${variable})", path.display()));
     None
 }

@@ -118,7 +118,7 @@ mod tests {
             _ => {
                 let made = Command::new("openssl").args(["genrsa", "-out"]).arg(&private).arg("2048").output();
                 if !made.is_ok_and(|made| made.status.success()) {
-                    println!("SKIPPED: {method}: openssl is missing");
+                    keelstone_skip::test(format!("{method} needs openssl"));
                     return None;
                 }
                 let args = ["rsa", "-pubout", "-in"];
