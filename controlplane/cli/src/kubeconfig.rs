@@ -7,9 +7,10 @@ use keelstone_client::{Client, ClusterPin, TcpOptions, TcpTransport};
 use keelstone_env::{ClientTls, Env};
 use serde_json::{json, Value};
 
-/// A client of patience 1 leaves a master without a quorum within 5 s; an agent does within two periods of its lease.
-const RENEW_S_PER_PATIENCE: u64 = 3;
-const AGENT_PATIENCE_MAX: u64 = 3;
+/// With a time-out factor of 1 a client leaves a master without a quorum within 5 s; an agent does within two
+/// periods of its lease.
+const RENEW_S_PER_TIMEOUT_FACTOR: u64 = 3;
+const AGENT_TIMEOUT_FACTOR_MAX: u64 = 3;
 
 /// A user's credentials and the addresses that lead to one cluster, each under its own context name.
 pub struct Kubeconfig<'a> {
@@ -71,8 +72,10 @@ impl Credentials {
     /// # Errors
     /// As [`Credentials::client`].
     pub fn agent_client(&self, env: &Env, lease_renew_period: Duration) -> std::io::Result<Client> {
-        let patience = (lease_renew_period.as_secs() / RENEW_S_PER_PATIENCE).min(AGENT_PATIENCE_MAX) as u32;
-        Ok(Client::new(env.clone(), TcpTransport::patient(env, self.options(), patience)?).named("kubelet"))
+        let timeout_factor =
+            (lease_renew_period.as_secs() / RENEW_S_PER_TIMEOUT_FACTOR).min(AGENT_TIMEOUT_FACTOR_MAX) as u32;
+        Ok(Client::new(env.clone(), TcpTransport::with_timeout_factor(env, self.options(), timeout_factor)?)
+            .named("kubelet"))
     }
 
     fn options(&self) -> TcpOptions {

@@ -16,7 +16,7 @@ pub const ENDPOINTS_ADDRESSES_MAX: usize = 1_000;
 pub const CONTROLLER_WORKERS: usize = 5;
 /// Requests under way at a time for one key.
 pub const REQUESTS_PER_KEY_MAX: usize = 16;
-/// How often a namespace that is not yet empty is looked at.
+/// How often a terminating namespace that is not yet empty is checked again.
 pub const NAMESPACE_RECHECK_MS: u64 = 1_000;
 /// A deleted namespace stays for at least this time: an API server whose cache is behind still creates objects in it.
 pub const NAMESPACE_STAYS_S: u64 = 5;
@@ -61,8 +61,10 @@ pub const RANGE_ENDS_S: u64 = 10;
 pub const CHECKED_KINDS_MAX: usize = 10;
 /// A node that does not answer keeps a volume that no pod there needs for so long: it may still write to it.
 pub const SILENT_NODE_KEEPS_S: u64 = 360;
-/// How often an autoscaler looks at its metrics.
-pub const SCALE_LOOK_S: u64 = 15;
+/// How often an autoscaler polls its metrics.
+pub const SCALE_POLL_S: u64 = 15;
+#[deprecated(since = "0.2.0", note = "use `SCALE_POLL_S`")]
+pub const SCALE_LOOK_S: u64 = SCALE_POLL_S;
 /// How far a metric may be from its target, as a part of it, before the number of pods changes.
 pub const SCALE_TOLERANCE: f64 = 0.1;
 /// Fewer pods are recommended for so long before some are removed.
@@ -87,9 +89,11 @@ pub const MIGRATION_RESOURCE_WAIT_S: u64 = 60;
 pub const NODE_RANGE_BITS_MAX: u8 = 16;
 /// A token that was made automatically is refused when nobody has used it for more than this time, and deleted after as long again.
 pub const UNUSED_TOKEN_DAYS: i64 = 365;
-/// Such a token is looked at once in this time.
-pub const UNUSED_TOKEN_LOOK_S: u64 = 24 * 60 * 60;
-/// A budget for whose pods' controller the number of replicas is not known is looked at again after this time.
+/// How often such a token is checked.
+pub const UNUSED_TOKEN_POLL_S: u64 = 24 * 60 * 60;
+#[deprecated(since = "0.2.0", note = "use `UNUSED_TOKEN_POLL_S`")]
+pub const UNUSED_TOKEN_LOOK_S: u64 = UNUSED_TOKEN_POLL_S;
+/// A budget for whose pods' controller the number of replicas is not known is retried after this time.
 pub const BUDGET_RETRY_S: u64 = 30;
 /// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
 pub const TOPOLOGY_RECHECK_S: u64 = 30;

@@ -22,7 +22,7 @@ use crate::{
 pub enum Action {
     /// Nothing until something changes.
     Done,
-    /// Look again after this long, even if nothing changes.
+    /// Reconcile again after this long, even if nothing changes.
     Requeue(Duration),
 }
 

@@ -102,7 +102,7 @@ impl Expectations {
         self.lock().remove(key);
     }
 
-    /// Whether `store` shows all own writes for `key`. If not, look again after an event or
+    /// Whether `store` shows all own writes for `key`. If not, retry after an event or
     /// [`crate::constants::CATCH_UP_RETRY_MS`].
     ///
     /// # Errors

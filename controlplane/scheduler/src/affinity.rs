@@ -6,16 +6,16 @@ use keelstone_machinery::selector::LabelSelector;
 
 use crate::selectors::{label_selector, PodSelector};
 
-/// The terms for the pods that a pod wants to be near to, and away from, ready to be matched.
+/// A pod's inter-pod affinity (`near`) and anti-affinity (`away`), ready to be matched.
 #[derive(Debug, Default, PartialEq)]
 pub struct Affinity {
     pub near: Vec<Term>,
     pub away: Vec<Term>,
-    /// With weights; negative ones for pods to be away from.
+    /// The preferred terms with their weights, which are negative for anti-affinity.
     pub preferred: Vec<(Term, i64)>,
 }
 
-/// Pods in some namespaces, and the topology key by which nodes are near to them.
+/// A `PodAffinityTerm`: the pods that it selects, and its topology key.
 #[derive(Debug, PartialEq)]
 pub struct Term {
     pub key: String,
@@ -25,7 +25,7 @@ pub struct Term {
 }
 
 impl Affinity {
-    /// `None` if the pod has no wishes of this kind.
+    /// `None` if the pod has no inter-pod affinity or anti-affinity.
     pub fn of(pod: &Pod) -> Option<Self> {
         let affinity = pod.spec.as_ref()?.affinity.as_ref()?;
         let (near, away) = (affinity.pod_affinity.as_ref(), affinity.pod_anti_affinity.as_ref());
@@ -70,7 +70,7 @@ impl Term {
         }
     }
 
-    /// The term means pods with these labels in this namespace, whose own labels come last.
+    /// Whether the term selects a pod with `labels` in `namespace`. `namespace_labels` are that namespace's labels.
     pub fn matches(
         &self,
         labels: &BTreeMap<String, String>,

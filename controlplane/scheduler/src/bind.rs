@@ -16,13 +16,13 @@ pub enum Outcome {
     Bound,
     /// The pod is assigned to another node, or it is gone or another pod by that name: nothing is left to do.
     Settled,
-    /// The pod's devices are being made ready, so the pod is tried again soon.
+    /// The pod's devices are being prepared, so the pod is retried soon.
     Waits,
     /// The pod is still unassigned.
     Failed(String),
 }
 
-/// Assigns a pod to a node, and does not return before it is known whether that has taken effect.
+/// Binds a pod to a node, and does not return before it is known whether the binding has taken effect.
 pub async fn bind(client: Client, pod: Arc<PodInfo>, node: String) -> Outcome {
     let api = client.namespaced::<Pod>(pod.namespace());
     let name = keelstone_client::Object::name(&*pod.pod);
@@ -40,7 +40,7 @@ pub async fn bind(client: Client, pod: Arc<PodInfo>, node: String) -> Outcome {
     }
 }
 
-/// Reads the pod until an API server says what it is now.
+/// Resolves a binding of unknown outcome: retries reading the pod until an API server answers.
 async fn find_out(api: &Api<Pod>, name: &str, pod: &PodInfo, node: &str) -> Outcome {
     loop {
         match api.get_opt(name).await {

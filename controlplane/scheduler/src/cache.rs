@@ -8,7 +8,7 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// The snapshot, with pods that were just assigned counted on their node before the API shows it.
+/// The scheduler's cache: the snapshot, with assumed pods counted on their nodes before the API shows them there.
 #[derive(Default)]
 pub struct Cache {
     pub snapshot: Snapshot,
@@ -17,14 +17,14 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Counts a pod on a node from now on.
+    /// Assumes a pod: counts it on a node from now on, ahead of its binding.
     pub fn assume(&mut self, pod: &PodInfo, node: &str) {
         let assigned = Arc::new(pod.assigned_to(node));
         self.assumed.insert(pod.key.clone(), assigned.clone());
         self.snapshot.place(assigned);
     }
 
-    /// The binding has not taken effect.
+    /// Forgets an assumed pod whose binding has not taken effect.
     pub fn forget(&mut self, pod: &PodInfo) {
         if self.assumed.get(&pod.key).is_some_and(|assumed| assumed.uid() == pod.uid()) {
             self.assumed.remove(&pod.key);
@@ -32,12 +32,12 @@ impl Cache {
         }
     }
 
-    /// This very pod is assumed to be assigned.
+    /// Whether this pod, with this uid, is assumed.
     pub fn is_assumed(&self, pod: &Pod) -> bool {
         self.assumed.get(&pod.key()).is_some_and(|assumed| assumed.uid() == pod.uid())
     }
 
-    /// Takes over a pod's state from the API.
+    /// Adds or updates a pod from the informer.
     pub fn set_pod(&mut self, pod: &Arc<Pod>) {
         if node_of(pod).is_empty() && self.is_assumed(pod) {
             // An older state: the binding is under way.
@@ -47,7 +47,7 @@ impl Cache {
         self.snapshot.set_pod(pod.clone());
     }
 
-    /// The pod is gone. True if it was counted on a node.
+    /// Removes a deleted pod. True if it was counted on a node.
     pub fn remove_pod(&mut self, key: &str) -> bool {
         self.assumed.remove(key);
         self.snapshot.remove_pod(key).is_some()

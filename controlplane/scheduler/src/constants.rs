@@ -8,35 +8,35 @@ pub const DEFAULT_CPU_MILLI: i64 = 100;
 pub const DEFAULT_MEMORY_BYTES: i64 = 200 << 20;
 /// The best score of one plugin.
 pub const SCORE_MAX: i64 = 100;
-/// Back-off of a pod that could not be placed: first, doubled for each further try, and longest.
+/// The back-off of an unschedulable pod: the first, which doubles with each retry, and the longest.
 pub const BACKOFF_MS_MIN: u64 = 1_000;
 pub const BACKOFF_MS_MAX: u64 = 10_000;
-/// A pod that could not be placed is tried again after this long even if nothing seems to have changed.
+/// An unschedulable pod is retried after this long even if nothing seems to have changed.
 pub const UNSCHEDULABLE_S_MAX: u64 = 300;
-/// Bindings under way at a time.
+/// Bindings in flight at a time.
 pub const BINDINGS_MAX: usize = 64;
 /// How long a binding of unknown outcome may still take effect.
 pub const BINDING_UNCERTAIN_MS: u64 = 3_000;
-/// Pause between attempts to find out what became of a binding.
+/// The pause between retries to read the outcome of a binding.
 pub const BINDING_CHECK_MS: u64 = 1_000;
-/// How long a new scheduler waits until it knows all claims, volumes and disruption budgets.
+/// How long a new scheduler waits for the informers of claims, volumes and disruption budgets to sync.
 pub const OTHERS_SYNC_S_MAX: u64 = 5;
-/// How long a pod waits for volumes that are made for its node before its room is given to others, and how often it looks.
+/// The time-out for a pod's volumes to be provisioned, after which its room is given to others, and the poll interval.
 pub const VOLUMES_MS_MAX: u64 = 2_000;
 pub const VOLUMES_CHECK_MS: u64 = 20;
-/// Nodes on which evictions were found to help before one of them is chosen: at least so many, and so much of all.
+/// Candidate nodes that preemption finds before it chooses one: at least this number, and this share of all nodes.
 pub const CANDIDATES_MIN: usize = 100;
 pub const CANDIDATES_PERCENT: usize = 10;
 /// Pods that are evicted at a time for one pod.
 pub const EVICTIONS_MAX: usize = 16;
-/// How long a pod waits to see in the cache that those before it are being deleted, and how often it looks.
+/// The time-out for the informer to show that the victims of a preemption are being deleted, and the poll interval.
 pub const EVICTION_SEEN_MS_MAX: u64 = 5_000;
 pub const EVICTION_SEEN_CHECK_MS: u64 = 20;
-/// Scheduling attempts between two looks at what has changed.
+/// Scheduling cycles between two checks for informer events.
 pub const BATCH_PODS_MAX: usize = 16;
-/// Shapes of pods for which it is kept how good each node is. With 5,000 nodes one takes some 300 KB.
+/// Pod shapes whose rankings are cached. With 5,000 nodes one takes some 300 KB.
 pub const RANKINGS_MAX: usize = 32;
-/// Changes of the cluster that are kept to bring these up to date; after more of them one is made anew.
+/// Changes of the cluster that are kept to update cached rankings; a ranking that is further behind is rebuilt.
 pub const CHANGES_MAX: usize = 4_096;
 /// Weights of the plugins' scores.
 pub const TAINT_TOLERATION_WEIGHT: i64 = 3;
@@ -60,6 +60,6 @@ pub const CLAIM_NAME_UID_CHARS: usize = 8;
 pub const SEARCH_STEPS_MAX: usize = 200_000;
 /// Expressions that are kept compiled.
 pub const SELECTORS_MAX: usize = 64;
-/// How long a device may take to become ready for its pod before another one is looked for.
+/// The time-out for a device to become ready for its pod, after which another one is allocated.
 pub const DEVICE_READY_S_MAX: i64 = 600;
 pub const DYNAMIC_RESOURCES_WEIGHT: i64 = 2;

@@ -14,16 +14,16 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// Every plugin's judgement on every node for one pod: the basis of a decision.
+/// Every plugin's filter result and score on every node for one pod: the explanation of a decision.
 #[derive(Debug, Default)]
 pub struct Examination {
-    /// The weighted scores of nodes that will do, by plugin, and why the others will not.
+    /// The weighted scores of the feasible nodes, by plugin, and why the others were filtered out.
     pub nodes: BTreeMap<String, Result<BTreeMap<&'static str, i64>, Refusal>>,
-    /// For a pod that fits nowhere: the pods that would have to go, by node.
+    /// For an unschedulable pod: the victims of a preemption, by node.
     pub victims: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Asks all plugins about all nodes.
+/// Runs all plugins on all nodes.
 ///
 /// # Errors
 /// Why the pod cannot be placed on any node.

@@ -2,17 +2,18 @@ use std::{borrow::Cow, sync::Arc};
 
 use crate::{node_info::NodeInfo, pod_info::PodInfo, snapshot::Snapshot};
 
-/// One rule of scheduling.
+/// A plugin of the scheduling framework: one rule that filters nodes, scores them, or both.
 pub trait Plugin: Send + Sync {
-    /// Kubernetes' name for it.
+    /// The plugin's name in kube-scheduler's configuration.
     fn name(&self) -> &'static str;
 
-    /// How much its score counts; 0 if it only filters.
+    /// The weight of the plugin's score; 0 if it only filters.
     fn weight(&self) -> i64 {
         0
     }
 
-    /// Prepares to judge nodes for one pod, and for others of its shape. `None`: the plugin has nothing to say about them.
+    /// PreFilter and PreScore: computes the plugin's state for one pod, and for others of its shape. `None`
+    /// skips the plugin.
     ///
     /// # Errors
     /// Why the pod cannot be placed on any node.
@@ -23,41 +24,41 @@ pub trait Plugin: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Refusal {
     pub reasons: Vec<Cow<'static, str>>,
-    /// With fewer pods on the node, or near it, the answer may be another.
+    /// Whether preemption may help: with fewer pods on the node, or near it, the answer may be another.
     pub by_pods: bool,
 }
 
 impl Refusal {
-    /// The node itself will not do, whatever runs on it.
+    /// The node itself will not do, whatever runs on it (`UnschedulableAndUnresolvable`).
     pub fn by_node(reason: impl Into<Cow<'static, str>>) -> Option<Self> {
         Some(Self { reasons: vec![reason.into()], by_pods: false })
     }
 
-    /// Other pods are in the way.
+    /// Other pods are in the way (`Unschedulable`).
     pub fn by_pods(reason: impl Into<Cow<'static, str>>) -> Option<Self> {
         Some(Self { reasons: vec![reason.into()], by_pods: true })
     }
 }
 
-/// A plugin's judgement on nodes, for pods of one shape.
+/// A plugin's Filter and Score for pods of one shape, over the state that [`Plugin::prepare`] has computed.
 ///
-/// Answers that follow from a node and its pods are asked for once, and again only when that node changes: `filter` and
-/// `score`. Answers that also depend on the rest of the cluster are asked for once for all nodes that are alike: a
-/// node's `marks` are the facts that the judge has to know of it, and nodes with equal marks get equal answers from
-/// `filter_marked` and `compare`. So the cost of a decision grows with the number of different marks, not with the
-/// number of nodes.
+/// `filter` and `score` depend only on a node and its pods, so their results are cached until that node
+/// changes. Results that also depend on the rest of the cluster are computed once for each group of
+/// equivalent nodes: a node's `marks` are the facts that the plugin needs of it, and nodes with equal marks
+/// get equal answers from `filter_marked` and `compare`. So the cost of a decision grows with the number of
+/// different marks, not with the number of nodes.
 pub trait Judge: Send {
     /// Why the pod cannot run on this node; `None` if it can, as far as the node and its pods tell.
     fn filter(&self, _node: &NodeInfo) -> Option<Refusal> {
         None
     }
 
-    /// How good the node is by itself, up to [`crate::constants::SCORE_MAX`].
+    /// The node's score, up to [`crate::constants::SCORE_MAX`], as far as it depends on no other node.
     fn score(&self, _node: &NodeInfo) -> i64 {
         0
     }
 
-    /// Adds the node's marks, for every node equally many.
+    /// Appends the node's marks; the same number of them for every node.
     fn marks(&self, _node: &NodeInfo, _marks: &mut Vec<i64>) {}
 
     /// Why the pod cannot run on nodes with these marks, as the cluster is now.
@@ -65,22 +66,22 @@ pub trait Judge: Send {
         None
     }
 
-    /// How good the nodes that are left are, compared with each other: 0 to [`crate::constants::SCORE_MAX`] for each group.
-    /// Nothing: they are all the same to this judge.
+    /// NormalizeScore: scores the feasible groups against each other, from 0 to
+    /// [`crate::constants::SCORE_MAX`]. Empty if the plugin rates them all the same.
     fn compare(&self, _groups: &[Group<'_>], _snapshot: &Snapshot) -> Vec<i64> {
         Vec::new()
     }
 
-    /// Counts another pod on the node `by` times more: 1 if it comes there, -1 if it goes. Only what the judge remembers
-    /// has to heed it: a node that it is asked about has its pods.
+    /// AddPod (`by` is 1) and RemovePod (-1): updates the plugin's own counts for another pod on the node. A
+    /// `NodeInfo` that is passed to the other methods has its pods already.
     fn count(&mut self, _other: &PodInfo, _node: &NodeInfo, _by: i64) {}
 
-    /// Something was counted that gives all nodes other marks: another judge has to be prepared.
+    /// Whether [`Judge::count`] has changed the marks of all nodes, so that the state must be prepared again.
     fn is_outdated(&self) -> bool {
         false
     }
 
-    /// Whether the judge's counts depend on the nodes' taints: then another judge has to be prepared when they change.
+    /// Whether the counts depend on the nodes' taints, so that the state must be prepared again when these change.
     fn counts_by_taints(&self) -> bool {
         false
     }
@@ -90,11 +91,11 @@ pub trait Judge: Send {
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     pub marks: &'a [i64],
-    /// How many there are.
+    /// The number of nodes in the group.
     pub nodes: usize,
 }
 
-/// `value * factor / divisor`, whatever the product comes to. The divisor is not 0.
+/// `value * factor / divisor`, without overflow. The divisor is not 0.
 pub fn mul_div(value: i64, factor: i64, divisor: i64) -> i64 {
     let result = i128::from(value) * i128::from(factor) / i128::from(divisor);
     i64::try_from(result).unwrap_or(if result < 0 { i64::MIN } else { i64::MAX })

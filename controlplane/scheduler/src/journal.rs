@@ -2,28 +2,28 @@ use std::{collections::VecDeque, sync::Arc};
 
 use crate::{constants::CHANGES_MAX, pod_info::PodInfo};
 
-/// A change to a snapshot since a result was worked out from it.
+/// A change of a snapshot, which cached rankings must catch up with.
 #[derive(Clone, Debug)]
 pub enum Change {
     /// A pod came to its node (1) or went (-1).
     Pod(Arc<PodInfo>, i64),
     /// The node's resources, or the pods nominated for it, have changed; its labels and taints are the same.
     Node(Arc<str>),
-    /// The same, and the node has other taints: every new node loses one, and every silent node gets one.
+    /// As `Node`, but the taints have changed too: every new node loses one, and every unreachable node gets one.
     Taints(Arc<str>),
 }
 
 /// The newest changes of a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
-    /// Changes of the cluster's shape: nodes that come and go, their labels, namespaces. They are not told one by one.
+    /// Counts the changes that invalidate all rankings: nodes that come and go, their labels, namespaces.
     shapes: u64,
     /// How many changes were forgotten.
     forgotten: u64,
     changes: VecDeque<Change>,
 }
 
-/// Up to where a journal was read.
+/// A reader's position in a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     shapes: u64,
@@ -35,7 +35,7 @@ impl Journal {
         Position { shapes: self.shapes, changes: self.forgotten + self.changes.len() as u64 }
     }
 
-    /// The changes since then; `None` if they are not all known.
+    /// The changes since `position`; `None` if they are not all known.
     pub fn since(&self, position: Position) -> Option<impl Iterator<Item = &Change>> {
         let from = position.changes.checked_sub(self.forgotten).filter(|_| position.shapes == self.shapes)?;
         Some(self.changes.range(usize::try_from(from).ok()?..))
@@ -56,7 +56,7 @@ impl Journal {
     }
 }
 
-/// A snapshot is what it is, however it came about.
+/// The journal is a cache, and must not make two equal snapshots differ.
 impl PartialEq for Journal {
     fn eq(&self, _: &Self) -> bool {
         true

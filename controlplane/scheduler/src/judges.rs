@@ -7,15 +7,15 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// The judgements of all plugins on nodes, for pods of one shape. Pods can be taken away from a node, or added to one,
-/// to see what that would change.
-pub struct Judges(Vec<Seat>);
+/// The prepared states of all plugins for pods of one shape (kube-scheduler's `CycleState`). Pods can be
+/// removed from a node, or added to one, to see what that would change.
+pub struct Judges(Vec<PreparedPlugin>);
 
-struct Seat {
+struct PreparedPlugin {
     name: &'static str,
     weight: i64,
     judge: Box<dyn Judge>,
-    /// This judge's part of a node's marks.
+    /// This plugin's part of a node's marks.
     marks: Range<usize>,
 }
 
@@ -23,54 +23,60 @@ impl Judges {
     /// # Errors
     /// Why the pod cannot be placed on any node.
     pub fn prepare(plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &Arc<PodInfo>) -> Result<Self, String> {
-        let (mut seats, mut marks) = (Vec::with_capacity(plugins.len()), Vec::new());
+        let (mut prepared, mut marks) = (Vec::with_capacity(plugins.len()), Vec::new());
         let any = snapshot.nodes().next();
         for plugin in plugins {
             if let Some(judge) = plugin.prepare(pod, snapshot)? {
                 let from = marks.len();
                 any.into_iter().for_each(|node| judge.marks(node, &mut marks));
-                seats.push(Seat { name: plugin.name(), weight: plugin.weight(), judge, marks: from..marks.len() });
+                prepared.push(PreparedPlugin {
+                    name: plugin.name(),
+                    weight: plugin.weight(),
+                    judge,
+                    marks: from..marks.len(),
+                });
             }
         }
-        Ok(Self(seats))
+        Ok(Self(prepared))
     }
 
-    /// Some judge looks at the cluster as a whole.
+    /// Whether some plugin's result depends on the cluster as a whole.
     pub fn have_marks(&self) -> bool {
-        self.0.iter().any(|seat| !seat.marks.is_empty())
+        self.0.iter().any(|plugin| !plugin.marks.is_empty())
     }
 
     pub fn are_outdated(&self) -> bool {
-        self.0.iter().any(|seat| seat.judge.is_outdated())
+        self.0.iter().any(|plugin| plugin.judge.is_outdated())
     }
 
     pub fn count_by_taints(&self) -> bool {
-        self.0.iter().any(|seat| seat.judge.counts_by_taints())
+        self.0.iter().any(|plugin| plugin.judge.counts_by_taints())
     }
 
     /// The refusal of the first plugin that refuses the node for its own properties and for the pods on it.
     pub fn filter_alone(&self, node: &NodeInfo) -> Option<Refusal> {
-        self.0.iter().find_map(|seat| seat.judge.filter(node))
+        self.0.iter().find_map(|plugin| plugin.judge.filter(node))
     }
 
     pub fn marks(&self, node: &NodeInfo) -> Vec<i64> {
-        let mut marks = Vec::with_capacity(self.0.last().map_or(0, |seat| seat.marks.end));
-        for seat in &self.0 {
-            seat.judge.marks(node, &mut marks);
-            debug_assert_eq!(marks.len(), seat.marks.end, "a judge gives all nodes equally many marks");
+        let mut marks = Vec::with_capacity(self.0.last().map_or(0, |plugin| plugin.marks.end));
+        for plugin in &self.0 {
+            plugin.judge.marks(node, &mut marks);
+            debug_assert_eq!(marks.len(), plugin.marks.end, "a plugin gives all nodes equally many marks");
         }
         marks
     }
 
     pub fn filter_marked(&self, marks: &[i64]) -> Option<Refusal> {
-        self.0.iter().find_map(|seat| seat.judge.filter_marked(&marks[seat.marks.clone()]))
+        self.0.iter().find_map(|plugin| plugin.judge.filter_marked(&marks[plugin.marks.clone()]))
     }
 
     pub fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         self.filter_alone(node).or_else(|| self.filter_marked(&self.marks(node)))
     }
 
-    /// As if the `expected` pods were on the node, and also as if they were not: it is not certain that they come.
+    /// Filters the node with the nominated pods `expected` on it, and again without them: it is not certain
+    /// that they come.
     pub fn filter_beside(&mut self, node: &NodeInfo, expected: &[Arc<PodInfo>]) -> Option<Refusal> {
         if expected.is_empty() {
             return self.filter(node);
@@ -93,20 +99,21 @@ impl Judges {
     }
 
     pub fn count(&mut self, pod: &PodInfo, node: &NodeInfo, by: i64) {
-        self.0.iter_mut().for_each(|seat| seat.judge.count(pod, node, by));
+        self.0.iter_mut().for_each(|plugin| plugin.judge.count(pod, node, by));
     }
 
-    /// How good the node is by itself.
+    /// The weighted sum of the scores that depend on this node alone.
     pub fn score(&self, node: &NodeInfo) -> i64 {
-        let weighted = self.0.iter().filter(|seat| seat.weight > 0).map(|seat| seat.weight * seat.judge.score(node));
+        let weighted =
+            self.0.iter().filter(|plugin| plugin.weight > 0).map(|plugin| plugin.weight * plugin.judge.score(node));
         weighted.fold(0, i64::saturating_add)
     }
 
-    /// How good the groups are in comparison.
+    /// The weighted sums of the groups' normalized scores.
     pub fn compare(&self, groups: &[Group<'_>], snapshot: &Snapshot) -> Vec<i64> {
         let mut totals = vec![0_i64; groups.len()];
-        for seat in self.0.iter().filter(|seat| seat.compares()) {
-            totals.iter_mut().zip(seat.compare(groups, snapshot)).for_each(|(total, score)| *total += score);
+        for plugin in self.0.iter().filter(|plugin| plugin.compares()) {
+            totals.iter_mut().zip(plugin.compare(groups, snapshot)).for_each(|(total, score)| *total += score);
         }
         totals
     }
@@ -116,18 +123,18 @@ impl Judges {
         let marks: Vec<Vec<i64>> = nodes.iter().map(|node| self.marks(node)).collect();
         let groups: Vec<Group<'_>> = marks.iter().map(|marks| Group { marks, nodes: 1 }).collect();
         let mut scores = vec![BTreeMap::new(); nodes.len()];
-        for seat in self.0.iter().filter(|seat| seat.weight > 0) {
-            let compared = if seat.compares() { seat.compare(&groups, snapshot) } else { Vec::new() };
+        for plugin in self.0.iter().filter(|plugin| plugin.weight > 0) {
+            let compared = if plugin.compares() { plugin.compare(&groups, snapshot) } else { Vec::new() };
             for (index, (node, scores)) in nodes.iter().zip(&mut scores).enumerate() {
                 let compared = compared.get(index).copied().unwrap_or(0);
-                scores.insert(seat.name, seat.weight * seat.judge.score(node) + compared);
+                scores.insert(plugin.name, plugin.weight * plugin.judge.score(node) + compared);
             }
         }
         scores
     }
 }
 
-impl Seat {
+impl PreparedPlugin {
     fn compares(&self) -> bool {
         !self.marks.is_empty() && self.weight > 0
     }

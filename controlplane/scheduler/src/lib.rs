@@ -1,13 +1,13 @@
-//! The scheduler: decides which node each pod runs on.
+//! The scheduler (kube-scheduler): decides which node each pod runs on.
 //!
-//! [`schedule`] is pure: from a [`Snapshot`] of the cluster and a pod to a node, by the plugins' rules. [`Rankings`] keep
-//! what was worked out for earlier pods, so that the next one costs little, however many nodes there are. Around it are a
-//! queue of pods that wait, a cache that counts pods as assigned before the API shows it, bindings, and evictions of pods
-//! with lower priorities.
+//! [`schedule`] is pure: from a [`Snapshot`] of the cluster and a pod to a node, by the plugins' filters and
+//! scores. [`Rankings`] cache the results for earlier pods, so that the next one costs little, however many
+//! nodes there are. Around it are the scheduling queue, a cache that assumes pods on their nodes before the
+//! API shows them there, binding, and preemption.
 //!
 //! Invariant: the requests of the pods on a node never add up to more than it has, also across a change of
-//! leader: a leader begins with lists that a quorum confirms, and a binding of unknown outcome keeps its room
-//! until it is known what became of it.
+//! leader: a leader begins with lists that a quorum confirms, and a pod whose binding has an unknown outcome
+//! stays assumed until the outcome is known.
 
 mod affinity;
 mod bind;

@@ -18,7 +18,7 @@ pub struct NodeInfo {
     pub allocatable: Resources,
     pub pods_max: i64,
     pub pods: BTreeMap<String, Arc<PodInfo>>,
-    /// How many of them want to be near to other pods, or away from them.
+    /// The number of pods here with inter-pod affinity or anti-affinity.
     affine: usize,
     pub requested: Resources,
     pub score_requested: Resources,
@@ -55,12 +55,12 @@ impl NodeInfo {
         self.node.as_ref().and_then(|n| n.spec.as_ref()).and_then(|s| s.unschedulable).unwrap_or(false)
     }
 
-    /// The pods that want to be near to others, or away from them.
+    /// The pods with inter-pod affinity or anti-affinity.
     pub fn affine_pods(&self) -> impl Iterator<Item = &Arc<PodInfo>> {
         self.pods.values().filter(|pod| pod.affinity.is_some()).take(self.affine)
     }
 
-    /// Ports of the node that its pods take.
+    /// The host ports that the node's pods use.
     pub fn ports(&self) -> impl Iterator<Item = &HostPort> {
         self.pods.values().flat_map(|pod| pod.ports.iter())
     }
@@ -73,7 +73,7 @@ impl NodeInfo {
         self.pods.insert(pod.key.clone(), pod);
     }
 
-    /// Takes over a pod's new state, if it changes nothing for the node. That is so with most changes: they are news from the node.
+    /// Replaces a pod by its new state, if that changes nothing for scheduling, as with most status updates.
     pub fn renew_pod(&mut self, pod: &Arc<PodInfo>) -> bool {
         let Some(known) = self.pods.get_mut(&pod.key).filter(|known| known.counts_like(pod)) else { return false };
         *known = pod.clone();

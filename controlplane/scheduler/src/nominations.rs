@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::pod_info::PodInfo;
 
-/// Pods that wait until a node is free for them, and the node. Others of their priority and below do not take it.
+/// The nominated node of each pod that has preempted others. Pods of the same or a lower priority do not take its room.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Nominations {
     nodes: BTreeMap<String, String>,
@@ -16,7 +16,7 @@ impl Nominations {
         self.pods.entry(node.to_owned()).or_default().insert(pod.key.clone(), pod);
     }
 
-    /// The node that the pod waited for.
+    /// Removes a pod's nomination, and returns its node.
     pub fn remove(&mut self, pod: &str) -> Option<String> {
         let node = self.nodes.remove(pod)?;
         if let Some(pods) = self.pods.get_mut(&node) {
@@ -36,7 +36,7 @@ impl Nominations {
         self.pods.get(node).into_iter().flat_map(BTreeMap::values)
     }
 
-    /// The pods that the node is made free for, and that one of this priority must leave room for; `except` is the pod itself.
+    /// The pods nominated for the node that a pod of this priority must leave room for; `except` is that pod itself.
     pub fn before(&self, priority: i32, node: &str, except: &str) -> Vec<Arc<PodInfo>> {
         let comes_first = |other: &&Arc<PodInfo>| other.key != except && other.priority() >= priority;
         self.on(node).filter(comes_first).cloned().collect()

@@ -9,7 +9,7 @@ use crate::{
     resources::{pod_requests, Defaults, Resources},
 };
 
-/// A port of the node that a pod takes.
+/// A `hostPort` of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
     pub protocol: String,
@@ -19,7 +19,7 @@ pub struct HostPort {
 }
 
 impl HostPort {
-    /// The two cannot be taken on the same node.
+    /// Whether the two ports cannot be used on the same node.
     pub fn conflicts_with(&self, other: &Self) -> bool {
         let same_port = self.port == other.port && self.protocol == other.protocol;
         same_port && (self.address == other.address || self.address == ALL || other.address == ALL)
@@ -34,7 +34,7 @@ pub struct PodInfo {
     /// `namespace/name`
     pub key: String,
     pub pod: Arc<Pod>,
-    /// The node that it is assigned to, or will be; empty if none.
+    /// The node that the pod is assigned to or assumed on; empty if none.
     node: String,
     pub requests: Resources,
     pub score_requests: Resources,
@@ -87,7 +87,7 @@ impl PodInfo {
         self.pod.metadata.labels.as_ref().unwrap_or(&NO_LABELS)
     }
 
-    /// The other state of the same pod makes no difference to decisions on other pods.
+    /// Whether the other state of the same pod makes no difference to decisions on other pods.
     pub fn counts_like(&self, other: &Self) -> bool {
         let facts = |pod: &Self| (pod.priority(), pod.pod.is_terminating());
         self.uid() == other.uid()
@@ -100,7 +100,7 @@ impl PodInfo {
             && facts(self) == facts(other)
     }
 
-    /// The same pod with other wishes for its node, which nothing else here follows from.
+    /// The same pod with another node affinity, from which no other field here is derived.
     pub fn with_other_node_affinity(&self, pod: Pod) -> Self {
         Self { pod: Arc::new(pod), ..self.clone() }
     }
@@ -121,12 +121,12 @@ pub fn scheduler_of(pod: &Pod) -> &str {
     pod.spec.as_ref().and_then(|s| s.scheduler_name.as_deref()).unwrap_or(DEFAULT_SCHEDULER)
 }
 
-/// The node that is being made free for a pod; empty if none.
+/// A pod's `status.nominatedNodeName`; empty if none.
 pub fn nominated_node_of(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|s| s.nominated_node_name.as_deref()).unwrap_or_default()
 }
 
-/// The pod has ended: it takes no resources any more.
+/// Whether the pod has ended, and so uses no resources any more.
 pub fn is_terminal(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().and_then(|s| s.phase.as_deref());
     matches!(phase, Some("Succeeded" | "Failed"))

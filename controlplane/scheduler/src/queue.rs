@@ -23,7 +23,7 @@ enum Stage {
     Backoff(Instant),
     /// The pod waits for a change in the cluster, at most until this time.
     Unschedulable(Instant),
-    /// The scheduler is placing the pod. The number counts the cluster's changes before the pod was taken.
+    /// The pod is in a scheduling cycle. The number counts the cluster's changes before the pod was popped.
     Taken(u64),
 }
 
@@ -36,7 +36,8 @@ struct Entry {
     stage: Stage,
 }
 
-/// The pods that wait for a node. The queue reads no clock: the caller passes the time in.
+/// The scheduling queue: pending pods that are active, in back-off or unschedulable. It reads no clock: the
+/// caller passes the time in.
 #[derive(Default)]
 pub struct Queue {
     entries: BTreeMap<String, Entry>,
@@ -52,8 +53,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Adds a new pod, or updates a known pod. A pod that could not be placed is tried again if its
-    /// requirements have changed.
+    /// Adds a new pod, or updates a known pod. An unschedulable pod is retried if its requirements have changed.
     pub fn add(&mut self, pod: Arc<PodInfo>, now: Instant) {
         let Some(entry) = self.entries.get_mut(&pod.key) else {
             self.arrivals += 1;
@@ -146,7 +146,7 @@ impl Queue {
         Some(entry.pod.clone())
     }
 
-    /// No node takes the pod. The pod waits for a change, unless the cluster has changed since the pod was taken.
+    /// Marks the pod as unschedulable. It waits for a change, unless the cluster has changed since it was popped.
     pub fn failed(&mut self, key: &str, now: Instant) {
         match self.entries.get(key).map(|entry| entry.stage) {
             Some(Stage::Taken(changes)) if changes == self.changes => {
@@ -157,14 +157,14 @@ impl Queue {
         }
     }
 
-    /// Another pod got the node that this pod waited for, so this pod is tried again.
-    pub fn look_again(&mut self, key: &str, now: Instant) {
+    /// Retries an unschedulable pod that has lost its nominated node to another pod.
+    pub fn nomination_lost(&mut self, key: &str, now: Instant) {
         if matches!(self.entries.get(key).map(|entry| entry.stage), Some(Stage::Unschedulable(_))) {
             self.release(key, now);
         }
     }
 
-    /// The decision could not be carried out, so the pod is tried again after its back-off.
+    /// Retries a pod after its back-off, because its binding or preemption failed.
     pub fn retry(&mut self, key: &str, now: Instant) {
         if matches!(self.entries.get(key).map(|entry| entry.stage), Some(Stage::Taken(_))) {
             self.release(key, now);
@@ -179,7 +179,7 @@ impl Queue {
         }
     }
 
-    /// A pod has got its node. That makes no room, but may satisfy another pod's affinity or spread constraints.
+    /// Retries the pods with affinity or spread constraints, which a newly bound pod may satisfy.
     pub fn pod_arrived(&mut self, now: Instant) {
         while let Some(key) = self.sociable.pop_first() {
             self.release(&key, now);

@@ -9,8 +9,9 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// The judgements on every node for pods of one shape. The ranking is kept up to date with the snapshot: a change costs
-/// as much as the nodes that it touches, and a decision as much as there are groups of nodes that are alike.
+/// The cached filter results and scores of every node for pods of one shape. The ranking is kept up to date
+/// with the snapshot: a change costs as much as the nodes that it touches, and a decision as much as there
+/// are groups of equivalent nodes.
 pub struct Ranking {
     pub judges: Judges,
     pod: Arc<PodInfo>,
@@ -18,8 +19,7 @@ pub struct Ranking {
     /// By name.
     nodes: Vec<RankedNode>,
     groups: BTreeMap<Arc<Standing>, BTreeSet<Member>>,
-    /// Nodes that pods are expected on, while judges look at the cluster as a whole: what these pods change is not in the
-    /// node's marks.
+    /// The nodes with nominated pods, if some plugin has marks: what these pods change is not in the node's marks.
     unsettled: BTreeSet<u32>,
 }
 
@@ -29,7 +29,7 @@ struct RankedNode {
     score: i64,
 }
 
-/// Nodes of equal standing get equal answers from all judges that look at the cluster as a whole.
+/// Nodes of equal standing get equal answers from all plugins that depend on the cluster as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Standing {
     Refused(Refusal),
@@ -40,7 +40,7 @@ enum Standing {
 type Member = (Reverse<i64>, u32);
 
 impl Ranking {
-    /// Looks at all nodes that exist, or only at the nodes named in `only`.
+    /// Filters and scores all nodes, or only the nodes named in `only`.
     ///
     /// # Errors
     /// Why the pod cannot be placed on any node.
@@ -62,7 +62,7 @@ impl Ranking {
         };
         let mut members: BTreeMap<Arc<Standing>, Vec<Member>> = BTreeMap::new();
         for (index, node) in (0..).zip(nodes) {
-            let (standing, score) = ranking.look_at(index, node, snapshot);
+            let (standing, score) = ranking.evaluate(index, node, snapshot);
             let standing =
                 members.get_key_value(&standing).map_or_else(|| Arc::new(standing), |(known, _)| known.clone());
             members.entry(standing.clone()).or_default().push((Reverse(score), index));
@@ -72,7 +72,7 @@ impl Ranking {
         Ok(ranking)
     }
 
-    fn look_at(&mut self, index: u32, node: &NodeInfo, snapshot: &Snapshot) -> (Standing, i64) {
+    fn evaluate(&mut self, index: u32, node: &NodeInfo, snapshot: &Snapshot) -> (Standing, i64) {
         let expected = snapshot.nominations().before(self.pod.priority(), &node.name, "");
         let refusal = if expected.is_empty() {
             self.unsettled.remove(&index);
@@ -89,7 +89,7 @@ impl Ranking {
         }
     }
 
-    /// Takes over what has changed since it was last asked; false if it has to be made anew.
+    /// Applies the snapshot's changes since the last call; false if the ranking must be rebuilt.
     pub fn catch_up(&mut self, snapshot: &Snapshot) -> bool {
         let Some(changes) = snapshot.journal.since(self.read) else { return false };
         let mut touched: BTreeSet<&str> = BTreeSet::new();
@@ -114,7 +114,7 @@ impl Ranking {
         touched.extend(unsettled.iter().map(|node| &**node));
         for node in touched {
             if let (Some(node), Some(index)) = (snapshot.node(node), self.index_of(node)) {
-                let (standing, score) = self.look_at(index, node, snapshot);
+                let (standing, score) = self.evaluate(index, node, snapshot);
                 self.move_to(index, standing, score);
             }
         }
@@ -183,7 +183,7 @@ impl Ranking {
         self.refusal(&ranked.standing)
     }
 
-    /// The nodes on which other pods are in the way, by name.
+    /// The candidates for preemption, by name: the nodes on which other pods are in the way.
     pub fn taken(&self) -> Vec<Arc<str>> {
         let taken =
             self.groups.iter().filter(|(standing, _)| self.refusal(standing).is_some_and(|refusal| refusal.by_pods));

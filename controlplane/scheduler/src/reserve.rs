@@ -43,7 +43,8 @@ pub enum Refused {
     Failed(String),
 }
 
-/// Writes into claims what a pod gets, before it is assigned, and takes it back if it is not.
+/// Reserve and Unreserve for devices: writes a pod's allocations into its claims before it is bound, and
+/// undoes that if it is not.
 pub struct Reservation {
     client: Client,
     claims: Store<ResourceClaim>,
@@ -170,7 +171,7 @@ impl Reservation {
         found
     }
 
-    /// All devices are ready that say when they are.
+    /// Whether all devices with binding conditions are ready.
     fn is_ready(&self) -> Result<bool, String> {
         for share in &self.shares {
             let claim = self.claims.get(&share.claim.key()).filter(|claim| claim.uid() == share.claim.uid());
@@ -245,7 +246,7 @@ fn is_device_ready(claim: &ResourceClaim, given: &DeviceRequestAllocationResult)
     Ok(given.binding_conditions.iter().flatten().all(holds))
 }
 
-/// Takes the devices of a claim back that nobody else uses than the pod.
+/// Deallocates a claim that nobody but the pod uses.
 pub async fn free(client: Client, claims: Store<ResourceClaim>, pod: Arc<PodInfo>, claim: Arc<ResourceClaim>) {
     if !users(&claim).is_empty() {
         let shares = vec![Share::of(claim)];

@@ -13,11 +13,11 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// Where a pod goes.
+/// The result of a scheduling cycle.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Decision {
     Node(String),
-    /// Nowhere: why, as users read it in events and in the pod's condition, and whether evictions make room.
+    /// The pod is unschedulable: the message for its events and its condition, and whether preemption helps.
     Nowhere(String, Preemption),
 }
 
@@ -29,7 +29,7 @@ pub fn schedule(plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &PodInfo)
     Rankings::default().schedule(plugins, snapshot, pod)
 }
 
-/// The rankings that were worked out for earlier pods. They change no decision, only its cost.
+/// The cache of node rankings from earlier pods. It changes no decision, only its cost.
 #[derive(Default)]
 pub struct Rankings {
     /// By the shape of the pods, with the time of the last use.
@@ -38,8 +38,8 @@ pub struct Rankings {
 }
 
 impl Rankings {
-    /// Decides on a node for a pod: the best of the nodes that no plugin rejects; of equally good ones the first by
-    /// name. A node that was made free for the pod comes before all others.
+    /// The scheduling cycle: picks the feasible node with the best score; of equally good ones the first by
+    /// name. The pod's nominated node comes before all others.
     pub fn schedule(&mut self, plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &PodInfo) -> Decision {
         let nodes = snapshot.len();
         if nodes == 0 {
@@ -117,7 +117,7 @@ fn decide(ranking: &mut Ranking, snapshot: &Snapshot, pod: &PodInfo, only: Optio
     Decision::Nowhere(explain(nodes, &reasons), preempt(&mut ranking.judges, snapshot, pod, &taken, nodes))
 }
 
-/// Why none of the nodes will do, with the number of nodes for each reason.
+/// The `FailedScheduling` message: why no node is feasible, with the number of nodes for each reason.
 pub fn explain(nodes: usize, reasons: &BTreeMap<String, usize>) -> String {
     let mut counted: Vec<String> = reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
     counted.sort();

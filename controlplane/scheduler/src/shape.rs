@@ -5,8 +5,8 @@ use keelstone_runtime::claims;
 
 use crate::{extended::Extended, pod_info::PodInfo, resources::Resources, snapshot::Snapshot};
 
-/// All parts of a pod that plugins look at: pods of one shape get the same judgement on every node. `None`: the pod is
-/// the only one of its shape, as it uses claims, which are kept for one pod or another.
+/// A pod's shape (equivalence class): all of its parts that plugins read, so that pods of one shape get the
+/// same results on every node. `None` for a pod that uses claims, which are reserved for one pod or another.
 pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     let spec = pod.spec();
     if !claims::of_pod(&pod.pod).is_empty() || spec.resource_claims.as_ref().is_some_and(|claims| !claims.is_empty()) {
@@ -18,7 +18,7 @@ pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let images: Vec<_> = containers.map(|container| container.image.as_deref()).collect();
     let ports: Vec<_> = pod.ports.iter().map(|port| (&port.protocol, port.port, &port.address)).collect();
-    let volumes: Vec<_> = spec.volumes.iter().flatten().filter(|volume| is_looked_at(volume)).collect();
+    let volumes: Vec<_> = spec.volumes.iter().flatten().filter(|volume| affects_scheduling(volume)).collect();
     let is_spread_by_default = spec.topology_spread_constraints.as_ref().is_none_or(Vec::is_empty);
     let companions = is_spread_by_default.then(|| snapshot.owners.companions(&pod.pod)).flatten();
     let amounts = |of: &Resources| (of.cpu_milli, of.memory_bytes, of.storage_bytes, of.others.clone());
@@ -31,8 +31,8 @@ pub fn shape_of(pod: &PodInfo, snapshot: &Snapshot) -> Option<Vec<u8>> {
     serde_json::to_vec(&shape).ok()
 }
 
-/// Some plugin looks at volumes of this type. All others have names and contents that differ from pod to pod.
-fn is_looked_at(volume: &Volume) -> bool {
+/// Whether some plugin reads volumes of this type. All others have names and contents that differ from pod to pod.
+fn affects_scheduling(volume: &Volume) -> bool {
     volume.gce_persistent_disk.is_some()
         || volume.aws_elastic_block_store.is_some()
         || volume.iscsi.is_some()
@@ -40,8 +40,8 @@ fn is_looked_at(volume: &Volume) -> bool {
         || volume.image.is_some()
 }
 
-/// The one node that the pod's affinity names, as a DaemonSet's pods do, and the pod without that wish: all pods of a
-/// DaemonSet then have one shape.
+/// The one node that the pod's affinity names, as a DaemonSet's pods do, and the pod without that
+/// requirement: all pods of a DaemonSet then have one shape.
 pub fn without_named_node(pod: &PodInfo) -> Option<(String, PodInfo)> {
     let required = |pod: &PodInfo| -> Option<NodeSelectorTerm> {
         let affinity = pod.spec().affinity.as_ref()?.node_affinity.as_ref()?;
@@ -69,7 +69,7 @@ pub fn without_named_node(pod: &PodInfo) -> Option<(String, PodInfo)> {
     Some((name, pod.with_other_node_affinity(stripped)))
 }
 
-/// The nodes that the pod's affinity names, if every one of its terms names some; no others have to be looked at.
+/// The nodes that the pod's affinity names, if every one of its terms names some; all others can be skipped.
 pub fn named_nodes(pod: &PodInfo) -> Option<BTreeSet<&str>> {
     let affinity = pod.spec().affinity.as_ref()?.node_affinity.as_ref()?;
     let terms = &affinity.required_during_scheduling_ignored_during_execution.as_ref()?.node_selector_terms;

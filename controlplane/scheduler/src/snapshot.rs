@@ -18,8 +18,8 @@ use crate::{
     storage::{Objects, Storage},
 };
 
-/// All nodes with the pods that are assigned to them: what a scheduling decision is made on. It is kept up to
-/// date change by change, and equals one made anew from all objects.
+/// All nodes with the pods that are assigned to them: the input of a scheduling decision. It is updated
+/// incrementally, and equals one built from all objects.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
     nodes: BTreeMap<Arc<str>, NodeInfo>,
@@ -103,8 +103,8 @@ impl Snapshot {
         self.drop_if_unused(name);
     }
 
-    /// Takes over a pod's state: counted on its node if it has one and has not ended, or expected on the node that is
-    /// being made free for it. A nomination that the API does not show yet stays.
+    /// Adds or updates a pod: it counts on its node if it has one and has not ended, or is expected on its
+    /// nominated node. A nomination that the API does not show yet stays.
     pub fn set_pod(&mut self, pod: Arc<Pod>) {
         let pod = PodInfo::new(pod);
         if is_terminal(&pod.pod) {
@@ -154,14 +154,14 @@ impl Snapshot {
         &self.nominations
     }
 
-    /// The node is being made free for the pod.
+    /// Sets the pod's nominated node.
     pub fn nominate(&mut self, pod: Arc<PodInfo>, node: &str) {
         self.withdraw(&pod.key);
         self.nominations.set(pod, node);
         self.journal.note(Change::Node(node.into()));
     }
 
-    /// No node is being made free for the pod any more.
+    /// Clears the pod's nominated node.
     pub fn withdraw(&mut self, pod: &str) {
         if let Some(node) = self.nominations.remove(pod) {
             self.journal.note(Change::Node(node.into()));

@@ -237,12 +237,12 @@ mod tests {
     }
 
     fn first() -> plan::Change {
-        let wanted = plan::Wanted {
+        let request = plan::PlanRequest {
             masters: vec![machine("m1=10.0.0.11"), machine("m2=10.0.0.12"), machine("m3=10.0.0.13")],
             workers: vec![machine("w1=10.0.0.21")],
-            ..plan::Wanted::default()
+            ..plan::PlanRequest::default()
         };
-        plan::join(None, wanted).unwrap()
+        plan::join(None, request).unwrap()
     }
 
     /// All files that a master and a worker are given, as one golden file.
@@ -265,27 +265,27 @@ mod tests {
 
     #[test]
     fn the_last_master_has_nobody_to_join() {
-        let wanted = plan::Wanted {
+        let request = plan::PlanRequest {
             masters: vec![machine("m4=10.0.0.14")],
             removed: ["m1", "m2", "m3"].map(Into::into).into(),
-            ..plan::Wanted::default()
+            ..plan::PlanRequest::default()
         };
-        let plan = plan::join(Some(first().plan), wanted).unwrap().plan;
+        let plan = plan::join(Some(first().plan), request).unwrap().plan;
         assert!(!install_master(&plan, &plan.masters[0]).contains("join"));
     }
 
     /// A master that comes while two machines leave, load balancers and Ingresses.
     #[test]
     fn a_cluster_changes() {
-        let wanted = plan::Wanted {
+        let request = plan::PlanRequest {
             masters: vec![machine("m4=10.0.0.14")],
             workers: vec![machine("w2=10.0.0.22"), machine("w3=10.0.0.23")],
             removed: vec!["m1".into(), "w1".into()],
             load_balancer_range: Some("10.0.0.64/27".into()),
             ingress_workers: Some(vec!["w2".into()]),
-            ..plan::Wanted::default()
+            ..plan::PlanRequest::default()
         };
-        let change = plan::join(Some(first().plan), wanted).unwrap();
+        let change = plan::join(Some(first().plan), request).unwrap();
         let plan = change.plan.clone();
         let texts = [
             server_unit(&plan, &plan.masters[0]),

@@ -20,7 +20,7 @@ use clap::Args;
 use keelstone_env::Env;
 use keelstone_proxy::IpNet;
 
-use self::plan::{Machine, Plan, Wanted};
+use self::plan::{Machine, Plan, PlanRequest};
 use crate::{
     kubeconfig::Kubeconfig,
     pki::{Pki, PkiError},
@@ -80,7 +80,7 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(Failure::Usage(format!("{}: {error}", file.display()))),
     };
-    let wanted = Wanted {
+    let request = PlanRequest {
         masters: arguments.masters,
         workers: arguments.workers,
         replaced: arguments.replaced,
@@ -93,10 +93,10 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
     };
     match &known {
         Some(plan) => check_keys(&dir, plan)?,
-        None => check_is_new(&dir, &wanted)?,
+        None => check_is_new(&dir, &request)?,
     }
     let is_new = known.is_none();
-    let change = plan::join(known, wanted).map_err(Failure::Usage)?;
+    let change = plan::join(known, request).map_err(Failure::Usage)?;
     let (plan, leaving) = (&change.plan, &change.leaving);
     private::folder(&dir)?;
     let pki = Pki::open(&dir.join("pki"))?;
@@ -121,10 +121,10 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
 }
 
 /// Refuses a call that was meant for a cluster in another folder.
-fn check_is_new(dir: &Path, wanted: &Wanted) -> Result<(), Failure> {
-    let changes = wanted.masters.is_empty() || !wanted.replaced.is_empty() || !wanted.removed.is_empty();
+fn check_is_new(dir: &Path, request: &PlanRequest) -> Result<(), Failure> {
+    let changes = request.masters.is_empty() || !request.replaced.is_empty() || !request.removed.is_empty();
     // A new cluster of one machine is asked for in the same words as one more master.
-    let may_add = wanted.masters.len() == 1 && wanted.workers.is_empty() && !dir.exists();
+    let may_add = request.masters.len() == 1 && request.workers.is_empty() && !dir.exists();
     let beside = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let folders = fs::read_dir(beside).into_iter().flatten().flatten().map(|entry| entry.path());
     let other = folders.filter(|folder| folder.join(PLAN).exists()).min();

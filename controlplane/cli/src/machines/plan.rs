@@ -91,7 +91,7 @@ mod text {
 
 /// The machines and settings that one call asks for.
 #[derive(Default)]
-pub struct Wanted {
+pub struct PlanRequest {
     pub masters: Vec<Machine>,
     pub workers: Vec<Machine>,
     /// Masters whose disk is lost.
@@ -175,8 +175,8 @@ impl Plan {
 ///
 /// # Errors
 /// The reason why the request cannot be met, in the user's words.
-pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
-    let Wanted { masters, workers, replaced, removed, endpoint, cluster_cidr, .. } = wanted;
+pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String> {
+    let PlanRequest { masters, workers, replaced, removed, endpoint, cluster_cidr, .. } = request;
     let mut moved = Vec::new();
     let mut plan = match known.clone() {
         Some(mut plan) => {
@@ -205,9 +205,9 @@ pub fn join(known: Option<Plan>, wanted: Wanted) -> Result<Change, String> {
         // It is a name in the certificates of all masters.
         moved.extend(plan.masters.iter().map(|master| master.name.clone()));
     }
-    plan.load_balancer_range = wanted.load_balancer_range.or(plan.load_balancer_range);
-    plan.ingress |= wanted.ingress || wanted.ingress_workers.is_some();
-    plan.ingress_workers = wanted.ingress_workers.or(plan.ingress_workers);
+    plan.load_balancer_range = request.load_balancer_range.or(plan.load_balancer_range);
+    plan.ingress |= request.ingress || request.ingress_workers.is_some();
+    plan.ingress_workers = request.ingress_workers.or(plan.ingress_workers);
     moved.extend(plan.take_workers(workers)?);
     let mut returning: Vec<String> = plan.workers().into_iter().map(|worker| worker.name).collect();
     returning.retain(|name| plan.removed_workers.remove(name));
@@ -315,7 +315,9 @@ mod tests {
 
     fn first() -> Plan {
         let masters = machines(&["m1=10.0.0.11", "m2=10.0.0.12", "m3=10.0.0.13"]);
-        join(None, Wanted { masters, workers: machines(&["w1=10.0.0.21"]), ..Wanted::default() }).unwrap().plan
+        join(None, PlanRequest { masters, workers: machines(&["w1=10.0.0.21"]), ..PlanRequest::default() })
+            .unwrap()
+            .plan
     }
 
     #[test]
@@ -323,7 +325,7 @@ mod tests {
         let known = Plan::parse(&first().to_json()).unwrap();
         assert_eq!(known, first());
         let workers = machines(&["w2=10.0.0.22", "w1=10.0.0.31"]);
-        let Change { plan, moved, .. } = join(Some(known), Wanted { workers, ..Wanted::default() }).unwrap();
+        let Change { plan, moved, .. } = join(Some(known), PlanRequest { workers, ..PlanRequest::default() }).unwrap();
         let ranges: Vec<String> = plan.nodes.iter().map(|w| format!("{} {}", w.machine.at(1), w.pod_cidr)).collect();
         assert_eq!(ranges, ["10.0.0.31:1 10.88.1.0/24", "10.0.0.22:1 10.88.2.0/24"]);
         assert_eq!(moved, ["w1"]);
@@ -331,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_new_endpoint_is_in_the_certificates_of_all_masters() {
-        let endpoint = || Wanted { endpoint: Some("api.example.org:443".into()), ..Wanted::default() };
+        let endpoint = || PlanRequest { endpoint: Some("api.example.org:443".into()), ..PlanRequest::default() };
         let Change { plan, moved, .. } = join(Some(first()), endpoint()).unwrap();
         assert_eq!(moved, ["m1", "m2", "m3"]);
         let again = join(Some(plan.clone()), endpoint()).unwrap();
@@ -340,13 +342,13 @@ mod tests {
 
     #[test]
     fn masters_come_move_and_leave() {
-        let wanted = Wanted {
+        let request = PlanRequest {
             masters: machines(&["m1=10.0.0.11", "m2=10.0.0.32", "m4=10.0.0.14"]),
             replaced: vec!["m3".into()],
             removed: vec!["m1".into(), "w1".into()],
-            ..Wanted::default()
+            ..PlanRequest::default()
         };
-        let Change { plan, moved, leaving, arriving, .. } = join(Some(first()), wanted).unwrap();
+        let Change { plan, moved, leaving, arriving, .. } = join(Some(first()), request).unwrap();
         assert_eq!(names(&arriving), "m2, m3, m4");
         assert_eq!(names(&plan.masters), "m2, m3, m4");
         assert_eq!(plan.joining, ["m2", "m4", "m3"]);
@@ -357,22 +359,27 @@ mod tests {
 
     #[test]
     fn no_unit_founds_a_cluster_once_a_master_has_left_it() {
-        let founders = |wanted| {
-            let plan = join(Some(first()), wanted).unwrap().plan;
+        let founders = |request| {
+            let plan = join(Some(first()), request).unwrap().plan;
             plan.masters.iter().filter(|master| plan.founds(master)).count()
         };
-        assert_eq!(founders(Wanted { masters: first().masters, removed: vec!["w1".into()], ..Wanted::default() }), 3);
-        assert_eq!(founders(Wanted { masters: machines(&["m4=10.0.0.14"]), ..Wanted::default() }), 3);
-        assert_eq!(founders(Wanted { masters: machines(&["m2=10.0.0.32"]), ..Wanted::default() }), 0);
-        assert_eq!(founders(Wanted { removed: vec!["m1".into()], ..Wanted::default() }), 0);
-        assert_eq!(founders(Wanted { replaced: vec!["m1".into()], ..Wanted::default() }), 0);
+        assert_eq!(
+            founders(PlanRequest { masters: first().masters, removed: vec!["w1".into()], ..PlanRequest::default() }),
+            3
+        );
+        assert_eq!(founders(PlanRequest { masters: machines(&["m4=10.0.0.14"]), ..PlanRequest::default() }), 3);
+        assert_eq!(founders(PlanRequest { masters: machines(&["m2=10.0.0.32"]), ..PlanRequest::default() }), 0);
+        assert_eq!(founders(PlanRequest { removed: vec!["m1".into()], ..PlanRequest::default() }), 0);
+        assert_eq!(founders(PlanRequest { replaced: vec!["m1".into()], ..PlanRequest::default() }), 0);
     }
 
     #[test]
     fn a_removed_worker_is_listed_until_its_name_is_used_again() {
-        let without = join(Some(first()), Wanted { removed: vec!["w1".into()], ..Wanted::default() }).unwrap().plan;
+        let without =
+            join(Some(first()), PlanRequest { removed: vec!["w1".into()], ..PlanRequest::default() }).unwrap().plan;
         assert_eq!(without.removed_workers, ["w1".to_owned()].into());
-        let again = join(Some(without), Wanted { workers: machines(&["w1=10.0.0.22"]), ..Wanted::default() }).unwrap();
+        let again = join(Some(without), PlanRequest { workers: machines(&["w1=10.0.0.22"]), ..PlanRequest::default() })
+            .unwrap();
         assert_eq!((again.returning, again.plan.removed_workers), (vec!["w1".to_owned()], BTreeSet::new()));
     }
 
@@ -381,18 +388,18 @@ mod tests {
     fn a_plan_of_version_1_goes_on_as_it_is() {
         let text = r#"{"version": 1, "masters": [{"name": "m1", "address": "10.0.0.11"}, {"name": "m2", "address": "10.0.0.12"}],
             "workers": [], "endpoint": null, "cluster_cidr": "10.96.0.0/16", "joining": [], "ingress": true}"#;
-        let wanted = Wanted { workers: machines(&["w1=10.0.0.21"]), ..Wanted::default() };
-        let plan = join(Some(Plan::parse(text).unwrap()), wanted).unwrap().plan;
+        let request = PlanRequest { workers: machines(&["w1=10.0.0.21"]), ..PlanRequest::default() };
+        let plan = join(Some(Plan::parse(text).unwrap()), request).unwrap().plan;
         assert!(!plan.encrypted && plan.serves_ingresses("w1"));
     }
 
     #[test]
     fn what_cannot_be_is_said() {
-        let masters = |texts: &[&str]| Wanted { masters: machines(texts), ..Wanted::default() };
-        let workers = |texts: &[&str]| Wanted { workers: machines(texts), ..masters(&["m1=10.0.0.1"]) };
-        let pods = |range: &str| Wanted { cluster_cidr: range.parse().ok(), ..workers(&["w1=10.0.0.2"]) };
-        let balancers = |range: &str| Wanted { load_balancer_range: Some(range.into()), ..Wanted::default() };
-        for (known, wanted, said) in [
+        let masters = |texts: &[&str]| PlanRequest { masters: machines(texts), ..PlanRequest::default() };
+        let workers = |texts: &[&str]| PlanRequest { workers: machines(texts), ..masters(&["m1=10.0.0.1"]) };
+        let pods = |range: &str| PlanRequest { cluster_cidr: range.parse().ok(), ..workers(&["w1=10.0.0.2"]) };
+        let balancers = |range: &str| PlanRequest { load_balancer_range: Some(range.into()), ..PlanRequest::default() };
+        for (known, request, said) in [
             (None, masters(&[]), "1 to 7 masters"),
             (None, masters(&["m=10.0.0.1", "m=10.0.0.2"]), "two machines are called m"),
             (None, masters(&["m1=10.0.0.1", "m2=10.0.0.1"]), "m1 and m2 have the same address"),
@@ -416,22 +423,26 @@ mod tests {
             (Some(first()), balancers("10.88.3.0/28"), "overlaps the pods' range"),
             (Some(first()), balancers("10.95.0.0-10.97.0.0"), "overlaps the Services' range"),
             (Some(first()), balancers("all"), "--load-balancer-range: "),
-            (Some(first()), Wanted { ingress_workers: Some(vec!["m1".into()]), ..Wanted::default() }, "no worker m1"),
+            (
+                Some(first()),
+                PlanRequest { ingress_workers: Some(vec!["m1".into()]), ..PlanRequest::default() },
+                "no worker m1",
+            ),
             (Some(first()), masters(&["m4=10.0.0.11"]), "m1 and m4 have the same address"),
             (
                 Some(first()),
-                Wanted { replaced: vec!["w1".into()], ..Wanted::default() },
+                PlanRequest { replaced: vec!["w1".into()], ..PlanRequest::default() },
                 "none of the masters m1, m2, m3",
             ),
-            (Some(first()), Wanted { removed: vec!["w2".into()], ..Wanted::default() }, "no machine w2"),
+            (Some(first()), PlanRequest { removed: vec!["w2".into()], ..PlanRequest::default() }, "no machine w2"),
             (
                 Some(first()),
-                Wanted { removed: ["m1", "m2", "m3"].map(Into::into).into(), ..Wanted::default() },
+                PlanRequest { removed: ["m1", "m2", "m3"].map(Into::into).into(), ..PlanRequest::default() },
                 "1 to 7",
             ),
-            (Some(first()), Wanted { endpoint: Some("here".into()), ..Wanted::default() }, "here"),
+            (Some(first()), PlanRequest { endpoint: Some("here".into()), ..PlanRequest::default() }, "here"),
         ] {
-            let error = join(known, wanted).unwrap_err();
+            let error = join(known, request).unwrap_err();
             assert!(error.contains(said), "{error}");
         }
     }

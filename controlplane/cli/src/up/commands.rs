@@ -11,7 +11,7 @@ use super::{
     cluster::{containerd_name, ingress_name, Cluster},
     network::{self, Network},
     process::Processes,
-    spec::{ClusterSpec, Timings, Wanted, MASTERS_MAX, WORKERS_MAX},
+    spec::{ClusterRequest, ClusterSpec, Timings, MASTERS_MAX, WORKERS_MAX},
 };
 use crate::{commands::perturbation, pki::Pki, Failure};
 
@@ -163,15 +163,15 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Failure> {
     }
     let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
     let (masters, workers, port) = (arguments.masters, arguments.workers, arguments.port);
-    let mut wanted = Wanted { masters, workers, port, runtime, timings, network: None };
-    let planned = |wanted: &Wanted| {
-        ClusterSpec::plan(wanted).map_err(|e| {
+    let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
+    let planned = |request: &ClusterRequest| {
+        ClusterSpec::plan(request).map_err(|e| {
             Failure::Usage(format!("port {port} cannot be used ({e}); --port chooses another, 0 any free one"))
         })
     };
-    if wanted.runtime != "hollow" && geteuid().is_root() {
-        wanted.network = Network::free(dir).map_err(no_network).ok();
-        let mut spec = planned(&wanted)?;
+    if request.runtime != "hollow" && geteuid().is_root() {
+        request.network = Network::free(dir).map_err(no_network).ok();
+        let mut spec = planned(&request)?;
         spec.network.iter_mut().for_each(|network| network.dual_stack = arguments.dual_stack);
         let Some(network) = &spec.network else { return Ok(spec) };
         match network::make(dir, network, &spec).map(drop) {
@@ -179,9 +179,9 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Failure> {
             Err(error) => no_network(error),
         }
         network::remove(dir, &spec);
-        wanted.network = None;
+        request.network = None;
     }
-    planned(&wanted)
+    planned(&request)
 }
 
 fn no_network(why: std::io::Error) {

@@ -275,7 +275,7 @@ fn batch(namespace: Option<&str>, text: &str) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::spec::{Timings, Wanted};
+    use crate::up::spec::{ClusterRequest, Timings};
 
     #[test]
     fn a_taken_range_is_left_alone() {
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn the_plan_is_as_written() {
         let dir = Path::new("/somewhere/run");
-        let wanted = Wanted {
+        let request = ClusterRequest {
             masters: 1,
             workers: 2,
             port: 0,
@@ -310,7 +310,7 @@ mod tests {
             timings: Timings::FAST,
             network: Some(142),
         };
-        let spec = ClusterSpec::plan(&wanted).unwrap();
+        let spec = ClusterSpec::plan(&request).unwrap();
         let network = spec.network.clone().unwrap();
         let mut plan = format!("# machine\n{}", machine_settings(dir, &network, &spec));
         for worker in &spec.workers {

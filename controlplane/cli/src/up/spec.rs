@@ -106,7 +106,7 @@ impl Timings {
 }
 
 /// The cluster that `up` was asked for.
-pub struct Wanted {
+pub struct ClusterRequest {
     pub masters: usize,
     pub workers: usize,
     /// 0: any free port.
@@ -142,13 +142,13 @@ impl ClusterSpec {
     }
 
     /// Plans a new cluster on free ports.
-    pub fn plan(wanted: &Wanted) -> io::Result<Self> {
+    pub fn plan(request: &ClusterRequest) -> io::Result<Self> {
         let mut ports = Ports::default();
-        let balancer_port = ports.free(LOCALHOST, wanted.port)?;
+        let balancer_port = ports.free(LOCALHOST, request.port)?;
         let (mut masters, mut workers) = (Vec::new(), Vec::new());
-        for i in 1..=u8::try_from(wanted.masters).map_err(io::Error::other)? {
+        for i in 1..=u8::try_from(request.masters).map_err(io::Error::other)? {
             let name = format!("m{i}");
-            masters.push(match wanted.network {
+            masters.push(match request.network {
                 Some(number) => MasterSpec {
                     name,
                     address: node_address(number, MASTERS_AFTER + i).into(),
@@ -165,9 +165,9 @@ impl ClusterSpec {
                 },
             });
         }
-        for i in 1..=u8::try_from(wanted.workers).map_err(io::Error::other)? {
+        for i in 1..=u8::try_from(request.workers).map_err(io::Error::other)? {
             let name = format!("w{i}");
-            workers.push(match wanted.network {
+            workers.push(match request.network {
                 Some(number) => WorkerSpec {
                     name,
                     address: node_address(number, WORKERS_AFTER + i).into(),
@@ -187,9 +187,9 @@ impl ClusterSpec {
             balancer_port,
             masters,
             workers,
-            runtime: wanted.runtime.clone(),
-            timings: wanted.timings.clone(),
-            network: wanted.network.map(Network::numbered),
+            runtime: request.runtime.clone(),
+            timings: request.timings.clone(),
+            network: request.network.map(Network::numbered),
             ingress_workers: None,
         })
     }
@@ -235,14 +235,14 @@ impl Ports {
 mod tests {
     use super::*;
 
-    fn wanted(network: Option<u8>) -> Wanted {
-        Wanted { masters: 7, workers: 5, port: 0, runtime: "hollow".into(), timings: Timings::FAST, network }
+    fn request(network: Option<u8>) -> ClusterRequest {
+        ClusterRequest { masters: 7, workers: 5, port: 0, runtime: "hollow".into(), timings: Timings::FAST, network }
     }
 
     #[test]
     fn no_port_is_given_out_twice() {
         for network in [None, Some(142)] {
-            let spec = ClusterSpec::plan(&wanted(network)).unwrap();
+            let spec = ClusterSpec::plan(&request(network)).unwrap();
             let mut ports = vec![(spec.host, spec.balancer_port)];
             for m in &spec.masters {
                 ports.extend([m.api_port, m.store_client_port, m.store_peer_port].map(|port| (m.address, port)));
@@ -269,7 +269,7 @@ mod tests {
     #[test]
     fn a_later_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let mut spec = ClusterSpec::plan(&wanted(None)).unwrap();
+        let mut spec = ClusterSpec::plan(&request(None)).unwrap();
         spec.version = VERSION + 1;
         spec.save(dir.path()).unwrap();
         assert!(ClusterSpec::load(dir.path()).unwrap_err().to_string().contains("is of version 3, not 1 to 2"));

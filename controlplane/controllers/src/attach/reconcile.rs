@@ -167,7 +167,7 @@ impl AttachController {
         users
     }
 
-    /// The existing attachments, with the nodes' reports on them, and when to look again if a node is waited for.
+    /// The existing attachments, with the nodes' reports on them, and when to requeue if a node is waited for.
     fn found(
         &self,
         volume: &str,

@@ -29,7 +29,7 @@ pub struct Plan {
     /// Finished runs that nobody wants to see any more.
     pub old: Vec<Arc<Job>>,
     pub status: CronJobStatus,
-    /// When to look again.
+    /// When to requeue.
     pub next: Option<Duration>,
 }
 

@@ -13,7 +13,7 @@ use crate::common::{history::REVISION_LABEL, owned_pods, pods};
 
 /// Whether a node is to have a DaemonSet's pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum Placement {
     /// The node runs the pod.
     Run,
     /// A pod that is there goes on, but none is created: a taint keeps new ones off.
@@ -35,21 +35,21 @@ const NETWORK_UNAVAILABLE: (&str, &str) = ("node.kubernetes.io/network-unavailab
 const BY_NAME: &str = "metadata.name";
 
 /// Whether `node` is to have a pod of `set`.
-pub fn wanted(set: &DaemonSet, node: &Node) -> Wanted {
+pub fn placement(set: &DaemonSet, node: &Node) -> Placement {
     let none = BTreeMap::new();
     let spec = set.spec.template.spec.clone().unwrap_or_default();
     let labels = NodeLabels { name: node.name(), labels: node.metadata.labels.as_ref().unwrap_or(&none) };
     let named = spec.node_name.as_deref().filter(|name| !name.is_empty());
     if named.is_some_and(|name| name != node.name()) || !selects_node(&spec, labels) {
-        return Wanted::Remove;
+        return Placement::Remove;
     }
     let tolerations = tolerations(&spec);
     let taints: &[Taint] = node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default();
     let repelled = |effects: &[&str]| untolerated(&tolerations, taints, effects).is_some();
     match (repelled(&["NoExecute"]), repelled(&["NoSchedule"])) {
-        (true, _) => Wanted::Remove,
-        (false, true) => Wanted::Keep,
-        (false, false) => Wanted::Run,
+        (true, _) => Placement::Remove,
+        (false, true) => Placement::Keep,
+        (false, false) => Placement::Run,
     }
 }
 
@@ -125,13 +125,13 @@ mod tests {
     #[test]
     fn taints_and_selectors_decide() {
         let plain = set(json!({"containers": []}));
-        assert_eq!(wanted(&plain, &node(json!([]))), Wanted::Run);
+        assert_eq!(placement(&plain, &node(json!([]))), Placement::Run);
         let cordoned = json!([{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]);
-        assert_eq!(wanted(&plain, &node(cordoned)), Wanted::Run);
-        assert_eq!(wanted(&plain, &node(json!([{"key": "gpu", "effect": "NoSchedule"}]))), Wanted::Keep);
-        assert_eq!(wanted(&plain, &node(json!([{"key": "gpu", "effect": "NoExecute"}]))), Wanted::Remove);
+        assert_eq!(placement(&plain, &node(cordoned)), Placement::Run);
+        assert_eq!(placement(&plain, &node(json!([{"key": "gpu", "effect": "NoSchedule"}]))), Placement::Keep);
+        assert_eq!(placement(&plain, &node(json!([{"key": "gpu", "effect": "NoExecute"}]))), Placement::Remove);
         let elsewhere = set(json!({"containers": [], "nodeSelector": {"disk": "hdd"}}));
-        assert_eq!(wanted(&elsewhere, &node(json!([]))), Wanted::Remove);
+        assert_eq!(placement(&elsewhere, &node(json!([]))), Placement::Remove);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use k8s_openapi::{
 use keelstone_client::Object;
 
 use super::{
-    nodes::{self, Wanted},
+    nodes::{self, Placement},
     rolling,
 };
 use crate::{
@@ -32,7 +32,7 @@ pub struct Plan {
 /// One node with the set's pods on it that are not being deleted, oldest first.
 pub(super) struct NodePods {
     pub node: String,
-    pub wanted: Wanted,
+    pub placement: Placement,
     pub pods: Vec<Arc<Pod>>,
     /// A pod that is being deleted is still there.
     pub has_leaving: bool,
@@ -55,7 +55,7 @@ pub fn plan(
     let mut waits = Vec::new();
     for on_node in &by_node {
         let (failed, running): (Vec<_>, Vec<_>) = on_node.pods.iter().cloned().partition(|pod| pods::is_finished(pod));
-        if on_node.wanted == Wanted::Remove {
+        if on_node.placement == Placement::Remove {
             plan.delete.extend(on_node.pods.iter().cloned());
             continue;
         }
@@ -65,7 +65,7 @@ pub fn plan(
                 true => plan.delete.extend(failed),
                 false => waits.push(wait),
             }
-        } else if on_node.wanted == Wanted::Run && on_node.pods.is_empty() && !on_node.has_leaving {
+        } else if on_node.placement == Placement::Run && on_node.pods.is_empty() && !on_node.has_leaving {
             plan.create.push(on_node.node.clone());
         }
         // Of several pods of one template the oldest stays.
@@ -88,8 +88,8 @@ fn pods_by_node(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>],
     let mut by_node: BTreeMap<&str, NodePods> = all_nodes
         .iter()
         .map(|node| {
-            let wanted = nodes::wanted(set, node);
-            (node.name(), NodePods { node: node.name().to_owned(), wanted, pods: Vec::new(), has_leaving: false })
+            let placement = nodes::placement(set, node);
+            (node.name(), NodePods { node: node.name().to_owned(), placement, pods: Vec::new(), has_leaving: false })
         })
         .collect();
     for pod in all_pods {
@@ -123,7 +123,7 @@ fn status(
     };
     let (mut updated, mut available) = (0, 0);
     for on_node in by_node {
-        if on_node.wanted != Wanted::Run {
+        if on_node.placement != Placement::Run {
             status.number_misscheduled += i32::from(!on_node.pods.is_empty());
             continue;
         }

@@ -9,7 +9,7 @@ use k8s_openapi::{
 };
 
 use super::{
-    nodes::Wanted,
+    nodes::Placement,
     plan::{NodePods, Plan},
 };
 use crate::common::{pods, share::share};
@@ -26,7 +26,7 @@ pub fn plan(
     if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
         return;
     }
-    let by_node: Vec<&NodePods> = by_node.iter().filter(|on_node| on_node.wanted == Wanted::Run).collect();
+    let by_node: Vec<&NodePods> = by_node.iter().filter(|on_node| on_node.placement == Placement::Run).collect();
     let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
     let desired = i32::try_from(by_node.len()).unwrap_or(i32::MAX);
     let bound = |value: Option<&IntOrString>, default: i32| {

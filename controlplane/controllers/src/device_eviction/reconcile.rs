@@ -112,7 +112,7 @@ impl DeviceEviction {
         evicted
     }
 
-    async fn look_at_pod(&self, pod: &Pod) -> Result<Action, ReconcileError> {
+    async fn reconcile_pod(&self, pod: &Pod) -> Result<Action, ReconcileError> {
         let Some((at, rules)) = self.evicted_at(pod) else { return Ok(Action::Done) };
         let left = clock::seconds(at.saturating_sub(self.client.env().unix_time_s()));
         if left > Duration::ZERO {
@@ -219,7 +219,7 @@ impl Reconciler for DeviceEviction {
             };
         }
         match self.pods.get(key).filter(|pod| is_here(pod)) {
-            Some(pod) => self.look_at_pod(&pod).await,
+            Some(pod) => self.reconcile_pod(&pod).await,
             None => Ok(Action::Done),
         }
     }

@@ -61,7 +61,7 @@ impl Group {
 }
 
 /// The endpoints of a Service, by group and then by the pod's uid.
-type Wanted = BTreeMap<Group, BTreeMap<String, Endpoint>>;
+type DesiredEndpoints = BTreeMap<Group, BTreeMap<String, Endpoint>>;
 
 /// Where nodes are.
 pub fn zone_of(nodes: &Store<Node>, node: &str) -> Option<String> {
@@ -87,10 +87,10 @@ pub(super) fn plan_with_topology(
     zone: impl Fn(&str) -> Option<String>,
     cpu: Option<&CpuByZone>,
 ) -> Plan {
-    let mut wanted = wanted(service, selected, zone);
+    let mut desired = desired(service, selected, zone);
     if let Some(cpu) = cpu {
         for address_type in address_types(service) {
-            let groups = wanted.iter_mut().filter(|(group, _)| group.address_type == address_type);
+            let groups = desired.iter_mut().filter(|(group, _)| group.address_type == address_type);
             topology::set_hints(groups.flat_map(|(_, endpoints)| endpoints.values_mut()).collect(), cpu);
         }
     }
@@ -104,11 +104,11 @@ pub(super) fn plan_with_topology(
     let is_kept = |slice: &EndpointSlice| !service.is_terminating() || slice.controller_uid() == Some(service.uid());
     for slice in existing.iter().filter(|slice| !slice.is_terminating() && is_kept(slice)) {
         match group_of(slice) {
-            Some(group) if wanted.contains_key(&group) => by_group.entry(group).or_default().push(slice),
+            Some(group) if desired.contains_key(&group) => by_group.entry(group).or_default().push(slice),
             _ => plan.delete.push(slice.clone()),
         }
     }
-    while let Some((group, endpoints)) = wanted.pop_first() {
+    while let Some((group, endpoints)) = desired.pop_first() {
         let slices = by_group.remove(&group).unwrap_or_default();
         plan_group(service, &group, endpoints, &slices, &mut plan);
     }
@@ -130,8 +130,8 @@ fn reuse_slices(plan: &mut Plan) {
 
 /// One endpoint for each pod that has an address. A family without any still has its (empty) group, so that
 /// there is always a slice that says so.
-fn wanted(service: &Service, selected: &[Arc<Pod>], zone: impl Fn(&str) -> Option<String>) -> Wanted {
-    let mut wanted = Wanted::new();
+fn desired(service: &Service, selected: &[Arc<Pod>], zone: impl Fn(&str) -> Option<String>) -> DesiredEndpoints {
+    let mut desired = DesiredEndpoints::new();
     for address_type in address_types(service) {
         let mut found = false;
         for pod in selected.iter().filter(|pod| endpoints::serves(pod)) {
@@ -139,14 +139,14 @@ fn wanted(service: &Service, selected: &[Arc<Pod>], zone: impl Fn(&str) -> Optio
             let Some(first) = addresses.into_iter().next() else { continue };
             let group = Group { address_type, ports: endpoints::ports(service, pod) };
             let endpoint = endpoint(service, pod, first, &zone);
-            wanted.entry(group).or_default().insert(pod.uid().to_owned(), endpoint);
+            desired.entry(group).or_default().insert(pod.uid().to_owned(), endpoint);
             found = true;
         }
         if !found {
-            wanted.insert(Group { address_type, ports: Vec::new() }, BTreeMap::new());
+            desired.insert(Group { address_type, ports: Vec::new() }, BTreeMap::new());
         }
     }
-    wanted
+    desired
 }
 
 fn address_types(service: &Service) -> Vec<&'static str> {
@@ -256,13 +256,13 @@ fn plan_group(
     }
 }
 
-/// Takes those endpoints out of `wanted` that the slice has, and gives the slice their newest form.
-fn keep(service: &Service, slice: &EndpointSlice, wanted: &mut BTreeMap<String, Endpoint>) -> Draft {
+/// Takes those endpoints out of `desired` that the slice has, and gives the slice their newest form.
+fn keep(service: &Service, slice: &EndpointSlice, desired: &mut BTreeMap<String, Endpoint>) -> Draft {
     let mut kept = Vec::new();
     for endpoint in slice.endpoints.iter().flatten() {
         let uid = endpoint.target_ref.as_ref().and_then(|reference| reference.uid.as_deref()).unwrap_or_default();
         if kept.len() < SLICE_ENDPOINTS_MAX {
-            kept.extend(wanted.remove(uid));
+            kept.extend(desired.remove(uid));
         }
     }
     let mut next = slice.clone();
@@ -453,11 +453,11 @@ mod tests {
                 set.iter().map(|i| pod(*i, i % 2 == 0, if odd && i % 5 == 0 { 81 } else { 80 })).collect()
             };
             let first = apply(&[], plan(&service, &pods(&before, false), &[], nowhere));
-            let wanted = pods(&after, odd);
-            let slices = apply(&first, plan(&service, &wanted, &first, nowhere));
-            prop_assert_eq!(uids(&slices), wanted.iter().map(|p| p.uid().to_owned()).collect::<Vec<_>>());
+            let desired = pods(&after, odd);
+            let slices = apply(&first, plan(&service, &desired, &first, nowhere));
+            prop_assert_eq!(uids(&slices), desired.iter().map(|p| p.uid().to_owned()).collect::<Vec<_>>());
             prop_assert!(slices.iter().all(|s| s.endpoints.as_ref().unwrap().len() <= SLICE_ENDPOINTS_MAX));
-            prop_assert!(plan(&service, &wanted, &slices, nowhere).is_empty());
+            prop_assert!(plan(&service, &desired, &slices, nowhere).is_empty());
         }
     }
 }

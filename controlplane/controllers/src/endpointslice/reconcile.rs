@@ -65,7 +65,7 @@ impl EndpointSliceController {
     }
 }
 
-/// Writes what is planned, and notes what the cache has to show before the next look.
+/// Writes what is planned, and notes what the cache has to show before the next reconcile.
 ///
 /// # Errors
 /// The first error of the API.

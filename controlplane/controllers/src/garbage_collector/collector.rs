@@ -20,7 +20,7 @@ use crate::{
     constants::ABSENT_OWNERS_MAX,
 };
 
-/// Looks at single objects and acts on what live reads say.
+/// Checks single objects and acts on what live reads say.
 pub(super) struct Collector {
     pub client: Client,
     pub graph: Graph,
@@ -60,7 +60,7 @@ impl Collector {
         self.queue.add(item_key(&kind.resource.gvr, &object.key()));
     }
 
-    /// Looks at one object and does what is due.
+    /// Checks one object's owners and does what is due.
     pub async fn collect(&self, key: &str) -> Result<(), ReconcileError> {
         let Some((resource, object_key)) = parse_key(key) else { return Ok(()) };
         let Some(kind) = self.graph.kind(&resource) else { return Ok(()) };

@@ -183,11 +183,11 @@ impl GarbageCollector {
             match contained(self.collector.collect(&key)).await {
                 Ok(Ok(())) => queue.forget(&key),
                 Ok(Err(error)) => {
-                    tracing::debug!(key, %error, "an object could not be judged and will be looked at again");
+                    tracing::debug!(key, %error, "an object could not be checked for garbage collection and will be retried");
                     queue.add_rate_limited(key.as_str());
                 }
                 Err(error) => {
-                    tracing::error!(key, %error, "an object could not be judged and will be looked at again");
+                    tracing::error!(key, %error, "an object could not be checked for garbage collection and will be retried");
                     queue.add_rate_limited(key.as_str());
                 }
             }

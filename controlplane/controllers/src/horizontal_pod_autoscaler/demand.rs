@@ -37,12 +37,15 @@ impl Tolerance {
 
 /// The target value of a metric of pods.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Wanted {
+pub enum PodsTarget {
     /// A percentage of what the pods ask for, which is given by their names.
     Utilization(i32, BTreeMap<String, i64>),
     /// The mean over all pods.
     Average(i64),
 }
+
+#[deprecated(since = "0.2.0", note = "use `PodsTarget`")]
+pub type Wanted = PodsTarget;
 
 /// The current value of a metric of pods.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -53,7 +56,7 @@ pub struct Usage {
     pub percent: Option<i32>,
 }
 
-impl Wanted {
+impl PodsTarget {
     fn usage(&self, values: &BTreeMap<&str, i64>) -> Result<Usage, String> {
         let mean = |total: i128, count: usize| i64::try_from(total / count.max(1) as i128).unwrap_or(i64::MAX);
         match self {
@@ -129,7 +132,7 @@ fn is_starting(pod: &Pod, sample: &Sample, now: Timestamp) -> bool {
 /// # Errors
 /// If nothing was measured of any pod that counts.
 pub fn by_pods(
-    wanted: &Wanted,
+    wanted: &PodsTarget,
     pods: &[Arc<Pod>],
     samples: &Samples,
     of_cpu: bool,

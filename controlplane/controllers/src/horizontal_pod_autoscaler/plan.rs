@@ -18,7 +18,7 @@ use keelstone_client::EventType;
 use keelstone_machinery::quantity::Quantity;
 
 use super::{
-    demand::{self, Samples, Tolerance, Wanted},
+    demand::{self, PodsTarget, Samples, Tolerance},
     pace::{self, History, Range},
 };
 use crate::constants::SCALE_TOLERANCE;
@@ -265,7 +265,7 @@ fn propose(
         let what = format!("failed to get {} container metric value", source.container);
         ("FailedGetContainerResourceMetric", what, result)
     } else if let Some(source) = &metric.pods {
-        let wanted = Wanted::Average(source.target.average_value.as_ref().map_or(0, milli));
+        let wanted = PodsTarget::Average(source.target.average_value.as_ref().map_or(0, milli));
         let found = of_pods(measured, |samples| {
             demand::by_pods(&wanted, &scale.pods, samples, false, scale.replicas, tolerance, now)
         });
@@ -331,8 +331,10 @@ fn of_resource(
     let what = if target.average_value.is_some() { "usage" } else { "utilization" };
     let found = of_pods(measured, |samples| {
         let wanted = match (&target.average_value, target.average_utilization) {
-            (Some(average), _) => Wanted::Average(milli(average)),
-            (None, Some(percent)) => Wanted::Utilization(percent, demand::requests(&scale.pods, resource, container)?),
+            (Some(average), _) => PodsTarget::Average(milli(average)),
+            (None, Some(percent)) => {
+                PodsTarget::Utilization(percent, demand::requests(&scale.pods, resource, container)?)
+            }
             (None, None) => return Err("neither an average utilization nor an average value is wanted".into()),
         };
         demand::by_pods(&wanted, &scale.pods, samples, resource == "cpu", scale.replicas, tolerance, now)

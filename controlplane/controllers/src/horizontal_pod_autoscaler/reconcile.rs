@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     common::{clock, discovery, selector},
-    constants::{CONTROLLER_WORKERS, SCALE_LOOK_S},
+    constants::{CONTROLLER_WORKERS, SCALE_POLL_S},
 };
 
 /// Sets the number of replicas of what HorizontalPodAutoscalers name.
@@ -35,17 +35,17 @@ pub struct HorizontalPodAutoscalers {
     autoscalers: Store<HorizontalPodAutoscaler>,
     pods: Store<Pod>,
     /// By the autoscaler's key.
-    known: Mutex<BTreeMap<String, Known>>,
+    states: Mutex<BTreeMap<String, AutoscalerState>>,
 }
 
 /// The controller's memory of an autoscaler.
 #[derive(Clone, Default)]
-struct Known {
+struct AutoscalerState {
     history: History,
     /// The selector of the pods that it scales.
     selector: Option<LabelSelector>,
-    /// When it was looked at last, and what it asked for then.
-    looked: Option<(Instant, HorizontalPodAutoscalerSpec)>,
+    /// When the autoscaler was last reconciled, and its spec then.
+    reconciled: Option<(Instant, HorizontalPodAutoscalerSpec)>,
 }
 
 /// Why no pods can be named: the reason of the event, that of the condition, and the message of both.
@@ -58,18 +58,18 @@ impl HorizontalPodAutoscalers {
             recorder: EventRecorder::new(&client, "horizontal-pod-autoscaler", ""),
             autoscalers: informers.store(),
             pods: informers.store(),
-            known: Mutex::default(),
+            states: Mutex::default(),
             client,
         });
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch(&this.autoscalers)
-            // They are looked at in a fixed rhythm, not at each change.
+            // Pods are polled at a fixed interval, not at each change.
             .watch_mapped(&this.pods, |_| Vec::new())
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn states(&self) -> MutexGuard<'_, BTreeMap<String, AutoscalerState>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The pods that are scaled, and which selector says so.
@@ -88,11 +88,11 @@ impl HorizontalPodAutoscalers {
             |selector: &LabelSelector, pod: &Arc<Pod>| selector::matches(selector, pod.metadata.labels.as_ref());
         let pods: Vec<Arc<Pod>> =
             self.pods.list_in(namespace).into_iter().filter(|pod| selects(&selector, pod)).collect();
-        let mut known = self.known();
-        known.entry(key.to_owned()).or_default().selector = Some(selector.clone());
+        let mut states = self.states();
+        states.entry(key.to_owned()).or_default().selector = Some(selector.clone());
         // Two that scale the same pods would work against each other.
-        let rival = known.iter().find(|(other, known)| {
-            let theirs = known.selector.as_ref().filter(|_| *other != key && split_key(other).0 == namespace);
+        let rival = states.iter().find(|(other, states)| {
+            let theirs = states.selector.as_ref().filter(|_| *other != key && split_key(other).0 == namespace);
             theirs.is_some_and(|theirs| pods.iter().any(|pod| selects(theirs, pod)))
         });
         if let Some((rival, _)) = rival {
@@ -147,7 +147,7 @@ impl HorizontalPodAutoscalers {
             measured = join_all(metrics.map(|metric| ask::measure(&self.client, namespace, &selector, metric))).await;
         }
         let now = clock::now(env);
-        let mut history = self.known().get(key).map(|known| known.history.clone()).unwrap_or_default();
+        let mut history = self.states().get(key).map(|states| states.history.clone()).unwrap_or_default();
         let mut decision = plan::plan(autoscaler, &scale, &measured, &mut history, now);
         if let Some((to, _)) = decision.replicas {
             let name = target.metadata.name.clone().unwrap_or_default();
@@ -159,7 +159,7 @@ impl HorizontalPodAutoscalers {
                 history.scaled(replicas, to, now);
             }
         }
-        self.known().entry(key.to_owned()).or_default().history = history;
+        self.states().entry(key.to_owned()).or_default().history = history;
         decision
     }
 }
@@ -173,13 +173,13 @@ impl Reconciler for HorizontalPodAutoscalers {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let (namespace, name) = split_key(key);
         let Some(autoscaler) = self.autoscalers.get_in(namespace, name) else {
-            self.known().remove(key);
+            self.states().remove(key);
             return Ok(Action::Done);
         };
-        let (period, now) = (Duration::from_secs(SCALE_LOOK_S), self.client.env().now());
-        // Its own writes to the status are no reason to look again.
-        let looked = self.known().get(key).and_then(|known| known.looked.clone());
-        if let Some((at, _)) = looked.filter(|(_, spec)| *spec == autoscaler.spec) {
+        let (period, now) = (Duration::from_secs(SCALE_POLL_S), self.client.env().now());
+        // Its own writes to the status are no reason to reconcile again.
+        let reconciled = self.states().get(key).and_then(|states| states.reconciled.clone());
+        if let Some((at, _)) = reconciled.filter(|(_, spec)| *spec == autoscaler.spec) {
             let left = period.saturating_sub(now - at);
             if !left.is_zero() {
                 return Ok(Action::Requeue(left));
@@ -189,7 +189,7 @@ impl Reconciler for HorizontalPodAutoscalers {
         for (kind, reason, message) in decision.events {
             self.recorder.event(&ObjectRef::of(&*autoscaler), kind, reason, message);
         }
-        self.known().entry(key.to_owned()).or_default().looked = Some((now, autoscaler.spec.clone()));
+        self.states().entry(key.to_owned()).or_default().reconciled = Some((now, autoscaler.spec.clone()));
         if autoscaler.status.as_ref() != Some(&decision.status) {
             let changed = HorizontalPodAutoscaler { status: Some(decision.status), ..(*autoscaler).clone() };
             match self.client.resource::<HorizontalPodAutoscaler>().update_status(&changed).await {

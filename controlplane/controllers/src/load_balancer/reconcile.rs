@@ -42,7 +42,7 @@ pub struct LoadBalancerController {
     refused: Refused,
 }
 
-/// Services without an address, and why: they are looked at again when any Service changes.
+/// Services without an address, and why: they are retried when any Service changes.
 #[derive(Clone, Default)]
 struct Refused(Arc<Mutex<BTreeMap<String, String>>>);
 

@@ -43,8 +43,8 @@ impl NamespaceController {
         self.due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The time for which objects may still arrive in a deleted namespace. It counts from this leader's first look, so
-    /// that the clock of another master does not matter.
+    /// The time for which objects may still arrive in a deleted namespace. It counts from this leader's first
+    /// reconcile, so that the clock of another master does not matter.
     fn stays_for(&self, namespace: &Namespace) -> Duration {
         let now = self.client.env().now();
         let mut due = self.due();

@@ -38,7 +38,7 @@ const LEASES: &str = "kube-node-lease";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeLifecycleConfig {
-    /// All nodes are looked at this often.
+    /// The interval at which all nodes are checked.
     pub monitor_period: Duration,
     /// A node without a sign of life for this long is unreachable.
     pub grace_period: Duration,
@@ -60,7 +60,7 @@ impl Default for NodeLifecycleConfig {
 
 /// The newest signs of life of a node, and when THIS process saw them change. The times that nodes write are
 /// never compared with any clock.
-struct Seen {
+struct NodeHeartbeat {
     lease: String,
     heartbeat: Value,
     at: Instant,
@@ -74,7 +74,7 @@ pub struct NodeLifecycle {
     pods: Store<Pod>,
     config: NodeLifecycleConfig,
     events: EventRecorder,
-    seen: BTreeMap<String, Seen>,
+    heartbeats: BTreeMap<String, NodeHeartbeat>,
     limiters: BTreeMap<String, Limiter>,
     suspended: bool,
 }
@@ -90,7 +90,7 @@ impl NodeLifecycle {
             leases: informers.store(),
             pods,
             config,
-            seen: BTreeMap::new(),
+            heartbeats: BTreeMap::new(),
             limiters: BTreeMap::new(),
             suspended: false,
             client,
@@ -110,15 +110,15 @@ impl NodeLifecycle {
                 _ = ticks.tick() => None,
                 change = changes.next() => Some(change),
             };
-            // Work that fails now is done at the next look at all nodes.
-            if let Err(error) = contained(self.look(change)).await {
+            // Work that fails now is retried at the next check of all nodes.
+            if let Err(error) = contained(self.handle(change)).await {
                 tracing::error!(%error, "the nodes could not be checked");
             }
         }
     }
 
-    /// Looks at what has changed, or at all nodes.
-    async fn look(&mut self, change: Option<StoreEvent<Node>>) {
+    /// Handles a node's change, or checks all nodes.
+    async fn handle(&mut self, change: Option<StoreEvent<Node>>) {
         match change {
             None => self.monitor().await,
             Some(StoreEvent::Added(node)) => self.node_changed(None, &node).await,
@@ -127,7 +127,7 @@ impl NodeLifecycle {
         }
     }
 
-    /// Acts at once on a node's own report; everything else waits for the next look at all nodes.
+    /// Acts at once on a node's own report; everything else waits for the next check of all nodes.
     async fn node_changed(&mut self, old: Option<&Node>, node: &Node) {
         let newest = self.nodes.get(node.name());
         if newest.is_none_or(|newest| newest.resource_version() != node.resource_version()) {
@@ -148,12 +148,12 @@ impl NodeLifecycle {
         }
     }
 
-    /// Looks at all nodes.
+    /// Checks the heartbeats of all nodes.
     async fn monitor(&mut self) {
         fault::pause(Point::NodeMonitor).await;
         let nodes = self.nodes.list();
         let present: BTreeSet<&str> = nodes.iter().map(|node| node.name()).collect();
-        self.seen.retain(|name, _| present.contains(name.as_str()));
+        self.heartbeats.retain(|name, _| present.contains(name.as_str()));
         let silent: Vec<Arc<Node>> = nodes.iter().filter(|node| self.is_silent(node)).cloned().collect();
         let mut checks: Vec<BoxFuture<'_, _>> = Vec::new();
         for node in &silent {
@@ -163,7 +163,7 @@ impl NodeLifecycle {
         for (lost, node) in checked {
             match lost {
                 Ok(None) => {}
-                Ok(Some(seen)) => drop(self.seen.insert(node.name().to_owned(), seen)),
+                Ok(Some(heartbeats)) => drop(self.heartbeats.insert(node.name().to_owned(), heartbeats)),
                 Err(error) => self.log(node, "could not mark the node as unreachable", &error),
             }
         }
@@ -175,27 +175,30 @@ impl NodeLifecycle {
         let now = self.client.env().now();
         let lease = self.leases.get_in(LEASES, node.name());
         let newest = signs(node, lease.as_deref(), now);
-        let seen = self.seen.entry(node.name().to_owned()).or_insert_with(|| signs(node, lease.as_deref(), now));
-        if seen.lease != newest.lease || seen.heartbeat != newest.heartbeat {
-            *seen = newest;
+        let heartbeats =
+            self.heartbeats.entry(node.name().to_owned()).or_insert_with(|| signs(node, lease.as_deref(), now));
+        if heartbeats.lease != newest.lease || heartbeats.heartbeat != newest.heartbeat {
+            *heartbeats = newest;
         }
         let grace = match plan::ready(node) {
             Ready::Missing => self.config.startup_grace_period,
             _ => self.config.grace_period,
         };
-        now > seen.at + grace
+        now > heartbeats.at + grace
     }
 
     /// Marks a silent node, unless its lease or status, read past the cache, shows that it lives; those newer
     /// signs are returned then.
-    async fn lost(&self, node: &Node) -> ClientResult<Option<Seen>> {
+    async fn lost(&self, node: &Node) -> ClientResult<Option<NodeHeartbeat>> {
         if plan::unknown_status(node, clock::now(self.client.env())).is_some() {
             let live = self.client.resource::<Node>().get_opt(node.name()).await?;
             let lease = self.client.namespaced::<Lease>(LEASES).get_opt(node.name()).await?;
             let Some(live) = live.filter(|live| live.uid() == node.uid()) else { return Ok(None) };
             let newest = signs(&live, lease.as_ref(), self.client.env().now());
-            let known = self.seen.get(node.name());
-            if known.is_none_or(|seen| seen.lease != newest.lease || seen.heartbeat != newest.heartbeat) {
+            let known = self.heartbeats.get(node.name());
+            if known
+                .is_none_or(|heartbeats| heartbeats.lease != newest.lease || heartbeats.heartbeat != newest.heartbeat)
+            {
                 return Ok(Some(newest));
             }
             self.mark_unknown(&live).await?;
@@ -255,7 +258,7 @@ impl NodeLifecycle {
             if !suspended {
                 // A node that was cut off has had no chance to report.
                 let now = self.client.env().now();
-                self.seen.values_mut().for_each(|seen| seen.at = now);
+                self.heartbeats.values_mut().for_each(|heartbeats| heartbeats.at = now);
             }
         }
         let now = self.client.env().now();
@@ -307,10 +310,10 @@ fn wants_eviction(node: &Node) -> bool {
 
 /// The signs of life that change whenever a node reports. Writes of others to its status do not change them: a
 /// heartbeat has a time of its own.
-fn signs(node: &Node, lease: Option<&Lease>, at: Instant) -> Seen {
+fn signs(node: &Node, lease: Option<&Lease>, at: Instant) -> NodeHeartbeat {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let heartbeat = conditions.map(|condition| json!([condition.type_, condition.last_heartbeat_time])).collect();
     let renewed = lease.and_then(|lease| lease.spec.as_ref()?.renew_time.as_ref());
     let lease = renewed.map(|time| time.0.to_string()).unwrap_or_default();
-    Seen { lease, heartbeat, at }
+    NodeHeartbeat { lease, heartbeat, at }
 }

@@ -23,7 +23,7 @@ const ALL: &str = "nodes";
 pub struct NodeTtl {
     client: Client,
     nodes: Store<Node>,
-    /// The number of nodes when all were last looked at.
+    /// The number of nodes when all were last checked.
     counted: AtomicUsize,
     expectations: Expectations,
 }
@@ -38,7 +38,7 @@ impl NodeTtl {
         });
         let nodes = this.nodes.clone();
         Controller::new(client.env(), this.clone()).watch_gathered(&nodes, move |node| {
-            // A heartbeat must not cost a look at all nodes.
+            // A heartbeat must not cost a scan of all nodes.
             let is_settled = this.counted.load(Ordering::Relaxed) == this.nodes.len() && this.change(node).is_none();
             (!is_settled).then(|| ALL.to_owned()).into_iter().collect()
         })

@@ -16,7 +16,7 @@ pub enum Step {
     Hold,
     /// Write whether addresses are given from it.
     SetReady(bool),
-    /// Look again after this long: other masters may not have heard of the deletion.
+    /// Requeue after this long: other masters may not have heard of the deletion.
     Wait(Duration),
     /// Let it go.
     Release,

@@ -18,7 +18,7 @@ use super::{
     plan::{account_name, belongs_to, filled},
     unused::{self, Step},
 };
-use crate::constants::UNUSED_TOKEN_LOOK_S;
+use crate::constants::UNUSED_TOKEN_POLL_S;
 
 /// Keeps the Secrets that hold tokens of service accounts.
 pub struct TokenSecrets {
@@ -96,7 +96,7 @@ impl Reconciler for TokenSecrets {
                     Some(filled) => api.update(&filled).await.map(drop),
                     None if unused::is_automatic(&secret, &account) => {
                         self.clean(&secret).await?;
-                        return Ok(Action::Requeue(Duration::from_secs(UNUSED_TOKEN_LOOK_S)));
+                        return Ok(Action::Requeue(Duration::from_secs(UNUSED_TOKEN_POLL_S)));
                     }
                     None => Ok(()),
                 }

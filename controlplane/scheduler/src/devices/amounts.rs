@@ -9,13 +9,13 @@ use k8s_openapi::{
 use keelstone_machinery::quantity::Quantity;
 
 pub type Amounts = BTreeMap<String, Quantity>;
-type Asked<'a> = Option<&'a BTreeMap<String, ApiQuantity>>;
+type Requested<'a> = Option<&'a BTreeMap<String, ApiQuantity>>;
 
 pub fn quantity(of: &ApiQuantity) -> Quantity {
     Quantity::parse(&of.0).unwrap_or(Quantity::from_units(0))
 }
 
-pub fn read(amounts: Asked) -> Amounts {
+pub fn read(amounts: Requested) -> Amounts {
     amounts.into_iter().flatten().map(|(name, amount)| (name.clone(), quantity(amount))).collect()
 }
 
@@ -31,9 +31,9 @@ pub fn add(to: &mut Amounts, more: &Amounts) {
 ///
 /// # Errors
 /// The request is for more than a number can say.
-pub fn taken(device: &Device, asked: Asked) -> Result<Amounts, String> {
+pub fn taken(device: &Device, requested: Requested) -> Result<Amounts, String> {
     let amount = |(name, capacity): (&String, &DeviceCapacity)| {
-        let amount = taken_of(capacity, asked.and_then(|asked| asked.get(name)).map(quantity));
+        let amount = taken_of(capacity, requested.and_then(|requested| requested.get(name)).map(quantity));
         match amount.filter(|amount| !amount.is_negative()) {
             Some(amount) => Ok((name.clone(), amount)),
             None => Err(format!("capacity \"{name}\": the request cannot be represented in the device's steps")),
@@ -42,23 +42,23 @@ pub fn taken(device: &Device, asked: Asked) -> Result<Amounts, String> {
     device.capacity.iter().flatten().map(amount).collect()
 }
 
-fn taken_of(capacity: &DeviceCapacity, asked: Option<Quantity>) -> Option<Quantity> {
+fn taken_of(capacity: &DeviceCapacity, requested: Option<Quantity>) -> Option<Quantity> {
     let policy = capacity.request_policy.as_ref();
-    let Some(asked) = asked else {
+    let Some(requested) = requested else {
         let default = policy.and_then(|policy| policy.default.as_ref());
         return Some(quantity(default.unwrap_or(&capacity.value)));
     };
-    let Some(policy) = policy else { return Some(asked) };
+    let Some(policy) = policy else { return Some(requested) };
     if let Some(range) = &policy.valid_range {
         let (min, step) = (quantity(&range.min), range.step.as_ref().map(quantity));
         return match step {
-            _ if asked < min => Some(min),
-            None => Some(asked),
-            Some(step) => asked.stepped(min, step),
+            _ if requested < min => Some(min),
+            None => Some(requested),
+            Some(step) => requested.stepped(min, step),
         };
     }
     let mut values = policy.valid_values.iter().flatten().map(quantity);
-    Some(values.find(|value| asked <= *value).unwrap_or(asked))
+    Some(values.find(|value| requested <= *value).unwrap_or(requested))
 }
 
 /// The device lets so much be taken at a time.
@@ -78,13 +78,13 @@ fn is_allowed(policy: &CapacityRequestPolicy, amount: Quantity) -> bool {
 ///
 /// # Errors
 /// As [`taken`].
-pub fn fits(device: &Device, asked: Asked, used: &[&Amounts]) -> Result<bool, String> {
+pub fn fits(device: &Device, requested: Requested, used: &[&Amounts]) -> Result<bool, String> {
     let capacities = device.capacity.as_ref();
     let has = |name: &String| capacities.is_some_and(|capacities| capacities.contains_key(name));
-    if !asked.into_iter().flatten().all(|(name, _)| has(name)) {
+    if !requested.into_iter().flatten().all(|(name, _)| has(name)) {
         return Ok(false);
     }
-    let taken = taken(device, asked)?;
+    let taken = taken(device, requested)?;
     Ok(capacities.into_iter().flatten().all(|(name, capacity)| {
         let amount = taken[name];
         let all = used.iter().filter_map(|used| used.get(name)).fold(amount, |sum, used| sum.add(*used));

@@ -44,13 +44,13 @@ struct At {
 }
 
 /// The facts about a request that are known before the search.
-struct Wanted<'a> {
+struct PreparedRequest<'a> {
     wish: Wish<'a>,
     class: Arc<DeviceClass>,
     count: usize,
     /// For a request for all devices: which ones these are.
     all: Option<Vec<usize>>,
-    /// Whether each device is what is asked for, as far as it was looked at.
+    /// Whether each device matches the request's selectors, as far as that was evaluated.
     suits: Vec<Option<bool>>,
 }
 
@@ -74,8 +74,9 @@ struct Undo {
     used_before: Option<Amounts>,
 }
 
-/// Looks for devices for all claims of a pod on one node: for one request after the other, and each time with the first
-/// device that will do. Where it does not go on it takes the last one back and tries the next.
+/// A backtracking search for devices for all claims of a pod on one node: for one request after the other,
+/// and each time with the first device that will do. At a dead end it takes the last one back and tries the
+/// next.
 pub struct Search<'a> {
     inventory: &'a Inventory,
     node: &'a NodeInfo,
@@ -83,7 +84,7 @@ pub struct Search<'a> {
     pools: Vec<Pool<'a>>,
     candidates: Vec<Candidate<'a>>,
     /// By claim, request and alternative.
-    wanted: Vec<Vec<Vec<Wanted<'a>>>>,
+    prepared: Vec<Vec<Vec<PreparedRequest<'a>>>>,
     constraints: Vec<Vec<Constraint<'a>>>,
     /// By pool.
     counted: Vec<BTreeMap<CounterName<'a>, Quantity>>,
@@ -111,7 +112,7 @@ impl<'a> Search<'a> {
             counted: pools.iter().map(|_| BTreeMap::new()).collect(),
             given: claims.iter().map(|_| Vec::new()).collect(),
             chosen: Vec::new(),
-            wanted: Vec::new(),
+            prepared: Vec::new(),
             constraints: Vec::new(),
             steps: 0,
             inventory,
@@ -123,7 +124,7 @@ impl<'a> Search<'a> {
             search.read(claim)?;
         }
         let most: usize = search
-            .wanted
+            .prepared
             .iter()
             .flatten()
             .map(|ways| ways.iter().map(|way| way.count.min(CLAIM_DEVICES_MAX) + 1).max().unwrap_or(0))
@@ -162,17 +163,17 @@ impl<'a> Search<'a> {
         self.constraints
             .push(constraints.ok_or_else(|| format!("claim {}: a constraint of an unknown type", claim.key()))?);
         self.chosen.push(vec![0; requests.len()]);
-        self.wanted.push(requests);
+        self.prepared.push(requests);
         Ok(())
     }
 
-    fn read_wish(&self, wish: Wish<'a>) -> Result<Wanted<'a>, String> {
+    fn read_wish(&self, wish: Wish<'a>) -> Result<PreparedRequest<'a>, String> {
         let class = self.inventory.classes.get(wish.class);
         let class = class.ok_or_else(|| format!("device class {} does not exist", wish.class))?.clone();
         let suits = vec![None; self.candidates.len()];
-        let mut wanted = Wanted { wish, class, count: 0, all: None, suits };
+        let mut prepared = PreparedRequest { wish, class, count: 0, all: None, suits };
         match wish.mode {
-            "ExactCount" => wanted.count = usize::try_from(wish.count).unwrap_or(0),
+            "ExactCount" => prepared.count = usize::try_from(wish.count).unwrap_or(0),
             "All" => {
                 if let Some(pool) = self.pools.iter().find(|pool| pool.state != State::Usable) {
                     let state = if pool.state == State::Invalid { "invalid" } else { "being updated" };
@@ -181,25 +182,25 @@ impl<'a> Search<'a> {
                 }
                 let mut all = Vec::new();
                 for candidate in 0..self.candidates.len() {
-                    if self.suits(&wanted, candidate)?
+                    if self.suits(&prepared, candidate)?
                         && amounts::fits(self.candidates[candidate].device, wish.capacity, &[])?
                     {
                         all.push(candidate);
                     }
                 }
-                wanted.count = all.len();
-                wanted.all = Some(all);
+                prepared.count = all.len();
+                prepared.all = Some(all);
             }
             mode => return Err(format!("unsupported count mode {mode}")),
         }
-        Ok(wanted)
+        Ok(prepared)
     }
 
     /// The device is what the class and the request select.
-    fn suits(&self, wanted: &Wanted<'a>, candidate: usize) -> Result<bool, String> {
+    fn suits(&self, prepared: &PreparedRequest<'a>, candidate: usize) -> Result<bool, String> {
         let Candidate { slice, device, id, .. } = &self.candidates[candidate];
-        let of_class = wanted.class.spec.iter().flat_map(|spec| spec.selectors.iter().flatten());
-        for selector in of_class.chain(wanted.wish.selectors) {
+        let of_class = prepared.class.spec.iter().flat_map(|spec| spec.selectors.iter().flatten());
+        for selector in of_class.chain(prepared.wish.selectors) {
             let Some(cel) = &selector.cel else { return Err("a selector of an unknown type".to_owned()) };
             let compiled = self.inventory.selectors.get(&cel.expression);
             let compiled = compiled.as_ref().as_ref().map_err(|error| format!("CEL compile error: {error}"))?;
@@ -226,7 +227,7 @@ impl<'a> Search<'a> {
 
     fn results(&self) -> Vec<AllocationResult> {
         let result = |(index, claim): (usize, &Arc<ResourceClaim>)| {
-            let requests = self.wanted[index].iter().zip(&self.chosen[index]);
+            let requests = self.prepared[index].iter().zip(&self.chosen[index]);
             let chosen: Vec<_> = requests.map(|(ways, way)| (ways[*way].wish, &*ways[*way].class)).collect();
             grant(claim, &chosen, &self.given[index], &self.node.name)
         };
@@ -241,7 +242,7 @@ impl<'a> Search<'a> {
     }
 
     fn request(&mut self, claim: usize, request: usize) -> Step {
-        if request == self.wanted[claim].len() {
+        if request == self.prepared[claim].len() {
             return match self.claim(claim + 1) {
                 // With other devices for the claims before, the next one may need fewer.
                 Err(Stop::TooMany) => Ok(false),
@@ -249,7 +250,7 @@ impl<'a> Search<'a> {
             };
         }
         let mut is_too_much = true;
-        for alternative in 0..self.wanted[claim][request].len() {
+        for alternative in 0..self.prepared[claim][request].len() {
             match self.devices(At { claim, request, alternative }, 0, 0) {
                 Err(Stop::TooMany) => continue,
                 Ok(false) => is_too_much = false,
@@ -273,9 +274,9 @@ impl<'a> Search<'a> {
         if self.steps > SEARCH_STEPS_MAX {
             return Err(Stop::Fault("there are too many ways to choose devices".into()));
         }
-        let wanted = &self.wanted[at.claim][at.request][at.alternative];
-        let (wish, count) = (wanted.wish, wanted.count);
-        if wanted.all.as_ref().is_some_and(Vec::is_empty) {
+        let prepared = &self.prepared[at.claim][at.request][at.alternative];
+        let (wish, count) = (prepared.wish, prepared.count);
+        if prepared.all.as_ref().is_some_and(Vec::is_empty) {
             return Ok(false);
         }
         if nth >= count {
@@ -284,7 +285,7 @@ impl<'a> Search<'a> {
         if count - nth > CLAIM_DEVICES_MAX - self.given[at.claim].len() {
             return Err(Stop::TooMany);
         }
-        if let Some(candidate) = wanted.all.as_ref().map(|all| all[nth]) {
+        if let Some(candidate) = prepared.all.as_ref().map(|all| all[nth]) {
             let Some(undo) = self.take(at, candidate, true)? else { return Ok(false) };
             let step = self.devices(at, nth + 1, 0);
             if !matches!(step, Ok(true)) {
@@ -295,7 +296,7 @@ impl<'a> Search<'a> {
         for candidate in from..self.candidates.len() {
             self.steps += 1;
             if !self.is_free(at, wish, candidate)
-                || !self.is_wanted(at, candidate)?
+                || !self.suits_cached(at, candidate)?
                 || !self.has_room(wish, candidate)?
             {
                 continue;
@@ -319,15 +320,15 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn is_wanted(&mut self, at: At, candidate: usize) -> Result<bool, Stop> {
-        let wanted = &self.wanted[at.claim][at.request][at.alternative];
-        if let Some(known) = wanted.suits[candidate] {
+    fn suits_cached(&mut self, at: At, candidate: usize) -> Result<bool, Stop> {
+        let prepared = &self.prepared[at.claim][at.request][at.alternative];
+        if let Some(known) = prepared.suits[candidate] {
             return Ok(known);
         }
-        let suits = self.suits(wanted, candidate).map_err(|error| {
-            format!("claim {}, request {}: {error}", self.claims[at.claim].key(), wanted.wish.name())
+        let suits = self.suits(prepared, candidate).map_err(|error| {
+            format!("claim {}, request {}: {error}", self.claims[at.claim].key(), prepared.wish.name())
         })?;
-        self.wanted[at.claim][at.request][at.alternative].suits[candidate] = Some(suits);
+        self.prepared[at.claim][at.request][at.alternative].suits[candidate] = Some(suits);
         Ok(suits)
     }
 
@@ -350,7 +351,7 @@ impl<'a> Search<'a> {
 
     /// Gives a device to a request, if nothing is against it. `must`: the request is for this very device.
     fn take(&mut self, at: At, candidate: usize, must: bool) -> Result<Option<Undo>, Stop> {
-        let wish = self.wanted[at.claim][at.request][at.alternative].wish;
+        let wish = self.prepared[at.claim][at.request][at.alternative].wish;
         let Candidate { pool, slice, device, .. } = self.candidates[candidate];
         let (driver, is_shared) = (&*slice.spec.driver, device.allow_multiple_allocations == Some(true));
         if !self.is_free(at, wish, candidate) {

@@ -12,8 +12,8 @@ use crate::{
 /// Prefers nodes on which the pod brings the use of CPU and memory into like proportion.
 pub struct BalancedAllocation;
 
-struct Judgement {
-    wanted: Resources,
+struct BalancedAllocationState {
+    requests: Resources,
 }
 
 impl Plugin for BalancedAllocation {
@@ -26,18 +26,18 @@ impl Plugin for BalancedAllocation {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        // A pod that asks for nothing unbalances nothing.
+        // A pod without requests unbalances nothing.
         let asks = pod.requests.cpu_milli > 0 || pod.requests.memory_bytes > 0;
-        Ok(asks.then(|| Box::new(Judgement { wanted: pod.requests.clone() }) as Box<dyn Judge>))
+        Ok(asks.then(|| Box::new(BalancedAllocationState { requests: pod.requests.clone() }) as Box<dyn Judge>))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for BalancedAllocationState {
     fn score(&self, node: &NodeInfo) -> i64 {
-        let (wanted, taken, all) = (&self.wanted, &node.requested, &node.allocatable);
+        let (requests, taken, all) = (&self.requests, &node.requested, &node.allocatable);
         let before = balance(taken.cpu_milli, taken.memory_bytes, all);
-        let cpu = taken.cpu_milli.saturating_add(wanted.cpu_milli);
-        let after = balance(cpu, taken.memory_bytes.saturating_add(wanted.memory_bytes), all);
+        let cpu = taken.cpu_milli.saturating_add(requests.cpu_milli);
+        let after = balance(cpu, taken.memory_bytes.saturating_add(requests.memory_bytes), all);
         SCORE_MAX / 2 + (SCORE_MAX / 2 + after - before) / 2
     }
 }

@@ -22,20 +22,20 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// The devices that the pod's claims have can be used on the node, and the devices that they still need are available
-/// there.
+/// Dynamic resource allocation (DRA): the devices that the pod's ResourceClaims have can be used on the node,
+/// and the devices that they still need are available there.
 pub struct DynamicResources;
 
 /// The devices that the pod's claims have or get on a node, or why the pod cannot have them there.
-type Found = Result<Arc<Vec<Share>>, Cow<'static, str>>;
+type NodeAllocation = Result<Arc<Vec<Share>>, Cow<'static, str>>;
 
-struct Judgement {
+struct DynamicResourcesState {
     claims: Vec<Arc<ResourceClaim>>,
     extended: Option<Extended>,
     /// All devices that there are, unless all claims have theirs.
     inventory: Option<Inventory>,
     /// The results found so far, by node: pods that come or go do not change them.
-    found: RefCell<BTreeMap<Arc<str>, Found>>,
+    by_node: RefCell<BTreeMap<Arc<str>, NodeAllocation>>,
 }
 
 impl Plugin for DynamicResources {
@@ -48,12 +48,12 @@ impl Plugin for DynamicResources {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        Ok(judge(pod, snapshot)?.map(|judgement| Box::new(judgement) as Box<dyn Judge>))
+        Ok(prepare_state(pod, snapshot)?.map(|state| Box::new(state) as Box<dyn Judge>))
     }
 }
 
-/// `None`: the pod needs no devices.
-fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Option<Judgement>, String> {
+/// The plugin's state for a pod; `None` if the pod needs no devices.
+fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<Option<DynamicResourcesState>, String> {
     let (claims, extended) = (claims(pod, snapshot)?, Extended::of(pod, &snapshot.devices));
     if claims.is_empty() && extended.is_none() {
         return Ok(None);
@@ -71,10 +71,10 @@ fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Option<Judgement>, String
     }
     let searches = extended.is_some() || claims.iter().any(|claim| is_open(claim));
     let inventory = searches.then(|| snapshot.devices.inventory());
-    Ok(Some(Judgement { claims, extended, inventory, found: RefCell::default() }))
+    Ok(Some(DynamicResourcesState { claims, extended, inventory, by_node: RefCell::default() }))
 }
 
-/// The claim has no devices yet.
+/// Whether the claim is not allocated yet.
 fn is_open(claim: &ResourceClaim) -> bool {
     allocation(claim).is_none()
 }
@@ -125,8 +125,8 @@ fn reaches(claim: &ResourceClaim, node: &NodeInfo) -> bool {
 /// # Errors
 /// The pod cannot start on this node.
 pub fn shares(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Result<Vec<Share>, String> {
-    let Some(judgement) = judge(pod, snapshot)? else { return Ok(Vec::new()) };
-    judgement.share_out(snapshot.node(node).ok_or("the node is gone")?).map_err(Cow::into_owned)
+    let Some(state) = prepare_state(pod, snapshot)? else { return Ok(Vec::new()) };
+    state.share_out(snapshot.node(node).ok_or("the node is gone")?).map_err(Cow::into_owned)
 }
 
 /// The claim that an earlier attempt made for the extended resources of a pod that now fits nowhere. It keeps devices from
@@ -136,7 +136,8 @@ pub fn left_over(pod: &PodInfo, snapshot: &Snapshot) -> Option<Arc<ResourceClaim
     extended.made.filter(|claim| !is_discarded(claim))
 }
 
-/// A claim whose devices keep the pod from some nodes, and that nobody else uses: with other devices the pod may fit.
+/// A claim to deallocate: its devices keep the pod from some nodes and nobody else uses it, so with other
+/// devices the pod may fit.
 pub fn useless(pod: &PodInfo, snapshot: &Snapshot) -> Option<Arc<ResourceClaim>> {
     let claims = claims(pod, snapshot).unwrap_or_default();
     let is_free = |claim: &ResourceClaim| users(claim).iter().all(|user| user.uid == pod.uid());
@@ -144,7 +145,7 @@ pub fn useless(pod: &PodInfo, snapshot: &Snapshot) -> Option<Arc<ResourceClaim>>
     claims.into_iter().find(|claim| allocation(claim).is_some() && is_free(claim) && ties(claim))
 }
 
-impl Judgement {
+impl DynamicResourcesState {
     fn share_out(&self, node: &NodeInfo) -> Result<Vec<Share>, Cow<'static, str>> {
         let mut shares: Vec<Share> = self.claims.iter().cloned().map(Share::of).collect();
         if let Some(extended) = &self.extended {
@@ -164,13 +165,13 @@ impl Judgement {
         Ok(shares)
     }
 
-    fn find(&self, node: &NodeInfo) -> Found {
-        let mut found = self.found.borrow_mut();
-        found.entry(node.name.clone()).or_insert_with(|| self.share_out(node).map(Arc::new)).clone()
+    fn find(&self, node: &NodeInfo) -> NodeAllocation {
+        let mut by_node = self.by_node.borrow_mut();
+        by_node.entry(node.name.clone()).or_insert_with(|| self.share_out(node).map(Arc::new)).clone()
     }
 }
 
-impl Judge for Judgement {
+impl Judge for DynamicResourcesState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         self.find(node).err().and_then(Refusal::by_node)
     }

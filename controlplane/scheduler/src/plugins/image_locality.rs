@@ -13,13 +13,13 @@ use crate::{
 /// get all pods.
 pub struct ImageLocality;
 
-/// Images of less bytes than this make no difference, and beyond the other no more, for each container.
+/// The range of image bytes, for each container, over which the score rises from 0 to its maximum.
 const BYTES_MIN: i64 = 23 << 20;
 const BYTES_MAX: i64 = 1000 << 20;
 /// Marks an image that the node does not have.
 const MISSING: i64 = -1;
 
-struct Judgement {
+struct ImageLocalityState {
     images: Vec<String>,
 }
 
@@ -39,11 +39,11 @@ impl Plugin for ImageLocality {
         let volumes = spec.volumes.iter().flatten().filter_map(|volume| volume.image.as_ref());
         let volumes = volumes.map(|image| image.reference.as_deref().unwrap_or_default());
         let images: Vec<String> = images.chain(volumes).map(with_tag).collect();
-        Ok((!images.is_empty()).then(|| Box::new(Judgement { images }) as Box<dyn Judge>))
+        Ok((!images.is_empty()).then(|| Box::new(ImageLocalityState { images }) as Box<dyn Judge>))
     }
 }
 
-/// As nodes list it.
+/// The image's name as nodes list it, with the default tag `latest`.
 fn with_tag(image: &str) -> String {
     if image.rfind(':') > image.rfind('/') {
         image.to_owned()
@@ -52,7 +52,7 @@ fn with_tag(image: &str) -> String {
     }
 }
 
-impl Judge for Judgement {
+impl Judge for ImageLocalityState {
     /// The size of each image.
     fn marks(&self, node: &NodeInfo, marks: &mut Vec<i64>) {
         let there = images_of(node.node.as_deref());

@@ -11,11 +11,11 @@ use crate::{
     snapshot::{Namespaces, Snapshot},
 };
 
-/// Pods near to, or away from, other pods: required and preferred terms, of the pod and of the pods that run.
+/// Inter-pod affinity and anti-affinity: required and preferred terms, of the pod and of the pods that run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct InterPodAffinity {
-    /// How much the required affinity of a running pod attracts the pods that it means.
+    /// How much the required affinity of a running pod attracts the pods that it selects.
     hard_pod_affinity_weight: Option<u8>,
 }
 
@@ -33,11 +33,11 @@ struct Topology {
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Domain {
-    /// Terms of the pod that are met by pods here, which meet all of them.
-    wanted: i64,
-    /// Pods that the pod keeps away from.
+    /// The pod's required affinity terms, counted for each pod here that matches all of them.
+    required: i64,
+    /// The pods here that the pod's anti-affinity selects.
     avoided: i64,
-    /// Pods that keep this one away.
+    /// The pods here whose anti-affinity selects the pod.
     forbidden: i64,
     /// The sum of the weights of the preferred terms.
     preferred: i64,
@@ -45,7 +45,7 @@ struct Domain {
 
 impl Domain {
     fn add(&mut self, other: &Self, by: i64) {
-        self.wanted += by * other.wanted;
+        self.required += by * other.required;
         self.avoided += by * other.avoided;
         self.forbidden += by * other.forbidden;
         self.preferred += by * other.preferred;
@@ -69,7 +69,7 @@ impl Topology {
         self.numbers.get(node.label(&self.key)?).copied()
     }
 
-    /// Two numbers that tell what is said of the node's domain.
+    /// The node's two marks for this topology: see `is_per_node`.
     fn marks(&self, node: &NodeInfo) -> [i64; 2] {
         let Some(number) = self.number(node) else { return [MISSING, 0] };
         if !self.is_per_node {
@@ -77,7 +77,7 @@ impl Topology {
         }
         let domain = &self.domains[number];
         let flag = |is: i64, bit: i64| if is > 0 { bit } else { 0 };
-        [flag(domain.wanted, 1) + flag(domain.avoided, 2) + flag(domain.forbidden, 4), domain.preferred]
+        [flag(domain.required, 1) + flag(domain.avoided, 2) + flag(domain.forbidden, 4), domain.preferred]
     }
 
     /// The counts of the domain with these marks; `None` if the node has no domain.
@@ -86,22 +86,22 @@ impl Topology {
         if first == MISSING {
             None
         } else if self.is_per_node {
-            Some(Domain { wanted: first & 1, avoided: first & 2, forbidden: first & 4, preferred })
+            Some(Domain { required: first & 1, avoided: first & 2, forbidden: first & 4, preferred })
         } else {
             self.domains.get(usize::try_from(first).ok()?).copied()
         }
     }
 }
 
-struct Judgement {
+struct InterPodAffinityState {
     hard_weight: i64,
     pod: Arc<PodInfo>,
     namespaces: Arc<Namespaces>,
     topologies: Vec<Topology>,
-    /// How often anywhere a pod meets the required terms.
-    wanted: i64,
+    /// The matches of the required affinity terms in the whole cluster.
+    required: i64,
     matches_itself: bool,
-    /// While it is prepared, what is counted may bring new topologies.
+    /// False during `prepare`, when counting a pod may still add a topology.
     is_ready: bool,
     is_outdated: bool,
 }
@@ -116,36 +116,36 @@ impl Plugin for InterPodAffinity {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let mut judgement = Judgement {
+        let mut state = InterPodAffinityState {
             hard_weight: self.hard_pod_affinity_weight.map_or(HARD_POD_AFFINITY_WEIGHT, i64::from),
             pod: pod.clone(),
             namespaces: snapshot.namespaces(),
             topologies: Vec::new(),
-            wanted: 0,
+            required: 0,
             matches_itself: false,
             is_ready: false,
             is_outdated: false,
         };
         if let Some(own) = &pod.affinity {
-            judgement.matches_itself = own.near.iter().all(|term| matches(term, pod, &judgement.namespaces));
+            state.matches_itself = own.near.iter().all(|term| matches(term, pod, &state.namespaces));
             let terms = own.near.iter().chain(&own.away).chain(own.preferred.iter().map(|(term, _)| term));
             for term in terms {
-                judgement.topology(&term.key, snapshot);
+                state.topology(&term.key, snapshot);
             }
         }
         for node in snapshot.nodes() {
             if pod.affinity.is_some() {
-                node.pods.values().for_each(|other| judgement.hear(other, node, 1, Some(snapshot)));
+                node.pods.values().for_each(|other| state.update_counts(other, node, 1, Some(snapshot)));
             } else {
-                node.affine_pods().for_each(|other| judgement.hear(other, node, 1, Some(snapshot)));
+                node.affine_pods().for_each(|other| state.update_counts(other, node, 1, Some(snapshot)));
             }
         }
-        judgement.is_ready = true;
-        Ok(Some(Box::new(judgement)))
+        state.is_ready = true;
+        Ok(Some(Box::new(state)))
     }
 }
 
-impl Judgement {
+impl InterPodAffinityState {
     fn topology(&mut self, key: &str, snapshot: &Snapshot) -> usize {
         self.topologies.iter().position(|topology| topology.key == key).unwrap_or_else(|| {
             self.topologies.push(Topology::new(key, snapshot));
@@ -155,9 +155,9 @@ impl Judgement {
 
     /// Updates the counts of the node's domains by the terms that `other`, on this node, and the pod have for each
     /// other.
-    fn hear(&mut self, other: &PodInfo, node: &NodeInfo, by: i64, snapshot: Option<&Snapshot>) {
+    fn update_counts(&mut self, other: &PodInfo, node: &NodeInfo, by: i64, snapshot: Option<&Snapshot>) {
         let (pod, namespaces) = (self.pod.clone(), self.namespaces.clone());
-        for (key, wish) in wishes(&pod, other, &namespaces, self.hard_weight) {
+        for (key, counts) in matched_terms(&pod, other, &namespaces, self.hard_weight) {
             if node.label(key).is_none() {
                 continue;
             }
@@ -166,10 +166,10 @@ impl Judgement {
                 self.is_outdated = true;
                 return;
             };
-            self.wanted += by * wish.wanted;
+            self.required += by * counts.required;
             let topology = &mut self.topologies[index];
             if let Some(number) = topology.number(node) {
-                topology.domains[number].add(&wish, by);
+                topology.domains[number].add(&counts, by);
             }
         }
     }
@@ -181,13 +181,16 @@ impl Judgement {
 
     fn affinity_is_met(&self, marks: &[i64]) -> bool {
         let Some(own) = self.pod.affinity.as_ref().filter(|own| !own.near.is_empty()) else { return true };
-        let wanted = |term: &Term| {
+        let required = |term: &Term| {
             let mut domains = self.domains(marks);
-            domains.find(|(topology, _)| topology.key == term.key).and_then(|(_, domain)| domain).map(|d| d.wanted > 0)
+            domains
+                .find(|(topology, _)| topology.key == term.key)
+                .and_then(|(_, domain)| domain)
+                .map(|d| d.required > 0)
         };
-        let Some(met) = own.near.iter().map(wanted).collect::<Option<Vec<_>>>() else { return false };
+        let Some(met) = own.near.iter().map(required).collect::<Option<Vec<_>>>() else { return false };
         // The first of a group that wants to be near its own kind may go anywhere.
-        met.into_iter().all(|met| met) || self.wanted == 0 && self.matches_itself
+        met.into_iter().all(|met| met) || self.required == 0 && self.matches_itself
     }
 }
 
@@ -198,38 +201,40 @@ fn matches(term: &Term, pod: &PodInfo, namespaces: &Namespaces) -> bool {
 
 /// The terms that the pod and a running pod have for each other: each as a topology key, and its counts for the domain
 /// where the other runs.
-fn wishes<'a>(
+fn matched_terms<'a>(
     pod: &'a PodInfo,
     other: &'a PodInfo,
     namespaces: &Namespaces,
     hard_weight: i64,
 ) -> Vec<(&'a str, Domain)> {
-    const NONE: Domain = Domain { wanted: 0, avoided: 0, forbidden: 0, preferred: 0 };
-    let mut wishes: Vec<(&str, Domain)> = Vec::new();
+    const NONE: Domain = Domain { required: 0, avoided: 0, forbidden: 0, preferred: 0 };
+    let mut matched_terms: Vec<(&str, Domain)> = Vec::new();
     if let Some(own) = &pod.affinity {
-        let means = |term: &&Term| matches(term, other, namespaces);
-        if own.near.iter().all(|term| means(&term)) {
-            wishes.extend(own.near.iter().map(|term| (term.key.as_str(), Domain { wanted: 1, ..NONE })));
+        let selects = |term: &&Term| matches(term, other, namespaces);
+        if own.near.iter().all(|term| selects(&term)) {
+            matched_terms.extend(own.near.iter().map(|term| (term.key.as_str(), Domain { required: 1, ..NONE })));
         }
-        let away = own.away.iter().filter(means);
-        wishes.extend(away.map(|term| (term.key.as_str(), Domain { avoided: 1, ..NONE })));
-        let preferred = own.preferred.iter().filter(|(term, _)| means(&term));
-        wishes.extend(preferred.map(|(term, weight)| (term.key.as_str(), Domain { preferred: *weight, ..NONE })));
+        let away = own.away.iter().filter(selects);
+        matched_terms.extend(away.map(|term| (term.key.as_str(), Domain { avoided: 1, ..NONE })));
+        let preferred = own.preferred.iter().filter(|(term, _)| selects(&term));
+        matched_terms
+            .extend(preferred.map(|(term, weight)| (term.key.as_str(), Domain { preferred: *weight, ..NONE })));
     }
     if let Some(theirs) = &other.affinity {
-        let means = |term: &&Term| matches(term, pod, namespaces);
-        let away = theirs.away.iter().filter(means);
-        wishes.extend(away.map(|term| (term.key.as_str(), Domain { forbidden: 1, ..NONE })));
-        let near = theirs.near.iter().filter(means);
+        let selects = |term: &&Term| matches(term, pod, namespaces);
+        let away = theirs.away.iter().filter(selects);
+        matched_terms.extend(away.map(|term| (term.key.as_str(), Domain { forbidden: 1, ..NONE })));
+        let near = theirs.near.iter().filter(selects);
         let hard = Domain { preferred: hard_weight, ..NONE };
-        wishes.extend(near.map(|term| (term.key.as_str(), hard)));
-        let preferred = theirs.preferred.iter().filter(|(term, _)| means(&term));
-        wishes.extend(preferred.map(|(term, weight)| (term.key.as_str(), Domain { preferred: *weight, ..NONE })));
+        matched_terms.extend(near.map(|term| (term.key.as_str(), hard)));
+        let preferred = theirs.preferred.iter().filter(|(term, _)| selects(&term));
+        matched_terms
+            .extend(preferred.map(|(term, weight)| (term.key.as_str(), Domain { preferred: *weight, ..NONE })));
     }
-    wishes
+    matched_terms
 }
 
-impl Judge for Judgement {
+impl Judge for InterPodAffinityState {
     fn marks(&self, node: &NodeInfo, marks: &mut Vec<i64>) {
         self.topologies.iter().for_each(|topology| marks.extend(topology.marks(node)));
     }
@@ -249,7 +254,7 @@ impl Judge for Judgement {
 
     fn count(&mut self, other: &PodInfo, node: &NodeInfo, by: i64) {
         debug_assert!(self.is_ready, "counted only after it was prepared");
-        self.hear(other, node, by, None);
+        self.update_counts(other, node, by, None);
     }
 
     fn is_outdated(&self) -> bool {

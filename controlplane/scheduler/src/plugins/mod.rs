@@ -1,4 +1,4 @@
-//! The rules, one to a file, in the order in which they are asked.
+//! The scheduling plugins, one to a file, in the order in which they run.
 
 mod balanced_allocation;
 mod dynamic_resources;

@@ -16,11 +16,11 @@ use crate::{
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct NodeAffinity {
-    /// Holds for all pods of the profile, beside their own.
+    /// The profile's `addedAffinity`, which holds for all its pods beside their own.
     added_affinity: Option<Arc<v1::NodeAffinity>>,
 }
 
-struct Judgement {
+struct NodeAffinityState {
     pod: Arc<PodInfo>,
     added: Option<Arc<v1::NodeAffinity>>,
 }
@@ -37,13 +37,14 @@ impl Plugin for NodeAffinity {
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let spec = pod.spec();
         let affinity = spec.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-        let has_wishes = spec.node_selector.is_some() || affinity.is_some() || self.added_affinity.is_some();
-        Ok(has_wishes
-            .then(|| Box::new(Judgement { pod: pod.clone(), added: self.added_affinity.clone() }) as Box<dyn Judge>))
+        let has_terms = spec.node_selector.is_some() || affinity.is_some() || self.added_affinity.is_some();
+        Ok(has_terms.then(|| {
+            Box::new(NodeAffinityState { pod: pod.clone(), added: self.added_affinity.clone() }) as Box<dyn Judge>
+        }))
     }
 }
 
-impl Judgement {
+impl NodeAffinityState {
     fn preferred(&self) -> impl Iterator<Item = &PreferredSchedulingTerm> {
         let affinity = self.pod.spec().affinity.as_ref().and_then(|a| a.node_affinity.as_ref());
         let both = affinity.into_iter().chain(self.added.as_deref());
@@ -51,7 +52,7 @@ impl Judgement {
     }
 }
 
-impl Judge for Judgement {
+impl Judge for NodeAffinityState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         let added =
             self.added.as_ref().and_then(|added| added.required_during_scheduling_ignored_during_execution.as_ref());

@@ -10,8 +10,8 @@ use crate::{
 /// A pod that names its node runs there or nowhere.
 pub struct NodeName;
 
-struct Judgement {
-    wanted: String,
+struct NodeNameState {
+    node_name: String,
 }
 
 impl Plugin for NodeName {
@@ -20,14 +20,14 @@ impl Plugin for NodeName {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let wanted = pod.node().to_owned();
-        Ok((!wanted.is_empty()).then(|| Box::new(Judgement { wanted }) as Box<dyn Judge>))
+        let node_name = pod.node().to_owned();
+        Ok((!node_name.is_empty()).then(|| Box::new(NodeNameState { node_name }) as Box<dyn Judge>))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for NodeNameState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        if *node.name == *self.wanted {
+        if *node.name == *self.node_name {
             None
         } else {
             Refusal::by_node("node(s) didn't match the requested node name")

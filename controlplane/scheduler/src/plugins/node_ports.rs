@@ -7,10 +7,10 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// A port of the node is taken by one pod only.
+/// A `hostPort` is used by one pod only.
 pub struct NodePorts;
 
-struct Judgement {
+struct NodePortsState {
     pod: Arc<PodInfo>,
 }
 
@@ -20,11 +20,11 @@ impl Plugin for NodePorts {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        Ok((!pod.ports.is_empty()).then(|| Box::new(Judgement { pod: pod.clone() }) as Box<dyn Judge>))
+        Ok((!pod.ports.is_empty()).then(|| Box::new(NodePortsState { pod: pod.clone() }) as Box<dyn Judge>))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for NodePortsState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         let taken = node.ports().any(|taken| self.pod.ports.iter().any(|wanted| wanted.conflicts_with(taken)));
         if taken {

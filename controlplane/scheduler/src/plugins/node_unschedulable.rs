@@ -13,7 +13,7 @@ use crate::{
 /// Keeps pods off cordoned nodes, unless they tolerate the taint that goes with it.
 pub struct NodeUnschedulable;
 
-struct Judgement {
+struct NodeUnschedulableState {
     tolerated: bool,
 }
 
@@ -26,11 +26,11 @@ impl Plugin for NodeUnschedulable {
         let taint =
             Taint { key: "node.kubernetes.io/unschedulable".into(), effect: "NoSchedule".into(), ..Taint::default() };
         let tolerated = pod.spec().tolerations.iter().flatten().any(|toleration| tolerates(toleration, &taint));
-        Ok(Some(Box::new(Judgement { tolerated })))
+        Ok(Some(Box::new(NodeUnschedulableState { tolerated })))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for NodeUnschedulableState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         if node.is_unschedulable() && !self.tolerated {
             Refusal::by_node("node(s) were unschedulable")

@@ -14,13 +14,13 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// A node takes as many volumes of a storage driver as the driver says.
+/// A node takes no more volumes of a CSI driver than the driver's attach limit.
 pub struct NodeVolumeLimits;
 
-/// A volume by its driver and handle. One that is still to be made goes by its claim.
+/// A volume by its driver and handle. One that is not provisioned yet goes by its claim.
 type Volume = (String, String);
 
-struct Judgement {
+struct VolumeLimitsState {
     /// The volumes that the pod needs.
     wanted: BTreeSet<Volume>,
     /// The volumes of all claims, as far as they are of drivers with limits.
@@ -29,7 +29,7 @@ struct Judgement {
     limits: BTreeMap<String, BTreeMap<String, usize>>,
     /// The attached volumes by node, including volumes that no pod has any more.
     attached: BTreeMap<String, BTreeSet<Volume>>,
-    /// Drivers that keep pods from nodes where they are not, and where they are.
+    /// The drivers with `preventPodSchedulingIfMissing`, and the nodes on which they are installed.
     picky: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -78,7 +78,7 @@ impl Plugin for NodeVolumeLimits {
             let volume = found.spec.source.persistent_volume_name.as_ref().and_then(|name| handle(name, snapshot));
             attached.entry(found.spec.node_name.clone()).or_default().extend(volume.filter(is_limited));
         }
-        Ok(Some(Box::new(Judgement { wanted, claims, limits, attached, picky })))
+        Ok(Some(Box::new(VolumeLimitsState { wanted, claims, limits, attached, picky })))
     }
 }
 
@@ -87,7 +87,7 @@ fn handle(volume: &str, snapshot: &Snapshot) -> Option<Volume> {
     Some((source.driver.clone(), source.volume_handle.clone()))
 }
 
-/// The claim's volume, if a storage driver gives it.
+/// The claim's volume, if it is a CSI driver's.
 fn volume(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<Volume> {
     match snapshot.storage.volumes.get(volume_of(claim)) {
         Some(volume) => handle(volume.name(), snapshot),
@@ -95,7 +95,7 @@ fn volume(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<Volume> 
     }
 }
 
-impl Judge for Judgement {
+impl Judge for VolumeLimitsState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         if let Some((driver, _)) = self.picky.iter().find(|(_, nodes)| !nodes.contains(&*node.name)) {
             return Refusal::by_node(format!("{driver} CSI driver is not installed on the node"));

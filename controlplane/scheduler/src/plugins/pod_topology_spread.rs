@@ -56,7 +56,7 @@ impl PodTopologySpread {
 /// Kubernetes' default constraints: topology key and greatest skew.
 const DEFAULTS: [(&str, i32); 2] = [(HOSTNAME, 3), ("topology.kubernetes.io/zone", 5)];
 
-struct Judgement {
+struct TopologySpreadState {
     pod: Arc<PodInfo>,
     required: Vec<Constraint>,
     preferred: Vec<Constraint>,
@@ -96,11 +96,11 @@ impl Plugin for PodTopologySpread {
         }
         required.iter_mut().for_each(|constraint| constraint.survey(&required_keys, pod, snapshot));
         preferred.iter_mut().for_each(|constraint| constraint.survey(&preferred_keys, pod, snapshot));
-        Ok(Some(Box::new(Judgement { pod: pod.clone(), required, preferred, required_keys, preferred_keys })))
+        Ok(Some(Box::new(TopologySpreadState { pod: pod.clone(), required, preferred, required_keys, preferred_keys })))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for TopologySpreadState {
     fn marks(&self, node: &NodeInfo, marks: &mut Vec<i64>) {
         marks.extend(self.required.iter().map(|constraint| constraint.mark(node)));
         marks.extend(self.preferred.iter().map(|constraint| {

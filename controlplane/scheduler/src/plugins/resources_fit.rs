@@ -14,7 +14,7 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// A node's pods ask for no more than it has. By default the node with the most left is preferred.
+/// The requests of a node's pods fit into its allocatable resources. By default the least allocated node is preferred.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct NodeResourcesFit {
@@ -31,12 +31,12 @@ impl NodeResourcesFit {
     }
 }
 
-struct Judgement {
-    wanted: Resources,
-    /// The same when nodes are compared.
-    wanted_for_score: Resources,
+struct ResourcesFitState {
+    requests: Resources,
+    /// The requests for scoring, with defaults for containers that have none.
+    score_requests: Resources,
     strategy: ScoringStrategy,
-    /// DynamicResources judges what a claim serves.
+    /// Extended resources that a claim serves are left to DynamicResources.
     extended: Option<Extended>,
 }
 
@@ -50,38 +50,43 @@ impl Plugin for NodeResourcesFit {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let wanted_for_score = requests_for_score(pod.spec());
-        let mut wanted = pod.requests.clone();
-        wanted.others.retain(|name, _| !self.ignores(name));
+        let score_requests = requests_for_score(pod.spec());
+        let mut requests = pod.requests.clone();
+        requests.others.retain(|name, _| !self.ignores(name));
         let extended = Extended::of(pod, &snapshot.devices);
-        Ok(Some(Box::new(Judgement { wanted, wanted_for_score, strategy: self.scoring_strategy.clone(), extended })))
+        Ok(Some(Box::new(ResourcesFitState {
+            requests,
+            score_requests,
+            strategy: self.scoring_strategy.clone(),
+            extended,
+        })))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for ResourcesFitState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        let (wanted, free, taken) = (&self.wanted, &node.allocatable, &node.requested);
+        let (requests, free, taken) = (&self.requests, &node.allocatable, &node.requested);
         let (mut reasons, mut by_pods): (Vec<Cow<'static, str>>, _) = (Vec::new(), true);
         if i64::try_from(node.pods.len()).unwrap_or(i64::MAX) >= node.pods_max {
             reasons.push("Too many pods".into());
         }
-        let mut lacks = |wanted: i64, free: i64, taken: i64| {
+        let mut lacks = |request: i64, free: i64, taken: i64| {
             // Not even an empty node has that much.
-            by_pods &= wanted <= free.max(0);
-            wanted > 0 && wanted > free.saturating_sub(taken)
+            by_pods &= request <= free.max(0);
+            request > 0 && request > free.saturating_sub(taken)
         };
-        if lacks(wanted.cpu_milli, free.cpu_milli, taken.cpu_milli) {
+        if lacks(requests.cpu_milli, free.cpu_milli, taken.cpu_milli) {
             reasons.push("Insufficient cpu".into());
         }
-        if lacks(wanted.memory_bytes, free.memory_bytes, taken.memory_bytes) && !bug::planted(Bug::UncountedMemory) {
+        if lacks(requests.memory_bytes, free.memory_bytes, taken.memory_bytes) && !bug::planted(Bug::UncountedMemory) {
             reasons.push("Insufficient memory".into());
         }
-        if lacks(wanted.storage_bytes, free.storage_bytes, taken.storage_bytes) {
+        if lacks(requests.storage_bytes, free.storage_bytes, taken.storage_bytes) {
             reasons.push("Insufficient ephemeral-storage".into());
         }
         let of =
             |amounts: &std::collections::BTreeMap<String, i64>, name: &str| amounts.get(name).copied().unwrap_or(0);
-        for (name, amount) in &wanted.others {
+        for (name, amount) in &requests.others {
             let is_claimed = self.extended.as_ref().is_some_and(|extended| extended.serves(name, node));
             if !is_claimed && lacks(*amount, of(&free.others, name), of(&taken.others, name)) {
                 reasons.push(format!("Insufficient {name}").into());
@@ -91,6 +96,6 @@ impl Judge for Judgement {
     }
 
     fn score(&self, node: &NodeInfo) -> i64 {
-        self.strategy.score(&self.wanted_for_score, node)
+        self.strategy.score(&self.score_requests, node)
     }
 }

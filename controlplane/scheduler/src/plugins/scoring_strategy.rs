@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::{constants::SCORE_MAX, framework::mul_div, node_info::NodeInfo, resources::Resources};
 
-/// The best score in a shape as people write it.
+/// The highest score in the `shape` of `RequestedToCapacityRatio`.
 const SHAPE_SCORE_MAX: i64 = 10;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -62,16 +62,16 @@ impl ScoringStrategy {
         Ok(())
     }
 
-    /// The weighted mean of the resources' scores, if a pod that asks for `wanted` came to the node.
-    pub fn score(&self, wanted: &Resources, node: &NodeInfo) -> i64 {
+    /// The weighted mean of the resources' scores, if a pod that asks for `requests` came to the node.
+    pub fn score(&self, requests: &Resources, node: &NodeInfo) -> i64 {
         let by_default = [("cpu", 1), ("memory", 1)].into_iter().filter(|_| self.resources.is_empty());
         let named = self.resources.iter().map(|resource| (resource.name.as_str(), i64::from(resource.weight.max(1))));
         let is_shaped = self.r#type == Preference::RequestedToCapacityRatio;
         let (mut sum, mut weights) = (0, 0);
         for (name, weight) in by_default.chain(named) {
             // A node's extended resource says nothing to a pod that does not ask for it.
-            let (Some(wanted), Some(all @ 1..)) = (wanted.of(name), node.allocatable.of(name)) else { continue };
-            let asked = wanted.saturating_add(node.score_requested.of(name).unwrap_or(0)).clamp(0, all);
+            let (Some(requests), Some(all @ 1..)) = (requests.of(name), node.allocatable.of(name)) else { continue };
+            let asked = requests.saturating_add(node.score_requested.of(name).unwrap_or(0)).clamp(0, all);
             let score = match self.r#type {
                 Preference::LeastAllocated => mul_div(all - asked, SCORE_MAX, all),
                 Preference::MostAllocated => mul_div(asked, SCORE_MAX, all),

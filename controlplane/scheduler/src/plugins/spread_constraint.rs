@@ -17,7 +17,7 @@ pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// Marks a node without the topology key.
 pub const MISSING: i64 = -1;
 
-/// One constraint, with the pods that it counts in each domain.
+/// One topology spread constraint, with the pods that it counts in each domain.
 pub struct Constraint {
     pub key: String,
     pub max_skew: i64,
@@ -73,7 +73,7 @@ impl Constraint {
         }
     }
 
-    /// Looks at all nodes; nodes that lack one of the `keys` do not count.
+    /// Counts the pods on all nodes; nodes that lack one of the `keys` do not count.
     pub fn survey(&mut self, keys: &BTreeSet<String>, pod: &PodInfo, snapshot: &Snapshot) {
         for node in snapshot.nodes() {
             let Some(value) = node.label(&self.key) else { continue };
@@ -102,7 +102,7 @@ impl Constraint {
             && (!self.honor_taints || untolerated(pod, node, &["NoSchedule", "NoExecute"]).is_none())
     }
 
-    /// `other` counts when `pod` is to be placed.
+    /// Whether `other` counts when `pod` is to be placed.
     fn takes(&self, other: &PodInfo, pod: &PodInfo) -> bool {
         other.namespace() == pod.namespace()
             && !other.pod.is_terminating()
@@ -114,7 +114,7 @@ impl Constraint {
         i64::try_from(node.pods.values().filter(|other| self.takes(other, pod)).count()).unwrap_or(i64::MAX)
     }
 
-    /// Another pod comes to this node, or goes.
+    /// Counts another pod that comes to this node (`by` is 1) or goes (-1).
     pub fn count(&mut self, keys: &BTreeSet<String>, pod: &PodInfo, other: &PodInfo, node: &NodeInfo, by: i64) {
         if !self.takes(other, pod) || !has_keys(keys, node) || !self.takes_node(pod, node) {
             return;

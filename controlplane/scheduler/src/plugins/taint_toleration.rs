@@ -12,12 +12,12 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// Keeps pods off nodes with taints that they do not tolerate, and prefers nodes with fewer of the soft ones.
+/// Keeps pods off nodes with taints that they do not tolerate, and prefers nodes with fewer `PreferNoSchedule` taints.
 pub struct TaintToleration;
 
-struct Judgement {
+struct TaintTolerationState {
     pod: Arc<PodInfo>,
-    /// Tolerations that soft taints can have.
+    /// The pod's tolerations that can match a `PreferNoSchedule` taint.
     soft: Vec<Toleration>,
 }
 
@@ -33,11 +33,11 @@ impl Plugin for TaintToleration {
     fn prepare(&self, pod: &Arc<PodInfo>, _: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
         let soft = |t: &&Toleration| matches!(t.effect.as_deref(), None | Some("" | "PreferNoSchedule"));
         let soft = pod.spec().tolerations.iter().flatten().filter(soft).cloned().collect();
-        Ok(Some(Box::new(Judgement { pod: pod.clone(), soft })))
+        Ok(Some(Box::new(TaintTolerationState { pod: pod.clone(), soft })))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for TaintTolerationState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         untolerated(&self.pod, node, &["NoSchedule", "NoExecute"])?;
         Refusal::by_node("node(s) had untolerated taint(s)")

@@ -9,7 +9,7 @@ use crate::{
 /// Kubernetes has no such plugin, and no profile turns it off.
 pub const UNSUPPORTED: &str = "Unsupported";
 
-/// Refuses pods that ask for what this scheduler does not look at, rather than placing them wrongly.
+/// Refuses pods that use a feature which this scheduler lacks, rather than placing them wrongly.
 pub struct Unsupported;
 
 impl Plugin for Unsupported {

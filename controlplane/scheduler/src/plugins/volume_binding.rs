@@ -13,10 +13,10 @@ use crate::{
     storage::{reaches, Choice, Waiting},
 };
 
-/// The volumes of the pod's claims can be used on the node, or made for it.
+/// The pod's PersistentVolumeClaims have volumes that the node can use, or can be bound or provisioned for it.
 pub struct VolumeBinding;
 
-struct Judgement {
+struct VolumeBindingState {
     bound: Vec<Arc<PersistentVolume>>,
     waiting: Waiting,
 }
@@ -31,13 +31,13 @@ impl Plugin for VolumeBinding {
     }
 
     fn prepare(&self, pod: &Arc<PodInfo>, snapshot: &Snapshot) -> Result<Option<Box<dyn Judge>>, String> {
-        let judgement = judge(pod, snapshot)?;
-        let has_claims = !(judgement.bound.is_empty() && judgement.waiting.is_empty());
-        Ok(has_claims.then(|| Box::new(judgement) as Box<dyn Judge>))
+        let state = prepare_state(pod, snapshot)?;
+        let has_claims = !(state.bound.is_empty() && state.waiting.is_empty());
+        Ok(has_claims.then(|| Box::new(state) as Box<dyn Judge>))
     }
 }
 
-fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Judgement, String> {
+fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<VolumeBindingState, String> {
     let storage = &snapshot.storage;
     let (mut claims, mut bound, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
     for name in of_pod(&pod.pod) {
@@ -61,17 +61,17 @@ fn judge(pod: &PodInfo, snapshot: &Snapshot) -> Result<Judgement, String> {
             waiting.push(claim.clone());
         }
     }
-    Ok(Judgement { bound, waiting: Waiting::new(snapshot, waiting) })
+    Ok(VolumeBindingState { bound, waiting: Waiting::new(snapshot, waiting) })
 }
 
 /// The volume choices to carry out for the pod's claims before it can start on this node.
 pub fn choices(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Vec<Choice> {
-    let judgement = judge(pod, snapshot).ok();
-    let chosen = judgement.and_then(|judgement| judgement.waiting.choose(snapshot.node(node)?));
+    let state = prepare_state(pod, snapshot).ok();
+    let chosen = state.and_then(|state| state.waiting.choose(snapshot.node(node)?));
     chosen.unwrap_or_default()
 }
 
-impl Judge for Judgement {
+impl Judge for VolumeBindingState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         let mut reasons = Vec::new();
         if !self.bound.iter().all(|volume| reaches(volume, node)) {

@@ -14,7 +14,7 @@ use crate::{
 /// types on a node.
 pub struct VolumeRestrictions;
 
-struct Judgement {
+struct VolumeRestrictionsState {
     pod: Arc<PodInfo>,
     /// The claims that only one pod may use, and how many use them.
     alone: BTreeSet<String>,
@@ -33,17 +33,17 @@ impl Plugin for VolumeRestrictions {
         if alone.is_empty() && !pod.spec().volumes.iter().flatten().any(is_disk) {
             return Ok(None);
         }
-        let mut judgement = Judgement { pod: pod.clone(), alone, rivals: 0 };
-        if !judgement.alone.is_empty() {
+        let mut state = VolumeRestrictionsState { pod: pod.clone(), alone, rivals: 0 };
+        if !state.alone.is_empty() {
             let pods = snapshot.nodes().flat_map(|node| node.pods.values());
-            let rivals = pods.filter(|other| judgement.is_rival(other)).count();
-            judgement.rivals = i64::try_from(rivals).unwrap_or(i64::MAX);
+            let rivals = pods.filter(|other| state.is_rival(other)).count();
+            state.rivals = i64::try_from(rivals).unwrap_or(i64::MAX);
         }
-        Ok(Some(Box::new(judgement)))
+        Ok(Some(Box::new(state)))
     }
 }
 
-impl Judgement {
+impl VolumeRestrictionsState {
     fn is_rival(&self, other: &PodInfo) -> bool {
         !self.alone.is_empty()
             && other.namespace() == self.pod.namespace()
@@ -51,7 +51,7 @@ impl Judgement {
     }
 }
 
-impl Judge for Judgement {
+impl Judge for VolumeRestrictionsState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         let disks = self.pod.spec().volumes.iter().flatten().filter(|volume| is_disk(volume));
         let mut taken = disks.flat_map(|disk| {
@@ -88,7 +88,7 @@ fn is_disk(volume: &Volume) -> bool {
         || volume.rbd.is_some()
 }
 
-/// Both are the same disk, and one of them may write to it.
+/// Whether both are the same disk, and one of them may write to it.
 fn conflict(one: &Volume, other: &Volume) -> bool {
     let read = |one: Option<bool>, other: Option<bool>| one == Some(true) && other == Some(true);
     if let (Some(one), Some(other)) = (&one.gce_persistent_disk, &other.gce_persistent_disk) {

@@ -10,10 +10,10 @@ use crate::{
     snapshot::Snapshot,
 };
 
-/// A volume that says in its labels which zone or region it is in can be used there only.
+/// A volume with zone or region labels can be used only there.
 pub struct VolumeZone;
 
-/// The labels, with the names that they had before.
+/// The topology labels, each with its current name.
 const LABELS: [(&str, &str); 4] = [
     ("failure-domain.beta.kubernetes.io/zone", ZONE),
     ("failure-domain.beta.kubernetes.io/region", REGION),
@@ -23,7 +23,7 @@ const LABELS: [(&str, &str); 4] = [
 const ZONE: &str = "topology.kubernetes.io/zone";
 const REGION: &str = "topology.kubernetes.io/region";
 
-struct Judgement {
+struct VolumeZoneState {
     /// A label, its newer name, and the zones or regions where the volume is.
     topology: Vec<(&'static str, &'static str, Vec<String>)>,
 }
@@ -44,11 +44,11 @@ impl Plugin for VolumeZone {
                 }
             }
         }
-        Ok((!topology.is_empty()).then(|| Box::new(Judgement { topology }) as Box<dyn Judge>))
+        Ok((!topology.is_empty()).then(|| Box::new(VolumeZoneState { topology }) as Box<dyn Judge>))
     }
 }
 
-impl Judge for Judgement {
+impl Judge for VolumeZoneState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
         // A node that does not say where it is may be anywhere.
         if LABELS.iter().all(|(label, _)| node.label(label).is_none()) {

@@ -6,7 +6,7 @@ use keelstone_machinery::selector::LabelSelector;
 
 use crate::{pod_info::PodInfo, selectors::label_selector, snapshot::Snapshot};
 
-/// The cluster's disruption budgets, ready to be asked.
+/// The cluster's PodDisruptionBudgets with their parsed selectors.
 pub struct Budgets<'a>(Vec<(&'a PodDisruptionBudget, LabelSelector)>);
 
 impl<'a> Budgets<'a> {
@@ -19,7 +19,7 @@ impl<'a> Budgets<'a> {
         Self(snapshot.budgets.values().filter_map(read).collect())
     }
 
-    /// Each of the pods, and whether a budget is spent by the time it is its turn to go.
+    /// Each of the pods, and whether evicting it after those before it would violate a budget.
     pub fn violations(&self, pods: &[Arc<PodInfo>]) -> Vec<(Arc<PodInfo>, bool)> {
         let allowed = |(budget, _): &(&PodDisruptionBudget, _)| budget.status.as_ref()?.disruptions_allowed;
         let mut left: Vec<i32> = self.0.iter().map(|budget| allowed(budget).unwrap_or(0)).collect();

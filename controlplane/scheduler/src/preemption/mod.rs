@@ -1,4 +1,4 @@
-//! A pod that fits nowhere may take the place of pods with lower priorities. Pure: what is evicted, and where.
+//! Preemption: an unschedulable pod may evict pods with lower priorities. Pure: picks the node and the victims.
 
 mod budgets;
 mod victims;
@@ -62,7 +62,7 @@ impl fmt::Display for Preemption {
     }
 }
 
-/// Looks for the node where the fewest and least important pods have to go, among those `taken` by other pods.
+/// Finds the node with the fewest and least important victims, among those `taken` by other pods.
 pub fn preempt(
     judges: &mut Judges,
     snapshot: &Snapshot,
@@ -98,7 +98,7 @@ pub fn preempt(
     }
 }
 
-/// The pods that would have to go for this one, by node.
+/// The victims that a preemption for this pod would have, by node.
 pub fn victims(
     judges: &mut Judges,
     snapshot: &Snapshot,
@@ -115,7 +115,7 @@ pub fn victims(
     victims
 }
 
-/// Pods that were evicted for this one are still ending on its node, and nothing else keeps it away from there.
+/// Whether this pod's victims are still terminating on its nominated node, and nothing else keeps it away from there.
 fn is_being_made_free(snapshot: &Snapshot, pod: &PodInfo, taken: &[Arc<str>]) -> bool {
     let nominated = snapshot.nominations().node_of(&pod.key);
     let node = nominated.filter(|name| taken.iter().any(|node| **node == ***name)).and_then(|name| snapshot.node(name));
@@ -129,8 +129,8 @@ fn is_evicted(pod: &Pod) -> bool {
     pod.is_terminating() && target.is_some_and(|c| c.status == "True" && by_scheduler(c.reason.as_deref()))
 }
 
-/// Where the search begins. In a cluster where not all nodes are looked at, each pod looks at others, so that not
-/// always the same ones lose their pods.
+/// The node at which the search begins. Where only some nodes are examined, each pod begins elsewhere, so
+/// that not always the same nodes lose their pods.
 fn first(pod: &PodInfo, nodes: usize, enough: usize) -> usize {
     if nodes <= enough {
         return 0;

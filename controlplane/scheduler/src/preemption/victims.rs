@@ -32,10 +32,10 @@ fn age(pod: &PodInfo) -> (bool, Option<Timestamp>) {
     (started.is_none(), started)
 }
 
-/// The fewest pods with lower priorities that have to go from the node. First all are thought away; then each comes
-/// back with which the pod still fits, those first whose budgets are exhausted, then by importance.
+/// The fewest victims on the node. First all pods with lower priorities are removed; then each is reprieved
+/// with which the pod still fits, those first whose budgets are exhausted, then by importance.
 ///
-/// Affinity to a victim is not looked after: a pod that wants to be near what it evicts fits nowhere.
+/// Affinity to a victim is ignored: a pod that must be near a pod that it evicts fits nowhere.
 ///
 /// # Errors
 /// Why evictions do not help there.
@@ -67,7 +67,7 @@ pub fn victims_on<'n>(
             }
         }
     }
-    // The judges are as they were before for the next node.
+    // Restores the plugins' states for the next node.
     for other in &lower {
         if !left.pods.contains_key(&other.key) {
             judges.add(&mut left, other);

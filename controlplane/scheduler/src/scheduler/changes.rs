@@ -1,4 +1,4 @@
-//! How changes of the cluster reach the scheduler's cache, and which of them wake the pods that wait.
+//! The informers' event handlers: they update the scheduler's cache, and retry the pending pods that a change may help.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ use crate::{
 };
 
 impl Scheduler {
-    /// Takes over all changes that there are: a decision is made on the newest state.
-    pub(super) fn take_changes(&mut self) {
+    /// Handles all queued informer events, so that a decision is made on the newest state.
+    pub(super) fn handle_events(&mut self) {
         self.owners.take(&mut self.cache.snapshot.owners);
         let drivers = self.drivers.follow(&mut self.cache.snapshot.drivers);
         if self.devices.follow(&mut self.cache.snapshot.devices) || drivers {
@@ -53,7 +53,7 @@ impl Scheduler {
 
     pub(super) fn pod_changed(&mut self, change: StoreEvent<Pod>) {
         match change {
-            StoreEvent::Added(pod) => self.take_pod(&pod),
+            StoreEvent::Added(pod) => self.set_pod(&pod),
             StoreEvent::Updated { old, new } => {
                 if old.uid() != new.uid() {
                     self.pod_gone(&old);
@@ -64,9 +64,9 @@ impl Scheduler {
                 if lost_node {
                     self.cache.snapshot.withdraw(&new.key());
                 }
-                self.take_pod(&new);
+                self.set_pod(&new);
                 if lost_node {
-                    self.queue.look_again(&new.key(), self.now());
+                    self.queue.nomination_lost(&new.key(), self.now());
                 }
                 // Room that was kept for the pod is free when it goes, or goes elsewhere.
                 let kept = if node_of(&old).is_empty() { nominated_node_of(&old) } else { "" };
@@ -87,13 +87,13 @@ impl Scheduler {
                 // Kubernetes 137308 put back: what was bound before this scheduler led is not in its cache.
                 let cold = bug::planted(Bug::SchedulerColdCache) && self.cache.snapshot.placed_keys().next().is_none();
                 let pods = store.list().into_iter().filter(|pod| !cold || node_of(pod).is_empty());
-                pods.for_each(|pod| self.take_pod(&pod));
+                pods.for_each(|pod| self.set_pod(&pod));
                 self.queue.cluster_changed(self.now());
             }
         }
     }
 
-    pub(super) fn take_pod(&mut self, pod: &Arc<Pod>) {
+    pub(super) fn set_pod(&mut self, pod: &Arc<Pod>) {
         let is_new = self.cache.is_assumed(pod) || self.cache.snapshot.node_of_pod(&pod.key()).is_none();
         let new_here = is_new && !node_of(pod).is_empty();
         self.cache.set_pod(pod);
@@ -119,7 +119,7 @@ impl Scheduler {
         }
     }
 
-    /// The pod waits for this scheduler.
+    /// Whether the pod is pending and this scheduler is to place it.
     pub(super) fn is_ours(&self, pod: &Pod) -> bool {
         let spec = pod.spec.as_ref();
         let gated = spec.and_then(|s| s.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty());
@@ -200,7 +200,7 @@ fn has_labels(pod: &Pod) -> bool {
     pod.metadata.labels.as_ref().is_some_and(|labels| !labels.is_empty())
 }
 
-/// A running pod asks for less than before, or its labels (which affinity looks at) are others.
+/// Whether a running pod requests less than before, or its labels, which affinity matches, have changed.
 fn shrunk(old: &Pod, new: &Pod) -> bool {
     old.metadata.labels != new.metadata.labels
         || old.spec != new.spec
@@ -208,7 +208,7 @@ fn shrunk(old: &Pod, new: &Pod) -> bool {
             && pod_requests(old, Defaults::NONE) != pod_requests(new, Defaults::NONE))
 }
 
-/// A node's change may let pods in that it kept out.
+/// Whether a node's change may make it feasible for more pods.
 fn room_changed(old: &Node, new: &Node) -> bool {
     let of = |node: &Node| {
         let mut info = NodeInfo::new("");

@@ -1,4 +1,4 @@
-//! The scheduler's loop: it takes a pod from the queue, decides, and has the decision carried out.
+//! The scheduling loop: pops a pod from the queue, picks a node, and binds or preempts in the background.
 
 mod changes;
 
@@ -52,7 +52,7 @@ use crate::{
 pub struct SchedulerConfig {
     /// Pods with this `spec.schedulerName`.
     pub name: String,
-    /// If there are any, their names take the place of `name`.
+    /// The scheduling profiles. If there are any, their names take the place of `name`.
     pub profiles: Vec<Profile>,
 }
 
@@ -83,14 +83,14 @@ enum Done {
         /// The uids and resulting versions of the pod's claims of devices.
         decided: Vec<(String, u64)>,
     },
-    /// Others are making room for the pod; false if that failed.
+    /// A preemption has evicted its victims; false if that failed.
     Evictions(Arc<PodInfo>, bool),
     /// The claim of an earlier attempt was taken from the pod.
     Discarded(Arc<PodInfo>),
     Status,
 }
 
-/// A profile at work.
+/// A scheduling profile at work.
 struct Placer {
     recorder: EventRecorder,
     plugins: Vec<Box<dyn Plugin>>,
@@ -171,16 +171,16 @@ impl Scheduler {
     async fn run(mut self) {
         loop {
             fault::pause(Point::SchedulerPick).await;
-            self.take_changes();
+            self.handle_events();
             for _ in 0..BATCH_PODS_MAX {
-                if self.work.len() >= BINDINGS_MAX || !self.decide_next() {
+                if self.work.len() >= BINDINGS_MAX || !self.schedule_one() {
                     break;
                 }
             }
             self.meter.queue(&self.queue);
             let now = self.now();
             if self.work.len() < BINDINGS_MAX && self.queue.has_ready(now) {
-                // Others may run, and what finished is taken note of, without waiting.
+                // Lets other tasks run, and collects finished bindings without waiting.
                 tokio::task::yield_now().await;
                 while let Some(Some(done)) = self.work.next().now_or_never() {
                     self.finish(done);
@@ -205,12 +205,12 @@ impl Scheduler {
         }
     }
 
-    /// Decides on one pod; false if none is waiting.
-    fn decide_next(&mut self) -> bool {
+    /// Runs one scheduling cycle; false if no pod is active.
+    fn schedule_one(&mut self) -> bool {
         let now = self.now();
         let Some(pod) = self.queue.pop(now) else { return false };
         let Some(placer) = self.placers.get_mut(scheduler_of(&pod.pod)) else { return true };
-        // A pod that cannot be judged must not keep the others from being placed.
+        // A pod that makes a plugin panic must not keep the others from being placed.
         let (rankings, plugins, snapshot) = (&mut placer.rankings, &placer.plugins, &self.cache.snapshot);
         let decision = contain(|| rankings.schedule(plugins, snapshot, &pod)).unwrap_or_else(|error| {
             tracing::error!(pod = pod.key, %error, "the scheduler failed to decide on a pod");
@@ -233,7 +233,7 @@ impl Scheduler {
         true
     }
 
-    /// Has the pod's claims bound to what was chosen for them, and the pod to its node.
+    /// Starts the binding cycle: binds the pod's volumes, reserves its devices, then binds the pod to its node.
     fn assign(&mut self, pod: Arc<PodInfo>, node: String, begun: Instant) {
         let snapshot = &mut self.cache.snapshot;
         let (choices, shares) = (choices(&pod, snapshot, &node), shares(&pod, snapshot, &node));
@@ -265,7 +265,7 @@ impl Scheduler {
         self.work.push(assigned.boxed());
     }
 
-    /// A pod has no node: it says so, and has others evicted if that helps.
+    /// Handles an unschedulable pod: reports it, and preempts other pods if that helps.
     fn make_room(&mut self, pod: Arc<PodInfo>, why: String, preemption: Preemption) {
         let message = match &preemption {
             Preemption::Useless(none) if none.is_empty() => why,
@@ -351,7 +351,7 @@ impl Scheduler {
         }
     }
 
-    /// A volume is still being made for the pod on this node.
+    /// Whether a volume is still being provisioned for the pod on this node.
     fn waits_for_volume(&self, pod: &PodInfo, node: &str) -> bool {
         let waits = self.pods.store().get(&pod.key).is_some_and(|now| now.uid() == pod.uid() && self.is_ours(&now));
         let names = of_pod(&pod.pod);
@@ -359,18 +359,18 @@ impl Scheduler {
         waits && claims.any(|claim| !is_bound(claim) && claim.annotation(SELECTED_NODE) == Some(node))
     }
 
-    /// The room is free again, unless the API says otherwise.
+    /// Forgets an assumed pod, and takes its state from the informer again.
     fn unassume(&mut self, pod: &PodInfo) {
         self.cache.forget(pod);
         if let Some(now) = self.pods.store().get(&pod.key) {
-            self.take_pod(&now);
+            self.set_pod(&now);
         } else {
             self.queue.remove(&pod.key);
         }
         self.queue.cluster_changed(self.now());
     }
 
-    /// Says, in an event and in the pod's condition, why it has no node, and which one is being made free for it.
+    /// Reports an unschedulable pod: a `FailedScheduling` event, the condition `PodScheduled`, and its nominated node.
     fn refuse(&mut self, pod: &PodInfo, message: String) {
         let reference = ObjectRef::of(&*pod.pod);
         self.recorder(pod).event(&reference, EventType::Warning, "FailedScheduling", message.clone());
