@@ -1,5 +1,5 @@
-//! Whether a pod may run on this node at all. What the agent does not implement is refused here, with an
-//! event and a failed phase, and never run without it.
+//! The kubelet's admission: whether a pod may run on this node at all. What the agent does not implement is
+//! refused here, with an event and a failed phase, and never run without it.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub struct AdmitContext {
     pub capacity: Capacity,
     /// Kernel parameters that the operator allows beside the safe ones.
     pub allowed_sysctls: Vec<String>,
-    /// The machine is about to end.
+    /// The node is shutting down.
     pub goes_down: bool,
     /// The node's pressure conditions: the resources that it runs short of.
     pub pressure: Vec<Condition>,
@@ -56,7 +56,8 @@ pub fn refusal(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
     no_room(pod, context)
 }
 
-/// Short memory alone is no reason to refuse a pod that has asked for some, or that tolerates it.
+/// Whether the pod is admitted despite pressure: memory pressure alone refuses only BestEffort pods that do
+/// not tolerate it.
 fn bears(pod: &Pod, pressure: &[Condition]) -> bool {
     let tolerations = pod.spec.iter().flat_map(|s| s.tolerations.iter().flatten());
     let mut tolerates = tolerations.filter(|t| t.effect.as_deref().is_none_or(|e| e.is_empty() || e == "NoSchedule"));
@@ -65,7 +66,7 @@ fn bears(pod: &Pod, pressure: &[Condition]) -> bool {
         && (Qos::of(pod) != Qos::BestEffort || tolerates.any(|t| of_memory(t.key.as_deref())))
 }
 
-/// A port of the host that another pod has. The scheduler sees to it, but not all pods come from it.
+/// Whether a `hostPort` of the pod is in use. The scheduler checks that too, but not all pods come from it.
 fn takes_ports(pod: &Pod, context: &AdmitContext) -> bool {
     let taken: Vec<HostPort> = context.others.iter().filter(|p| !ended(p)).flat_map(|p| host_ports(p)).collect();
     let meets = |a: &HostPort, b: &HostPort| {
@@ -91,7 +92,7 @@ fn host_port(port: &ContainerPort) -> Option<HostPort<'_>> {
     Some(HostPort { protocol, ip, port: port.host_port.filter(|port| *port > 0)? })
 }
 
-/// The first thing asked for that the agent would have to leave out.
+/// The first feature in the spec that the agent does not implement.
 fn not_implemented(spec: &PodSpec) -> Option<String> {
     let no = |asked: bool, what: &str| asked.then(|| what.to_owned());
     no(spec.os.as_ref().is_some_and(|os| os.name != "linux"), "an operating system other than linux")
@@ -135,7 +136,7 @@ fn unsupported_in_container(container: &Container) -> Option<String> {
     windows.then(|| format!("the Windows options of container {}", container.name))
 }
 
-/// A kernel parameter that is not known to concern this pod alone.
+/// The first sysctl that is neither safe nor allowed.
 fn unsafe_sysctl(spec: &PodSpec, allowed: &[String]) -> Option<String> {
     let sysctls = spec.security_context.iter().flat_map(|s| s.sysctls.iter().flatten());
     let fits = |name: &str| {
@@ -164,7 +165,8 @@ fn wrong_node<'a>(spec: &'a PodSpec, context: &AdmitContext) -> Option<(&'a str,
     missing.next().map(|(key, value)| (key.as_str(), value.as_str()))
 }
 
-/// The node's own check, beside the scheduler's: two schedulers, or a binding by hand, may have given it too much.
+/// Checks that the pod's requests fit, as the scheduler did: two schedulers, or a binding by hand, may have
+/// overcommitted the node.
 fn no_room(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
     let live: Vec<&Arc<Pod>> = context.others.iter().filter(|p| !ended(p)).collect();
     if live.len() + 1 > context.capacity.pods {

@@ -52,12 +52,12 @@ pub struct Shared {
     pub eviction: Eviction,
     pub shutdown: Shutdown,
     state: Mutex<State>,
-    /// Asks for a look at the runtime before its time.
+    /// Triggers a poll of the runtime ahead of its interval.
     observe: Notify,
     admitting: Mutex<()>,
-    /// When the runtime last told what it runs; at first when the agent began.
+    /// When the runtime last answered a poll; at first when the agent began.
     answered: Mutex<Instant>,
-    /// Counts the looks at the runtime.
+    /// Counts the polls of the runtime.
     observed: tokio::sync::watch::Sender<u64>,
 }
 
@@ -65,12 +65,12 @@ pub struct Shared {
 pub(crate) struct State {
     /// Pods of the API that are bound here, and static pods, by uid. Until the API has answered, pods of checkpoints.
     pub(crate) pods: BTreeMap<String, Arc<Pod>>,
-    /// The sandboxes that the runtime showed last, by pod uid; `None` until it was seen once.
+    /// The sandboxes of the last poll of the runtime, by pod uid; `None` before the first.
     sandboxes: Option<BTreeMap<String, Vec<SandboxState>>>,
     pub(crate) workers: BTreeMap<String, Arc<Worker>>,
     /// The mirror pods of this node's static pods, by `namespace/name`.
     pub(crate) mirrors: BTreeMap<String, Arc<Pod>>,
-    /// The API's pods have been seen once, so that a sandbox without a pod is known to be left over.
+    /// The pod informer has synced, so that a sandbox without a pod is known to be an orphan.
     pods_known: bool,
     node: Option<Arc<Node>>,
 }
@@ -108,13 +108,13 @@ impl Shared {
         self.state().sandboxes.as_ref().and_then(|s| s.get(uid).cloned()).unwrap_or_default()
     }
 
-    /// The API's pods and what the runtime has have been seen once.
+    /// Whether the pod informer has synced and the runtime has been polled.
     pub fn knows_pods(&self) -> bool {
         let state = self.state();
         state.pods_known && state.sandboxes.is_some()
     }
 
-    /// The pod is in the API still, but nothing of it runs or will run.
+    /// Whether the pod is still in the API, but nothing of it runs or will run.
     pub fn has_ended(&self, uid: &str) -> bool {
         let state = self.state();
         let phase = state.pods.get(uid).and_then(|pod| pod.status.as_ref()?.phase.as_deref());
@@ -133,13 +133,13 @@ impl Shared {
             state.workers.remove(uid);
             state.workers.values().cloned().collect()
         };
-        // There may be room now for what they wait for.
+        // A deferred resize may fit now.
         for worker in others.iter().filter(|worker| lock(&worker.memory).resize_refused.is_some()) {
             worker.wake.notify_one();
         }
     }
 
-    /// Keeps the answer to a status write, unless the informer has brought something newer meanwhile.
+    /// Keeps the response to a status write, unless the informer has brought something newer meanwhile.
     pub fn note_told(&self, pod: &Pod) {
         if self.state().is_mirror(pod) {
             return self.mirror_changed(&Arc::new(pod.clone()));
@@ -193,7 +193,7 @@ impl Shared {
         }
     }
 
-    /// For how long the runtime has not told what it runs.
+    /// The time since the runtime last answered a poll.
     pub fn runtime_silent_for(&self) -> Duration {
         let answered = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         self.env.now().saturating_duration_since(answered)
@@ -225,20 +225,20 @@ impl Shared {
         std::iter::once(sandbox.ip.clone()).chain(self.runtime.second_address(&sandbox.id)).collect()
     }
 
-    /// Looks at the runtime now and returns when that is done.
+    /// Polls the runtime now and returns when that is done.
     pub async fn observe_now(&self) {
         let mut observed = self.observed.subscribe();
-        // The look that may be under way began too early; the one after it did not.
+        // A poll that is under way began too early; the one after it did not.
         let wanted = *observed.borrow_and_update() + 2;
         self.observe.notify_one();
         let waited = tokio::time::timeout(self.config.clock.observe_every * 4, observed.wait_for(|n| *n + 1 >= wanted));
         let _ = waited.await;
     }
 
-    /// One look at the runtime; wakes the workers of pods that changed.
-    async fn look(self: &Arc<Self>) {
+    /// One poll of the runtime (the kubelet's PLEG relist); wakes the workers of pods that changed.
+    async fn poll_runtime(self: &Arc<Self>) {
         match self.runtime.observe().await {
-            Err(error) => tracing::debug!(%error, "the runtime could not be looked at"),
+            Err(error) => tracing::debug!(%error, "listing the runtime's sandboxes and containers failed"),
             Ok(all) => {
                 *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = self.env.now();
                 let mut by_uid: BTreeMap<String, Vec<SandboxState>> = BTreeMap::new();
@@ -313,14 +313,14 @@ impl Shared {
         self.wake(&uids);
     }
 
-    /// Follows the API's pods of this node.
+    /// Runs the informer of the pods that are bound to this node.
     async fn follow_pods(self: Arc<Self>) {
         let options = InformerOptions {
             stale_start: false,
             ..InformerOptions::fields(format!("spec.nodeName={}", self.config.node_name))
         };
         let informer = Informer::spawn(self.client.resource::<Pod>(), options);
-        // A pod may have been deleted while no agent ran, so the API is given the first word.
+        // A pod may have been deleted while no agent ran, so the API gets some time to answer before checkpoints count.
         let resuming = async {
             tokio::time::sleep(Duration::from_secs(RESUME_WAIT_S)).await;
             self.resume().await;
@@ -349,7 +349,7 @@ impl Shared {
                 }
                 StoreEvent::Deleted(pod) => match self.pod(pod.uid()) {
                     None => self.mirror_gone(&pod),
-                    // A deletion that a watch tells has a version of its own.
+                    // A deletion from the watch has a version of its own; one that a relist implies has not.
                     Some(known) if parse_version(pod.resource_version()) > parse_version(known.resource_version()) => {
                         self.state().pods.remove(pod.uid());
                         self.wake(&[pod.uid().to_owned()]);
@@ -378,7 +378,8 @@ impl Shared {
         self.wake(&uids);
     }
 
-    /// Takes over a whole list of the API's pods. A pod whose name the list lacks is left to [`unlisted`].
+    /// Replaces the pods with a complete list from the informer. A pod whose name the list lacks is left to
+    /// [`unlisted`].
     fn replace_pods(self: &Arc<Self>, listed: Vec<Arc<Pod>>) {
         {
             let mut state = self.state();
@@ -429,9 +430,9 @@ impl Shared {
         self.wake(&[uid]);
     }
 
-    async fn look_forever(self: Arc<Self>) {
+    async fn poll_runtime_forever(self: Arc<Self>) {
         loop {
-            self.look().await;
+            self.poll_runtime().await;
             tokio::select! {
                 biased;
                 () = self.observe.notified() => {}
@@ -498,7 +499,7 @@ impl Agent {
         });
         let mut tasks = vec![
             env.spawn(server::serve(shared.clone(), listener, tls)),
-            env.spawn(shared.clone().look_forever()),
+            env.spawn(shared.clone().poll_runtime_forever()),
             env.spawn(node_status::report_forever(shared.clone())),
             env.spawn(node_status::renew_lease_forever(shared.clone())),
             env.spawn(shared.clone().follow_pods()),
@@ -523,7 +524,9 @@ impl Agent {
                     tasks.push(env.spawn(plugins::follow_forever(shared.clone())));
                     tasks.push(env.spawn(devices::serve_forever(shared.clone())));
                 }
-                Err(error) => tracing::warn!(folder = %folder.display(), %error, "this node takes no plug-ins"),
+                Err(error) => {
+                    tracing::warn!(folder = %folder.display(), %error, "the plugin folder cannot be prepared: no CSI, DRA or device plugin can register")
+                }
             }
         }
         Ok(Self { shared, tasks, port })

@@ -2,36 +2,36 @@
 
 use std::time::Duration;
 
-/// The first pause before a container that ended is started again; doubles from restart to restart.
+/// The first back-off before a container is restarted (CrashLoopBackOff); doubles from restart to restart.
 pub const RESTART_BACKOFF_S_MIN: u64 = 10;
-/// The longest pause before a restart.
+/// The longest back-off before a restart.
 pub const RESTART_BACKOFF_S_MAX: u64 = 300;
-/// A container that ran so long starts again without memory of earlier failures.
+/// A container that ran so long has its back-off reset.
 pub const RESTART_BACKOFF_RESET_S: u64 = 600;
-/// The longest time that a container is given to end; a pod that asks for more gets this (100 years).
+/// The longest grace period; a pod that asks for more gets this (100 years).
 pub const GRACE_S_MAX: u64 = 3_153_600_000;
-/// The time that a container is given to end in order, however little is left of its pod's time.
+/// The shortest grace period of a container, however little is left of its pod's.
 pub const STOP_S_MIN: u64 = 2;
 /// Pods on one node (the kubelet's default).
 pub const PODS_MAX: usize = 110;
-/// A node's status that has not changed is written again after this time; its lease shows that it lives.
+/// A node's status that has not changed is written again after this time; its lease is the heartbeat.
 pub const NODE_STATUS_S_MAX: i64 = 300;
-/// A runtime that has not told for so long what it runs makes its node not ready.
+/// A runtime that has not answered a poll for so long makes its node not ready.
 pub const RUNTIME_SILENT_S_MAX: u64 = 180;
-/// While the machine goes down, pods are looked at so often.
-pub const SHUTDOWN_LOOK_MS: u64 = 200;
-/// The pause before the machine is asked again for word of its end.
+/// The poll interval for terminating pods while the node shuts down.
+pub const SHUTDOWN_POLL_MS: u64 = 200;
+/// The pause before the subscription to the machine's shutdown signal is retried.
 pub const SHUTDOWN_RETRY_S: u64 = 10;
-/// The folder of static pods is read so often.
-pub const STATIC_PODS_LOOK_S: u64 = 2;
-/// Mirror pods that nothing stands behind are looked for so often on nodes without such a folder.
-pub const LEFT_MIRRORS_LOOK_S: u64 = 20;
-/// Files of that folder that count, and the size of one.
+/// The poll interval of the folder of static pods.
+pub const STATIC_PODS_POLL_S: u64 = 2;
+/// How often a node without static pods checks for orphaned mirror pods.
+pub const ORPHANED_MIRRORS_POLL_S: u64 = 20;
+/// The most files that are read from the folder of static pods, and the size of one.
 pub const STATIC_PODS_MAX: usize = 110;
 pub const STATIC_POD_BYTES_MAX: usize = 1 << 20;
-/// The API is first told of a pod once it runs, or after this time.
+/// A pod's first status is reported once it runs, or after this time.
 pub const START_UNTOLD_MS_MAX: u64 = 1_000;
-/// The runtime is looked at so often, beside after each action.
+/// The poll interval of the runtime, which is also polled after each action.
 pub const OBSERVE_EVERY_MS: u64 = 1_000;
 /// One line of a container's log is kept in pieces of at most so many bytes (CRI's `P` tag).
 pub const LOG_LINE_BYTES_MAX: usize = 16 << 10;
@@ -39,27 +39,27 @@ pub const LOG_LINE_BYTES_MAX: usize = 16 << 10;
 pub const LOG_BYTES_MAX: u64 = 10 << 20;
 /// Log files of one run, with the one that is written.
 pub const LOG_FILES_MAX: usize = 5;
-/// The sizes of logs are looked at so often.
-pub const LOG_LOOK_S: u64 = 10;
-/// The first pause before a sandbox that could not be started is tried again; doubles with each failure.
+/// How often the sizes of logs are checked for rotation.
+pub const LOG_POLL_S: u64 = 10;
+/// The first back-off before the start of a sandbox is retried; doubles with each failure.
 pub const SANDBOX_BACKOFF_S_MIN: u64 = 2;
 pub const SANDBOX_BACKOFF_S_MAX: u64 = 60;
-/// The first pause after a container could not be started (an image that is not there, a command that does not
-/// exist); doubles with each failure.
+/// The first back-off after a container could not be started (an image that is not there, a command that does
+/// not exist); doubles with each failure.
 pub const IMAGE_BACKOFF_S_MIN: u64 = 5;
 pub const IMAGE_BACKOFF_S_MAX: u64 = 300;
-/// The same where an object of the API is missing or forbidden: it may be there at any moment.
+/// The first back-off where an object of the API is missing or forbidden: it may be there at any moment.
 pub const OBJECT_BACKOFF_S_MIN: u64 = 1;
 pub const OBJECT_BACKOFF_S_MAX: u64 = 30;
-/// A call to the container runtime that takes longer is given up; the runtime counts as not answering.
+/// The time-out of a CRI call; after it the runtime counts as unavailable.
 pub const CRI_CALL_S_MAX: u64 = 120;
-/// Looking at the runtime is quick, or it does not answer.
-pub const CRI_LOOK_S_MAX: u64 = 10;
-/// Connecting to a socket of this machine: the runtime's, or a plug-in's.
+/// The time-out of a quick CRI call, such as a list or a status.
+pub const CRI_QUICK_CALL_S_MAX: u64 = 10;
+/// The time-out for connecting to a socket of this machine: the runtime's, or a plug-in's.
 pub const SOCKET_CONNECT_S_MAX: u64 = 2;
 /// Answers of the container runtime (ExecSync's output is bounded by the runtime at twice 16 MiB).
 pub const CRI_ANSWER_BYTES_MAX: usize = 40 << 20;
-/// A probe to which nobody answers is repeated at once, so often in all.
+/// The attempts of a probe that gets no answer; retries follow at once.
 pub const PROBE_TRIES_MAX: usize = 3;
 /// Output of a probe or hook that is kept.
 pub const EXEC_BYTES_MAX: usize = 16 << 10;
@@ -103,18 +103,18 @@ pub const TOKEN_RENEW_PERCENT: u64 = 80;
 pub const TOKEN_AGE_S_MAX: u64 = 24 * 60 * 60;
 /// Tokens are renewed up to so much earlier, so that not all are at once.
 pub const TOKEN_JITTER_S_MAX: u64 = 10;
-/// A signer is given so many looks at the request for a pod's certificate, with this pause, before the start is tried anew.
-pub const CERTIFICATE_LOOKS_MAX: usize = 10;
-pub const CERTIFICATE_LOOK_MS: u64 = 300;
-/// An object that the API forbids is asked for so often, with a pause that doubles, before that counts: 3 s in all.
+/// The number of polls of a PodCertificateRequest, and their interval, before the pod's start is retried.
+pub const CERTIFICATE_POLLS_MAX: usize = 10;
+pub const CERTIFICATE_POLL_MS: u64 = 300;
+/// The attempts to read an object that the API forbids, with a back-off that doubles: 3 s in all.
 pub const FORBIDDEN_TRIES_MAX: u32 = 6;
 pub const FORBIDDEN_PAUSE_MS: u64 = 100;
 /// The size of a container's termination message, and of the part of its log that is taken in its place.
-pub const LAST_WORDS_BYTES_MAX: usize = 4 << 10;
+pub const TERMINATION_MESSAGE_BYTES_MAX: usize = 4 << 10;
 pub const LAST_LOG_BYTES_MAX: usize = 2 << 10;
 pub const LAST_LOG_LINES_MAX: usize = 80;
 /// The size of the termination messages of all containers of a pod together.
-pub const POD_LAST_WORDS_BYTES_MAX: usize = 12 << 10;
+pub const POD_TERMINATION_MESSAGES_BYTES_MAX: usize = 12 << 10;
 /// Bytes of a stream that are read at once.
 pub const STREAM_PIECE_BYTES_MAX: usize = 32 << 10;
 /// One message of a client's WebSocket (as Kubernetes allows).
@@ -124,13 +124,14 @@ pub const SPDY_CONTROL_BYTES_MAX: usize = 16 << 10;
 pub const SPDY_HEADER_BYTES_MAX: usize = 64 << 10;
 /// The runtime answers a request for streams, and then opens all of them, each within this time.
 pub const STREAMS_OPEN_WAIT: Duration = Duration::from_secs(30);
-/// Streams on which nobody says anything are closed after this time.
+/// The idle time-out of streams.
 pub const STREAMS_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
-/// Clients are pinged so often, so that no balancer takes their connection for a dead one.
+/// The keep-alive interval: clients are pinged so that no load balancer takes their connection for a dead one.
 pub const PING_PERIOD: Duration = Duration::from_secs(5);
-/// After one side has ended, the other has so much time to take what is on its way.
+/// After one side of a stream has ended, the time-out for the other to take the bytes in flight.
 pub const LAST_WORDS_WAIT: Duration = Duration::from_secs(10);
-/// A container that starts waits so long for the cluster's services, or trust bundles, to be known, then tries again later.
+/// How long a container's start waits for the informer of services, or of trust bundles, to sync; then it is
+/// retried later.
 pub const FOLLOWED_WAIT_S_MAX: u64 = 5;
 /// The limits of the C library's resolvers: more nameservers, search domains and letters are left out.
 pub const DNS_SERVERS_MAX: usize = 3;
@@ -156,33 +157,33 @@ pub const CPU_QUOTA_US_MIN: i64 = 1_000;
 pub const IMAGE_PULLS_MAX: usize = 4;
 /// Pull secrets that are noted for an image; a pod with another secret has to ask the registry.
 pub const IMAGE_SECRETS_MAX: usize = 100;
-/// Unused images are looked for so often; none that was pulled so lately is removed.
+/// The interval of image garbage collection, and the least age of an image that it removes.
 pub const IMAGE_COLLECT_S: u64 = 300;
 pub const IMAGE_AGE_S_MIN: u64 = 120;
-/// A file system that does not tell by then how full it is counts as not answering.
-pub const DISK_LOOK_S_MAX: u64 = 10;
-/// Mounting a folder of another machine.
+/// The time-out for reading a file system's usage.
+pub const DISK_USAGE_S_MAX: u64 = 10;
+/// The time-out of an NFS mount.
 pub const MOUNT_S_MAX: u64 = 60;
-/// A call to a storage driver that takes longer is made again.
+/// The time-out of a CSI call, after which it is retried.
 pub const CSI_CALL_S_MAX: u64 = 120;
 /// A container that starts waits so long for its volumes to be attached to the node, then tries again later.
 pub const ATTACH_WAIT_S_MAX: u64 = 60;
-/// The first pause between two looks at whether a volume is attached; doubles up to the second value.
-pub const ATTACH_LOOK_MS: u64 = 100;
-pub const ATTACH_LOOK_MS_MAX: u64 = 2_000;
+/// The first interval between polls of whether a volume is attached; doubles up to the second value.
+pub const ATTACH_POLL_MS: u64 = 100;
+pub const ATTACH_POLL_MS_MAX: u64 = 2_000;
 /// The volumes of ended pods are taken back within this time; if a driver fails, the retries have the second period.
-pub const CSI_LOOK_S: u64 = 1;
+pub const CSI_POLL_S: u64 = 1;
 pub const CSI_RETRY_S: u64 = 10;
-/// How full volumes are is asked so often.
-pub const VOLUME_USAGE_LOOK_S: u64 = 60;
-/// The folder of plug-ins' sockets is read so often.
-pub const PLUGINS_LOOK_S: u64 = 1;
+/// The interval at which the usage of CSI volumes is measured.
+pub const VOLUME_USAGE_POLL_S: u64 = 60;
+/// The poll interval of the folder of plug-ins' sockets.
+pub const PLUGINS_POLL_S: u64 = 1;
 /// The timeout of a call in which a plug-in describes itself, or takes the answer to its registration.
 pub const PLUGIN_CALL_S_MAX: u64 = 5;
 /// The first pause before a plug-in whose registration failed is asked again; doubles up to the second value.
 pub const PLUGIN_RETRY_S: u64 = 1;
 pub const PLUGIN_RETRY_S_MAX: u64 = 120;
-/// A call to a driver of claimed devices (the kubelet's).
+/// The time-out of a call to a DRA driver (the kubelet's).
 pub const CLAIM_CALL_S_MAX: u64 = 45;
 /// A driver of devices that has left, or not come since the agent began, is given so long to return.
 pub const DRIVER_RETURN_S_MAX: u64 = 30;
@@ -190,14 +191,52 @@ pub const DRIVER_RETURN_S_MAX: u64 = 30;
 pub const DEVICE_CALL_S_MAX: u64 = 30;
 /// Sockets of plug-ins that count.
 pub const PLUGINS_MAX: usize = 256;
-/// The usage of the node and its pods is measured so often; rates are between two measurements.
-pub const USAGE_LOOK_S: u64 = 10;
-/// Whether the node runs short is looked at so often, and whether pods have written more than they may.
-pub const PRESSURE_LOOK_S: u64 = 10;
-pub const STORAGE_LOOK_S: u64 = 60;
+/// The interval at which the usage of the node and its pods is measured; rates are between two measurements.
+pub const USAGE_POLL_S: u64 = 10;
+/// The intervals of the checks for node pressure, and for pods that exceed their ephemeral storage.
+pub const PRESSURE_POLL_S: u64 = 10;
+pub const STORAGE_POLL_S: u64 = 60;
 /// The pause between two measurings of local claims is at least so many times as long as the last one took.
 pub const CLAIM_PAUSE_PER_MEASURING: u32 = 20;
-/// A node that ran short counts as short for so long after the last sign, so that its condition does not come and go.
+/// A pressure condition stays for so long after its last sign, so that it does not flap.
 pub const PRESSURE_S_MIN: u64 = 300;
 /// The grace period of a pod that is evicted.
 pub const EVICTION_GRACE_S: u64 = 1;
+
+// The names of earlier releases.
+#[deprecated(since = "0.2.0", note = "use `SHUTDOWN_POLL_MS`")]
+pub const SHUTDOWN_LOOK_MS: u64 = SHUTDOWN_POLL_MS;
+#[deprecated(since = "0.2.0", note = "use `STATIC_PODS_POLL_S`")]
+pub const STATIC_PODS_LOOK_S: u64 = STATIC_PODS_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `ORPHANED_MIRRORS_POLL_S`")]
+pub const LEFT_MIRRORS_LOOK_S: u64 = ORPHANED_MIRRORS_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `LOG_POLL_S`")]
+pub const LOG_LOOK_S: u64 = LOG_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `CRI_QUICK_CALL_S_MAX`")]
+pub const CRI_LOOK_S_MAX: u64 = CRI_QUICK_CALL_S_MAX;
+#[deprecated(since = "0.2.0", note = "use `CERTIFICATE_POLLS_MAX`")]
+pub const CERTIFICATE_LOOKS_MAX: usize = CERTIFICATE_POLLS_MAX;
+#[deprecated(since = "0.2.0", note = "use `CERTIFICATE_POLL_MS`")]
+pub const CERTIFICATE_LOOK_MS: u64 = CERTIFICATE_POLL_MS;
+#[deprecated(since = "0.2.0", note = "use `DISK_USAGE_S_MAX`")]
+pub const DISK_LOOK_S_MAX: u64 = DISK_USAGE_S_MAX;
+#[deprecated(since = "0.2.0", note = "use `ATTACH_POLL_MS`")]
+pub const ATTACH_LOOK_MS: u64 = ATTACH_POLL_MS;
+#[deprecated(since = "0.2.0", note = "use `ATTACH_POLL_MS_MAX`")]
+pub const ATTACH_LOOK_MS_MAX: u64 = ATTACH_POLL_MS_MAX;
+#[deprecated(since = "0.2.0", note = "use `CSI_POLL_S`")]
+pub const CSI_LOOK_S: u64 = CSI_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `VOLUME_USAGE_POLL_S`")]
+pub const VOLUME_USAGE_LOOK_S: u64 = VOLUME_USAGE_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `PLUGINS_POLL_S`")]
+pub const PLUGINS_LOOK_S: u64 = PLUGINS_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `USAGE_POLL_S`")]
+pub const USAGE_LOOK_S: u64 = USAGE_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `PRESSURE_POLL_S`")]
+pub const PRESSURE_LOOK_S: u64 = PRESSURE_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `STORAGE_POLL_S`")]
+pub const STORAGE_LOOK_S: u64 = STORAGE_POLL_S;
+#[deprecated(since = "0.2.0", note = "use `TERMINATION_MESSAGE_BYTES_MAX`")]
+pub const LAST_WORDS_BYTES_MAX: usize = TERMINATION_MESSAGE_BYTES_MAX;
+#[deprecated(since = "0.2.0", note = "use `POD_TERMINATION_MESSAGES_BYTES_MAX`")]
+pub const POD_LAST_WORDS_BYTES_MAX: usize = POD_TERMINATION_MESSAGES_BYTES_MAX;

@@ -13,7 +13,7 @@ use std::{
 
 use keelstone_env::Env;
 
-use crate::{constants::DISK_LOOK_S_MAX, tree};
+use crate::{constants::DISK_USAGE_S_MAX, tree};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
@@ -31,7 +31,7 @@ pub struct Disk {
 /// If the path is not there, or the file system does not answer.
 pub async fn of(env: &Env, path: &Path) -> io::Result<Disk> {
     let path = path.to_owned();
-    let look = env.offload(move || {
+    let measure = env.offload(move || {
         let found = nix::sys::statvfs::statvfs(&path)?;
         let unit = found.fragment_size();
         Ok(Disk {
@@ -41,7 +41,7 @@ pub async fn of(env: &Env, path: &Path) -> io::Result<Disk> {
             inodes_free: found.files_available(),
         })
     });
-    let answered = tokio::time::timeout(Duration::from_secs(DISK_LOOK_S_MAX), look).await;
+    let answered = tokio::time::timeout(Duration::from_secs(DISK_USAGE_S_MAX), measure).await;
     answered.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the file system does not answer")))
 }
 

@@ -1,4 +1,5 @@
-//! The node agent: runs the pods that are bound to its node, reports what runs, and keeps the node's lease.
+//! The node agent (kubelet): runs the pods that are bound to its node, reports their status, and renews the
+//! node's lease.
 //!
 //! `pod::plan` and `pod::status` are pure: they turn a pod, what the runtime shows, and what is remembered
 //! into actions and a status. The worker carries the actions out. The container [`Runtime`] is `cri`
@@ -21,7 +22,6 @@ mod eviction;
 mod expand;
 mod fields;
 pub mod images;
-mod last_words;
 mod lifecycle;
 pub mod logs;
 mod materials;
@@ -41,8 +41,9 @@ mod shutdown;
 mod socket;
 mod start;
 mod statics;
+mod status_manager;
 pub mod streams;
-mod tell;
+mod termination_message;
 mod tree;
 mod unlisted;
 mod volumes;

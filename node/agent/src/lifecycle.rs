@@ -1,6 +1,6 @@
-//! Hooks: postStart after a container has started, preStop before it is asked to end. A hook's output may be a secret,
-//! and any user who may read the pod's namespace reads its events: they only say that the hook failed, and its exit
-//! code.
+//! Lifecycle hooks: postStart after a container has started, preStop before it is asked to end. A hook's
+//! output may be a secret, and any user who may read the pod's namespace reads its events: they only say that
+//! the hook failed, and its exit code.
 
 use std::{
     collections::BTreeMap,
@@ -18,10 +18,10 @@ use tokio::{
 
 use crate::{agent::Shared, constants::GRACE_S_MAX, probes::http, worker::reference};
 
-/// How plain HTTP looks to a client that expects TLS.
+/// The TLS error that a client gets from a server that speaks plain HTTP.
 const NOT_TLS: &str = "InvalidContentType";
 
-/// Runs the postStart hook, however long it takes; false if it failed, which is told as an event.
+/// Runs the postStart hook, however long it takes; false if it failed, which is reported as an event.
 pub async fn post_start(shared: &Shared, pod: &Pod, container: &Container, id: &str) -> bool {
     let Some(hook) = container.lifecycle.as_ref().and_then(|l| l.post_start.as_ref()) else { return true };
     let ran = run(shared, pod, container, hook, id, Duration::from_secs(GRACE_S_MAX)).await;

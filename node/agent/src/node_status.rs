@@ -1,4 +1,4 @@
-//! The node object and its lease: what tells the control plane that the node is alive.
+//! The Node's status and its Lease: the heartbeats that tell the control plane that the node is alive.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +37,7 @@ const LEASE_NAMESPACE: &str = "kube-node-lease";
 /// Sizes that processors have.
 const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
 
-/// Registers the node, then tells its status at least once in each period.
+/// Registers the node, then reports its status at least once in each period.
 pub async fn report_forever(shared: Arc<Shared>) {
     let period = shared.config.status_period;
     let mut retry = Retry::within(period);
@@ -54,7 +54,7 @@ pub async fn report_forever(shared: Arc<Shared>) {
                 }
             }
             Err(error) => {
-                tracing::debug!(%error, "node status not written");
+                tracing::debug!(%error, "the node's status could not be written and will be retried");
                 tokio::time::sleep(retry.pause(&shared.env)).await;
             }
         }
@@ -114,7 +114,7 @@ fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
     patch
 }
 
-/// The status says something that the API does not know, or was told too long ago.
+/// Whether the status must be written: it has changed, or the last write is too old.
 fn is_news(told: Option<&NodeStatus>, status: &NodeStatus, now: Timestamp) -> bool {
     let own: Vec<&str> = status.conditions.iter().flatten().map(|c| c.type_.as_str()).collect();
     let conditions = told.iter().flat_map(|s| s.conditions.iter().flatten());
@@ -128,7 +128,7 @@ fn is_news(told: Option<&NodeStatus>, status: &NodeStatus, now: Timestamp) -> bo
         || !says(&serde_json::to_value(told).unwrap_or_default(), &serde_json::to_value(status).unwrap_or_default())
 }
 
-/// `told` has all that is in `status`; the times of heartbeats do not count.
+/// Whether the reported status `told` has all that is in `status`; the times of heartbeats do not count.
 fn says(told: &Value, status: &Value) -> bool {
     match (told, status) {
         (Value::Object(told), Value::Object(status)) => status
@@ -286,7 +286,7 @@ fn os_image(release: &str) -> String {
     name.map(|name| name.trim_matches('"').to_owned()).filter(|n| !n.is_empty()).unwrap_or_else(|| "Linux".into())
 }
 
-/// Renews the node's lease; the control plane takes a lease that is too old for a dead node.
+/// Renews the node's lease, its heartbeat; the control plane takes a lease that is too old for a dead node.
 pub async fn renew_lease_forever(shared: Arc<Shared>) {
     let period = shared.config.lease_renew_period;
     let (mut written, mut retry) = (None, Retry::within(period));
@@ -297,7 +297,7 @@ pub async fn renew_lease_forever(shared: Arc<Shared>) {
                 period
             }
             Err(error) => {
-                tracing::debug!(%error, "node lease not renewed");
+                tracing::debug!(%error, "the node's lease could not be renewed and will be retried");
                 retry.pause(&shared.env)
             }
         };

@@ -1,5 +1,5 @@
-//! The API objects that the node's pods need: the ConfigMaps and Secrets that they name, and the cluster's services.
-//! Pods that name the same object share an answer.
+//! The API objects that the node's pods need: a cache of the ConfigMaps and Secrets that they name, and
+//! informers of the cluster's services, trust bundles and CSI drivers.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::constants::{FOLLOWED_WAIT_S_MAX, FORBIDDEN_PAUSE_MS, FORBIDDEN_TRIES_MAX, OBJECT_AGE_S_MAX};
 
-/// How old an answer may be.
+/// How old a cached object may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Age {
     /// The API is asked now: a container that starts sees what was written before.
@@ -34,16 +34,16 @@ pub enum Age {
 pub struct Objects {
     env: Env,
     client: Client,
-    config_maps: Known<ConfigMap>,
-    secrets: Known<Secret>,
-    /// Followed from the first container on that is to know them.
+    config_maps: ObjectCache<ConfigMap>,
+    secrets: ObjectCache<Secret>,
+    /// Each informer is started by the first container that needs it.
     services: OnceLock<Informer<Service>>,
     trust_bundles: OnceLock<Informer<ClusterTrustBundle>>,
     storage_drivers: OnceLock<Informer<CSIDriver>>,
 }
 
-/// By namespace and name: when the API was asked, and its answer.
-type Known<T> = Mutex<BTreeMap<String, (Instant, Option<Arc<T>>)>>;
+/// By namespace and name: when an object was read, and the object if it exists.
+type ObjectCache<T> = Mutex<BTreeMap<String, (Instant, Option<Arc<T>>)>>;
 
 impl Objects {
     pub fn new(env: &Env, client: &Client) -> Self {
@@ -58,17 +58,17 @@ impl Objects {
         }
     }
 
-    /// The services of the cluster; `None` as long as the API has never told them.
+    /// The services of the cluster; `None` until their informer has synced.
     pub async fn services(&self) -> Option<Vec<Arc<Service>>> {
         self.followed(&self.services).await
     }
 
-    /// The certificates that pods may trust; `None` as long as the API has never told them.
+    /// The ClusterTrustBundles; `None` until their informer has synced.
     pub async fn trust_bundles(&self) -> Option<Vec<Arc<ClusterTrustBundle>>> {
         self.followed(&self.trust_bundles).await
     }
 
-    /// The `CSIDriver` objects of the storage drivers; `None` as long as the API has never listed them.
+    /// The `CSIDriver` objects; `None` until their informer has synced.
     pub async fn storage_drivers(&self) -> Option<Vec<Arc<CSIDriver>>> {
         self.followed(&self.storage_drivers).await
     }
@@ -94,7 +94,7 @@ impl Objects {
 
     async fn get<T: Object + Resource>(
         &self,
-        known: &Known<T>,
+        cache: &ObjectCache<T>,
         namespace: &str,
         name: &str,
         age: Age,
@@ -102,25 +102,28 @@ impl Objects {
         let key = object_key(namespace, name);
         let now = self.env.now();
         {
-            let mut known = known.lock().expect("no panic under this lock");
+            let mut cache = cache.lock().expect("no panic under this lock");
             // An object that no pod names any more is not asked for, and leaves the cache.
-            known.retain(|_, (at, _)| now.duration_since(*at) < Duration::from_secs(OBJECT_AGE_S_MAX));
-            if let Some((_, object)) = known.get(&key).filter(|_| age == Age::Recent) {
+            cache.retain(|_, (at, _)| now.duration_since(*at) < Duration::from_secs(OBJECT_AGE_S_MAX));
+            if let Some((_, object)) = cache.get(&key).filter(|_| age == Age::Recent) {
                 return Ok(object.clone());
             }
         }
         let api = self.client.namespaced::<T>(namespace);
-        let object = self.patiently(|| api.get_opt(name)).await?.map(Arc::new);
-        known.lock().expect("no panic under this lock").insert(key, (now, object.clone()));
+        let object = self.retry_forbidden(|| api.get_opt(name)).await?.map(Arc::new);
+        cache.lock().expect("no panic under this lock").insert(key, (now, object.clone()));
         Ok(object)
     }
 
-    /// Asks again for a moment if the API forbids it: the agent may know of a pod before the API server that it asks
-    /// does, and a node may read only what its own pods name.
+    /// Retries a request for a moment while it gets 403: the agent may know of a pod before the API server
+    /// that it asks does, and a node may read only what its own pods name.
     ///
     /// # Errors
-    /// The last answer, if none was better.
-    pub async fn patiently<T, F: Future<Output = ClientResult<T>>>(&self, ask: impl Fn() -> F) -> ClientResult<T> {
+    /// The error of the last attempt.
+    pub async fn retry_forbidden<T, F: Future<Output = ClientResult<T>>>(
+        &self,
+        ask: impl Fn() -> F,
+    ) -> ClientResult<T> {
         let mut pause = Duration::from_millis(FORBIDDEN_PAUSE_MS);
         for _ in 1..FORBIDDEN_TRIES_MAX {
             match ask().await {
@@ -130,5 +133,10 @@ impl Objects {
             pause *= 2;
         }
         ask().await
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `retry_forbidden`")]
+    pub async fn patiently<T, F: Future<Output = ClientResult<T>>>(&self, ask: impl Fn() -> F) -> ClientResult<T> {
+        self.retry_forbidden(ask).await
     }
 }

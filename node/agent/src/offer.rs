@@ -1,4 +1,4 @@
-//! A node's capacity, and the part of it that its pods may have. Pure.
+//! A node's capacity and allocatable resources. Pure.
 
 use std::{collections::BTreeMap, str::FromStr};
 

@@ -9,7 +9,7 @@ use crate::{
     admit::{self, AdmitContext},
     pod::{asked, container, lock, with_given, Allocation, Refusal},
     runtime::RuntimeError,
-    worker::{Look, Worker},
+    worker::{PodSnapshot, Worker},
 };
 
 /// In the pod's own folder.
@@ -47,7 +47,7 @@ impl Worker {
     fn resize_refusal(&self, pod: &Pod) -> Option<Refusal> {
         let _one = self.shared.admitting();
         let context = self.shared.admit_context(&self.uid);
-        // Other things than room were looked at when the pod came.
+        // All but the resources was checked at the pod's admission.
         let lacks_room = |context: &AdmitContext| {
             admit::refusal(pod, context).filter(|(reason, _)| reason.starts_with("OutOf")).map(|(_, message)| message)
         };
@@ -56,9 +56,14 @@ impl Worker {
         Some(Refusal { is_final: lacks_room(&empty).is_some(), message })
     }
 
-    pub(crate) async fn resize_container(&self, look: &Look, id: &str, name: &str) -> Result<(), RuntimeError> {
-        let Some(container) = container(&look.pod, name) else { return Ok(()) };
-        let resized = self.shared.runtime.resize_container(id, &look.pod, &container).await;
+    pub(crate) async fn resize_container(
+        &self,
+        snapshot: &PodSnapshot,
+        id: &str,
+        name: &str,
+    ) -> Result<(), RuntimeError> {
+        let Some(container) = container(&snapshot.pod, name) else { return Ok(()) };
+        let resized = self.shared.runtime.resize_container(id, &snapshot.pod, &container).await;
         let mut memory = lock(&self.memory);
         memory.resize_error = resized.as_ref().err().map(ToString::to_string);
         if let (Ok(()), Some(allocation)) = (&resized, &mut memory.allocation) {

@@ -1,5 +1,5 @@
-//! The pauses between tries of a heartbeat. All nodes fail at the same moment when a master is overloaded or away, and
-//! quick tries by thousands of them would keep it from recovering.
+//! The back-off for retries of a heartbeat. All nodes fail at the same moment when a master is overloaded or
+//! away, and quick retries by thousands of them would keep it from recovering.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use keelstone_env::Env;
 
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 
-/// Pauses that double up to half of the heartbeat's period, each with up to half as much again at random.
+/// Exponential back-off up to half of the heartbeat's period, with a jitter of up to 50%.
 pub struct Retry {
     next: Duration,
     longest: Duration,

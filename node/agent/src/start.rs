@@ -1,4 +1,4 @@
-//! Starts of a pod's sandbox and containers: what they need, and what is said of one that cannot be.
+//! Starts a pod's sandbox and containers, and reports the reason when a start fails.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     pod::{container, lock, own_grace_s, pause_s, target},
     runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec, SandboxState},
     statics::is_static,
-    worker::{reference, running, Look, Worker},
+    worker::{reference, running, PodSnapshot, Worker},
 };
 
 impl Worker {
@@ -51,16 +51,16 @@ impl Worker {
 
     pub(crate) async fn start_container(
         &self,
-        look: &Look,
+        snapshot: &PodSnapshot,
         sandbox_id: &str,
         name: &str,
         attempt: u32,
         hurry: &Hurry,
     ) -> Result<(), RuntimeError> {
-        let (shared, pod) = (&self.shared, &look.pod);
+        let (shared, pod) = (&self.shared, &snapshot.pod);
         let Some(container) = container(pod, name) else { return Ok(()) };
         // On the heap: each caller up to the worker would else hold copies of this large future on its stack.
-        let parts = Box::pin(self.parts(look, sandbox_id, &container, attempt));
+        let parts = Box::pin(self.parts(snapshot, sandbox_id, &container, attempt));
         let Some(parts) = hurry.unless(parts).await else { return Ok(()) };
         let (sandbox, spec) = match parts {
             Ok(parts) => parts,
@@ -71,7 +71,8 @@ impl Worker {
         }
         let hook = container.lifecycle.as_ref().and_then(|l| l.post_start.as_ref());
         lock(&self.memory).starting = hook.map(|_| name.to_owned());
-        // From here on it is not left: a container that starts unseen might run beside the one that follows the pod.
+        // From here on the start is not cancelled: a container that starts unnoticed might run beside the
+        // pod's replacement.
         let id = match shared.runtime.start_container(sandbox_id, &sandbox, &spec).await {
             Ok(id) => id,
             Err(error) => return Err(self.not_started(pod, &container, &StartError::Runtime(error))),
@@ -87,7 +88,7 @@ impl Worker {
         }
         shared.events.event(&reference(pod, name), EventType::Normal, "Started", format!("Started container {name}"));
         if hurry.unless(lifecycle::post_start(shared, pod, &container, &id)).await == Some(false) {
-            self.stop_container(look, &id, name, own_grace_s(pod), "FailedPostStartHook", hurry).await?;
+            self.stop_container(snapshot, &id, name, own_grace_s(pod), "FailedPostStartHook", hurry).await?;
         }
         lock(&self.memory).starting = None;
         Ok(())
@@ -96,12 +97,12 @@ impl Worker {
     /// Prepares the specs that a start needs, and the image. It may take long, and can be cancelled at any moment.
     async fn parts(
         &self,
-        look: &Look,
+        snapshot: &PodSnapshot,
         sandbox_id: &str,
         container: &Container,
         attempt: u32,
     ) -> Result<(SandboxSpec, ContainerSpec), StartError> {
-        let (shared, pod, sandboxes) = (&self.shared, &look.pod, &look.sandboxes);
+        let (shared, pod, sandboxes) = (&self.shared, &snapshot.pod, &snapshot.sandboxes);
         let pod_ips = shared.addresses_of(sandboxes.iter().find(|s| s.id == sandbox_id));
         let live = sandboxes.iter().flat_map(|s| &s.containers).any(ContainerState::is_running);
         let mut spec = materials::container_spec(shared, pod, container, &pod_ips, attempt, live).await?;
@@ -117,9 +118,9 @@ impl Worker {
             shared.env.offload(move || logs::forget_runs(&dir, attempt.saturating_sub(1))).await;
         }
         shared.images.fetch(shared, pod, &sandbox, &spec).await?;
-        self.await_policies(look, sandbox_id, &pod_ips).await?;
+        self.await_policies(snapshot, sandbox_id, &pod_ips).await?;
         if spec.image_pull_policy == "Always" {
-            // It has just been asked for.
+            // The image has just been pulled.
             spec.image_pull_policy = "IfNotPresent".into();
         }
         Ok((sandbox, spec))
@@ -127,21 +128,27 @@ impl Worker {
 
     /// Holds back the first container of a sandbox until the pod's network policies are in force. Later ones find the rules
     /// there, and must restart without masters too.
-    async fn await_policies(&self, look: &Look, sandbox_id: &str, pod_ips: &[String]) -> Result<(), StartError> {
+    async fn await_policies(
+        &self,
+        snapshot: &PodSnapshot,
+        sandbox_id: &str,
+        pod_ips: &[String],
+    ) -> Result<(), StartError> {
         let Some(gate) = &self.shared.config.settings.network_gate else { return Ok(()) };
         // Empty on the host's network, to which no rules apply.
         let addresses: Vec<_> = pod_ips.iter().filter_map(|ip| ip.parse().ok()).collect();
         let is_used = |sandbox: &SandboxState| !sandbox.containers.is_empty();
-        if addresses.is_empty() || look.sandboxes.iter().any(|sandbox| sandbox.id == sandbox_id && is_used(sandbox)) {
+        if addresses.is_empty() || snapshot.sandboxes.iter().any(|sandbox| sandbox.id == sandbox_id && is_used(sandbox))
+        {
             return Ok(());
         }
         // After a restart of the machine the runtime may remember nothing.
-        let phase = look.pod.status.as_ref().and_then(|status| status.phase.as_deref());
-        let has_run = look.sandboxes.iter().any(is_used) || phase == Some("Running");
-        gate.admit(&look.pod, &addresses, !has_run && !is_static(&look.pod)).await.map_err(StartError::Policies)
+        let phase = snapshot.pod.status.as_ref().and_then(|status| status.phase.as_deref());
+        let has_run = snapshot.sandboxes.iter().any(is_used) || phase == Some("Running");
+        gate.admit(&snapshot.pod, &addresses, !has_run && !is_static(&snapshot.pod)).await.map_err(StartError::Policies)
     }
 
-    /// Remembers and tells why a container could not be started, and when it is tried again.
+    /// Records why a container could not be started, with an event, and sets the back-off for the retry.
     fn not_started(&self, pod: &Pod, container: &Container, error: &StartError) -> RuntimeError {
         let name = container.name.as_str();
         let (reason, event, message) = error.told(name);
@@ -149,7 +156,7 @@ impl Worker {
             let mut memory = lock(&self.memory);
             let remembered = memory.containers.entry(name.to_owned()).or_default();
             remembered.start_failures = remembered.start_failures.saturating_add(1);
-            // The first failure is told as such; later ones as the pause they cause.
+            // The first failure is reported as such; later ones as the back-off that they cause.
             let reason = match (reason, remembered.start_failures) {
                 ("ErrImagePull", 2..) => "ImagePullBackOff",
                 (reason, _) => reason,

@@ -1,5 +1,6 @@
-//! One pod's worker: looks at the pod, plans, and has the plan carried out. What became of it is told to the API beside
-//! that. All workers share the agent's [`Shared`] state; a worker ends once nothing of its pod is left on the node.
+//! The pod worker (the kubelet's `syncPod` loop): takes a snapshot of one pod, plans, and carries the plan
+//! out. The pod's status is reported to the API beside that. All workers share the agent's [`Shared`] state;
+//! a worker ends once nothing of its pod is left on the node.
 
 use std::{
     collections::BTreeMap,
@@ -23,21 +24,21 @@ use crate::{
     agent::Shared,
     checkpoint::Part,
     constants::CSI_RETRY_S,
-    last_words,
     lifecycle::PreStops,
     logs, materials,
     pod::{asked, grace_s, lock, plan, Action, Allocation, Ending, Failure, PodMemory},
     runtime::{ContainerState, SandboxState},
     statics::is_static,
+    termination_message,
 };
 
-/// A pod whose worker has nothing to do is looked at again after this long, in case a wake was lost.
+/// The resync interval of a pod whose worker has nothing to do, in case a wake-up was lost.
 pub(crate) const IDLE: Duration = Duration::from_secs(60);
-/// The pause after a failed action or a failed write.
+/// The pause before a failed action or a failed write is retried.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
-/// The pause after a pod's volumes could not be taken away.
+/// The pause before a pod's volumes are unmounted again after a failure.
 pub(crate) const UNMOUNTED: Duration = Duration::from_secs(CSI_RETRY_S);
-/// The pause after a round that ended in a panic.
+/// The pause after a sync that ended in a panic.
 pub(crate) const PANICKED: Duration = Duration::from_secs(30);
 
 pub struct Worker {
@@ -46,11 +47,11 @@ pub struct Worker {
     pub(crate) wake: Arc<Notify>,
     pub(crate) memory: Arc<Mutex<PodMemory>>,
     pub(crate) pre_stops: PreStops,
-    /// The pod's status may have changed.
-    pub(crate) news: Notify,
+    /// Notified when the pod's status may have changed.
+    pub(crate) status_changed: Notify,
     /// Held while the status is written.
-    pub(crate) telling: tokio::sync::Mutex<()>,
-    /// `memory` has begun with what the API was told before.
+    pub(crate) reporting: tokio::sync::Mutex<()>,
+    /// Whether `memory` has been restored from the status that an earlier agent reported.
     remembers: AtomicBool,
     /// The resources that were allocated to the pod, as they are recorded on disk.
     pub(crate) kept: Mutex<Option<Allocation>>,
@@ -58,8 +59,8 @@ pub struct Worker {
     last: Mutex<Option<Arc<Pod>>>,
 }
 
-/// A pod as it is at one moment.
-pub(crate) struct Look {
+/// A pod's spec and sandboxes at the start of one sync.
+pub(crate) struct PodSnapshot {
     pub pod: Arc<Pod>,
     pub sandboxes: Vec<SandboxState>,
     pub ending: Option<Ending>,
@@ -69,11 +70,11 @@ pub(crate) struct Look {
     active_for: Option<Duration>,
 }
 
-/// The outcome of one round.
-pub(crate) enum Round {
+/// The outcome of one sync.
+pub(crate) enum SyncOutcome {
     /// Nothing of the pod is left here.
     Gone,
-    /// Something was done: look again at once.
+    /// Something was done: sync again at once.
     Again,
     WaitFor(Duration),
 }
@@ -86,8 +87,8 @@ impl Worker {
             wake: Arc::new(Notify::new()),
             memory: Arc::default(),
             pre_stops: PreStops::default(),
-            news: Notify::new(),
-            telling: tokio::sync::Mutex::default(),
+            status_changed: Notify::new(),
+            reporting: tokio::sync::Mutex::default(),
             remembers: AtomicBool::new(false),
             kept: Mutex::new(None),
             last: Mutex::new(None),
@@ -100,26 +101,26 @@ impl Worker {
         tokio::select! {
             biased;
             () = self.work() => {}
-            () = self.tell_forever() => {}
+            () = self.report_status_forever() => {}
         }
         self.shared.probes.forget(&self.uid);
         self.shared.forget_worker(&self.uid);
     }
 
-    /// `namespace/name` of the pod, once it was looked at.
+    /// `namespace/name` of the pod, after its first sync.
     pub(crate) fn last_key(&self) -> Option<String> {
         self.last.lock().expect("no panic under this lock").as_ref().map(|pod| pod.key())
     }
 
     async fn work(&self) {
         loop {
-            // A pod whose round panics disturbs no other, and is tried again.
+            // A pod whose sync panics disturbs no other, and is retried.
             // On the heap, so that a pod at rest does not keep the memory that its start needs.
-            let round = AssertUnwindSafe(Box::pin(self.round())).catch_unwind().await;
-            match round.unwrap_or(Round::WaitFor(PANICKED)) {
-                Round::Gone => return,
-                Round::Again => {}
-                Round::WaitFor(pause) => {
+            let sync = AssertUnwindSafe(Box::pin(self.sync())).catch_unwind().await;
+            match sync.unwrap_or(SyncOutcome::WaitFor(PANICKED)) {
+                SyncOutcome::Gone => return,
+                SyncOutcome::Again => {}
+                SyncOutcome::WaitFor(pause) => {
                     tokio::select! {
                         biased;
                         () = self.wake.notified() => {}
@@ -130,34 +131,34 @@ impl Worker {
         }
     }
 
-    async fn round(&self) -> Round {
+    async fn sync(&self) -> SyncOutcome {
         fault::pause(Point::AgentSync).await;
         lock(&self.memory).starting = None;
-        let Some(look) = self.look().await else { return self.discard().await };
-        let plan = plan(&look.pod, &look.sandboxes, &self.memory(), self.shared.now_unix_s());
+        let Some(snapshot) = self.snapshot().await else { return self.discard().await };
+        let plan = plan(&snapshot.pod, &snapshot.sandboxes, &self.memory(), self.shared.now_unix_s());
         if plan.actions.contains(&Action::Finish) {
-            return match look.in_api {
-                true => self.finish(&look.pod).await,
+            return match snapshot.in_api {
+                true => self.finish(&snapshot.pod).await,
                 false => self.discard().await,
             };
         }
         if plan.actions.is_empty() {
-            let pauses = [Some(IDLE), plan.wake_after, look.active_for];
-            return Round::WaitFor(pauses.into_iter().flatten().min().unwrap_or(IDLE));
+            let pauses = [Some(IDLE), plan.wake_after, snapshot.active_for];
+            return SyncOutcome::WaitFor(pauses.into_iter().flatten().min().unwrap_or(IDLE));
         }
         let (hurry, hurried) = watch::channel(false);
-        let acting = self.carry_out(&look, plan.actions, Hurry(hurried));
-        let results = self.accompany(&look, &hurry, acting).await;
+        let acting = self.carry_out(&snapshot, plan.actions, Hurry(hurried));
+        let results = self.accompany(&snapshot, &hurry, acting).await;
         self.shared.observe_now().await;
-        self.news.notify_one();
+        self.status_changed.notify_one();
         match results.contains(&false) && !*hurry.borrow() {
-            true => Round::WaitFor(RETRY),
-            false => Round::Again,
+            true => SyncOutcome::WaitFor(RETRY),
+            false => SyncOutcome::Again,
         }
     }
 
-    /// Looks at the pod; `None` if nothing is left of it but files.
-    async fn look(&self) -> Option<Look> {
+    /// Takes a snapshot of the pod, and runs admission on a new one; `None` if nothing is left of it but files.
+    async fn snapshot(&self) -> Option<PodSnapshot> {
         let shared = &self.shared;
         let (sandboxes, in_api) = (shared.sandboxes_of(&self.uid), shared.pod(&self.uid));
         let last = self.last.lock().expect("no panic under this lock").clone();
@@ -193,14 +194,19 @@ impl Worker {
             memory.ending
         };
         shared.probes.follow(&self.uid, &pod, &sandboxes, &self.memory, &self.wake);
-        self.news.notify_one();
+        self.status_changed.notify_one();
         let active_for = active_for.filter(|left| !left.is_zero());
-        Some(Look { pod, sandboxes, ending, in_api: in_api.is_some(), active_for })
+        Some(PodSnapshot { pod, sandboxes, ending, in_api: in_api.is_some(), active_for })
     }
 
-    /// Waits for `acting`. Meanwhile the pod is looked at when something changes, and `hurry` comes once it is to end
-    /// sooner than when its actions were planned.
-    async fn accompany<T>(&self, planned: &Look, hurry: &watch::Sender<bool>, acting: impl Future<Output = T>) -> T {
+    /// Waits for `acting`. Meanwhile every change of the pod is checked, and `hurry` is signalled once the
+    /// pod must terminate sooner than when its actions were planned.
+    async fn accompany<T>(
+        &self,
+        planned: &PodSnapshot,
+        hurry: &watch::Sender<bool>,
+        acting: impl Future<Output = T>,
+    ) -> T {
         let watching = async {
             loop {
                 tokio::select! {
@@ -208,7 +214,7 @@ impl Worker {
                     () = self.wake.notified() => {}
                     () = tokio::time::sleep(planned.active_for.unwrap_or(IDLE)) => {}
                 }
-                let now = self.look().await;
+                let now = self.snapshot().await;
                 if now.is_none_or(|now| Ending::is_nearer(now.ending, planned.ending)) {
                     hurry.send_replace(true);
                 }
@@ -225,20 +231,21 @@ impl Worker {
         lock(&self.memory).clone()
     }
 
-    /// Takes over what an earlier agent told, once, and notes what ended since the last look.
+    /// Restores the memory from an earlier agent's status, once, and notes the containers that ended since
+    /// the last sync.
     async fn remember(&self, pod: &Pod, sandboxes: &[SandboxState], now_unix_s: i64) {
         let (logged, allocation) = match self.remembers.load(Ordering::Relaxed) {
             true => Default::default(),
             false => (self.logged_runs(pod).await, self.kept_allocation().await),
         };
         let known = lock(&self.memory).last_words.clone();
-        let words = last_words::read(&self.shared, pod, sandboxes, &known).await;
+        let messages = termination_message::read(&self.shared, pod, sandboxes, &known).await;
         let mut memory = lock(&self.memory);
         if !self.remembers.swap(true, Ordering::Relaxed) {
             *memory =
                 PodMemory { logged, allocation, began_unix_s: Some(now_unix_s), ..PodMemory::of_told(pod, sandboxes) };
         }
-        memory.last_words.extend(words);
+        memory.last_words.extend(messages);
         memory.last_words.retain(|id, _| sandboxes.iter().flat_map(|s| &s.containers).any(|c| c.id == *id));
         if let Some(allocation) = &mut memory.allocation {
             let has_ended =
@@ -262,9 +269,9 @@ impl Worker {
         shared.env.offload(move || names.into_iter().filter_map(newest).collect()).await
     }
 
-    /// Refuses a pod that may not run here at all, before anything of it has run.
+    /// The kubelet's admission: refuses a pod that may not run here at all, before anything of it has run.
     fn admit(&self, pod: &Pod, sandboxes: &[SandboxState]) {
-        // One after another: each is measured against those before it.
+        // One at a time: each pod is checked against those admitted before it.
         let _one = self.shared.admitting();
         let (admitted, failed) = {
             let memory = lock(&self.memory);
@@ -297,7 +304,7 @@ impl Worker {
         })
     }
 
-    /// The node ends the pod, unless it does so already.
+    /// Terminates the pod with the phase `Failed`, unless that has begun already.
     pub(crate) fn fail(&self, pod: &Pod, failure: Failure) {
         let mut memory = lock(&self.memory);
         if memory.failed.is_none() {

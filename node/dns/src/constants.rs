@@ -33,7 +33,7 @@ pub const RESOLVER_MS_MAX: u64 = 2_000;
 pub const RESOLVERS_MAX: usize = 3;
 /// The number of attempts with fewer resolvers.
 pub const TRIES_MIN: usize = 2;
-/// The interval between two looks at the resolvers' file.
+/// The poll interval of the resolvers' file.
 pub const RESOLVERS_INTERVAL_MS: u64 = 30_000;
 
 /// Cached replies. When one of the two generations holds half of them, the older one is dropped.

@@ -35,6 +35,6 @@ pub use run::{run, run_without_udp, DnsConfig};
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]
 pub mod parsers {
-    pub use crate::zone::{Found, Zone};
+    pub use crate::zone::{Resolution, Zone};
     pub use crate::{forward::Reply, index::Index, question::Question, saved::State, writer::Writer};
 }

@@ -44,12 +44,12 @@ impl Backends {
         drop(known);
         // A change is told after the stores have it. Looked at under the lock, an older state is forgotten again.
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        let endpoints = self.look(target);
+        let endpoints = self.resolve(target);
         known.entry(target.service.clone()).or_default().insert(target.port.clone(), endpoints.clone());
         endpoints
     }
 
-    fn look(&self, target: &Target) -> Arc<[SocketAddr]> {
+    fn resolve(&self, target: &Target) -> Arc<[SocketAddr]> {
         let service = self.services.get(&target.service);
         let port = service.iter().flat_map(|service| &service.ports).find(|port| match &target.port {
             Port::Name(name) => *port.name == **name,

@@ -9,7 +9,7 @@ use crate::{
     backends::BY_SERVICE, constants::SECRETS_WAIT, objects::Service, routes::Routes, secrets::Secrets, state::State,
 };
 
-/// The API's objects that matter here, but for Secrets.
+/// The informers of the API objects that the proxy needs, but for Secrets.
 pub struct Cluster {
     pub ingresses: Informer<Ingress>,
     pub classes: Informer<IngressClass>,
@@ -18,7 +18,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Begins to follow them.
+    /// Starts the informers.
     pub fn new(client: &Client) -> Self {
         let all = InformerOptions::default;
         let slices = Informer::spawn(client.resource::<Slice>(), all());
@@ -31,7 +31,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until all are known once.
+    /// Waits until all informers have synced.
     pub async fn wait_synced(&self) {
         tokio::join!(
             self.ingresses.wait_synced(),
@@ -41,7 +41,7 @@ impl Cluster {
         );
     }
 
-    /// Takes over every change, for ever.
+    /// Rebuilds the routes after every change, for ever.
     pub async fn follow(&self, planner: &mut Planner, state: &Arc<State>) {
         let (mut ingresses, mut classes) = (self.ingresses.store().subscribe(), self.classes.store().subscribe());
         let (mut services, mut slices) = (self.services.store().subscribe(), self.slices.store().subscribe());
@@ -83,7 +83,7 @@ impl Planner {
         planner
     }
 
-    /// Takes over what is known now.
+    /// Rebuilds the routes and certificates from the informers' caches.
     fn plan(&mut self, cluster: &Cluster, state: &State) {
         let routes = Routes::plan(&cluster.ingresses.store().list(), &cluster.classes.store().list());
         self.secrets.watch(&routes.certificates().values().map(String::as_str).collect());

@@ -8,8 +8,10 @@ pub const EMPTIED_MS_MIN: u64 = 1_000;
 pub const RETRY_MS_MIN: u64 = 1_000;
 /// ... up to this.
 pub const RETRY_MS_MAX: u64 = 30_000;
-/// So often the proxy looks whether its tables are still there: firewalls like to flush all there are.
-pub const LOOK_MS: u64 = 30_000;
+/// How often the proxy checks that its tables are still there: firewalls like to flush all there are.
+pub const CHECK_INTERVAL_MS: u64 = 30_000;
+#[deprecated(since = "0.2.0", note = "use `CHECK_INTERVAL_MS`")]
+pub const LOOK_MS: u64 = CHECK_INTERVAL_MS;
 /// A change that waits for longer makes the proxy unhealthy.
 pub const UNHEALTHY_MS: u64 = 60_000;
 /// Parts planned before other tasks get their turn.

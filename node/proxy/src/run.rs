@@ -291,7 +291,7 @@ impl Proxy {
                 turn = self.tables.turn(has_changes) => match turn {
                     Turn::Write => self.write(std::mem::take(&mut pending)).await,
                     Turn::Tidy => self.tables.tidy().await.into_iter().for_each(|family| self.vitals.not_tidied(family)),
-                    Turn::Look => self.tables.look().await,
+                    Turn::Look => self.tables.check_presence().await,
                 },
             }
         }

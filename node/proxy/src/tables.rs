@@ -6,7 +6,7 @@ use keelstone_env::Env;
 use tokio::time::{sleep_until, Instant};
 
 use crate::{
-    constants::{COLLECT_MS, LOOK_MS, PARTS_AT_A_TIME, RETRY_MS_MAX, RETRY_MS_MIN},
+    constants::{CHECK_INTERVAL_MS, COLLECT_MS, PARTS_AT_A_TIME, RETRY_MS_MAX, RETRY_MS_MIN},
     family::Family,
     nft::PacketFilter,
     table::{Frame, Keeper, Part},
@@ -60,7 +60,7 @@ pub struct Tables {
     frame: fn(Family) -> Frame,
     keepers: Vec<(Family, Keeper)>,
     write_at: Instant,
-    look_at: Instant,
+    check_at: Instant,
     /// Writes that failed since the last that did not.
     failures: u32,
     /// Why the last write failed.
@@ -71,7 +71,7 @@ impl Tables {
     pub fn new(env: &Env, filter: &Arc<dyn PacketFilter>, frame: fn(Family) -> Frame) -> Self {
         let now = env.now();
         let (env, filter) = (env.clone(), filter.clone());
-        Self { env, filter, frame, keepers: Vec::new(), write_at: now, look_at: now, failures: 0, error: None }
+        Self { env, filter, frame, keepers: Vec::new(), write_at: now, check_at: now, failures: 0, error: None }
     }
 
     /// Keeps a table of this family from now on.
@@ -106,9 +106,9 @@ impl Tables {
     pub async fn turn(&self, has_changes: bool) -> Turn {
         let tidy_at = self.keepers.iter().filter_map(|(_, keeper)| keeper.tidy_at()).min();
         let write_at = (has_changes || self.is_behind()).then_some(self.write_at);
-        let turns = [(write_at, Turn::Write), (tidy_at, Turn::Tidy), (Some(self.look_at), Turn::Look)];
+        let turns = [(write_at, Turn::Write), (tidy_at, Turn::Tidy), (Some(self.check_at), Turn::Look)];
         let turns = turns.into_iter().filter_map(|(at, turn)| Some((at?, turn)));
-        let (at, turn) = turns.min_by_key(|(at, _)| *at).unwrap_or((self.look_at, Turn::Look));
+        let (at, turn) = turns.min_by_key(|(at, _)| *at).unwrap_or((self.check_at, Turn::Look));
         sleep_until(at).await;
         turn
     }
@@ -144,14 +144,19 @@ impl Tables {
         failed
     }
 
-    /// Looks whether the tables are still there.
-    pub async fn look(&mut self) {
+    /// Checks that the tables are still there.
+    pub async fn check_presence(&mut self) {
         for (_, keeper) in &mut self.keepers {
-            if let Err(error) = keeper.look(&*self.filter).await {
-                tracing::warn!(table = keeper.name(), %error, "a table could not be looked at");
+            if let Err(error) = keeper.check_presence(&*self.filter).await {
+                tracing::warn!(table = keeper.name(), %error, "an nftables table could not be listed");
             }
         }
-        self.look_at = self.env.now() + Duration::from_millis(LOOK_MS);
+        self.check_at = self.env.now() + Duration::from_millis(CHECK_INTERVAL_MS);
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `check_presence`")]
+    pub async fn look(&mut self) {
+        self.check_presence().await;
     }
 }
 

@@ -19,7 +19,7 @@ pub enum Qos {
 }
 
 impl Qos {
-    /// As the API server has noted it; a pod that is not from there is looked at.
+    /// A pod's QoS class as the API server has noted it; for a pod that is not from there it is computed.
     pub fn of(pod: &Pod) -> Self {
         match pod.status.as_ref().and_then(|s| s.qos_class.as_deref()) {
             Some("Guaranteed") => Self::Guaranteed,

@@ -14,14 +14,14 @@ use tokio::time::Instant;
 use super::Claims;
 use crate::{
     agent::Shared,
-    constants::{CSI_LOOK_S, CSI_RETRY_S},
+    constants::{CSI_POLL_S, CSI_RETRY_S},
 };
 
 pub async fn follow_forever(shared: Arc<Shared>) {
     let claims = &shared.claims;
     let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
     loop {
-        tokio::time::sleep(Duration::from_secs(CSI_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(CSI_POLL_S)).await;
         let now = shared.env.now();
         paused.retain(|_, until| now < *until);
         let is_gone =

@@ -7,7 +7,7 @@
 mod driver;
 mod follow;
 mod held;
-mod wanted;
+mod pod_claims;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,9 +26,9 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{Client, Object};
 use keelstone_env::Env;
+pub use pod_claims::is_claimed;
+use pod_claims::PodClaim;
 use tokio::time::Instant;
-pub use wanted::is_claimed;
-use wanted::Wanted;
 
 use crate::{constants::DRIVER_RETURN_S_MAX, materials::MaterialError, objects::Objects};
 
@@ -118,7 +118,7 @@ impl Claims {
         if !self.has_files {
             return Ok(Vec::new());
         }
-        let claims = wanted::claims(pod).map_err(MaterialError::Claims)?;
+        let claims = pod_claims::claims(pod).map_err(MaterialError::Claims)?;
         for claim in &claims {
             if !self.has(pod, claim, live) {
                 self.prepare(pod, claim).await.map_err(MaterialError::Claims)?;
@@ -127,7 +127,7 @@ impl Claims {
         let (state, mut ids) = (self.state(), Vec::new());
         for claim in &claims {
             let held = state.held.values().find(|held| is_of(held, pod, claim));
-            for request in wanted::requests(pod, container, claim) {
+            for request in pod_claims::requests(pod, container, claim) {
                 ids.extend(held.iter().flat_map(|held| held.cdi_ids(request)).cloned());
             }
         }
@@ -136,18 +136,18 @@ impl Claims {
         Ok(ids)
     }
 
-    fn has(&self, pod: &Pod, claim: &Wanted<'_>, live: bool) -> bool {
+    fn has(&self, pod: &Pod, claim: &PodClaim<'_>, live: bool) -> bool {
         let state = self.state();
         let held = state.held.values().find(|held| is_of(held, pod, claim));
         held.is_some_and(|held| held.is_ready() && (held.is_fresh || live))
     }
 
-    async fn prepare(&self, pod: &Pod, wanted: &Wanted<'_>) -> Result<(), String> {
+    async fn prepare(&self, pod: &Pod, pod_claim: &PodClaim<'_>) -> Result<(), String> {
         let api = self.client.namespaced::<ResourceClaim>(pod.namespace());
-        let claim = self.objects.patiently(|| api.get(wanted.name)).await;
-        let claim = claim.map_err(|error| format!("fetch ResourceClaim {}: {error}", wanted.name))?;
+        let claim = self.objects.retry_forbidden(|| api.get(pod_claim.name)).await;
+        let claim = claim.map_err(|error| format!("fetch ResourceClaim {}: {error}", pod_claim.name))?;
         // Nothing is noted for drivers that are not here: the pod can go without them.
-        let drivers = wanted::drivers(pod, wanted, &claim)?.into_iter();
+        let drivers = pod_claims::drivers(pod, pod_claim, &claim)?.into_iter();
         let drivers = drivers.map(|name| Ok((name, self.driver(name)?))).collect::<Result<Vec<_>, String>>()?;
         let turn = self.turn(claim.uid());
         let _turn = turn.lock().await;
@@ -235,9 +235,9 @@ impl State {
 
 /// Whether the pod claims devices.
 pub fn has_claims(pod: &Pod) -> bool {
-    !wanted::claims(pod).is_ok_and(|claims| claims.is_empty())
+    !pod_claims::claims(pod).is_ok_and(|claims| claims.is_empty())
 }
 
-fn is_of(held: &Held, pod: &Pod, claim: &Wanted<'_>) -> bool {
+fn is_of(held: &Held, pod: &Pod, claim: &PodClaim<'_>) -> bool {
     held.name == claim.name && held.pods.contains(pod.uid())
 }

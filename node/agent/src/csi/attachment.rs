@@ -9,7 +9,7 @@ use keelstone_client::Object;
 use tokio::sync::{watch, Notify};
 
 use super::{record::Id, request::Texts, Csi};
-use crate::constants::{ATTACH_LOOK_MS, ATTACH_LOOK_MS_MAX, ATTACH_WAIT_S_MAX};
+use crate::constants::{ATTACH_POLL_MS, ATTACH_POLL_MS_MAX, ATTACH_WAIT_S_MAX};
 
 /// The volumes that the node's status says it uses.
 pub struct InUse {
@@ -44,22 +44,22 @@ impl Csi {
     pub(super) async fn attached(&self, id: &Id) -> Result<Texts, String> {
         let name = id.unique_name();
         let mut why = "the API was not told that the node uses the volume".to_owned();
-        let look = async {
+        let poll = async {
             if !self.in_use.told.borrow().contains(&name) {
                 self.in_use.changed();
                 let _ = self.in_use.told.subscribe().wait_for(|told| told.contains(&name)).await;
             }
-            let mut pause_ms = ATTACH_LOOK_MS;
+            let mut pause_ms = ATTACH_POLL_MS;
             loop {
                 match self.attachment(id, &name).await {
                     Ok(context) => return context,
                     Err(said) => why = said,
                 }
                 tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-                pause_ms = (pause_ms * 2).min(ATTACH_LOOK_MS_MAX);
+                pause_ms = (pause_ms * 2).min(ATTACH_POLL_MS_MAX);
             }
         };
-        let found = tokio::time::timeout(Duration::from_secs(ATTACH_WAIT_S_MAX), look).await;
+        let found = tokio::time::timeout(Duration::from_secs(ATTACH_WAIT_S_MAX), poll).await;
         found.map_err(|_| why)
     }
 

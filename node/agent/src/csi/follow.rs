@@ -8,14 +8,14 @@ use tokio::time::Instant;
 
 use crate::{
     agent::Shared,
-    constants::{CSI_LOOK_S, CSI_RETRY_S, VOLUME_REFRESH_S},
+    constants::{CSI_POLL_S, CSI_RETRY_S, VOLUME_REFRESH_S},
 };
 
 pub async fn follow_forever(shared: Arc<Shared>) {
     let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
     let mut due: BTreeMap<String, Instant> = BTreeMap::new();
     loop {
-        tokio::time::sleep(Duration::from_secs(CSI_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(CSI_POLL_S)).await;
         let (now, pods) = (shared.env.now(), shared.csi.pods());
         paused.retain(|_, until| now < *until);
         due.retain(|uid, _| pods.contains(uid));

@@ -31,7 +31,7 @@ fn conditions(claim: &PersistentVolumeClaim, fault: Option<(&str, String)>) -> V
 }
 
 impl Csi {
-    /// Lets a volume grow that is due. A failure is told, and leaves the pod as it is: the next look tries again.
+    /// Expands a volume that is due. A failure is reported, and leaves the pod as it is: the next poll retries.
     pub(super) async fn grow(&self, pod: &Arc<Pod>, wish: &Wish, driver: &Driver) {
         let Some(growth) = wish.growth.as_ref().filter(|_| driver.can.expands) else { return };
         match self.try_to_grow(pod, wish, driver, growth).await {

@@ -34,7 +34,7 @@ use k8s_openapi::api::{
 use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 pub use order::Trace;
-use order::{Found, Step};
+use order::{MountState, Step};
 pub use paths::Paths;
 use record::{Id, Record};
 use request::Texts;
@@ -146,7 +146,7 @@ impl Csi {
         let id = Id { driver: wish.driver.clone(), handle: wish.handle.clone() };
         let mut volumes = self.volumes.lock().expect("no panic under this lock");
         let new = |id: &Id| {
-            let (targets, found) = (BTreeMap::new(), Found::default());
+            let (targets, found) = (BTreeMap::new(), MountState::default());
             let record = Record { id: id.clone(), attaches, staging: wish.staging(), targets, found };
             Arc::new(Volume::new(record, BTreeSet::new()))
         };

@@ -19,7 +19,7 @@ pub enum Trace {
 
 /// The mounts of a volume on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct MountState {
     pub staged: Trace,
     /// By the uid of the pod. A pod that has `No` is about to mount the volume.
     pub published: BTreeMap<String, Trace>,
@@ -33,7 +33,7 @@ pub enum Step {
     Unstage,
 }
 
-impl Found {
+impl MountState {
     /// The next call on the way to a mounted volume for this pod; `None` once it is there. `stages`: the driver has such
     /// calls.
     pub fn up(&self, pod: &str, stages: bool) -> Option<Step> {
@@ -143,7 +143,7 @@ mod tests {
         prop_oneof![4 => Just(End::Done), 1 => Just(End::Refused), 1 => lost, 1 => any::<bool>().prop_map(End::Crash)]
     }
 
-    fn act(found: &mut Found, driver: &mut Driver, step: &Step, end: End) {
+    fn act(found: &mut MountState, driver: &mut Driver, step: &Step, end: End) {
         let before = found.begin(step);
         if matches!(end, End::Done | End::Lost(true) | End::Crash(true)) {
             driver.carry_out(step);
@@ -170,7 +170,7 @@ mod tests {
             // The pod that comes (or goes, if it is there), and how the calls for that end.
             turns in proptest::collection::vec((0..3_u8, proptest::collection::vec(ends(), 1..5)), 0..12),
         ) {
-            let (mut found, mut driver) = (Found::default(), Driver { stages, ..Driver::default() });
+            let (mut found, mut driver) = (MountState::default(), Driver { stages, ..Driver::default() });
             let mut alive = BTreeSet::new();
             for (pod, ends) in turns {
                 let pod = pod.to_string();

@@ -11,7 +11,7 @@ use keelstone_env::Env;
 use keelstone_plugin_api::volume;
 use serde::{Deserialize, Serialize};
 
-use super::order::{Found, Trace};
+use super::order::{MountState, Trace};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Id {
@@ -43,7 +43,7 @@ pub struct Record {
     pub staging: PathBuf,
     /// By the uid of the pod.
     pub targets: BTreeMap<String, PathBuf>,
-    pub found: Found,
+    pub found: MountState,
 }
 
 impl Record {
@@ -107,13 +107,13 @@ mod tests {
         assert!(read_all(&env, &folder).unwrap().is_empty());
         let id = Id { driver: "d".into(), handle: "h".into() };
         let (targets, staging) = (BTreeMap::from([("u".into(), "/t".into()), ("v".into(), "/w".into())]), "/s".into());
-        let mut record = Record { id, attaches: true, staging, targets, found: Found::default() };
+        let mut record = Record { id, attaches: true, staging, targets, found: MountState::default() };
         record.found.staged = Trace::Yes;
         record.found.published = BTreeMap::from([("u".to_owned(), Trace::Yes), ("v".to_owned(), Trace::No)]);
         record.write(&env, &folder).unwrap();
         let read = read_all(&env, &folder).unwrap();
         assert_eq!((read.len(), read[0].found.staged, read[0].targets.len()), (1, Trace::Perhaps, 1));
-        record.found = Found::default();
+        record.found = MountState::default();
         record.write(&env, &folder).unwrap();
         record.write(&env, &folder).unwrap();
         assert!(read_all(&env, &folder).unwrap().is_empty());

@@ -8,7 +8,7 @@ use keelstone_plugin_api::csi::{volume_usage::Unit, VolumeUsage};
 use super::{Csi, Wish};
 use crate::{
     agent::Shared,
-    constants::VOLUME_USAGE_LOOK_S,
+    constants::VOLUME_USAGE_POLL_S,
     disk::{self, Disk},
 };
 
@@ -72,7 +72,7 @@ impl Csi {
 
 pub async fn measure_forever(shared: Arc<Shared>) {
     loop {
-        tokio::time::sleep(Duration::from_secs(VOLUME_USAGE_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(VOLUME_USAGE_POLL_S)).await;
         let here = shared.csi.pods();
         for volume in shared.csi.usages() {
             let usage = if here.contains(&volume.pod) { shared.csi.usage_of(&volume).await } else { None };

@@ -20,12 +20,12 @@ use storage::Written;
 use crate::{
     agent::Shared,
     cgroups::{amounts, is_critical},
-    constants::{EVICTION_GRACE_S, PRESSURE_LOOK_S, STORAGE_LOOK_S},
-    disk, images, last_words, materials,
+    constants::{EVICTION_GRACE_S, PRESSURE_POLL_S, STORAGE_POLL_S},
+    disk, images, materials,
     metrics::{machine, machine::Memory, usage::NodeUsage},
     pod::Failure,
     statics::is_static,
-    volumes,
+    termination_message, volumes,
 };
 
 #[derive(Default)]
@@ -55,23 +55,23 @@ impl Eviction {
     }
 }
 
-/// Looks at the node for as long as the agent runs.
+/// The eviction manager: checks the node for pressure for as long as the agent runs.
 pub async fn watch_forever(shared: Arc<Shared>) {
     let mut storage_at = shared.env.now();
     loop {
-        tokio::time::sleep(Duration::from_secs(PRESSURE_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(PRESSURE_POLL_S)).await;
         let now = shared.env.now();
-        if now.duration_since(storage_at) >= Duration::from_secs(STORAGE_LOOK_S) {
+        if now.duration_since(storage_at) >= Duration::from_secs(STORAGE_POLL_S) {
             storage_at = now;
             limit_storage(&shared).await;
         }
-        let Some(shortage) = look(&shared).await else { continue };
+        let Some(shortage) = find_shortage(&shared).await else { continue };
         tracing::warn!(signal = shortage.signal.name(), left = shortage.free, "the node runs short");
         // Images that nobody uses are cheaper than pods.
         if shortage.signal.condition() == Condition::Disk {
             if let Some(store) = shared.runtime.images() {
                 let freed_bytes = images::remove_unused(&shared, store, u64::MAX).await.unwrap_or(0);
-                if freed_bytes > 0 && look(&shared).await.is_none() {
+                if freed_bytes > 0 && find_shortage(&shared).await.is_none() {
                     continue;
                 }
             }
@@ -81,7 +81,7 @@ pub async fn watch_forever(shared: Arc<Shared>) {
 }
 
 /// Measures what there is, and notes what is short.
-async fn look(shared: &Shared) -> Option<Shortage> {
+async fn find_shortage(shared: &Shared) -> Option<Shortage> {
     let [own, of_images] = machine::disks(shared).await;
     let read = |path: &str| {
         let text = shared.env.disk().read(path.as_ref()).unwrap_or_default();
@@ -192,7 +192,7 @@ async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
         let path = shared.volumes.own_path(pod.uid(), &std::path::Path::new("volumes").join(&volume));
         written.volumes.insert(volume, disk::size_of(&shared.env, &path).await);
     }
-    for given in [volumes::HOSTS_FILE, last_words::FOLDER] {
+    for given in [volumes::HOSTS_FILE, termination_message::FOLDER] {
         written.given_files += disk::size_of(&shared.env, &shared.volumes.own_path(pod.uid(), given.as_ref())).await;
     }
     let own = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);

@@ -47,7 +47,7 @@ pub fn containers(pod: &Pod) -> Vec<String> {
     usual.chain(spec.ephemeral_containers.iter().flatten().map(|c| c.name.clone())).collect()
 }
 
-/// Some limit of the pod is worth looking at its disk.
+/// Whether the pod has a storage limit for which its disk usage must be measured.
 pub fn is_limited(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     let volumes = spec.volumes.iter().flatten().filter_map(|v| v.empty_dir.as_ref());

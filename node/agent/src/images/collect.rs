@@ -21,9 +21,9 @@ const OWN_IMAGES: &str = "keelstone.local/";
 
 /// When images were seen first, and in use last.
 #[derive(Default)]
-pub struct Seen(BTreeMap<String, (Instant, Option<Instant>)>);
+pub struct ImageTimes(BTreeMap<String, (Instant, Option<Instant>)>);
 
-impl Seen {
+impl ImageTimes {
     /// Notes what is there and used now.
     fn note(&mut self, images: &[Image], used: &BTreeSet<String>, now: Instant) {
         self.0.retain(|id, _| images.iter().any(|image| image.id == *id));
@@ -78,13 +78,13 @@ fn excess_bytes(disk: &Disk, high_percent: u64, low_percent: u64) -> u64 {
     }
 }
 
-/// Looks at the images' disk for as long as the agent runs.
+/// Image garbage collection: checks the images' disk for as long as the agent runs.
 pub async fn collect_forever(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(Duration::from_secs(IMAGE_COLLECT_S)).await;
         let Some(store) = shared.runtime.images() else { return };
         if let Err(error) = collect(&shared, store).await {
-            tracing::info!(%error, "unused images are not looked for");
+            tracing::info!(%error, "image garbage collection failed");
         }
     }
 }
@@ -112,9 +112,9 @@ pub async fn remove_unused(shared: &Shared, store: &dyn ImageStore, bytes: u64) 
     let used: BTreeSet<String> = store.used().await?.into_iter().collect();
     let now = shared.env.now();
     let plan = {
-        let mut seen = shared.images.seen();
-        seen.note(&images, &used, now);
-        seen.plan(&images, bytes, now)
+        let mut times = shared.images.times();
+        times.note(&images, &used, now);
+        times.plan(&images, bytes, now)
     };
     let ids = images.iter().map(|image| image.id.clone()).collect();
     shared.images.records().retain(&ids);
@@ -152,17 +152,17 @@ mod tests {
         let used = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect::<BTreeSet<_>>();
         let begin = Instant::now();
         let after = |s: u64| begin + Duration::from_secs(s);
-        let mut seen = Seen::default();
-        seen.note(&images, &used(&["r/late:1", "used"]), begin);
-        seen.note(&images, &used(&["r/used:1"]), after(IMAGE_AGE_S_MIN));
+        let mut times = ImageTimes::default();
+        times.note(&images, &used(&["r/late:1", "used"]), begin);
+        times.note(&images, &used(&["r/used:1"]), after(IMAGE_AGE_S_MIN));
         let plan = |bytes: u64, now: Instant| -> Vec<String> {
-            seen.plan(&images, bytes, now).into_iter().map(|i| i.id).collect()
+            times.plan(&images, bytes, now).into_iter().map(|i| i.id).collect()
         };
         assert_eq!(plan(0, after(IMAGE_AGE_S_MIN)), Vec::<String>::new());
         assert_eq!(plan(100, after(IMAGE_AGE_S_MIN)), ["old"]);
         assert_eq!(plan(101, after(IMAGE_AGE_S_MIN)), ["old", "late"]);
         assert_eq!(plan(u64::MAX, after(IMAGE_AGE_S_MIN)), ["old", "late"]);
-        let mut young = Seen::default();
+        let mut young = ImageTimes::default();
         young.note(&images, &used(&[]), begin);
         assert!(young.plan(&images, 100, after(IMAGE_AGE_S_MIN - 1)).is_empty());
     }

@@ -1,4 +1,4 @@
-//! Makes sure that a container's image is there, as its pull policy says.
+//! Pulls a container's image, as its pull policy says.
 
 use std::{
     path::PathBuf,
@@ -11,7 +11,7 @@ use keelstone_env::Env;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 
 use super::{
-    collect::Seen, credentials::Credentials, name::ImageName, pull_secrets, records::Records, Credential, Image,
+    collect::ImageTimes, credentials::Credentials, name::ImageName, pull_secrets, records::Records, Credential, Image,
     ImageStore,
 };
 use crate::{
@@ -26,9 +26,9 @@ pub struct Images {
     /// Where the records are kept.
     file: PathBuf,
     records: Mutex<Records>,
-    seen: Mutex<Seen>,
+    times: Mutex<ImageTimes>,
     writes: AsyncMutex<()>,
-    /// Room for pulls.
+    /// Limits the parallel pulls.
     pulls: Semaphore,
 }
 
@@ -48,7 +48,7 @@ impl Images {
             env: env.clone(),
             file,
             records: Mutex::new(records),
-            seen: Mutex::default(),
+            times: Mutex::default(),
             writes: AsyncMutex::default(),
             pulls: Semaphore::new(config.settings.image_pulls.max(1)),
         }
@@ -58,8 +58,8 @@ impl Images {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn times(&self) -> MutexGuard<'_, ImageTimes> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes the records; the newest are written last.
@@ -146,7 +146,7 @@ impl Images {
         Ok(())
     }
 
-    /// Tries the credentials in turn; without any, the registry is asked as anybody.
+    /// Tries the credentials in turn; without any, the pull is anonymous.
     async fn pull(
         &self,
         store: &dyn ImageStore,

@@ -20,7 +20,7 @@ use crate::{
 
 const FOLDER: &str = "/var/log";
 
-enum Found {
+enum LogPath {
     File(File),
     /// Names of files, and of folders with a slash.
     Folder(Vec<String>),
@@ -32,7 +32,7 @@ pub async fn node_logs(call: Call) -> Response<Body> {
     match env.offload(move || find(Path::new(FOLDER), &path)).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => text(StatusCode::NOT_FOUND, "404 page not found"),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
-        Ok(Found::Folder(names)) => {
+        Ok(LogPath::Folder(names)) => {
             let link = |name: &String| {
                 let name = name.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&#34;");
                 format!("<a href=\"{name}\">{name}</a>\n")
@@ -42,7 +42,7 @@ pub async fn node_logs(call: Call) -> Response<Body> {
             response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
             response
         }
-        Ok(Found::File(file)) => {
+        Ok(LogPath::File(file)) => {
             let pieces = stream::try_unfold(file, move |file| {
                 let env = env.clone();
                 async move {
@@ -63,7 +63,7 @@ fn piece(mut file: &File) -> io::Result<Option<Bytes>> {
 }
 
 /// Nothing outside the folder is found, wherever links lead.
-fn find(folder: &Path, path: &Path) -> io::Result<Found> {
+fn find(folder: &Path, path: &Path) -> io::Result<LogPath> {
     let folder = folder.canonicalize()?;
     let real = folder.join(path).canonicalize()?;
     let kind = fs::metadata(&real)?;
@@ -71,7 +71,7 @@ fn find(folder: &Path, path: &Path) -> io::Result<Found> {
         return Err(io::ErrorKind::NotFound.into());
     }
     if kind.is_file() {
-        return File::open(real).map(Found::File);
+        return File::open(real).map(LogPath::File);
     }
     let entries = fs::read_dir(real)?.flatten();
     let name = |entry: fs::DirEntry| {
@@ -80,7 +80,7 @@ fn find(folder: &Path, path: &Path) -> io::Result<Found> {
     };
     let mut names: Vec<String> = entries.map(name).collect();
     names.sort();
-    Ok(Found::Folder(names))
+    Ok(LogPath::Folder(names))
 }
 
 #[cfg(test)]
@@ -96,8 +96,8 @@ mod tests {
         fs::write(dir.path().join("secret"), "").unwrap();
         std::os::unix::fs::symlink(dir.path().join("secret"), logs.join("link")).unwrap();
         let find = |path: &str| find(&logs, Path::new(path));
-        assert!(matches!(find(""), Ok(Found::Folder(names)) if names == ["link", "pods/", "syslog"]));
-        assert!(matches!(find("pods/../syslog"), Ok(Found::File(file)) if piece(&file).unwrap().unwrap() == "line"));
+        assert!(matches!(find(""), Ok(LogPath::Folder(names)) if names == ["link", "pods/", "syslog"]));
+        assert!(matches!(find("pods/../syslog"), Ok(LogPath::File(file)) if piece(&file).unwrap().unwrap() == "line"));
         for outside in ["link", "../secret", "/etc/passwd", "absent"] {
             assert!(matches!(find(outside), Err(error) if error.kind() == io::ErrorKind::NotFound), "{outside}");
         }

@@ -14,7 +14,7 @@ use keelstone_client::Object;
 
 use crate::{
     agent::Shared,
-    constants::{LOG_BYTES_MAX, LOG_FILES_MAX, LOG_LOOK_S},
+    constants::{LOG_BYTES_MAX, LOG_FILES_MAX, LOG_POLL_S},
     materials,
     runtime::ContainerPhase,
 };
@@ -85,10 +85,10 @@ pub fn newest_run(dir: &Path) -> Option<u32> {
     runs(dir).map(|(run, _)| run).max()
 }
 
-/// Looks at the logs of all running containers again and again.
+/// Checks the logs of all running containers for rotation, at intervals.
 pub async fn rotate_forever(shared: Arc<Shared>) {
     loop {
-        tokio::time::sleep(Duration::from_secs(LOG_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(LOG_POLL_S)).await;
         for pod in shared.pods() {
             let dir = materials::log_dir(&shared.config, &pod);
             let sandboxes = shared.sandboxes_of(pod.uid());

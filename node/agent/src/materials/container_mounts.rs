@@ -10,8 +10,8 @@ use crate::{
     constants::SUB_PATH_BYTES_MAX,
     expand::expand,
     images::ImageName,
-    last_words,
     runtime::{Device, Mount, MountedImage, Recursive},
+    termination_message,
     volumes::Root,
 };
 
@@ -56,7 +56,7 @@ pub async fn mounts(
         });
     }
     let own = shared.volumes.well_known(pod, pod_ips).await?.into_iter();
-    let own = own.chain(last_words::mount(shared, pod, container, attempt).await?);
+    let own = own.chain(termination_message::mount(shared, pod, container, attempt).await?);
     // The container's own mount at the same path takes precedence.
     let own: Vec<Mount> = own.filter(|o| !mounts.iter().any(|m| m.container_path == o.container_path)).collect();
     mounts.extend(own);

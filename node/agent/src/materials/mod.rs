@@ -1,4 +1,4 @@
-//! The materials of a pod's sandbox and containers: the runtime's specs, made from the pod's spec.
+//! The CRI specs of a pod's sandbox and containers, made from the pod's spec.
 
 mod container_mounts;
 pub mod env_file;

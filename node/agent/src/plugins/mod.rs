@@ -17,7 +17,7 @@ use tonic::{transport::Channel, Status};
 
 use crate::{
     agent::Shared,
-    constants::{PLUGINS_LOOK_S, PLUGINS_MAX, PLUGIN_CALL_S_MAX, PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX},
+    constants::{PLUGINS_MAX, PLUGINS_POLL_S, PLUGIN_CALL_S_MAX, PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX},
     socket,
 };
 
@@ -50,7 +50,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
             move || sockets(&folder)
         });
         let found = read.await.unwrap_or_else(|error| {
-            tracing::debug!(folder = %folder.display(), %error, "plug-ins cannot be looked for");
+            tracing::debug!(folder = %folder.display(), %error, "the folder of plug-ins' sockets cannot be read");
             followed.keys().cloned().collect()
         });
         let gone: Vec<Socket> = followed.keys().filter(|socket| !found.contains(socket)).cloned().collect();
@@ -68,7 +68,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
                 Followed { task, driver }
             });
         }
-        tokio::time::sleep(Duration::from_secs(PLUGINS_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(PLUGINS_POLL_S)).await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! The conditions of a pod that the agent tells, with the reasons and messages that clients know. Pure.
+//! The conditions of a pod that the agent reports, with the reasons and messages that clients know. Pure.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +63,7 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
     conditions.into_values().collect()
 }
 
-/// How far the pod is on its way to other resources.
+/// The conditions of an in-place resize.
 fn resize(view: &View) -> Vec<(&'static str, Verdict)> {
     let memory = view.memory;
     let pending = memory.resize_refused.as_ref().map(|refusal| {

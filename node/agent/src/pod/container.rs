@@ -16,11 +16,11 @@ use super::{
     view::{is_sidecar, Next, View, LOST_CODE},
 };
 use crate::{
-    constants::POD_LAST_WORDS_BYTES_MAX,
+    constants::POD_TERMINATION_MESSAGES_BYTES_MAX,
     runtime::{ContainerPhase, ContainerState},
 };
 
-/// The reason of an end that nobody has seen.
+/// The reason of a termination that the agent has not observed.
 const LOST: &str = "ContainerStatusUnknown";
 
 pub(super) fn time(unix_s: i64) -> Time {
@@ -38,7 +38,7 @@ pub(super) fn container_status(view: &View, container: &Container) -> ContainerS
     }
 }
 
-/// The runtime knows a run of it.
+/// The status of a container of which the runtime knows a run.
 fn of_run(view: &View, container: &Container, newest: &ContainerState) -> ContainerStatus {
     let memory = view.memory(&container.name);
     let state = state(view, container, newest);
@@ -60,7 +60,7 @@ fn of_run(view: &View, container: &Container, newest: &ContainerState) -> Contai
         image: newest.image.clone(),
         image_id: newest.image_id.clone(),
         container_id: Some(newest.id.clone()),
-        // It never falls, whatever the runtime has forgotten.
+        // The restart count never falls, whatever the runtime has forgotten.
         restart_count: i32::try_from(newest.attempt)
             .unwrap_or(i32::MAX)
             .max(view.told(&container.name).map_or(0, |told| told.restart_count)),
@@ -94,7 +94,7 @@ fn state(view: &View, container: &Container, newest: &ContainerState) -> ApiStat
     }
 }
 
-/// Never started, or being started for the first time.
+/// The state of a container that was never started, or is being started for the first time.
 fn not_started(view: &View, container: &Container) -> ApiState {
     match view.memory(&container.name).and_then(|m| m.start_error.clone()) {
         Some((reason, message)) => waiting(&reason, Some(message)),
@@ -153,7 +153,7 @@ fn duration(seconds: i64) -> String {
     }
 }
 
-/// How a run ended that the runtime still knows.
+/// The terminated state of a run that the runtime still knows.
 fn end(view: &View, container: &ContainerState) -> ContainerStateTerminated {
     let (code, finished, reason, message) = match &container.phase {
         ContainerPhase::Exited { code, finished_unix_ns, reason, message } => {
@@ -166,7 +166,7 @@ fn end(view: &View, container: &ContainerState) -> ContainerStateTerminated {
     let said = [Some(&message), own].into_iter().flatten().filter(|m| !m.is_empty());
     let mut message = said.cloned().collect::<Vec<String>>().join(": ");
     let containers = view.inits().len() + view.mains().len();
-    let mut length = message.len().min(POD_LAST_WORDS_BYTES_MAX / containers.max(1));
+    let mut length = message.len().min(POD_TERMINATION_MESSAGES_BYTES_MAX / containers.max(1));
     while !message.is_char_boundary(length) {
         length -= 1;
     }
@@ -196,7 +196,7 @@ fn end_before(
     let all = view.sandboxes.iter().flat_map(|s| &s.containers).filter(|c| c.name == container.name);
     let before = all.filter(|c| c.attempt < newest.attempt && !c.is_running()).max_by_key(|c| c.attempt);
     before.map(|c| end(view, c)).or_else(|| {
-        // The runtime has forgotten it; it was told while it was known.
+        // The runtime has forgotten the run; it was reported while it was known.
         let told = view.told(&container.name).filter(|_| newest.attempt > 0)?;
         let ends = [told.state.as_ref(), told.last_state.as_ref()].into_iter().flatten();
         let mut ends = ends.filter_map(|s| s.terminated.clone());
@@ -204,7 +204,7 @@ fn end_before(
     })
 }
 
-/// The runtime knows no run of it: it has not begun, or all that is left is what was told.
+/// The status of a container of which the runtime knows no run: it has not begun, or only its reported status is left.
 fn of_told(view: &View, container: &Container) -> ContainerStatus {
     let told = view.told(&container.name);
     let done = matches!(view.next(container), Next::Done { .. });

@@ -1,24 +1,25 @@
-//! How long a pod has to end. Pure.
+//! A terminating pod's grace period. Pure.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The moment by which all of a pod has to have ended, hooks and containers that wait for others included. It counts by
-/// the monotonic clock from when the agent sees that the pod ends, whatever time it is elsewhere, and only comes nearer.
+/// The deadline by which all of a pod must have terminated, hooks and sidecars included. It counts by the
+/// monotonic clock from when the agent sees the termination begin, whatever time it is elsewhere, and only
+/// comes nearer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ending {
     pub until: Instant,
 }
 
 impl Ending {
-    /// As it is from `now` on, when the pod is given `grace_s` to end; `None` while it lives.
+    /// The deadline from `now` on, for a grace period of `grace_s`; `None` while the pod is not terminating.
     pub fn next(before: Option<Self>, grace_s: Option<u64>, now: Instant) -> Option<Self> {
         let until = now + Duration::from_secs(grace_s?);
         Some(Self { until: before.map_or(until, |before| before.until.min(until)) })
     }
 
-    /// The pod has less time than before.
+    /// Whether the pod's deadline is earlier than before.
     pub fn is_nearer(now: Option<Self>, before: Option<Self>) -> bool {
         match (now, before) {
             (Some(now), Some(before)) => now.until < before.until,
@@ -36,7 +37,7 @@ mod tests {
         let start = Instant::now();
         let at = |s: u64| start + Duration::from_secs(s);
         // (seconds since the pod was seen to end, the grace period as it is then, when it is over, whether that is sooner)
-        let looks = [
+        let cases = [
             (0, 30, 30, true),
             (5, 30, 30, false),
             (10, 60, 30, false),
@@ -45,7 +46,7 @@ mod tests {
             (20, 1, 17, false),
         ];
         let mut ending = None;
-        for (now, grace_s, until, nearer) in looks {
+        for (now, grace_s, until, nearer) in cases {
             let next = Ending::next(ending, Some(grace_s), at(now));
             assert_eq!(next.unwrap().until, at(until), "after {now} s");
             assert_eq!(Ending::is_nearer(next, ending), nearer, "after {now} s");

@@ -22,26 +22,26 @@ const NS_PER_S: i64 = 1_000_000_000;
 #[derive(Clone, Debug, Default)]
 pub struct PodMemory {
     pub containers: BTreeMap<String, ContainerMemory>,
-    /// The sandboxes that the runtime showed when all this was noted last; `None` before the first time. The pod's
-    /// status is made from them: a container's end that has not been judged yet might look like the pod's end.
+    /// The sandboxes at the last sync; `None` before the first. The pod's status is made from them: a
+    /// container's exit that has not been counted yet might look like the pod's end.
     pub seen: Option<Vec<SandboxState>>,
     /// The termination messages of ended containers, by container id.
     pub last_words: BTreeMap<String, String>,
     /// When the node saw the pod first.
     pub began_unix_s: Option<i64>,
-    /// The pod has been let onto the node: what it asks for counts.
+    /// The pod has passed admission, so its requests count.
     pub admitted: bool,
     /// The pod is ended by the node: refused, evicted, past its deadline.
     pub failed: Option<Failure>,
-    /// When all of the pod has to have ended, while it ends.
+    /// The deadline of a terminating pod.
     pub ending: Option<Ending>,
     /// The container that is being started now. Until its postStart hook is over it does not count as running.
     pub starting: Option<String>,
     /// The resources that the node has given to the admitted pod.
     pub allocation: Option<Allocation>,
-    /// Why that is not what the spec asks for now.
+    /// Why the allocation is not what the spec asks for now.
     pub resize_refused: Option<Refusal>,
-    /// Why a container does not have what its pod was given, if the last try failed.
+    /// Why a container does not have its allocated resources, if the last resize failed.
     pub resize_error: Option<String>,
     /// The last runs, by container, that ended when a restart rule restarted all containers of the pod.
     pub past: BTreeMap<String, u32>,
@@ -49,9 +49,9 @@ pub struct PodMemory {
     pub logged: BTreeMap<String, u32>,
     /// Why the sandbox could not be started, if the last try failed.
     pub sandbox_error: Option<String>,
-    /// Tries in a row that failed.
+    /// The sandbox's starts in a row that failed.
     pub sandbox_failures: u32,
-    /// No further try before this time.
+    /// The sandbox's start is not retried before this time.
     pub sandbox_retry_at_unix_s: i64,
 }
 
@@ -60,7 +60,7 @@ pub struct PodMemory {
 pub struct Failure {
     pub reason: String,
     pub message: String,
-    /// Less time to end than the pod has by itself.
+    /// A grace period that overrides the pod's own, if it is shorter.
     pub grace_s: Option<u64>,
     /// The pod has done nothing wrong (an eviction): its condition `DisruptionTarget` says so.
     pub disrupts: bool,
@@ -79,7 +79,7 @@ pub fn lock(memory: &Mutex<PodMemory>) -> MutexGuard<'_, PodMemory> {
 
 #[derive(Clone, Debug, Default)]
 pub struct ContainerMemory {
-    /// Ends in a row that count for the back-off.
+    /// Exits in a row that count for the back-off.
     pub failures: u32,
     /// No restart before this time.
     pub retry_at_unix_s: i64,
@@ -95,17 +95,17 @@ pub struct ContainerMemory {
     /// The container that was counted was ended so (a probe had failed, the spec names another image): it is started
     /// again whatever its exit code.
     pub replaced: bool,
-    /// The image that the pauses are for. Another one is tried at once.
+    /// The image that the back-off is for. Another one is tried at once.
     pub image: String,
     pub startup: ProbeState,
     pub liveness: ProbeState,
     pub readiness: ProbeState,
 }
 
-/// The verdict of one kind of probe on the running container.
+/// The result of one kind of probe on the running container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProbeState {
-    /// There is no such probe, or it has not spoken yet.
+    /// There is no such probe, or it has no result yet.
     #[default]
     Unknown,
     Success,
@@ -113,8 +113,8 @@ pub enum ProbeState {
 }
 
 impl PodMemory {
-    /// The verdicts that an earlier agent has told of containers that still run: they hold until a probe says
-    /// otherwise, so that the agent's own restart takes no pod from its Services.
+    /// Restores the probe results that an earlier agent has reported for containers that still run: they hold
+    /// until a probe says otherwise, so that the agent's own restart takes no pod from its Services.
     pub fn of_told(pod: &Pod, sandboxes: &[SandboxState]) -> Self {
         let mut memory = Self::default();
         let status = pod.status.as_ref();
@@ -129,7 +129,7 @@ impl PodMemory {
         memory
     }
 
-    /// Notes containers that ended since the last time, for the pause before their restart. Returns their names.
+    /// Counts containers that exited since the last time, for their restart back-off. Returns their names.
     pub fn count_ends(&mut self, pod: &Pod, sandboxes: &[SandboxState], now_unix_s: i64) -> Vec<String> {
         let spec = pod.spec.as_ref();
         let mains = spec.map(|s| s.containers.as_slice()).unwrap_or_default();
@@ -171,7 +171,7 @@ impl PodMemory {
     }
 }
 
-/// The pause after `failures` ends in a row: 10 s, 20 s, 40 s ... 300 s; none after the first.
+/// The back-off after `failures` exits in a row: 10 s, 20 s, 40 s ... 300 s; none after the first.
 ///
 /// # Example
 /// A container that ends at once: started, at once again, then after 10 s, 20 s, 40 s.
@@ -179,7 +179,7 @@ pub fn backoff_s(failures: u32) -> i64 {
     failures.checked_sub(1).map_or(0, |failures| pause_s(failures, RESTART_BACKOFF_S_MIN, RESTART_BACKOFF_S_MAX))
 }
 
-/// The pause after `failures` in a row: none, the shortest, twice as long ... the longest.
+/// Exponential back-off after `failures` in a row: none, the shortest, twice as long ... the longest.
 pub fn pause_s(failures: u32, shortest_s: u64, longest_s: u64) -> i64 {
     let Some(doublings) = failures.checked_sub(1) else { return 0 };
     let seconds = shortest_s.saturating_mul(1_u64 << doublings.min(32)).min(longest_s);

@@ -1,4 +1,4 @@
-//! The phase of a pod, from what its containers are shown as. Pure.
+//! The phase of a pod, from its containers' statuses. Pure.
 
 use k8s_openapi::api::core::v1::{Container, ContainerStatus};
 
@@ -28,7 +28,7 @@ fn stand(view: &View, container: &Container, statuses: &[ContainerStatus]) -> St
     }
 }
 
-/// `statuses` covers all containers. An ended phase is told only once nothing runs any more.
+/// `statuses` covers all containers. `Succeeded` or `Failed` is reported only once nothing runs any more.
 pub(super) fn phase(view: &View, statuses: &[ContainerStatus]) -> &'static str {
     if let Some(phase) = view.ended_phase() {
         return phase;

@@ -1,5 +1,6 @@
-//! The decision core: a pod, what the runtime shows and what is remembered, to the next actions. Total,
-//! without I/O or clock. Called again after each action, so it returns only what can be done now.
+//! The decision core (the kubelet's `computePodActions`): from a pod, its sandboxes and the agent's memory to
+//! the next actions. Total, without I/O or clock. Called again after each action, so it returns only what can
+//! be done now.
 
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ pub enum Action {
     StopContainer {
         id: String,
         name: String,
-        /// With its preStop hook. While the whole pod ends, the pod's own time counts.
+        /// The container's grace period, with its preStop hook. While the whole pod terminates, the pod's own counts.
         grace_s: u64,
         why: String,
     },
@@ -58,7 +59,7 @@ pub enum Action {
     Finish,
 }
 
-/// The actions to take now, and the time after which to look again without being woken.
+/// The actions to take now, and the time after which to sync again without being woken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     pub actions: Vec<Action>,
@@ -74,7 +75,7 @@ pub fn plan(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, now_unix_
     }
 }
 
-/// Seconds that the pod is given to end; `None` while something of it is to run on.
+/// The pod's grace period in seconds; `None` while something of it is to run on.
 pub fn grace_s(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, now_unix_s: i64) -> Option<u64> {
     View { pod, sandboxes, memory, now_unix_s }.grace_s()
 }
@@ -84,7 +85,7 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Everything of the pod is ended; with `finish`, forgotten as well.
+    /// Terminates everything of the pod; with `finish`, removes it as well.
     fn end(&self, finish: bool) -> Plan {
         let sandboxes = self.view.sandboxes;
         let mut actions = Vec::new();
@@ -146,7 +147,7 @@ impl Planner<'_> {
         }
         let mut plan = Plan::default();
         self.remove_sandboxes(sandbox, &mut plan);
-        // They wait for nobody: they may be there to see why the pod does not start.
+        // Ephemeral containers wait for nobody: they may be there to see why the pod does not start.
         for container in ephemerals(self.view.pod) {
             self.act(sandbox, &container, self.view.next(&container), &mut plan);
         }
@@ -267,8 +268,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Ends a running container whose liveness or startup probe has failed, or that is no longer as the spec wants it. What
-    /// can be changed while it runs is.
+    /// Stops a running container whose liveness or startup probe has failed, or that no longer matches the
+    /// spec. Resources that can change in place are resized.
     fn replace(&self, container: &Container, plan: &mut Plan) {
         let Some(run) = self.view.newest(&container.name).filter(|c| c.is_running()) else { return };
         let verdict = |of: fn(&ContainerMemory) -> ProbeState| self.view.memory(&run.name).map(of);

@@ -1,5 +1,5 @@
-//! Changes of the resources of a running pod. What counts on a node is what it has given to a pod, not what the pod's spec
-//! asks for: that is given once there is room. Pure.
+//! In-place resize of a running pod. What counts on a node is what it has allocated to a pod, not what the
+//! pod's spec requests: that is allocated once there is room. Pure.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub struct Allocation {
 /// Why a pod is not given what its spec asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// No node of this size could; else it is given once other pods have left.
+    /// The resize is `Infeasible` on a node of this size; else it is `Deferred` until other pods have left.
     pub is_final: bool,
     pub message: String,
 }

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod};
 use super::view::is_sidecar;
 use crate::constants::GRACE_S_MAX;
 
-/// Containers that people add to a running pod to look into it. Each runs once.
+/// The pod's ephemeral containers, which are added to a running pod for debugging. Each runs once.
 pub fn ephemerals(pod: &Pod) -> Vec<Container> {
     let all = pod.spec.iter().flat_map(|s| s.ephemeral_containers.iter().flatten());
     let plain = |ephemeral: &EphemeralContainer| {
@@ -31,7 +31,7 @@ pub fn container(pod: &Pod, name: &str) -> Option<Container> {
     usual.cloned().or_else(|| ephemerals(pod).into_iter().find(|c| c.name == name))
 }
 
-/// Seconds that each of the pod's containers is given to end by its spec.
+/// The pod's `terminationGracePeriodSeconds`.
 pub fn own_grace_s(pod: &Pod) -> u64 {
     bounded(pod.spec.as_ref().and_then(|s| s.termination_grace_period_seconds).unwrap_or(30))
 }

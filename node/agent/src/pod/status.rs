@@ -21,9 +21,9 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
     mains.sort_by(|a, b| a.name.cmp(&b.name));
     let all: Vec<ContainerStatus> = inits.iter().chain(&mains).cloned().collect();
     let phase = phase(&view, &all);
-    // Nobody waits for them: they are neither ready nor started.
-    let looking = of(&ephemerals(pod)).into_iter().map(|s| ContainerStatus { ready: false, started: None, ..s });
-    let looking: Vec<ContainerStatus> = looking.collect();
+    // Nobody waits for ephemeral containers: they are neither ready nor started.
+    let ephemeral = of(&ephemerals(pod)).into_iter().map(|s| ContainerStatus { ready: false, started: None, ..s });
+    let ephemeral: Vec<ContainerStatus> = ephemeral.collect();
     let host_network = pod.spec.as_ref().and_then(|s| s.host_network).unwrap_or(false);
     let pod_ip = match view.sandbox() {
         Some(_) if host_network => Some(host_ip.to_owned()),
@@ -44,7 +44,7 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         start_time: old.start_time.clone().or_else(|| Some(time(memory.began_unix_s.unwrap_or(now_unix_s)))),
         init_container_statuses: (!inits.is_empty()).then_some(inits),
         container_statuses: Some(mains),
-        ephemeral_container_statuses: (!looking.is_empty()).then_some(looking),
+        ephemeral_container_statuses: (!ephemeral.is_empty()).then_some(ephemeral),
         observed_generation: pod.metadata.generation,
         reason,
         message,

@@ -12,7 +12,7 @@ use crate::{
     runtime::{ContainerState, SandboxState},
 };
 
-/// The exit code of a container that was lost, or killed, without telling one.
+/// The exit code of a container that was lost, or killed, without reporting one.
 pub(super) const LOST_CODE: i32 = 137;
 
 /// The next step for one container.
@@ -48,7 +48,7 @@ pub(super) fn newest<'a>(sandboxes: &'a [SandboxState], name: &str) -> Option<&'
     all.max_by_key(|c| (c.attempt, c.created_unix_ns))
 }
 
-/// The spec names another image than this run was made with.
+/// Whether the spec names another image than this run was made with.
 pub(super) fn is_changed(container: &Container, run: &ContainerState) -> bool {
     !run.image_asked.is_empty() && container.image.as_ref().is_some_and(|image| *image != run.image_asked)
 }
@@ -75,7 +75,7 @@ impl<'a> View<'a> {
         self.memory.containers.get(name)
     }
 
-    /// The status of this container that the API was told last.
+    /// The container's status as it was last reported to the API.
     pub fn told(&self, name: &str) -> Option<&'a ContainerStatus> {
         let status = self.pod.status.as_ref()?;
         let all = status.container_statuses.iter().chain(&status.init_container_statuses);
@@ -123,7 +123,7 @@ impl<'a> View<'a> {
         self.pod.metadata.deletion_timestamp.is_some() || self.memory.failed.is_some() || self.ended_phase().is_some()
     }
 
-    /// Seconds that the pod is given to end; `None` while something of it is to run on.
+    /// The pod's grace period in seconds; `None` while something of it is to run on.
     pub fn grace_s(&self) -> Option<u64> {
         if !self.is_over() && !self.is_done() {
             return None;
@@ -149,8 +149,8 @@ impl<'a> View<'a> {
         last.map_or(0, |last| last.saturating_add(1))
     }
 
-    /// How the newest run ended; `None` if there was none. What was told counts when the runtime has lost all runs:
-    /// a container that must run only once is not run again.
+    /// The exit code of the newest run; `None` if there was none. The reported status counts when the runtime
+    /// has lost all runs: a container that must run only once is not run again.
     fn last_code(&self, name: &str) -> Option<i32> {
         if let Some(newest) = self.newest(name) {
             return Some(newest.exit_code().unwrap_or(LOST_CODE));
@@ -173,7 +173,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// A container that is due now, unless its pause is not over.
+    /// Starts a container that is due, or waits for the rest of its back-off.
     pub fn after_pause(&self, container: &Container) -> Next {
         let same_image = |m: &&ContainerMemory| m.image.is_empty() || container.image.as_ref() == Some(&m.image);
         let retry_at = self.memory(&container.name).filter(same_image).map_or(0, |m| m.retry_at_unix_s);
@@ -183,7 +183,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The first of an own rule, the own policy, and the pod's policy that speaks decides.
+    /// Whether a container is restarted: its restart rules decide, then its own restart policy, then the pod's.
     fn is_repeated(&self, container: &Container, code: i32) -> bool {
         if self.inits().iter().any(|c| c.name == container.name) {
             match is_sidecar(container) {

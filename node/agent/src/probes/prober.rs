@@ -23,8 +23,8 @@ use crate::{
     runtime::Runtime,
 };
 
-/// Whether the startup probe has succeeded is looked at so often.
-const STARTED_LOOK: Duration = Duration::from_secs(1);
+/// The poll interval for whether the startup probe has succeeded.
+const STARTED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A container and how to reach it.
 pub struct Target {
@@ -60,7 +60,7 @@ impl Prober {
         self.wait_for_begin(period).await;
         // Until the startup probe has succeeded, the others wait; then they begin at once.
         while self.kind != Kind::Startup && !self.has_started() {
-            tokio::time::sleep(period.min(STARTED_LOOK)).await;
+            tokio::time::sleep(period.min(STARTED_POLL_INTERVAL)).await;
         }
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -88,7 +88,8 @@ impl Prober {
         }
     }
 
-    /// The delay counts from the container's start. Containers that were there before the agent are not all asked at once.
+    /// Waits for `initialDelaySeconds` from the container's start. Containers that are older than the agent
+    /// get a jitter.
     async fn wait_for_begin(&self, period: Duration) {
         let now = self.env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let started = Duration::from_nanos(u64::try_from(self.target.started_unix_ns).unwrap_or(0));
@@ -120,7 +121,8 @@ impl Prober {
         }
     }
 
-    /// Asks, and tells what is not well as an event; `None` if there was no answer, which says nothing of the container.
+    /// Runs the probe once, with an event if it fails; `None` if there was no answer, which says nothing of
+    /// the container.
     async fn ask(&self) -> Option<bool> {
         let limit = seconds(self.probe.timeout_seconds, 1).max(Duration::from_secs(1));
         let mut outcome = Outcome::Good;

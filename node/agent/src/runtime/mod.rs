@@ -69,11 +69,11 @@ pub struct SandboxSpec {
     pub host_network: bool,
     pub host_pid: bool,
     pub host_ipc: bool,
-    /// Users of its own: its root is nobody on the node.
+    /// The pod has a user namespace (`hostUsers: false`): its root is nobody on the node.
     pub own_users: bool,
     /// One PID namespace for all containers.
     pub share_process_namespace: bool,
-    /// Some container of it is privileged.
+    /// Some container of the sandbox is privileged.
     pub privileged: bool,
     pub dns_servers: Vec<String>,
     pub dns_searches: Vec<String>,
@@ -109,7 +109,7 @@ pub struct Mount {
     pub recursive_read_only: Recursive,
     /// `None`, `HostToContainer`, `Bidirectional`; empty: `None`.
     pub propagation: String,
-    /// It belongs to the pod: a machine with SELinux labels it for the pod.
+    /// The mount belongs to the pod: a machine with SELinux relabels it for the pod.
     pub relabel: bool,
     /// An image in place of a path of the node.
     pub image: Option<MountedImage>,
@@ -139,7 +139,7 @@ pub struct MountedImage {
     pub sub_path: String,
 }
 
-/// The profile that confines a container's system calls, or the things that it may touch.
+/// A seccomp or AppArmor profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
     #[default]
@@ -214,7 +214,7 @@ pub enum ContainerPhase {
         reason: String,
         message: String,
     },
-    /// The runtime has lost track of it.
+    /// The runtime has lost track of the container.
     Unknown,
 }
 
@@ -270,7 +270,7 @@ pub struct ExecOutput {
 
 #[async_trait]
 pub trait Runtime: Send + Sync + 'static {
-    /// `cri`, `process`, `hollow`.
+    /// The runtime's name: `cri`, `process` or `hollow`.
     fn name(&self) -> &'static str;
 
     /// The address of the other family, if a sandbox that was observed has one.
@@ -293,7 +293,7 @@ pub trait Runtime: Send + Sync + 'static {
         None
     }
 
-    /// Its images; none where containers are made of the node's own files.
+    /// The runtime's images; none where containers are made of the node's own files.
     fn images(&self) -> Option<&dyn ImageStore> {
         None
     }
@@ -321,14 +321,13 @@ pub trait Runtime: Send + Sync + 'static {
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError>;
 
-    /// Kills what runs in it and gives back its network; logs and exit codes stay. Idempotent.
+    /// Kills what runs in a sandbox and releases its network; logs and exit codes stay. Idempotent.
     async fn stop_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// Forgets it with all its containers. Idempotent.
+    /// Removes a sandbox with all its containers. Idempotent.
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// Makes sure that a container's image is on the node, as its pull policy says. It may be given up at any moment, by
-    /// dropping it.
+    /// Pulls a container's image if its pull policy says so. Dropping the future cancels the pull.
     async fn fetch_image(&self, _sandbox: &SandboxSpec, _spec: &ContainerSpec) -> Result<(), RuntimeError> {
         Ok(())
     }
@@ -341,7 +340,7 @@ pub trait Runtime: Send + Sync + 'static {
         spec: &ContainerSpec,
     ) -> Result<String, RuntimeError>;
 
-    /// Asks it to end (SIGTERM) and kills it after `grace`. Idempotent.
+    /// Sends a container SIGTERM and kills it after `grace`. Idempotent.
     async fn stop_container(&self, id: &str, grace: Duration) -> Result<(), RuntimeError>;
 
     /// Gives a running container the CPU and memory that `container` has now, and its pod room for it.
@@ -349,7 +348,7 @@ pub trait Runtime: Send + Sync + 'static {
         Err(RuntimeError::Refused(format!("the {} runtime does not resize containers", self.name())))
     }
 
-    /// Forgets a container that ended. Idempotent.
+    /// Removes a container that ended. Idempotent.
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError>;
 
     /// A running container goes on in a new log file after its log was renamed. A runtime that does nothing here

@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 use crate::{
     agent::Shared,
     cgroups::is_critical,
-    constants::{SHUTDOWN_LOOK_MS, SHUTDOWN_RETRY_S},
+    constants::{SHUTDOWN_POLL_MS, SHUTDOWN_RETRY_S},
     pod::{own_grace_s, Failure},
     runtime::ContainerState,
 };
@@ -49,7 +49,7 @@ pub struct ShutdownSettings {
 #[derive(Debug, Default)]
 pub struct Shutdown {
     begun: AtomicBool,
-    news: Notify,
+    status_changed: Notify,
 }
 
 impl Shutdown {
@@ -59,12 +59,12 @@ impl Shutdown {
 
     /// Returns when that has changed, and the node has something to tell.
     pub async fn changed(&self) {
-        self.news.notified().await;
+        self.status_changed.notified().await;
     }
 
     fn set(&self, begun: bool) {
         self.begun.store(begun, Ordering::SeqCst);
-        self.news.notify_one();
+        self.status_changed.notify_one();
     }
 }
 
@@ -105,7 +105,7 @@ async fn end_pods(shared: &Arc<Shared>, settings: &ShutdownSettings) {
         }
         let until = shared.env.now() + grace;
         while shared.env.now() < until && pods.iter().any(|pod| runs(shared, pod)) {
-            tokio::time::sleep(Duration::from_millis(SHUTDOWN_LOOK_MS)).await;
+            tokio::time::sleep(Duration::from_millis(SHUTDOWN_POLL_MS)).await;
         }
     }
 }

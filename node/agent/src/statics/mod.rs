@@ -13,7 +13,7 @@ use keelstone_env::Env;
 
 use crate::{
     agent::Shared,
-    constants::{LEFT_MIRRORS_LOOK_S, STATIC_PODS_LOOK_S, STATIC_PODS_MAX, STATIC_POD_BYTES_MAX},
+    constants::{ORPHANED_MIRRORS_POLL_S, STATIC_PODS_MAX, STATIC_PODS_POLL_S, STATIC_POD_BYTES_MAX},
 };
 
 /// The pod comes from a file of the node: nothing of it may wait for the API.
@@ -33,7 +33,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
     let Some(folder) = shared.config.settings.static_pods.clone() else {
         loop {
             shared.remove_left_mirrors().await;
-            tokio::time::sleep(Duration::from_secs(LEFT_MIRRORS_LOOK_S)).await;
+            tokio::time::sleep(Duration::from_secs(ORPHANED_MIRRORS_POLL_S)).await;
         }
     };
     loop {
@@ -51,7 +51,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
             Err(error) => tracing::warn!(folder = %folder.display(), %error, "static pods cannot be read"),
         }
         shared.remove_left_mirrors().await;
-        tokio::time::sleep(Duration::from_secs(STATIC_PODS_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(STATIC_PODS_POLL_S)).await;
     }
 }
 

@@ -64,7 +64,7 @@ impl Shared {
             Arc::make_mut(pod).status.clone_from(&mirror.status);
             let uid = pod.uid().to_owned();
             if let Some(worker) = state.workers.get(&uid) {
-                worker.news.notify_one();
+                worker.status_changed.notify_one();
             }
         }
     }
@@ -77,7 +77,7 @@ impl Shared {
         }
         let worker = state.workers.values().find(|worker| worker.last_key().as_ref() == Some(&mirror.key()));
         if let Some(worker) = worker {
-            worker.news.notify_one();
+            worker.status_changed.notify_one();
         }
     }
 }

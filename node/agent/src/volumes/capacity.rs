@@ -9,14 +9,14 @@ use keelstone_machinery::quantity::Quantity;
 
 use crate::{
     agent::Shared,
-    constants::{CLAIM_PAUSE_PER_MEASURING, STORAGE_LOOK_S},
+    constants::{CLAIM_PAUSE_PER_MEASURING, STORAGE_POLL_S},
     disk,
 };
 
 pub async fn measure_forever(shared: Arc<Shared>) {
     let mut took = Duration::ZERO;
     loop {
-        tokio::time::sleep(Duration::from_secs(STORAGE_LOOK_S).max(took * CLAIM_PAUSE_PER_MEASURING)).await;
+        tokio::time::sleep(Duration::from_secs(STORAGE_POLL_S).max(took * CLAIM_PAUSE_PER_MEASURING)).await;
         took = Duration::ZERO;
         // Pods may share a claim.
         let mut claims = BTreeMap::new();

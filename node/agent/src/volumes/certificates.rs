@@ -19,7 +19,7 @@ use keelstone_pki::{KeyKind, NewKey};
 use serde_json::json;
 
 use crate::{
-    constants::{CERTIFICATE_LOOKS_MAX, CERTIFICATE_LOOK_MS},
+    constants::{CERTIFICATE_POLLS_MAX, CERTIFICATE_POLL_MS},
     materials::MaterialError,
     objects::Objects,
 };
@@ -35,15 +35,15 @@ pub struct Credentials {
 
 /// A request that is under way.
 #[derive(Clone)]
-struct Asked {
+struct PendingRequest {
     name: String,
     key: String,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct CertificateState {
     issued: Option<Credentials>,
-    asked: Option<Asked>,
+    pending: Option<PendingRequest>,
 }
 
 /// Pod uid, volume, number of the source in the volume.
@@ -53,7 +53,7 @@ pub struct Certificates {
     env: Env,
     client: Client,
     node: String,
-    known: Mutex<BTreeMap<SourceKey, Known>>,
+    state: Mutex<BTreeMap<SourceKey, CertificateState>>,
 }
 
 enum Answer {
@@ -74,14 +74,14 @@ pub fn key_kind(name: &str) -> KeyKind {
 
 impl Certificates {
     pub fn new(env: &Env, client: &Client, node: &str) -> Self {
-        Self { env: env.clone(), client: client.clone(), node: node.to_owned(), known: Mutex::default() }
+        Self { env: env.clone(), client: client.clone(), node: node.to_owned(), state: Mutex::default() }
     }
 
     /// The pod's certificate for one source of a volume. One that is known stays until its signer wants it renewed, and
     /// longer if no other is to be had.
     ///
     /// # Errors
-    /// If the signer refuses, or has not answered yet: the request stays, and the next call looks at it again.
+    /// If the signer refuses, or has not answered yet: the request stays, and the next call polls it again.
     pub async fn get(
         &self,
         objects: &Objects,
@@ -91,14 +91,14 @@ impl Certificates {
         wanted: &PodCertificateProjection,
     ) -> Result<Credentials, MaterialError> {
         let source_key = (pod.uid().to_owned(), volume.to_owned(), source);
-        let known = self.known.lock().expect("no panic under this lock").get(&source_key).cloned().unwrap_or_default();
+        let state = self.state.lock().expect("no panic under this lock").get(&source_key).cloned().unwrap_or_default();
         let now_unix_s = self.env.unix_time_s();
-        if let Some(issued) = known.issued.as_ref().filter(|issued| now_unix_s < issued.renew_at_unix_s) {
+        if let Some(issued) = state.issued.as_ref().filter(|issued| now_unix_s < issued.renew_at_unix_s) {
             return Ok(issued.clone());
         }
-        match self.renew(objects, pod, &source_key, known.clone(), wanted).await {
+        match self.renew(objects, pod, &source_key, state.clone(), wanted).await {
             Ok(issued) => Ok(issued),
-            Err(error) => match known.issued.filter(|issued| now_unix_s < issued.ends_at_unix_s) {
+            Err(error) => match state.issued.filter(|issued| now_unix_s < issued.ends_at_unix_s) {
                 Some(issued) => {
                     tracing::info!(pod = %pod.key(), %error, "a certificate was not renewed: the pod keeps the old one");
                     Ok(issued)
@@ -113,44 +113,44 @@ impl Certificates {
         objects: &Objects,
         pod: &Pod,
         source_key: &SourceKey,
-        known: Known,
+        state: CertificateState,
         wanted: &PodCertificateProjection,
     ) -> Result<Credentials, MaterialError> {
-        let remember = |known: Known| {
-            self.known.lock().expect("no panic under this lock").insert(source_key.clone(), known);
+        let remember = |state: CertificateState| {
+            self.state.lock().expect("no panic under this lock").insert(source_key.clone(), state);
         };
-        let asked = match known.asked {
-            Some(asked) => asked,
+        let pending = match state.pending {
+            Some(pending) => pending,
             None => {
                 let new = NewKey::generate(key_kind(&wanted.key_type));
                 let new = new.ok_or_else(|| MaterialError::Missing(format!("no {} key was made", wanted.key_type)))?;
-                let name = objects.patiently(|| self.request(pod, wanted, &new)).await?;
-                let asked = Asked { name, key: new.key_pem };
-                remember(Known { issued: known.issued.clone(), asked: Some(asked.clone()) });
-                asked
+                let name = objects.retry_forbidden(|| self.request(pod, wanted, &new)).await?;
+                let pending = PendingRequest { name, key: new.key_pem };
+                remember(CertificateState { issued: state.issued.clone(), pending: Some(pending.clone()) });
+                pending
             }
         };
         let requests = self.client.namespaced::<PodCertificateRequest>(pod.namespace());
-        for _ in 0..CERTIFICATE_LOOKS_MAX {
-            let Some(request) = objects.patiently(|| requests.get_opt(&asked.name)).await? else {
+        for _ in 0..CERTIFICATE_POLLS_MAX {
+            let Some(request) = objects.retry_forbidden(|| requests.get_opt(&pending.name)).await? else {
                 // Somebody has removed it: the next call asks anew.
-                remember(Known { issued: known.issued, asked: None });
-                return Err(MaterialError::Missing(format!("podcertificaterequest \"{}\" not found", asked.name)));
+                remember(CertificateState { issued: state.issued, pending: None });
+                return Err(MaterialError::Missing(format!("podcertificaterequest \"{}\" not found", pending.name)));
             };
-            match answer(&request, &asked.key) {
-                Answer::Open => tokio::time::sleep(Duration::from_millis(CERTIFICATE_LOOK_MS)).await,
+            match answer(&request, &pending.key) {
+                Answer::Open => tokio::time::sleep(Duration::from_millis(CERTIFICATE_POLL_MS)).await,
                 Answer::Issued(issued) => {
-                    remember(Known { issued: Some(issued.clone()), asked: None });
+                    remember(CertificateState { issued: Some(issued.clone()), pending: None });
                     return Ok(issued);
                 }
                 Answer::Refused(why) => {
-                    return Err(MaterialError::Missing(format!("podcertificaterequest {} {why}", asked.name)))
+                    return Err(MaterialError::Missing(format!("podcertificaterequest {} {why}", pending.name)))
                 }
             }
         }
         Err(MaterialError::Missing(format!(
             "{} has not answered podcertificaterequest {}",
-            wanted.signer_name, asked.name
+            wanted.signer_name, pending.name
         )))
     }
 
@@ -180,7 +180,7 @@ impl Certificates {
 
     /// The pod is gone.
     pub fn forget(&self, uid: &str) {
-        self.known.lock().expect("no panic under this lock").retain(|(pod, _, _), _| pod != uid);
+        self.state.lock().expect("no panic under this lock").retain(|(pod, _, _), _| pod != uid);
     }
 }
 

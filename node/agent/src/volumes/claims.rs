@@ -43,14 +43,14 @@ pub async fn foreign(
     let Some(name) = claim_name(pod, volume) else { return Ok(None) };
     let read_only = volume.persistent_volume_claim.as_ref().is_some_and(|claim| claim.read_only == Some(true));
     let claims = client.namespaced::<PersistentVolumeClaim>(pod.namespace());
-    let claim = objects.patiently(|| claims.get_opt(&name)).await?;
+    let claim = objects.retry_forbidden(|| claims.get_opt(&name)).await?;
     let claim = claim.ok_or_else(|| MaterialError::Missing(format!("persistentvolumeclaim \"{name}\" not found")))?;
     if claim.is_terminating() && !has_started(pod) {
         return Err(MaterialError::Missing(format!("persistentvolumeclaim {name} is being deleted")));
     }
     let bound = bound(&claim, volume.ephemeral.is_some().then(|| pod.uid()))?;
     let volumes = client.resource::<PersistentVolume>();
-    let found = objects.patiently(|| volumes.get_opt(bound)).await?;
+    let found = objects.retry_forbidden(|| volumes.get_opt(bound)).await?;
     let found = found.ok_or_else(|| MaterialError::Missing(format!("persistentvolume \"{bound}\" not found")))?;
     let spec = found.spec.clone().unwrap_or_default();
     if spec.claim_ref.as_ref().and_then(|r| r.uid.as_deref()) != Some(claim.uid()) {

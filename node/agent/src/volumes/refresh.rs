@@ -15,12 +15,12 @@ use crate::{
     runtime::ContainerState,
 };
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Labels and annotations, which may be in files.
 type Notes = (Option<BTreeMap<String, String>>, Option<BTreeMap<String, String>>);
 
-/// When a pod's files are looked at next, and with which notes they were written.
+/// When a pod's files are refreshed next, and with which notes they were written.
 struct Due {
     at: Instant,
     notes: Notes,
@@ -37,7 +37,7 @@ fn runs(shared: &Shared, pod: &Pod) -> bool {
 pub async fn refresh_forever(shared: Arc<Shared>) {
     let mut known: BTreeMap<String, Due> = BTreeMap::new();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = shared.env.now();
         let pods: Vec<Arc<Pod>> = shared.pods().into_iter().filter(|pod| runs(&shared, pod)).collect();
         known.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));

@@ -65,7 +65,7 @@ impl Tokens {
         if let Some(token) = known.as_ref().filter(|t| now < t.renew_at) {
             return Ok(token.clone());
         }
-        match objects.patiently(|| self.request(pod, wanted)).await {
+        match objects.retry_forbidden(|| self.request(pod, wanted)).await {
             Ok(token) => {
                 self.known.lock().expect("no panic under this lock").insert(key, token.clone());
                 Ok(token)

@@ -20,7 +20,7 @@ use crate::{
     metrics::{Exchange, Metrics, Protocol},
     question::{Question, Rejection},
     writer::{refuse_unread, Writer},
-    zone::{Answer, Found, Zone},
+    zone::{Answer, Resolution, Zone},
 };
 
 /// The state that all sockets share.
@@ -155,10 +155,10 @@ impl Server {
         let serial = index.as_ref().map_or(0, |index| index.version() as u32);
         let Answer { aliases, found } = self.zone.answer(index.as_ref(), &question.name, question.rtype);
         match found {
-            Found::Records(records) => writer.cluster(&self.zone, serial, &aliases, Some(records)),
-            Found::NoSuchName => writer.cluster(&self.zone, serial, &aliases, None),
-            Found::Unavailable => writer.refuse(Rcode::SERVFAIL),
-            Found::Outside => {
+            Resolution::Records(records) => writer.cluster(&self.zone, serial, &aliases, Some(records)),
+            Resolution::NoSuchName => writer.cluster(&self.zone, serial, &aliases, None),
+            Resolution::Unavailable => writer.refuse(Rcode::SERVFAIL),
+            Resolution::Outside => {
                 drop(index);
                 return self.relay(writer, &aliases, outside);
             }

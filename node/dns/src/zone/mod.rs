@@ -37,11 +37,11 @@ pub struct Answer<'i> {
     /// The chain of CNAMEs, from the name in the question on.
     pub aliases: Vec<Name<Vec<u8>>>,
     /// The result for the last name of the chain, or for the name in the question.
-    pub found: Found<'i>,
+    pub found: Resolution<'i>,
 }
 
 #[derive(Debug)]
-pub enum Found<'i> {
+pub enum Resolution<'i> {
     /// NXDOMAIN
     NoSuchName,
     /// The name exists. Without an answer in it, there is no record of the type.
@@ -89,17 +89,17 @@ enum EndpointName<'i> {
 
 /// The result for one name, before CNAMEs are followed.
 enum Lookup<'i> {
-    End(Found<'i>),
+    End(Resolution<'i>),
     Alias(Name<Vec<u8>>),
 }
 
-impl<'i> From<Found<'i>> for Lookup<'i> {
-    fn from(found: Found<'i>) -> Self {
+impl<'i> From<Resolution<'i>> for Lookup<'i> {
+    fn from(found: Resolution<'i>) -> Self {
         Self::End(found)
     }
 }
 
-impl<'i> Found<'i> {
+impl<'i> Resolution<'i> {
     /// The name exists, without a record.
     fn empty() -> Self {
         Self::Records(Records::default())
@@ -154,11 +154,11 @@ impl Zone {
             match lookup {
                 Lookup::End(found) => return Answer { aliases, found },
                 Lookup::Alias(_) if aliases.len() == ALIASES_MAX => {
-                    return Answer { aliases, found: Found::Unavailable }
+                    return Answer { aliases, found: Resolution::Unavailable }
                 }
                 Lookup::Alias(name) => {
                     lookup = match rtype {
-                        Rtype::CNAME => Lookup::End(Found::empty()),
+                        Rtype::CNAME => Lookup::End(Resolution::empty()),
                         _ => self.lookup(index, &name, rtype),
                     };
                     aliases.push(name);
@@ -170,15 +170,17 @@ impl Zone {
     fn lookup<'i>(&self, index: Option<&'i Index>, name: &Name<impl AsRef<[u8]>>, rtype: Rtype) -> Lookup<'i> {
         let lookup = if name.ends_with(&self.name) {
             match (index, self.labels_below(name)) {
-                (None, _) => Found::Unavailable.into(),
-                (Some(_), None) => Found::NoSuchName.into(),
+                (None, _) => Resolution::Unavailable.into(),
+                (Some(_), None) => Resolution::NoSuchName.into(),
                 (Some(index), Some((labels, count))) => self.find(index, &labels[..count], rtype),
             }
         } else {
             self.find_address(index, name, rtype).into()
         };
         match lookup {
-            Lookup::End(Found::Records(_)) | Lookup::Alias(_) if rtype == Rtype::ANY => Found::one(Data::Hinfo).into(),
+            Lookup::End(Resolution::Records(_)) | Lookup::Alias(_) if rtype == Rtype::ANY => {
+                Resolution::one(Data::Hinfo).into()
+            }
             lookup => lookup,
         }
     }

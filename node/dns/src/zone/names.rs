@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use domain::base::Rtype;
 use keelstone_client::Object;
 
-use super::{services, Data, Found, Lookup, Zone};
+use super::{services, Data, Lookup, Resolution, Zone};
 use crate::index::Index;
 
 /// The longest name, `_PORT._PROTO.SERVICE.NAMESPACE.svc`, has this many labels.
@@ -16,25 +16,25 @@ impl Zone {
     pub(super) fn find<'i>(&self, index: &'i Index, labels: &[&str], rtype: Rtype) -> Lookup<'i> {
         let found = match labels {
             [] => match rtype {
-                Rtype::SOA => Found::one(Data::Soa),
-                Rtype::NS => Found::one(Data::Ns),
-                _ => Found::empty(),
+                Rtype::SOA => Resolution::one(Data::Soa),
+                Rtype::NS => Resolution::one(Data::Ns),
+                _ => Resolution::empty(),
             },
-            ["dns-version"] if rtype == Rtype::TXT => Found::one(Data::Version),
-            ["dns-version" | "dns" | "svc" | "pod"] => Found::empty(),
-            ["dns", "ns"] => Found::addresses(self.servers.iter().copied(), rtype),
-            ["svc" | "pod", namespace, ..] if !index.has_namespace(namespace) => Found::NoSuchName,
+            ["dns-version"] if rtype == Rtype::TXT => Resolution::one(Data::Version),
+            ["dns-version" | "dns" | "svc" | "pod"] => Resolution::empty(),
+            ["dns", "ns"] => Resolution::addresses(self.servers.iter().copied(), rtype),
+            ["svc" | "pod", namespace, ..] if !index.has_namespace(namespace) => Resolution::NoSuchName,
             // Older DNS servers let `*` match every Service, so `*` in an existing namespace is no error.
-            ["svc" | "pod", _] | ["svc" | "pod", _, "*"] => Found::empty(),
+            ["svc" | "pod", _] | ["svc" | "pod", _, "*"] => Resolution::empty(),
             ["pod", namespace, pod] => match undashed(pod) {
-                Some(address) if has_endpoint(index, address, namespace) => Found::addresses([address], rtype),
-                _ => Found::NoSuchName,
+                Some(address) if has_endpoint(index, address, namespace) => Resolution::addresses([address], rtype),
+                _ => Resolution::NoSuchName,
             },
             ["svc", namespace, service, rest @ ..] => match index.service(namespace, service) {
                 Some((service, entry)) => return services::find(service, entry, rest, rtype),
-                None => Found::NoSuchName,
+                None => Resolution::NoSuchName,
             },
-            _ => Found::NoSuchName,
+            _ => Resolution::NoSuchName,
         };
         found.into()
     }

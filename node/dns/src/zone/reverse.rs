@@ -7,7 +7,7 @@ use std::{
 
 use domain::base::{Name, Rtype};
 
-use super::{Data, Found, Host, Records, Zone};
+use super::{Data, Host, Records, Resolution, Zone};
 use crate::{index::Index, objects::Kind};
 
 /// A range of addresses, as `10.96.0.0/16`.
@@ -54,18 +54,19 @@ impl Zone {
         index: Option<&'i Index>,
         name: &Name<impl AsRef<[u8]>>,
         rtype: Rtype,
-    ) -> Found<'i> {
-        let Some(address) = address(name) else { return Found::Outside };
+    ) -> Resolution<'i> {
+        let Some(address) = address(name) else { return Resolution::Outside };
         let is_own = self.ranges.iter().any(|range| range.has(address));
-        let Some(index) = index else { return if is_own { Found::Unavailable } else { Found::Outside } };
+        let Some(index) = index else { return if is_own { Resolution::Unavailable } else { Resolution::Outside } };
         let hosts = hosts(index, address);
         match hosts.is_empty() {
-            true if is_own => Found::NoSuchName,
-            true => Found::Outside,
-            false if rtype == Rtype::PTR => {
-                Found::Records(Records { answer: hosts.into_iter().map(Data::Ptr).collect(), additional: Vec::new() })
-            }
-            false => Found::empty(),
+            true if is_own => Resolution::NoSuchName,
+            true => Resolution::Outside,
+            false if rtype == Rtype::PTR => Resolution::Records(Records {
+                answer: hosts.into_iter().map(Data::Ptr).collect(),
+                additional: Vec::new(),
+            }),
+            false => Resolution::empty(),
         }
     }
 

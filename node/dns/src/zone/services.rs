@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use domain::base::{name::ToName, Name, Rtype};
 
-use super::{is_of, names::undashed, Data, Found, Host, Lookup, Records};
+use super::{is_of, names::undashed, Data, Host, Lookup, Records, Resolution};
 use crate::{
     constants::SRV_RECORDS_MAX,
     index::ServiceEntry,
@@ -40,18 +40,18 @@ pub(super) fn find<'i>(service: &'i Service, entry: &'i ServiceEntry, rest: &[&s
             Ok(name) if !name.is_root() && name.to_string().parse::<IpAddr>().is_err() => {
                 return Lookup::Alias(name.to_canonical_name());
             }
-            _ => Found::empty(),
+            _ => Resolution::empty(),
         },
-        (_, Kind::ExternalName(_)) => Found::NoSuchName,
+        (_, Kind::ExternalName(_)) => Resolution::NoSuchName,
         ([], Kind::ClusterIp(addresses)) => of_cluster(service, addresses, Ports::All, rtype),
         ([], Kind::Headless) => of_endpoints(ready(service, entry.slices(), None), Ports::All, rtype),
         ([protocol], _) if protocol.starts_with('_') => {
             // An empty non-terminal: only the names below it have records.
             let mut ports = service.ports.iter().filter(|port| !port.name.is_empty());
             if ports.any(|port| port.protocol.label() == *protocol) {
-                Found::empty()
+                Resolution::empty()
             } else {
-                Found::NoSuchName
+                Resolution::NoSuchName
             }
         }
         ([host], _) => of_endpoints(ready(service, entry.slices(), Some(host)), Ports::All, rtype),
@@ -65,28 +65,28 @@ pub(super) fn find<'i>(service: &'i Service, entry: &'i ServiceEntry, rest: &[&s
                     let slices = entry.slices().iter().filter(|slice| ports.among(&slice.ports).next().is_some());
                     only_ports(of_endpoints(ready(service, slices, None), ports, rtype), rtype)
                 }
-                _ => Found::NoSuchName,
+                _ => Resolution::NoSuchName,
             }
         }
-        _ => Found::NoSuchName,
+        _ => Resolution::NoSuchName,
     };
     found.into()
 }
 
 /// The name of a port has SRV records only.
-fn only_ports(found: Found<'_>, rtype: Rtype) -> Found<'_> {
+fn only_ports(found: Resolution<'_>, rtype: Rtype) -> Resolution<'_> {
     match found {
-        Found::Records(_) if rtype != Rtype::SRV => Found::empty(),
+        Resolution::Records(_) if rtype != Rtype::SRV => Resolution::empty(),
         found => found,
     }
 }
 
-fn of_cluster<'i>(service: &'i Service, addresses: &[IpAddr], ports: Ports<'_>, rtype: Rtype) -> Found<'i> {
+fn of_cluster<'i>(service: &'i Service, addresses: &[IpAddr], ports: Ports<'_>, rtype: Rtype) -> Resolution<'i> {
     if rtype != Rtype::SRV {
-        return Found::addresses(addresses.iter().copied(), rtype);
+        return Resolution::addresses(addresses.iter().copied(), rtype);
     }
     let host = Host::service(service);
-    Found::Records(Records {
+    Resolution::Records(Records {
         answer: ports.among(&service.ports).map(|port| Data::Srv(port.port, host)).collect(),
         additional: addresses.iter().map(|address| (host, *address)).collect(),
     })
@@ -113,9 +113,9 @@ fn ready<'i>(
     endpoints
 }
 
-fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>, rtype: Rtype) -> Found<'i> {
+fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>, rtype: Rtype) -> Resolution<'i> {
     if endpoints.is_empty() {
-        return Found::NoSuchName;
+        return Resolution::NoSuchName;
     }
     let mut records = Records::default();
     for of_slice in endpoints.chunk_by(|(a, _), (b, _)| std::ptr::eq(*a, *b)) {
@@ -136,7 +136,7 @@ fn of_endpoints<'i>(endpoints: Vec<(&'i Slice, &'i Endpoint)>, ports: Ports<'_>,
     records.answer.dedup();
     records.additional.sort_unstable();
     records.additional.dedup();
-    Found::Records(records)
+    Resolution::Records(records)
 }
 
 #[cfg(test)]
@@ -157,6 +157,6 @@ mod tests {
         let index = serde_json::from_value::<State>(state).unwrap().index();
         let (service, entry) = index.service("n", "s").unwrap();
         let found = of_endpoints(ready(service, entry.slices(), None), Ports::All, Rtype::SRV);
-        assert!(matches!(found, Found::Records(records) if records.answer.len() == SRV_RECORDS_MAX));
+        assert!(matches!(found, Resolution::Records(records) if records.answer.len() == SRV_RECORDS_MAX));
     }
 }

@@ -42,7 +42,7 @@ impl Kernel {
 
     /// Checks that nobody has deleted a table or changed a setting.
     pub async fn check(&mut self) {
-        self.tables.look().await;
+        self.tables.check_presence().await;
         self.keep_bridges().await;
     }
 

@@ -160,7 +160,7 @@ async fn enforce(client: &Client, node: &str, gate: &Gate, kernel: &mut Kernel, 
                     let here = view.pods.by_index(BY_NODE, node);
                     changed.owners.extend(here.iter().map(|pod| owner(pod)));
                     // A pod may be the first here that a policy selects.
-                    changed.everything |= view.look(&here, policies, namespaces.store());
+                    changed.everything |= view.update(&here, policies, namespaces.store());
                     let local = here.iter().map(|pod| view.policies.local(pod, view.told_of(&pod.key()))).collect();
                     kernel.write(&view, &std::mem::take(&mut changed), local).await;
                     if kernel.tables.error().is_none() {
@@ -211,7 +211,7 @@ impl View {
     }
 
     /// Takes over the policies that matter for the pods of this node. Returns whether that changed anything.
-    fn look(&mut self, here: &[Arc<Pod>], policies: &Store<NetworkPolicy>, namespaces: &Store<Namespace>) -> bool {
+    fn update(&mut self, here: &[Arc<Pod>], policies: &Store<NetworkPolicy>, namespaces: &Store<Namespace>) -> bool {
         let labels = |namespace: Arc<Namespace>| {
             let labels: BTreeMap<String, String> = namespace.metadata.labels.clone().unwrap_or_default();
             (namespace.name().to_owned(), labels)

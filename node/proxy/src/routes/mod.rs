@@ -14,7 +14,7 @@ use keelstone_client::{Client, Informer, InformerOptions};
 
 use self::plan::{Neighbour, Routes};
 use crate::{
-    constants::LOOK_MS,
+    constants::CHECK_INTERVAL_MS,
     nft::{Nft, PacketFilter},
     Family,
 };
@@ -32,42 +32,42 @@ pub async fn run(client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
     let mut events = nodes.store().subscribe();
     let (mut kept, mut told, mut refused) = (None, String::new(), Vec::new());
     loop {
-        let wanted = plan::wanted(&nodes.store().list(), &own, &cluster);
-        if !wanted.refused.is_empty() && wanted.refused != refused {
-            let nodes = wanted.refused.join(", ");
+        let desired = plan::desired(&nodes.store().list(), &own, &cluster);
+        if !desired.refused.is_empty() && desired.refused != refused {
+            let nodes = desired.refused.join(", ");
             tracing::warn!(nodes, "no route to ranges that are outside --cluster-cidr or meet those of an older Node");
         }
-        refused.clone_from(&wanted.refused);
-        if kept.as_ref() != Some(&wanted) {
-            let failed = keep(&wanted, &cluster).await.err().unwrap_or_default();
+        refused.clone_from(&desired.refused);
+        if kept.as_ref() != Some(&desired) {
+            let failed = keep(&desired, &cluster).await.err().unwrap_or_default();
             if !failed.is_empty() && failed != told {
                 tracing::warn!(error = %failed, "pods of some nodes cannot be reached; are all nodes in one network?");
             }
             told = failed;
-            kept = Some(wanted);
+            kept = Some(desired);
         }
         tokio::select! {
             _ = events.next() => {}
             // An interface that is set up anew loses its routes.
-            () = tokio::time::sleep(Duration::from_millis(LOOK_MS)) => kept = None,
+            () = tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS)) => kept = None,
         }
     }
 }
 
 /// Brings the kernel to the wanted state. Returns the failures; all else is done.
-async fn keep(wanted: &Wanted, cluster: &[IpNet]) -> Result<(), String> {
+async fn keep(desired: &DesiredRoutes, cluster: &[IpNet]) -> Result<(), String> {
     let mut failed = Vec::new();
     for family in Family::ALL {
         match ip::list(family).await {
             Ok(listed) => {
-                let changes = plan::changes(&plan::found(&listed), &wanted.of(family));
+                let changes = plan::changes(&plan::found(&listed), &desired.of(family));
                 if !changes.is_empty() {
                     failed.extend(ip::batch(changes).await.err());
                 }
             }
             Err(error) => failed.push(error),
         }
-        if let Some(rules) = plan::masquerade(family, &wanted.own, cluster) {
+        if let Some(rules) = plan::masquerade(family, &desired.own, cluster) {
             failed.extend(Nft.run(rules).await.err());
         }
     }
@@ -95,7 +95,7 @@ pub async fn clean_up() -> std::io::Result<()> {
 
 /// The routes and ranges that a node needs so that its pods and the pods of other nodes reach each other.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Wanted {
+struct DesiredRoutes {
     routes: Routes,
     /// The ranges of the node's own pods.
     own: Vec<IpNet>,
@@ -103,7 +103,7 @@ struct Wanted {
     refused: Vec<String>,
 }
 
-impl Wanted {
+impl DesiredRoutes {
     fn of(&self, family: Family) -> Routes {
         self.routes.iter().filter(|(_, via)| family.has(via)).map(|(range, via)| (*range, *via)).collect()
     }

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use serde::{Deserialize, Serialize};
 
-use super::{meet, via, Wanted};
+use super::{meet, via, DesiredRoutes};
 use crate::{
     objects::{is_special, range, Node},
     reduced::{reduced, Meta},
@@ -52,7 +52,7 @@ impl From<core::Node> for Neighbour {
 
 /// The routes and ranges that the machine with the addresses `own` needs. A Node chooses its ranges itself, so only ranges
 /// within `cluster` count, if that has their family. Of Nodes whose ranges meet, the older one is believed.
-pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> Wanted {
+pub fn desired(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> DesiredRoutes {
     let is_here = |node: &Neighbour| node.addresses.iter().any(|address| own.contains(address));
     let is_for_pods = |range: &IpNet| {
         let is_of_family = |all: &IpNet| all.addr().is_ipv4() == range.addr().is_ipv4();
@@ -63,7 +63,8 @@ pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> Wa
     let mut nodes: Vec<&Neighbour> = nodes.iter().map(|node| &**node).collect();
     nodes.sort_by_key(|node| (node.created_unix_s, &node.meta.name));
     let here = nodes.iter().filter(|node| is_here(node));
-    let mut wanted = Wanted { own: here.flat_map(|node| node.ranges.clone()).collect(), ..Wanted::default() };
+    let mut desired =
+        DesiredRoutes { own: here.flat_map(|node| node.ranges.clone()).collect(), ..DesiredRoutes::default() };
     let mut taken = BTreeSet::<IpNet>::new();
     for node in nodes {
         for range in &node.ranges {
@@ -71,17 +72,17 @@ pub fn wanted(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> Wa
             // Taken ranges do not meet each other, so only the next ones on either side can meet this one.
             let beside = [taken.range(..*range).next_back(), taken.range(*range..).next()];
             if !is_for_pods(range) || beside.into_iter().flatten().any(|other| meet(other, range)) {
-                wanted.refused.push(format!("{} ({range})", node.meta.name));
+                desired.refused.push(format!("{} ({range})", node.meta.name));
                 continue;
             }
             taken.insert(*range);
             // A route would replace that of the node's own bridge.
-            if !wanted.own.contains(range) {
-                wanted.routes.insert(*range, via);
+            if !desired.own.contains(range) {
+                desired.routes.insert(*range, via);
             }
         }
     }
-    wanted
+    desired
 }
 
 /// Our routes in what `ip route show` lists.
@@ -98,10 +99,10 @@ pub fn found(listed: &str) -> Routes {
 }
 
 /// Commands for `ip -batch` that lead from what is found to what is wanted.
-pub fn changes(found: &Routes, wanted: &Routes) -> String {
-    let gone = found.keys().filter(|range| !wanted.contains_key(range));
+pub fn changes(found: &Routes, desired: &Routes) -> String {
+    let gone = found.keys().filter(|range| !desired.contains_key(range));
     let mut text: String = gone.map(|range| format!("route del {range} proto {MARK}\n")).collect();
-    for (range, via) in wanted.iter().filter(|(range, via)| found.get(range) != Some(via)) {
+    for (range, via) in desired.iter().filter(|(range, via)| found.get(range) != Some(via)) {
         text.push_str(&format!("route replace {range} via {via} proto {MARK}\n"));
     }
     text
@@ -145,19 +146,19 @@ mod tests {
             node("x1", &[], &["10.88.4.0/24"]),
             node("x2", &["10.0.0.8"], &["10.88.3.128/25", "10.88.0.0/16", "10.88.1.0/24", "?"]),
         ];
-        let wanted = wanted(&nodes, &["10.0.0.1".parse().unwrap()], &[]);
+        let desired = desired(&nodes, &["10.0.0.1".parse().unwrap()], &[]);
         assert_eq!(
-            changes(&Routes::new(), &wanted.routes),
+            changes(&Routes::new(), &desired.routes),
             "route replace 10.88.2.0/24 via 10.0.0.2 proto 75\nroute replace 10.88.3.0/24 via 10.0.0.3 proto 75\n\
              route replace fd01:2::/64 via fd00::2 proto 75\n"
         );
         assert_eq!(
-            masquerade(Family::V4, &wanted.own, &["10.88.0.0/16".parse().unwrap()]).unwrap(),
+            masquerade(Family::V4, &desired.own, &["10.88.0.0/16".parse().unwrap()]).unwrap(),
             "add table ip keelstone-pods\ndelete table ip keelstone-pods\ntable ip keelstone-pods {\n  \
              chain postrouting {\n    type nat hook postrouting priority srcnat\n    \
              ip saddr { 10.88.1.0/24 } ip daddr != { 10.88.0.0/16 } masquerade\n  }\n}\n"
         );
-        assert_eq!(masquerade(Family::V6, &wanted.own, &[]), None);
+        assert_eq!(masquerade(Family::V6, &desired.own, &[]), None);
     }
 
     #[test]
@@ -173,7 +174,7 @@ mod tests {
             node("special", &["10.0.0.6"], &["169.254.0.0/24", "0.0.0.0/8"]),
         ];
         let routed = |cluster: &[IpNet]| -> Vec<String> {
-            let routes = wanted(&nodes, &["10.0.0.1".parse().unwrap()], cluster).routes;
+            let routes = desired(&nodes, &["10.0.0.1".parse().unwrap()], cluster).routes;
             routes.iter().map(|(range, via)| format!("{range} {via}")).collect()
         };
         assert_eq!(routed(&["10.88.0.0/16".parse().unwrap()]), ["10.88.2.0/24 10.0.0.2"]);
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn a_cluster_range_of_one_family_leaves_the_other_its_routes() {
         let nodes = [node("w2", &["10.0.0.2", "fd00::2"], &["10.88.2.0/24", "fd01:2::/64"])];
-        let routes = |cluster: &str| wanted(&nodes, &[], &[cluster.parse().unwrap()]).routes.len();
+        let routes = |cluster: &str| desired(&nodes, &[], &[cluster.parse().unwrap()]).routes.len();
         assert_eq!(["10.88.0.0/16", "fd01::/16", "10.99.0.0/16"].map(routes), [2, 2, 1]);
     }
 
@@ -193,7 +194,7 @@ mod tests {
             "10.88.2.0/24 via 10.0.0.2 dev eth0 \n10.88.3.0/24 via 10.0.0.9 dev eth0 onlink \n10.88.9.9 via 10.0.0.4 dev eth0 \n\
              fd01:2::/64 via fd00::2 dev eth0 metric 1024 pref medium\nunreachable 10.1.0.0/16\n",
         );
-        let wanted = wanted(
+        let desired = desired(
             &[
                 node("w2", &["10.0.0.2", "fd00::2"], &["10.88.2.0/24", "fd01:2::/64"]),
                 node("w3", &["10.0.0.3"], &["10.88.3.0/24"]),
@@ -202,7 +203,7 @@ mod tests {
             &[],
         );
         assert_eq!(
-            changes(&found, &wanted.routes),
+            changes(&found, &desired.routes),
             "route del 10.88.9.9/32 proto 75\nroute replace 10.88.3.0/24 via 10.0.0.3 proto 75\n"
         );
     }

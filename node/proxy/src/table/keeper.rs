@@ -2,13 +2,13 @@ use std::{collections::BTreeMap, fmt::Write, io, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{listing, Frame, Part, Wanted};
+use super::{listing, DesiredItems, Frame, Part};
 use crate::{constants::EMPTIED_MS_MIN, nft::PacketFilter};
 
 /// Keeps a table of the kernel as its owners want it.
 pub struct Keeper {
     frame: Frame,
-    wanted: Wanted,
+    desired: DesiredItems,
     state: State,
     /// The last write failed: somebody may have changed the table so that no difference fits.
     has_failed: bool,
@@ -27,8 +27,8 @@ enum State {
 
 impl Keeper {
     pub fn new(frame: Frame) -> Self {
-        let (wanted, emptied) = (Wanted::default(), BTreeMap::new());
-        Self { frame, wanted, state: State::Unknown, has_failed: false, emptied }
+        let (desired, emptied) = (DesiredItems::default(), BTreeMap::new());
+        Self { frame, desired, state: State::Unknown, has_failed: false, emptied }
     }
 
     /// Family and name.
@@ -56,20 +56,20 @@ impl Keeper {
             None
         });
         self.emptied.clear();
-        (self.state, self.wanted) = match found.flatten() {
-            Some(found) => (State::Known, Wanted::beside(found)),
-            None => (State::Missing, Wanted::default()),
+        (self.state, self.desired) = match found.flatten() {
+            Some(found) => (State::Known, DesiredItems::beside(found)),
+            None => (State::Missing, DesiredItems::default()),
         };
         Ok(())
     }
 
     /// Replaces what an owner wants.
     pub fn put(&mut self, owner: &str, part: Part) {
-        self.wanted.put(owner, part);
+        self.desired.put(owner, part);
     }
 
     pub fn owners(&self) -> Vec<String> {
-        self.wanted.owners().map(|owner| owner.to_string()).collect()
+        self.desired.owners().map(|owner| owner.to_string()).collect()
     }
 
     /// Writes what has changed, if anything has, in one transaction.
@@ -77,7 +77,7 @@ impl Keeper {
     /// # Errors
     /// If that fails. The table is then as it was, and unknown.
     pub async fn write(&mut self, filter: &dyn PacketFilter, now: Instant) -> io::Result<()> {
-        let changes = self.wanted.take_changes();
+        let changes = self.desired.take_changes();
         let mut transaction = if self.state == State::Missing { self.frame.fresh() } else { String::new() };
         transaction += &changes.transaction(&self.frame.table);
         if !transaction.is_empty() {
@@ -129,16 +129,21 @@ impl Keeper {
         deleted
     }
 
-    /// Looks whether the table is still there; if not, it is unknown from here on.
+    /// Checks that the table is still there; if not, it is unknown from here on.
     ///
     /// # Errors
     /// If `nft` cannot be run.
-    pub async fn look(&mut self, filter: &dyn PacketFilter) -> io::Result<()> {
+    pub async fn check_presence(&mut self, filter: &dyn PacketFilter) -> io::Result<()> {
         let mark = format!("chain {} {}", self.frame.table, self.frame.mark());
         if self.state == State::Known && filter.list(&mark).await?.is_none() {
             tracing::warn!(table = self.frame.table, "somebody has deleted a table: it is written again");
             self.state = State::Unknown;
         }
         Ok(())
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `check_presence`")]
+    pub async fn look(&mut self, filter: &dyn PacketFilter) -> io::Result<()> {
+        self.check_presence(filter).await
     }
 }

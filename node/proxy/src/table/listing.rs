@@ -8,16 +8,16 @@ use serde_json::Value;
 use super::{frame::Frame, item::Item};
 
 /// The items that the kernel has, each with its trace.
-pub type Found = BTreeMap<Item, Box<str>>;
+pub type ListedItems = BTreeMap<Item, Box<str>>;
 
 /// The items of a listed table; `None` if the table has another frame.
 ///
 /// # Errors
 /// If the text is no such listing.
-pub fn read(frame: &Frame, listing: &str) -> Result<Option<Found>, serde_json::Error> {
+pub fn read(frame: &Frame, listing: &str) -> Result<Option<ListedItems>, serde_json::Error> {
     let listing: Listing = serde_json::from_str(listing)?;
     let mark = frame.mark();
-    let mut reader = Reader { frame, found: Found::new(), ruled: BTreeSet::new() };
+    let mut reader = Reader { frame, found: ListedItems::new(), ruled: BTreeSet::new() };
     let mut marked = false;
     for object in listing.nftables {
         match object {
@@ -94,7 +94,7 @@ fn text(value: &Value) -> String {
 
 struct Reader<'a> {
     frame: &'a Frame,
-    found: Found,
+    found: ListedItems,
     /// Chains whose first rule was seen: its comment is the digest of all.
     ruled: BTreeSet<String>,
 }

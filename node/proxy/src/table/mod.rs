@@ -4,15 +4,20 @@
 //! knows what the items mean.
 
 mod changes;
+mod desired;
 mod frame;
 mod item;
 mod keeper;
 mod listing;
-mod wanted;
 
 pub use changes::Changes;
+pub use desired::DesiredItems;
 pub use frame::Frame;
 pub use item::{digest, name_hash, word, Item, Part, SetName};
 pub use keeper::Keeper;
-pub use listing::{read, Found};
-pub use wanted::Wanted;
+pub use listing::{read, ListedItems};
+
+#[deprecated(since = "0.2.0", note = "use `ListedItems`")]
+pub type Found = ListedItems;
+#[deprecated(since = "0.2.0", note = "use `DesiredItems`")]
+pub type Wanted = DesiredItems;

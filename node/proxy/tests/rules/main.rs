@@ -178,7 +178,7 @@ async fn play(steps: Vec<Step>) {
             Step::Restart => keeper = Keeper::new(frame(Family::V4)),
             Step::Flush => {
                 model.table.lock().unwrap().take();
-                keeper.look(&model).await.unwrap();
+                keeper.check_presence(&model).await.unwrap();
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use domain::base::{iana::Rcode, Message, MessageBuilder, Name, Rtype};
-use keelstone_dns::parsers::{Found, Index, Question, Reply, State, Writer, Zone};
+use keelstone_dns::parsers::{Index, Question, Reply, Resolution, State, Writer, Zone};
 use rand::{rngs::SmallRng, SeedableRng};
 
 use crate::{input, sandbox, Target};
@@ -42,9 +42,9 @@ fn question(bytes: &[u8]) -> Option<()> {
     check_answers(&question, |writer| {
         let answer = zone.answer(Some(index), &question.name, question.rtype);
         match answer.found {
-            Found::Records(records) => writer.cluster(zone, 1, &answer.aliases, Some(records)),
-            Found::NoSuchName => writer.cluster(zone, 1, &answer.aliases, None),
-            Found::Unavailable | Found::Outside => writer.refuse(Rcode::SERVFAIL),
+            Resolution::Records(records) => writer.cluster(zone, 1, &answer.aliases, Some(records)),
+            Resolution::NoSuchName => writer.cluster(zone, 1, &answer.aliases, None),
+            Resolution::Unavailable | Resolution::Outside => writer.refuse(Rcode::SERVFAIL),
         }
     });
     Some(())

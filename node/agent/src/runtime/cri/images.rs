@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 
-use super::{call, error, gone_is_fine, pb, CriRuntime, RuntimeError, CALL, LOOK};
+use super::{call, error, gone_is_fine, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
 use crate::{
     images::{Credential, Image, ImageStore},
     runtime::SandboxSpec,
@@ -45,7 +45,7 @@ impl ImageStore for CriRuntime {
     }
 
     async fn images(&self) -> Result<Vec<Image>, RuntimeError> {
-        let listed = call(LOOK, self.images.clone().list_images(pb::ListImagesRequest {})).await?;
+        let listed = call(QUICK_CALL, self.images.clone().list_images(pb::ListImagesRequest {})).await?;
         Ok(listed.images.into_iter().map(seen).collect())
     }
 
@@ -61,7 +61,7 @@ impl ImageStore for CriRuntime {
     }
 
     async fn folder(&self) -> Result<Option<PathBuf>, RuntimeError> {
-        let told = call(LOOK, self.images.clone().image_fs_info(pb::ImageFsInfoRequest {})).await?;
+        let told = call(QUICK_CALL, self.images.clone().image_fs_info(pb::ImageFsInfoRequest {})).await?;
         let mut folders = told.image_filesystems.into_iter().filter_map(|f| f.fs_id).map(|f| f.mountpoint);
         Ok(folders.find(|f| !f.is_empty()).map(PathBuf::from))
     }

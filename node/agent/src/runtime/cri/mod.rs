@@ -1,7 +1,7 @@
 //! Containers of a CRI runtime (containerd), over its v1 gRPC contract. The runtime keeps everything; the
-//! agent keeps only what saves questions.
+//! agent only has a cache that saves calls.
 //!
-//! Some runtimes (containerd 1.6) tell no events, so it is polled.
+//! Some runtimes (containerd 1.6) send no events, so the runtime is polled.
 
 mod images;
 mod machine;
@@ -31,7 +31,7 @@ use messages::ImageUser;
 use pb::{image_service_client::ImageServiceClient, runtime_service_client::RuntimeServiceClient};
 use tokio::sync::OnceCell;
 use tonic::{transport::Channel, Code, Response, Status};
-use watcher::{ContainerKey, Known};
+use watcher::{ContainerKey, StatusCache};
 
 use super::{
     ContainerSpec, ContainerState, ExecOutput, Layers, PodIdentity, Runtime, RuntimeError, SandboxSpec, SandboxState,
@@ -39,12 +39,12 @@ use super::{
 };
 use crate::{
     cgroups::{self, Driver, PodCgroup, Qos},
-    constants::{CRI_ANSWER_BYTES_MAX, CRI_CALL_S_MAX, CRI_LOOK_S_MAX, EXEC_BYTES_MAX},
+    constants::{CRI_ANSWER_BYTES_MAX, CRI_CALL_S_MAX, CRI_QUICK_CALL_S_MAX, EXEC_BYTES_MAX},
     images::{ImageName, ImageStore},
     socket,
 };
 
-const LOOK: Duration = Duration::from_secs(CRI_LOOK_S_MAX);
+const QUICK_CALL: Duration = Duration::from_secs(CRI_QUICK_CALL_S_MAX);
 const CALL: Duration = Duration::from_secs(CRI_CALL_S_MAX);
 
 pub struct CriOptions {
@@ -62,7 +62,7 @@ pub struct CriRuntime {
     options: CriOptions,
     runtime: RuntimeServiceClient<Channel>,
     images: ImageServiceClient<Channel>,
-    known: Known,
+    cache: StatusCache,
     /// `containerd://`, once it has said its name.
     scheme: OnceCell<String>,
     machine: OnceCell<Machine>,
@@ -79,7 +79,7 @@ enum Earlier {
     Whole(String),
 }
 
-/// Waits for an answer for at most `limit`.
+/// Awaits a CRI call with the time-out `limit`.
 async fn call<T>(
     limit: Duration,
     answer: impl Future<Output = Result<Response<T>, Status>>,
@@ -119,7 +119,7 @@ fn gone_is_fine<T: Default>(result: Result<T, RuntimeError>) -> Result<T, Runtim
     }
 }
 
-/// A runtime that cannot say what it runs does not answer yet: some say so in words of their own while they start.
+/// Treats any failure of a list as "unavailable": some runtimes return errors of their own while they start.
 fn listed<T>(answer: Result<T, RuntimeError>) -> Result<T, RuntimeError> {
     answer.map_err(|error| match error {
         RuntimeError::Failed(said) => RuntimeError::Unavailable(said),
@@ -141,7 +141,7 @@ impl CriRuntime {
             options,
             runtime: RuntimeServiceClient::new(channel.clone()).max_decoding_message_size(CRI_ANSWER_BYTES_MAX),
             images: ImageServiceClient::new(channel),
-            known: Known::default(),
+            cache: StatusCache::default(),
             scheme: OnceCell::new(),
             machine: OnceCell::new(),
             driver: OnceCell::new(),
@@ -154,7 +154,7 @@ impl CriRuntime {
     }
 
     async fn asked_version(&self) -> Result<pb::VersionResponse, RuntimeError> {
-        call(LOOK, self.runtime().version(pb::VersionRequest { version: "v1".into() })).await
+        call(QUICK_CALL, self.runtime().version(pb::VersionRequest { version: "v1".into() })).await
     }
 
     async fn scheme(&self) -> Result<&str, RuntimeError> {
@@ -165,43 +165,43 @@ impl CriRuntime {
     async fn list_sandboxes(&self, labels: BTreeMap<String, String>) -> Result<Vec<pb::PodSandbox>, RuntimeError> {
         let filter = pb::PodSandboxFilter { id: String::new(), label_selector: labels };
         let request = pb::ListPodSandboxRequest { filter: Some(filter) };
-        Ok(listed(call(LOOK, self.runtime().list_pod_sandbox(request)).await)?.items)
+        Ok(listed(call(QUICK_CALL, self.runtime().list_pod_sandbox(request)).await)?.items)
     }
 
     async fn list_containers(&self, sandbox: &str) -> Result<Vec<pb::Container>, RuntimeError> {
         let filter = pb::ContainerFilter { pod_sandbox_id: sandbox.to_owned(), ..Default::default() };
         let request = pb::ListContainersRequest { filter: Some(filter) };
-        Ok(listed(call(LOOK, self.runtime().list_containers(request)).await)?.containers)
+        Ok(listed(call(QUICK_CALL, self.runtime().list_containers(request)).await)?.containers)
     }
 
     async fn sandbox_status(&self, id: &str) -> Result<pb::PodSandboxStatus, RuntimeError> {
         let request = pb::PodSandboxStatusRequest { pod_sandbox_id: id.to_owned(), verbose: false };
-        Ok(call(LOOK, self.runtime().pod_sandbox_status(request)).await?.status.unwrap_or_default())
+        Ok(call(QUICK_CALL, self.runtime().pod_sandbox_status(request)).await?.status.unwrap_or_default())
     }
 
     async fn address(&self, id: &str) -> Result<String, RuntimeError> {
-        if let Some((address, _)) = self.known.addresses(id) {
+        if let Some((address, _)) = self.cache.addresses(id) {
             return Ok(address);
         }
         let pb::PodSandboxNetworkStatus { ip, additional_ips } =
             self.sandbox_status(id).await?.network.unwrap_or_default();
         let second =
             additional_ips.into_iter().map(|other| other.ip).find(|other| other.contains(':') != ip.contains(':'));
-        self.known.keep_addresses(id, &ip, second);
+        self.cache.keep_addresses(id, &ip, second);
         Ok(ip)
     }
 
     /// The details of a listed container; `None` if it is gone, or was a leftover that has been removed.
     async fn details(&self, listed: &pb::Container) -> Result<Option<ContainerState>, RuntimeError> {
-        if let Some(details) = self.known.details(&listed.id, listed.state) {
+        if let Some(details) = self.cache.details(&listed.id, listed.state) {
             return Ok(Some(details));
         }
         let metadata = listed.metadata.clone().unwrap_or_default();
         let key: ContainerKey = (listed.pod_sandbox_id.clone(), metadata.name, metadata.attempt);
         // Asked before the status: a start that has ended by now has left the state `created` behind.
-        let starting = self.known.is_starting(&key);
+        let starting = self.cache.is_starting(&key);
         let request = pb::ContainerStatusRequest { container_id: listed.id.clone(), verbose: false };
-        let status = match call(LOOK, self.runtime().container_status(request)).await {
+        let status = match call(QUICK_CALL, self.runtime().container_status(request)).await {
             Err(RuntimeError::NotFound(_)) => return Ok(None),
             answered => answered?.status.unwrap_or_default(),
         };
@@ -212,7 +212,7 @@ impl CriRuntime {
             self.remove_container(&listed.id).await?;
             return Ok(None);
         }
-        self.known.keep_details(&listed.id, listed.state, &state, self.now_unix_ns());
+        self.cache.keep_details(&listed.id, listed.state, &state, self.now_unix_ns());
         Ok(Some(state))
     }
 
@@ -246,7 +246,7 @@ impl CriRuntime {
     async fn image_status(&self, image: &str) -> Result<Option<pb::Image>, RuntimeError> {
         let image = Some(pb::ImageSpec { image: image.to_owned() });
         let request = pb::ImageStatusRequest { image, verbose: false };
-        Ok(call(LOOK, self.images.clone().image_status(request)).await?.image)
+        Ok(call(QUICK_CALL, self.images.clone().image_status(request)).await?.image)
     }
 
     async fn create_container(&self, request: pb::CreateContainerRequest) -> Result<String, RuntimeError> {
@@ -300,7 +300,7 @@ impl CriRuntime {
 
     /// The current working set of a running container.
     async fn memory_used_bytes(&self, id: &str) -> Result<u64, RuntimeError> {
-        let all = call(LOOK, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
+        let all = call(QUICK_CALL, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
         let own = all.into_iter().find(|s| s.attributes.as_ref().is_some_and(|a| a.id == bare(id)));
         Ok(own.and_then(|s| s.memory?.working_set_bytes).map_or(0, |bytes| bytes.value))
     }
@@ -309,7 +309,7 @@ impl CriRuntime {
 #[async_trait]
 impl Runtime for CriRuntime {
     fn second_address(&self, sandbox: &str) -> Option<String> {
-        self.known.addresses(sandbox)?.1
+        self.cache.addresses(sandbox)?.1
     }
 
     fn name(&self) -> &'static str {
@@ -334,7 +334,7 @@ impl Runtime for CriRuntime {
     }
 
     async fn layers(&self) -> Result<Layers, RuntimeError> {
-        let all = call(LOOK, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
+        let all = call(QUICK_CALL, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
         let layers = all.into_iter().filter_map(|stats| {
             let layer = stats.writable_layer.unwrap_or_default();
             let number = |value: Option<pb::UInt64Value>| value.map_or(0, |v| v.value);
@@ -345,7 +345,7 @@ impl Runtime for CriRuntime {
 
     async fn version(&self) -> Result<String, RuntimeError> {
         let version = self.asked_version().await?;
-        let status = call(LOOK, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
+        let status = call(QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
         let conditions = status.status.unwrap_or_default().conditions;
         if let Some(unmet) = conditions.iter().find(|c| !c.status && c.r#type.ends_with("Ready")) {
             return Err(RuntimeError::Unavailable(format!("{} is false: {}", unmet.r#type, unmet.message)));
@@ -354,14 +354,14 @@ impl Runtime for CriRuntime {
     }
 
     async fn observe(&self) -> Result<Vec<SandboxState>, RuntimeError> {
-        // Pods are admitted after the first look: by then it is known what the runtime lacks.
+        // Pods are admitted after the first poll: by then it is known what the runtime lacks.
         self.machine().await?;
         let sandboxes = self.list_sandboxes(messages::own(&self.options.node)).await?;
         // All containers: a filter by sandbox would be a call for each.
         let listed = self.list_containers("").await?;
         let ids: BTreeSet<&str> = sandboxes.iter().map(|s| s.id.as_str()).collect();
         let containers: BTreeSet<&str> = listed.iter().map(|c| c.id.as_str()).collect();
-        self.known.retain(&ids, &containers);
+        self.cache.retain(&ids, &containers);
         let mut by_sandbox: BTreeMap<&str, Vec<ContainerState>> = BTreeMap::new();
         let scheme = self.scheme().await?;
         let mut answers = true;
@@ -464,7 +464,7 @@ impl Runtime for CriRuntime {
             let made = self.env.offload(move || env.disk().create_dir_all(&folder)).await;
             made.map_err(|e| RuntimeError::Failed(format!("log folder: {e}")))?;
         }
-        let _starting = self.known.starting((sandbox_id.to_owned(), spec.name.clone(), spec.attempt));
+        let _starting = self.cache.starting((sandbox_id.to_owned(), spec.name.clone(), spec.attempt));
         let request = pb::CreateContainerRequest {
             pod_sandbox_id: sandbox_id.to_owned(),
             config: Some(messages::container(sandbox, spec, &image.id, &user, self.machine().await?, first_user)),
@@ -521,7 +521,7 @@ impl Runtime for CriRuntime {
 
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError> {
         let request = pb::ReopenContainerLogRequest { container_id: bare(id).to_owned() };
-        call(LOOK, self.runtime().reopen_container_log(request)).await.map(drop)
+        call(QUICK_CALL, self.runtime().reopen_container_log(request)).await.map(drop)
     }
 
     async fn streams(&self, request: &StreamRequest) -> Result<StreamServer, RuntimeError> {
@@ -531,7 +531,7 @@ impl Runtime for CriRuntime {
     async fn exec(&self, id: &str, command: &[String], limit: Duration) -> Result<ExecOutput, RuntimeError> {
         let timeout = i64::try_from(limit.as_secs().max(1)).unwrap_or(i64::MAX);
         let request = pb::ExecSyncRequest { container_id: bare(id).to_owned(), cmd: command.to_vec(), timeout };
-        let asked = tokio::time::timeout(limit.saturating_add(LOOK), self.runtime().exec_sync(request)).await;
+        let asked = tokio::time::timeout(limit.saturating_add(QUICK_CALL), self.runtime().exec_sync(request)).await;
         let output = match asked {
             Err(_) => return Err(RuntimeError::Unavailable("no answer to a command".into())),
             Ok(Err(status)) if status.code() == Code::DeadlineExceeded => {

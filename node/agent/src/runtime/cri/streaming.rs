@@ -3,7 +3,7 @@
 use http::{HeaderValue, Uri};
 use keelstone_env::BoxedIo;
 
-use super::{bare, call, pb, CriRuntime, LOOK};
+use super::{bare, call, pb, CriRuntime, QUICK_CALL};
 use crate::runtime::{RuntimeError, StreamRequest, StreamServer};
 
 impl CriRuntime {
@@ -19,7 +19,7 @@ impl CriRuntime {
                     stdout: streams.stdout,
                     stderr: streams.stderr,
                 };
-                call(LOOK, runtime.exec(request)).await?.url
+                call(QUICK_CALL, runtime.exec(request)).await?.url
             }
             StreamRequest::Attach { container, streams } => {
                 let request = pb::AttachRequest {
@@ -29,11 +29,13 @@ impl CriRuntime {
                     stdout: streams.stdout,
                     stderr: streams.stderr,
                 };
-                call(LOOK, runtime.attach(request)).await?.url
+                call(QUICK_CALL, runtime.attach(request)).await?.url
             }
             StreamRequest::PortForward { sandbox, ports } => {
                 let port = ports.into_iter().map(i32::from).collect();
-                call(LOOK, runtime.port_forward(pb::PortForwardRequest { pod_sandbox_id: sandbox, port })).await?.url
+                call(QUICK_CALL, runtime.port_forward(pb::PortForwardRequest { pod_sandbox_id: sandbox, port }))
+                    .await?
+                    .url
             }
         };
         let failed = |why: String| RuntimeError::Failed(format!("the runtime's server of streams at {url}: {why}"));

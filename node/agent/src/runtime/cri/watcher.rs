@@ -1,5 +1,5 @@
-//! The sandboxes and containers of the runtime. The runtime is polled: the lists are cheap, and details are asked for only
-//! where something changed.
+//! The cache behind the polls of the runtime: the lists are cheap, and a status is requested only where
+//! something changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,15 +9,15 @@ use std::{
 use super::{messages::IMAGE, pb};
 use crate::runtime::{ContainerPhase, ContainerState};
 
-/// The runtime may tell that the kernel killed a container only a moment after it told of the end.
+/// The runtime may report an OOM kill only a moment after the container's exit.
 const SETTLED_NS: i64 = 10_000_000_000;
 
 /// A container of a pod, before the runtime has given it an id.
 pub type ContainerKey = (String, String, u32);
 
-/// Sandboxes and containers whose details no longer change.
+/// The cached details of sandboxes and containers, as far as they no longer change.
 #[derive(Default)]
-pub struct Known {
+pub struct StatusCache {
     state: Mutex<State>,
 }
 
@@ -31,7 +31,7 @@ struct State {
     starting: BTreeSet<ContainerKey>,
 }
 
-impl Known {
+impl StatusCache {
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
         self.state.lock().expect("no panic under this lock")
     }
@@ -74,18 +74,18 @@ impl Known {
     /// Marks a container as being started until the guard is dropped.
     pub fn starting(&self, key: ContainerKey) -> Starting<'_> {
         self.state().starting.insert(key.clone());
-        Starting { known: self, key }
+        Starting { cache: self, key }
     }
 }
 
 pub struct Starting<'a> {
-    known: &'a Known,
+    cache: &'a StatusCache,
     key: ContainerKey,
 }
 
 impl Drop for Starting<'_> {
     fn drop(&mut self) {
-        self.known.state().starting.remove(&self.key);
+        self.cache.state().starting.remove(&self.key);
     }
 }
 
@@ -169,24 +169,24 @@ mod tests {
 
     #[test]
     fn only_settled_details_are_kept() {
-        let known = Known::default();
+        let cache = StatusCache::default();
         let state = exited("", 1);
-        known.keep_details("c1", 2, &state, 100 + SETTLED_NS);
-        assert_eq!(known.details("c1", 2), None);
-        known.keep_details("c1", 2, &state, 101 + SETTLED_NS);
-        assert_eq!(known.details("c1", 2), Some(state));
-        assert_eq!(known.details("c1", 1), None);
-        known.retain(&BTreeSet::new(), &BTreeSet::new());
-        assert_eq!(known.details("c1", 2), None);
+        cache.keep_details("c1", 2, &state, 100 + SETTLED_NS);
+        assert_eq!(cache.details("c1", 2), None);
+        cache.keep_details("c1", 2, &state, 101 + SETTLED_NS);
+        assert_eq!(cache.details("c1", 2), Some(state));
+        assert_eq!(cache.details("c1", 1), None);
+        cache.retain(&BTreeSet::new(), &BTreeSet::new());
+        assert_eq!(cache.details("c1", 2), None);
     }
 
     #[test]
     fn a_start_is_marked_while_it_lasts() {
-        let known = Known::default();
+        let cache = StatusCache::default();
         let key: ContainerKey = ("s".into(), "c".into(), 0);
-        let guard = known.starting(key.clone());
-        assert!(known.is_starting(&key));
+        let guard = cache.starting(key.clone());
+        assert!(cache.is_starting(&key));
         drop(guard);
-        assert!(!known.is_starting(&key));
+        assert!(!cache.is_starting(&key));
     }
 }

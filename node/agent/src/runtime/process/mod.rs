@@ -296,7 +296,8 @@ impl Runtime for ProcessRuntime {
         let container: Option<Started> = record::read(&dir.join("started.json"));
         let deadline = self.env.now() + grace.min(Duration::from_secs(GRACE_S_MAX));
         if let Some(container) = &container {
-            // Asked once, however often its stop is begun: programs take a second signal for impatience.
+            // Signalled once, however often its stop is begun: programs take a second signal as the order to
+            // quit at once.
             let asked = dir.join("asked");
             if !grace.is_zero() && !asked.exists() {
                 let _ = kill(Pid::from_raw(container.process.pid), Signal::SIGTERM);

@@ -1,4 +1,4 @@
-//! The reports of a pod to the API: its status whenever it changes, and in the end that the object may go.
+//! The status manager: reports a pod's status to the API whenever it changes, and in the end deletes the object.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -12,18 +12,18 @@ use crate::{
     constants::START_UNTOLD_MS_MAX,
     pod::{described, lock},
     statics::is_static,
-    worker::{reference, Round, Worker, PANICKED, RETRY, UNMOUNTED},
+    worker::{reference, SyncOutcome, Worker, PANICKED, RETRY, UNMOUNTED},
 };
 
 impl Worker {
-    /// Tells the pod's status whenever there may be something new. Whatever the API does, the pod's containers never wait
-    /// for it.
-    pub(crate) async fn tell_forever(&self) {
+    /// Reports the pod's status whenever it may have changed, and retries failed writes. The pod's containers
+    /// never wait for the API.
+    pub(crate) async fn report_status_forever(&self) {
         loop {
-            self.news.notified().await;
-            self.let_start().await;
+            self.status_changed.notified().await;
+            self.delay_first_report().await;
             loop {
-                match AssertUnwindSafe(Box::pin(self.tell())).catch_unwind().await {
+                match AssertUnwindSafe(Box::pin(self.report_status())).catch_unwind().await {
                     Ok(true) => break,
                     Ok(false) => tokio::time::sleep(RETRY).await,
                     Err(_) => tokio::time::sleep(PANICKED).await,
@@ -32,15 +32,15 @@ impl Worker {
         }
     }
 
-    /// Waits for a moment while the pod starts and the API was told nothing yet: each step by itself would be a write.
-    async fn let_start(&self) {
+    /// Delays the first report for a moment while the pod starts: each step by itself would be a write.
+    async fn delay_first_report(&self) {
         let until = self.shared.env.now() + Duration::from_millis(START_UNTOLD_MS_MAX);
-        while self.is_starting() && tokio::time::timeout_at(until, self.news.notified()).await.is_ok() {}
+        while self.is_starting() && tokio::time::timeout_at(until, self.status_changed.notified()).await.is_ok() {}
     }
 
     fn is_starting(&self) -> bool {
-        let is_untold = |pod: &Arc<Pod>| pod.status.as_ref().is_none_or(|status| status.start_time.is_none());
-        let Some(pod) = self.shared.pod(&self.uid).filter(is_untold) else { return false };
+        let is_unreported = |pod: &Arc<Pod>| pod.status.as_ref().is_none_or(|status| status.start_time.is_none());
+        let Some(pod) = self.shared.pod(&self.uid).filter(is_unreported) else { return false };
         let status = self.shared.status_of(&pod);
         let mut waiting = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
         let is_well = |container: &ContainerStatus| {
@@ -51,12 +51,12 @@ impl Worker {
         !pod.is_terminating() && status.phase.as_deref() == Some("Pending") && waiting.all(is_well)
     }
 
-    /// Writes the pod's status if it says something new; false if it could not be written.
-    async fn tell(&self) -> bool {
+    /// Patches the pod's status if it has changed; false if it could not be written.
+    async fn report_status(&self) -> bool {
         // One at a time, so that none is overtaken by an older one.
-        let _one = self.telling.lock().await;
+        let _one = self.reporting.lock().await;
         let Some(pod) = self.shared.pod(&self.uid).filter(|_| lock(&self.memory).seen.is_some()) else { return true };
-        // The API shows a static pod by another object.
+        // A static pod's status goes to its mirror pod.
         let uid = match is_static(&pod) {
             // The pod of a checkpoint may be old: a status that is made from it would undo what others have written since.
             false if !self.shared.knows_pods() => return false,
@@ -69,20 +69,20 @@ impl Worker {
                 }
             },
         };
-        // The mirror pod may be a new one, of which nothing was told.
+        // The mirror pod may be a new one, without a status.
         let Some(pod) = self.shared.pod(&self.uid) else { return true };
-        let told = self.shared.status_of(&pod);
-        if pod.status.as_ref() == Some(&told) {
+        let reported = self.shared.status_of(&pod);
+        if pod.status.as_ref() == Some(&reported) {
             return true;
         }
         // Once the API shows the pod's end, others may be given its devices.
-        let has_ended = matches!(told.phase.as_deref(), Some("Succeeded" | "Failed"));
+        let has_ended = matches!(reported.phase.as_deref(), Some("Succeeded" | "Failed"));
         if has_ended && !self.free_claims().await {
             return false;
         }
-        self.tell_pauses(&pod, &told);
+        self.report_back_offs(&pod, &reported);
         fault::pause(Point::AgentStatus).await;
-        let body = json!({"metadata": {"uid": uid}, "status": status_json(&told)});
+        let body = json!({"metadata": {"uid": uid}, "status": status_json(&reported)});
         let api = self.shared.client.namespaced::<Pod>(pod.namespace());
         match api.patch_status(pod.name(), &Patch::Merge(body), &PatchOptions::default()).await {
             Ok(stored) => {
@@ -92,43 +92,43 @@ impl Worker {
             }
             Err(error) if error.is_not_found() || error.is_conflict() => true,
             Err(error) => {
-                tracing::debug!(pod = %pod.key(), %error, "status not written");
+                tracing::debug!(pod = %pod.key(), %error, "a pod's status could not be written and will be retried");
                 false
             }
         }
     }
 
-    /// An event for each container that begins to wait for its restart.
-    fn tell_pauses(&self, pod: &Pod, told: &PodStatus) {
+    /// Records a `BackOff` event for each container that enters CrashLoopBackOff.
+    fn report_back_offs(&self, pod: &Pod, reported: &PodStatus) {
         let waiting = |status: &PodStatus| -> Vec<String> {
             let all = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
             let reason = |c: &ContainerStatus| c.state.as_ref()?.waiting.as_ref()?.reason.clone();
             all.filter(|c| reason(c).as_deref() == Some("CrashLoopBackOff")).map(|c| c.name.clone()).collect()
         };
         let before = pod.status.as_ref().map(waiting).unwrap_or_default();
-        for name in waiting(told).into_iter().filter(|name| !before.contains(name)) {
+        for name in waiting(reported).into_iter().filter(|name| !before.contains(name)) {
             let message = format!("Back-off restarting failed container {name} in pod {}", described(pod));
             self.shared.events.event(&reference(pod, &name), EventType::Warning, "BackOff", message);
         }
     }
 
-    /// Nothing runs any more: the object may go. Its last status is told first.
-    pub(crate) async fn finish(&self, pod: &Pod) -> Round {
-        let told = self.tell().await;
-        if !told || !matches!(self.discard().await, Round::Gone) {
-            return Round::WaitFor(RETRY);
+    /// Deletes the object of a terminated pod, after reporting its last status.
+    pub(crate) async fn finish(&self, pod: &Pod) -> SyncOutcome {
+        let reported = self.report_status().await;
+        if !reported || !matches!(self.discard().await, SyncOutcome::Gone) {
+            return SyncOutcome::WaitFor(RETRY);
         }
         let options =
             DeleteOptions { grace_period_s: Some(0), uid: Some(self.uid.clone()), ..DeleteOptions::default() };
         let api = self.shared.client.namespaced::<Pod>(pod.namespace());
         match api.delete(pod.name(), &options).await {
-            Ok(_) => Round::Gone,
-            Err(error) if error.is_not_found() || error.is_conflict() => Round::Gone,
+            Ok(_) => SyncOutcome::Gone,
+            Err(error) if error.is_not_found() || error.is_conflict() => SyncOutcome::Gone,
             Err(ClientError::Status(said)) => {
                 tracing::info!(pod = %pod.key(), %said, "the API server did not delete an ended pod");
-                Round::WaitFor(RETRY)
+                SyncOutcome::WaitFor(RETRY)
             }
-            Err(_) => Round::WaitFor(RETRY),
+            Err(_) => SyncOutcome::WaitFor(RETRY),
         }
     }
 
@@ -141,19 +141,19 @@ impl Worker {
     }
 
     /// Removes the pod's files from the node.
-    pub(crate) async fn discard(&self) -> Round {
+    pub(crate) async fn discard(&self) -> SyncOutcome {
         if !self.free_claims().await {
-            return Round::WaitFor(UNMOUNTED);
+            return SyncOutcome::WaitFor(UNMOUNTED);
         }
         let removed = async {
             self.shared.checkpoints.remove(&self.uid).await?;
             self.shared.volumes.discard(&self.uid).await
         };
         match removed.await {
-            Ok(()) => Round::Gone,
+            Ok(()) => SyncOutcome::Gone,
             Err(error) => {
                 tracing::warn!(uid = %self.uid, %error, "the folders of a pod that is gone are not removed");
-                Round::WaitFor(UNMOUNTED)
+                SyncOutcome::WaitFor(UNMOUNTED)
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A container's own message about its end: a file that it may write (`terminationMessagePath`), or the end of its log.
+//! A container's termination message: a file that it may write (`terminationMessagePath`), or the end of its log.
 #![allow(clippy::disallowed_methods)] // files that containers write
 
 use std::{
@@ -14,7 +14,7 @@ use keelstone_client::Object;
 
 use crate::{
     agent::Shared,
-    constants::{LAST_LOG_BYTES_MAX, LAST_LOG_LINES_MAX, LAST_WORDS_BYTES_MAX},
+    constants::{LAST_LOG_BYTES_MAX, LAST_LOG_LINES_MAX, TERMINATION_MESSAGE_BYTES_MAX},
     logs,
     materials::{self, MaterialError},
     pod::container,
@@ -29,7 +29,7 @@ fn file(container: &str, attempt: u32) -> PathBuf {
     Path::new(FOLDER).join(container).join(attempt.to_string())
 }
 
-/// The file that a container is given for its last words; empty at each start.
+/// Mounts the file for a container's termination message; empty at each start.
 ///
 /// # Errors
 /// If it cannot be made.
@@ -52,7 +52,7 @@ pub async fn mount(
     }))
 }
 
-/// The last words of containers that have ended and are not in `known`, by container id.
+/// The termination messages of containers that have ended and are not in `known`, by container id.
 pub async fn read(
     shared: &Shared,
     pod: &Pod,
@@ -67,8 +67,8 @@ pub async fn read(
         let message = shared.volumes.own_path(pod.uid(), &file(&run.name, run.attempt));
         let log = materials::log_dir(&shared.config, pod).join(materials::log_path(&run.name, run.attempt));
         let log = Some(log).filter(|_| falls_back(&spec, run));
-        let words = shared.env.offload(move || words(&message, log.as_deref())).await;
-        found.insert(run.id.clone(), words);
+        let text = shared.env.offload(move || read_message(&message, log.as_deref())).await;
+        found.insert(run.id.clone(), text);
     }
     found
 }
@@ -77,7 +77,7 @@ fn falls_back(spec: &Container, run: &ContainerState) -> bool {
     spec.termination_message_policy.as_deref() == Some("FallbackToLogsOnError") && run.exit_code() != Some(0)
 }
 
-fn words(message: &Path, log: Option<&Path>) -> String {
+fn read_message(message: &Path, log: Option<&Path>) -> String {
     let text = match (end_of(message), log) {
         (Ok(text), _) if !text.is_empty() => text,
         (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
@@ -95,10 +95,10 @@ fn words(message: &Path, log: Option<&Path>) -> String {
 /// The last bytes of a file.
 fn end_of(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
-    let excess = file.metadata()?.len().saturating_sub(LAST_WORDS_BYTES_MAX as u64);
+    let excess = file.metadata()?.len().saturating_sub(TERMINATION_MESSAGE_BYTES_MAX as u64);
     file.seek(SeekFrom::Start(excess))?;
     let mut text = Vec::new();
-    file.take(LAST_WORDS_BYTES_MAX as u64).read_to_end(&mut text)?;
+    file.take(TERMINATION_MESSAGE_BYTES_MAX as u64).read_to_end(&mut text)?;
     Ok(text)
 }
 
@@ -110,15 +110,15 @@ mod tests {
     fn a_message_comes_before_the_log_and_both_are_bounded() {
         let dir = tempfile::tempdir().unwrap();
         let (message, log) = (dir.path().join("message"), dir.path().join("log"));
-        assert_eq!(words(&message, None), "");
+        assert_eq!(read_message(&message, None), "");
         let lines: String = (0..100).map(|n| format!("2026-01-01T00:00:00Z stdout F line {n}\n")).collect();
         std::fs::write(&log, lines).unwrap();
-        let last = words(&message, Some(&log));
+        let last = read_message(&message, Some(&log));
         assert!(last.starts_with("line 20\n") && last.ends_with("line 99\n"), "{last}");
         let long = format!("2026-01-01T00:00:00Z stdout F {}\n", "x".repeat(LAST_LOG_BYTES_MAX));
         std::fs::write(&log, long).unwrap();
-        assert_eq!(words(&message, Some(&log)).len(), LAST_LOG_BYTES_MAX);
-        std::fs::write(&message, format!("a{}", "b".repeat(LAST_WORDS_BYTES_MAX))).unwrap();
-        assert_eq!(words(&message, Some(&log)), "b".repeat(LAST_WORDS_BYTES_MAX));
+        assert_eq!(read_message(&message, Some(&log)).len(), LAST_LOG_BYTES_MAX);
+        std::fs::write(&message, format!("a{}", "b".repeat(TERMINATION_MESSAGE_BYTES_MAX))).unwrap();
+        assert_eq!(read_message(&message, Some(&log)), "b".repeat(TERMINATION_MESSAGE_BYTES_MAX));
     }
 }

@@ -8,8 +8,8 @@ use keelstone_client::Object;
 
 /// One of the pod's claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted<'p> {
-    /// How the pod's containers call it; `None`: the scheduler has made it for what they ask in their limits.
+pub struct PodClaim<'p> {
+    /// The claim's name in the pod's spec; `None` for the one that the scheduler has made for extended resources.
     alias: Option<&'p str>,
     pub name: &'p str,
     /// The claim must have been made for this very pod.
@@ -18,33 +18,33 @@ pub struct Wanted<'p> {
 
 /// # Errors
 /// If a claim has not been made yet.
-pub fn claims(pod: &Pod) -> Result<Vec<Wanted<'_>>, String> {
+pub fn claims(pod: &Pod) -> Result<Vec<PodClaim<'_>>, String> {
     let status = pod.status.as_ref();
     let mut claims = Vec::new();
     for claim in pod.spec.iter().flat_map(|spec| spec.resource_claims.iter().flatten()) {
         let alias = Some(claim.name.as_str());
         if let Some(name) = &claim.resource_claim_name {
-            claims.push(Wanted { alias, name, is_own: false });
+            claims.push(PodClaim { alias, name, is_own: false });
             continue;
         }
         let mut made = status.iter().flat_map(|status| status.resource_claim_statuses.iter().flatten());
         let made = made.find(|made| made.name == claim.name);
         let made = made.ok_or_else(|| format!("pod \"{}\": ResourceClaim not created yet", pod.key()))?;
         // Without a name the pod goes without it.
-        claims.extend(made.resource_claim_name.iter().map(|name| Wanted { alias, name, is_own: true }));
+        claims.extend(made.resource_claim_name.iter().map(|name| PodClaim { alias, name, is_own: true }));
     }
     let extended = status.and_then(|status| status.extended_resource_claim_status.as_ref());
-    claims.extend(extended.map(|made| Wanted { alias: None, name: &made.resource_claim_name, is_own: true }));
+    claims.extend(extended.map(|made| PodClaim { alias: None, name: &made.resource_claim_name, is_own: true }));
     Ok(claims)
 }
 
 /// The requests of this claim that a container gets the devices of; an empty one stands for all.
-pub fn requests<'p>(pod: &'p Pod, container: &'p Container, claim: &Wanted<'p>) -> Vec<&'p str> {
+pub fn requests<'p>(pod: &'p Pod, container: &'p Container, claim: &PodClaim<'p>) -> Vec<&'p str> {
     match claim.alias {
         Some(alias) => {
             let claims = container.resources.iter().flat_map(|resources| resources.claims.iter().flatten());
-            let own = claims.filter(|wanted| wanted.name == alias);
-            own.map(|wanted| wanted.request.as_deref().unwrap_or_default()).collect()
+            let own = claims.filter(|pod_claim| pod_claim.name == alias);
+            own.map(|pod_claim| pod_claim.request.as_deref().unwrap_or_default()).collect()
         }
         None => {
             let made = pod.status.iter().filter_map(|status| status.extended_resource_claim_status.as_ref());
@@ -65,8 +65,8 @@ pub fn is_claimed(pod: &Pod, container: &str, resource: &str) -> bool {
 ///
 /// # Errors
 /// If the pod may not use them.
-pub fn drivers<'c>(pod: &Pod, wanted: &Wanted<'_>, claim: &'c ResourceClaim) -> Result<Vec<&'c str>, String> {
-    if wanted.is_own && claim.controller_uid() != Some(pod.uid()) {
+pub fn drivers<'c>(pod: &Pod, pod_claim: &PodClaim<'_>, claim: &'c ResourceClaim) -> Result<Vec<&'c str>, String> {
+    if pod_claim.is_own && claim.controller_uid() != Some(pod.uid()) {
         let (claim, pod) = (claim.key(), pod.key());
         return Err(format!("ResourceClaim {claim} was not created for Pod {pod} (Pod is not owner)"));
     }

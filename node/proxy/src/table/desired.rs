@@ -10,7 +10,7 @@ use super::{
 /// Several owners may want the same item. If they want it with different values, the owner whose name comes first has
 /// its way, so that the table does not depend on the order in which they came.
 #[derive(Debug, Default)]
-pub struct Wanted {
+pub struct DesiredItems {
     claims: BTreeMap<Arc<Item>, Vec<Claim>>,
     owners: BTreeMap<Arc<str>, Vec<Arc<Item>>>,
     changes: BTreeMap<Arc<Item>, Change>,
@@ -22,7 +22,7 @@ struct Claim {
     trace: Box<str>,
 }
 
-impl Wanted {
+impl DesiredItems {
     /// Nothing is wanted yet, and the kernel has these items ([`Item::trace`] of each value).
     pub fn beside(found: BTreeMap<Item, Box<str>>) -> Self {
         let known = |(item, trace)| (Arc::new(item), Change { before: Some(trace), after: None });
