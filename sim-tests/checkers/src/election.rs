@@ -1,5 +1,5 @@
-//! An election of the store has one leader at a time: the candidate whose key is the oldest. Observers are told what leaders
-//! say, in order.
+//! An election of the store has one leader at a time: the candidate whose key is the oldest. Observers get
+//! the leaders' proclamations, in order.
 
 use crate::{Event, Violation};
 
@@ -15,7 +15,7 @@ pub struct Term {
     pub from_us: u64,
     /// Up to then its lease cannot have ended, nor had it begun to resign.
     pub until_us: u64,
-    /// Revisions at which the store took its words.
+    /// The revisions of its successful calls of etcd's Proclaim.
     pub said: Vec<i64>,
 }
 
@@ -23,16 +23,19 @@ pub struct Term {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
     pub who: String,
-    pub words: Vec<Word>,
+    pub words: Vec<Proclamation>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Word {
+pub struct Proclamation {
     pub key: String,
     pub value: String,
-    /// The revision at which the leader with this key said it last.
+    /// The revision at which the leader with this key last proclaimed it.
     pub revision: i64,
 }
+
+#[deprecated(since = "0.2.0", note = "use `Proclamation`")]
+pub type Word = Proclamation;
 
 /// A key in the queue of an election.
 #[derive(Debug)]
@@ -104,27 +107,32 @@ fn check_terms(terms: &[Term], candidates: &[Candidate<'_>]) -> Result<(), Viola
 
 fn check_observed(observed: &Observed, candidates: &[Candidate<'_>]) -> Result<(), Violation> {
     let Observed { who, words } = observed;
-    let locate = |word: &Word| {
-        let by =
-            candidates.iter().position(|c| c.key == word.key && c.words.contains(&(word.revision, &*word.value)))?;
-        let at = candidates[by].words.iter().position(|(revision, _)| *revision == word.revision)?;
+    let locate = |proclamation: &Proclamation| {
+        let by = candidates.iter().position(|c| {
+            c.key == proclamation.key && c.words.contains(&(proclamation.revision, &*proclamation.value))
+        })?;
+        let at = candidates[by].words.iter().position(|(revision, _)| *revision == proclamation.revision)?;
         Some((by, at))
     };
     let mut last: Option<(usize, usize)> = None;
-    for word in words {
-        let Some((by, at)) = locate(word) else { return fail(format!("{who} was told {word:?}, which nobody said")) };
+    for proclamation in words {
+        let Some((by, at)) = locate(proclamation) else {
+            return fail(format!("{who} was told {proclamation:?}, which nobody said"));
+        };
         let leader = &candidates[by];
         if candidates[..by].iter().any(|before| before.deleted >= leader.deleted) {
-            return fail(format!("{who} was told {word:?} of a candidate that never led"));
+            return fail(format!("{who} was told {proclamation:?} of a candidate that never led"));
         }
         let is_next = match last {
             None => true,
             Some((last_by, last_at)) if last_by == by => at == last_at + 1,
-            // The last leader's last word was told.
+            // The last leader's last proclamation was delivered.
             Some((last_by, last_at)) => last_by < by && last_at + 1 == candidates[last_by].words.len(),
         };
         if !is_next {
-            return fail(format!("{who} was told {word:?}, out of order or after something left out: {words:?}"));
+            return fail(format!(
+                "{who} was told {proclamation:?}, out of order or after something left out: {words:?}"
+            ));
         }
         last = Some((by, at));
     }
@@ -171,8 +179,11 @@ mod tests {
     #[test]
     fn observers_are_told_all_in_order() {
         let verdict = |told: &[(&str, &str, i64)]| {
-            let words =
-                told.iter().map(|&(key, value, revision)| Word { key: key.into(), value: value.into(), revision });
+            let words = told.iter().map(|&(key, value, revision)| Proclamation {
+                key: key.into(),
+                value: value.into(),
+                revision,
+            });
             check("e/", &[], &[Observed { who: "o".into(), words: words.collect() }], &log()).is_ok()
         };
         let (a1, a2, b1, b2) = (("e/a", "a1", 2), ("e/a", "a2", 5), ("e/b", "b1", 3), ("e/b", "b2", 8));

@@ -20,11 +20,14 @@ pub enum Kind {
 
 /// A watch event: what became of which key (none for a bookmark), at which revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
+pub struct WatchEvent {
     pub kind: Kind,
     pub key: String,
     pub revision: i64,
 }
+
+#[deprecated(since = "0.2.0", note = "use `WatchEvent`")]
+pub type Seen = WatchEvent;
 
 /// The sources of a copy: a list, and the events of the watches that went on from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +38,7 @@ pub struct Mirror {
     pub listed_at: i64,
     /// By key: the revision of its last change.
     pub list: BTreeMap<String, i64>,
-    pub events: Vec<Seen>,
+    pub events: Vec<WatchEvent>,
 }
 
 /// # Errors
@@ -72,7 +75,7 @@ fn apply<'a>(
     changes: &mut Peekable<impl Iterator<Item = &'a Event>>,
     state: &mut BTreeMap<&'a str, i64>,
     to: i64,
-) -> Vec<Seen> {
+) -> Vec<WatchEvent> {
     let mut told = Vec::new();
     while let Some(change) = changes.next_if(|c| c.revision <= to) {
         let known = match change.value {
@@ -84,7 +87,7 @@ fn apply<'a>(
             (Some(_), true) => Kind::Modified,
             (None, _) => Kind::Deleted,
         };
-        told.push(Seen { kind, key: change.key.clone(), revision: change.revision });
+        told.push(WatchEvent { kind, key: change.key.clone(), revision: change.revision });
     }
     told
 }
@@ -97,8 +100,8 @@ mod tests {
         Event { revision, key: key.into(), value: there.then(|| "v".to_owned()) }
     }
 
-    fn seen(kind: Kind, key: &str, revision: i64) -> Seen {
-        Seen { kind, key: key.into(), revision }
+    fn seen(kind: Kind, key: &str, revision: i64) -> WatchEvent {
+        WatchEvent { kind, key: key.into(), revision }
     }
 
     fn log() -> Vec<Event> {

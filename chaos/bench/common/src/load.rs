@@ -76,12 +76,12 @@ impl Sample {
 }
 
 #[derive(Default)]
-struct Seen {
+struct Tally {
     latencies: Histogram,
     failed: u64,
 }
 
-impl Seen {
+impl Tally {
     /// Counts a failure, and tells of the first.
     fn fail(&mut self, why: &str) {
         if self.failed == 0 {
@@ -96,19 +96,19 @@ pub async fn counted<C>(servers: &impl Servers, count: u64, clients: Vec<C>) -> 
 where
     C: AsyncFnMut(u64) -> Outcome<()> + 'static,
 {
-    let (seen, next) = (Rc::new(RefCell::new(Seen::default())), Rc::new(Cell::new(0)));
+    let (tally, next) = (Rc::new(RefCell::new(Tally::default())), Rc::new(Cell::new(0)));
     let (start, cpu_before) = (Instant::now(), servers.cpu_time());
     let tasks: Vec<_> = clients
         .into_iter()
         .map(|mut client| {
-            let (seen, next) = (Rc::clone(&seen), Rc::clone(&next));
+            let (tally, next) = (Rc::clone(&tally), Rc::clone(&next));
             tokio::task::spawn_local(async move {
                 while next.get() < count {
                     let (number, before) = (next.replace(next.get() + 1), Instant::now());
                     match timeout(CALL_TIME_MAX, client(number)).await {
-                        Ok(Ok(())) => seen.borrow_mut().latencies.add(before.elapsed()),
-                        Ok(Err(failure)) => seen.borrow_mut().fail(&failure.to_string()),
-                        Err(_) => seen.borrow_mut().fail("no answer in time"),
+                        Ok(Ok(())) => tally.borrow_mut().latencies.add(before.elapsed()),
+                        Ok(Err(failure)) => tally.borrow_mut().fail(&failure.to_string()),
+                        Err(_) => tally.borrow_mut().fail("no answer in time"),
                     }
                 }
             })
@@ -119,7 +119,7 @@ where
         let _ = task.await;
     }
     let (took, cpu) = (start.elapsed(), servers.cpu_time().saturating_sub(cpu_before));
-    let Seen { latencies, failed } = seen.take();
+    let Tally { latencies, failed } = tally.take();
     Sample { latencies, counted: None, failed, took, cpu, resident_bytes: servers.resident_bytes() }
 }
 
@@ -130,11 +130,11 @@ where
 {
     let start = Instant::now() + WARM_UP;
     let end = start + length;
-    let seen = Rc::new(RefCell::new(Seen::default()));
+    let tally = Rc::new(RefCell::new(Tally::default()));
     let tasks: Vec<_> = clients
         .into_iter()
         .map(|mut client| {
-            let seen = Rc::clone(&seen);
+            let tally = Rc::clone(&tally);
             tokio::task::spawn_local(async move {
                 loop {
                     let before = Instant::now();
@@ -144,10 +144,10 @@ where
                     let done = timeout(CALL_TIME_MAX, client()).await;
                     let counts = before >= start;
                     match done {
-                        Ok(Ok(())) if counts => seen.borrow_mut().latencies.add(before.elapsed()),
+                        Ok(Ok(())) if counts => tally.borrow_mut().latencies.add(before.elapsed()),
                         Ok(Ok(())) => {}
                         Ok(Err(_)) | Err(_) => {
-                            seen.borrow_mut().failed += u64::from(counts);
+                            tally.borrow_mut().failed += u64::from(counts);
                             sleep(Duration::from_millis(10)).await;
                         }
                     }
@@ -163,11 +163,11 @@ where
         // A client that panicked has answered nothing.
         let _ = task.await;
     }
-    let seen = seen.take();
+    let tally = tally.take();
     Ok(Sample {
-        latencies: seen.latencies,
+        latencies: tally.latencies,
         counted: None,
-        failed: seen.failed,
+        failed: tally.failed,
         took: length,
         cpu,
         resident_bytes: servers.resident_bytes(),
@@ -179,18 +179,18 @@ pub async fn open<R>(per_s: u64, stop: impl Future<Output = ()>, request: impl F
 where
     R: Future<Output = Outcome<()>> + 'static,
 {
-    let seen = Rc::new(RefCell::new(Seen::default()));
+    let tally = Rc::new(RefCell::new(Tally::default()));
     let start = Instant::now();
     let send = async {
         for n in 0.. {
             let due = start + Duration::from_nanos(1_000_000_000 * n / per_s);
             sleep_until(due).await;
-            let (seen, call) = (Rc::clone(&seen), request(n));
+            let (tally, call) = (Rc::clone(&tally), request(n));
             tokio::task::spawn_local(async move {
                 match timeout(CALL_TIME_MAX, call).await {
-                    Ok(Ok(())) => seen.borrow_mut().latencies.add(due.elapsed()),
-                    Ok(Err(failure)) => seen.borrow_mut().fail(&failure.to_string()),
-                    Err(_) => seen.borrow_mut().fail("no answer in time"),
+                    Ok(Ok(())) => tally.borrow_mut().latencies.add(due.elapsed()),
+                    Ok(Err(failure)) => tally.borrow_mut().fail(&failure.to_string()),
+                    Err(_) => tally.borrow_mut().fail("no answer in time"),
                 }
             });
         }
@@ -202,6 +202,6 @@ where
     }
     // The last ones are still under way; they are few.
     sleep(Duration::from_millis(200)).await;
-    let seen = seen.borrow();
-    (seen.latencies.clone(), seen.failed)
+    let tally = tally.borrow();
+    (tally.latencies.clone(), tally.failed)
 }

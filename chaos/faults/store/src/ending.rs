@@ -11,8 +11,8 @@ use crate::{
     cluster::Cluster,
     constants::HEAL_TIME_MAX,
     etcd_client::{EtcdClient, Reply},
-    patience::Patience,
     record::{Class, Line, Recorder},
+    retry::Retry,
     workloads::watch_event,
 };
 
@@ -63,13 +63,13 @@ fn patient(cluster: &Cluster, name: &str) -> Outcome<EtcdClient> {
 }
 
 async fn marker(cluster: &Cluster, names: &[String]) -> Outcome<i64> {
-    let (patience, mut tries) = (Patience::begin(), 0_usize);
+    let (retry, mut tries) = (Retry::begin(), 0_usize);
     loop {
         let reply = cluster.observer_of(&names[tries % names.len()])?.put(put(LAST, tries.to_string())).await;
         match reply {
             Reply::Ok(answer) => return Ok(revision(&answer.header)),
             Reply::Failed(error) | Reply::Unknown(error) => {
-                patience.again(&format!("no member takes a write: {error}")).await?;
+                retry.again(&format!("no member takes a write: {error}")).await?;
             }
         }
         tries += 1;
@@ -95,13 +95,13 @@ async fn log(cluster: &Cluster, name: &str, last: i64, from: &mut Start) -> Outc
     let Start::Compacted(at) = *from else { return Ok(Vec::new()) };
     let request =
         pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), revision: at, ..Default::default() };
-    let patience = Patience::begin();
+    let retry = Retry::begin();
     let state = loop {
         let reply = patient(cluster, name)?.range(request.clone()).await;
         match reply {
             Reply::Ok(state) => break state,
             Reply::Failed(error) | Reply::Unknown(error) => {
-                patience.again(&format!("{name} does not tell its state at {at}: {error}")).await?;
+                retry.again(&format!("{name} does not tell its state at {at}: {error}")).await?;
             }
         }
     };
@@ -124,11 +124,11 @@ enum Read {
 }
 
 async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64) -> Outcome<Read> {
-    let patience = Patience::begin();
+    let retry = Retry::begin();
     loop {
         match watched(patient(cluster, name)?, from, last).await {
             Ok(read) => return Ok(read),
-            Err(said) => patience.again(&format!("{name} does not tell its log: {said}")).await?,
+            Err(said) => retry.again(&format!("{name} does not tell its log: {said}")).await?,
         }
     }
 }
@@ -161,13 +161,13 @@ async fn watched(mut client: EtcdClient, from: i64, last: i64) -> Result<Read, S
 }
 
 async fn hash(cluster: &Cluster, name: &str, at: i64) -> Outcome<u32> {
-    let patience = Patience::begin();
+    let retry = Retry::begin();
     loop {
         let reply = patient(cluster, name)?.hash_kv(at).await;
         match reply {
             Reply::Ok(answer) => return Ok(answer.hash),
             Reply::Failed(error) | Reply::Unknown(error) => {
-                patience.again(&format!("{name} does not tell the hash of its state: {error}")).await?;
+                retry.again(&format!("{name} does not tell the hash of its state: {error}")).await?;
             }
         }
     }

@@ -21,7 +21,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(5);
 
 /// The state and the events that a mirror has seen.
 #[derive(Clone, Default)]
-pub struct Seen {
+pub struct MirrorState {
     pub name: String,
     /// Key: name; value and revision.
     pub state: BTreeMap<String, (String, i64)>,
@@ -36,7 +36,7 @@ pub struct Seen {
 }
 
 pub struct Mirror {
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<MirrorState>>,
     task: JoinHandle<()>,
 }
 
@@ -48,14 +48,14 @@ impl Drop for Mirror {
 
 impl Mirror {
     pub fn start(name: &str, endpoint: &Endpoint, namespace: &str) -> Self {
-        let seen = Arc::new(Mutex::new(Seen { name: name.to_owned(), ..Seen::default() }));
+        let seen = Arc::new(Mutex::new(MirrorState { name: name.to_owned(), ..MirrorState::default() }));
         let path = format!("/api/v1/namespaces/{namespace}/configmaps");
         let task = tokio::spawn(follow(endpoint.clone(), path, seen.clone()));
         Self { seen, task }
     }
 
     /// Waits until it has seen `revision`, and returns what it saw.
-    pub async fn reached(&self, revision: i64) -> Outcome<Seen> {
+    pub async fn reached(&self, revision: i64) -> Outcome<MirrorState> {
         let begun = Instant::now();
         loop {
             let seen = lock(&self.seen).clone();
@@ -73,7 +73,7 @@ impl Mirror {
     }
 }
 
-async fn follow(endpoint: Endpoint, path: String, seen: Arc<Mutex<Seen>>) {
+async fn follow(endpoint: Endpoint, path: String, seen: Arc<Mutex<MirrorState>>) {
     let mut connection = Connection::new(&endpoint);
     let mut must_list = true;
     loop {
@@ -110,7 +110,7 @@ async fn follow(endpoint: Endpoint, path: String, seen: Arc<Mutex<Seen>>) {
     }
 }
 
-fn lock(seen: &Mutex<Seen>) -> std::sync::MutexGuard<'_, Seen> {
+fn lock(seen: &Mutex<MirrorState>) -> std::sync::MutexGuard<'_, MirrorState> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -118,7 +118,7 @@ fn value(object: &Value) -> String {
     object["data"]["value"].as_str().unwrap_or_default().to_owned()
 }
 
-impl Seen {
+impl MirrorState {
     fn restart(&mut self, list: &Value) {
         let at = revision(list);
         if at < self.revision {

@@ -7,7 +7,7 @@ use keelstone_chaos_cluster::revision;
 use keelstone_checkers::{durability, linearizability, Event, History, Violation};
 use serde_json::json;
 
-use super::mirror::Seen;
+use super::mirror::MirrorState;
 use crate::{
     constants::REQUEST_MAX,
     failure::{Failure, Outcome},
@@ -29,7 +29,7 @@ pub async fn settle(endpoint: &Endpoint, namespace: &str) -> Outcome<i64> {
 }
 
 /// The log of changes, put together from all watchers, which must agree.
-fn merged(observed: &[Seen]) -> Result<Vec<Event>, Violation> {
+fn merged(observed: &[MirrorState]) -> Result<Vec<Event>, Violation> {
     let mut log: BTreeMap<(i64, &str), &Event> = BTreeMap::new();
     for seen in observed {
         for event in &seen.events {
@@ -43,7 +43,11 @@ fn merged(observed: &[Seen]) -> Result<Vec<Event>, Violation> {
 }
 
 /// Each watcher saw every change of the log after its (last) list, and its state is the final list.
-fn mirrors_hold(observed: &[Seen], log: &[Event], last: &BTreeMap<String, (String, i64)>) -> Result<(), Violation> {
+fn mirrors_hold(
+    observed: &[MirrorState],
+    log: &[Event],
+    last: &BTreeMap<String, (String, i64)>,
+) -> Result<(), Violation> {
     for seen in observed {
         let fail = |story: String| Err(Violation::new("list + watch = state (9)", format!("{}: {story}", seen.name)));
         if let Some(complaint) = &seen.complaint {
@@ -63,7 +67,7 @@ fn mirrors_hold(observed: &[Seen], log: &[Event], last: &BTreeMap<String, (Strin
 }
 
 /// All checks, and a summary. An inconclusive history is [`Failure::Impossible`].
-pub async fn judge(history: &History, observed: &[Seen], masters: &[Endpoint], namespace: &str) -> Outcome<()> {
+pub async fn judge(history: &History, observed: &[MirrorState], masters: &[Endpoint], namespace: &str) -> Outcome<()> {
     let (known, failed, unknown) = history.counts();
     println!(
         "\n== Verdict\n  {} calls: {known} known, {failed} failed, {unknown} of unknown outcome",
@@ -120,9 +124,9 @@ mod tests {
         Event { revision, key: "r0".into(), value: Some(value.into()) }
     }
 
-    fn seen(name: &str, events: &[Event]) -> Seen {
+    fn seen(name: &str, events: &[Event]) -> MirrorState {
         let last = events.last().map(|e| (e.key.clone(), (e.value.clone().unwrap_or_default(), e.revision)));
-        Seen {
+        MirrorState {
             name: name.into(),
             state: last.into_iter().collect(),
             events: events.to_vec(),

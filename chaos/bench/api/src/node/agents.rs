@@ -27,7 +27,7 @@ const IMAGE: &str = "keelstone.local/busybox:1";
 const POLL: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
-struct Seen {
+struct Measurements {
     /// From the creation of one pod until it runs.
     single: Vec<Duration>,
     together: Duration,
@@ -46,28 +46,28 @@ pub async fn compare(contestants: &[Contestant], plan: &Plan, dir: &Path, table:
         eprintln!("{}:", contestant.name);
         all.push(if contestant.is_ours {
             let agent = read_json(&cluster.join(format!("pids/{WORKER}.pid")))?["pid"].as_u64().unwrap_or(0) as u32;
-            let seen = measure(&client, agent, plan).await?;
+            let measured = measure(&client, agent, plan).await?;
             let mut end = Command::new(keelstone);
             io("keelstone kill", end.arg("kill").arg("--dir").arg(&cluster).arg(WORKER).output())?;
-            seen
+            measured
         } else {
             let kubelet = start_kubelet(&contestant.program, &cluster, dir)?;
             measure(&client, kubelet.pid(), plan).await?
         });
     }
     let pods = plan.pods;
-    let mut add = |name: &str, unit: &str, figure: &dyn Fn(&Seen) -> f64| {
+    let mut add = |name: &str, unit: &str, figure: &dyn Fn(&Measurements) -> f64| {
         table.add_figure(format!("node: {name}"), unit, &all.iter().map(figure).collect::<Vec<_>>());
     };
-    add("one pod, median from its creation until it runs", "ms", &|seen| {
-        seen.single[seen.single.len() / 2].as_secs_f64() * 1e3
+    add("one pod, median from its creation until it runs", "ms", &|measured| {
+        measured.single[measured.single.len() / 2].as_secs_f64() * 1e3
     });
-    add(&format!("{pods} pods at once, until all run"), "s", &|seen| seen.together.as_secs_f64());
-    add("processor time for that", "s", &|seen| seen.together_cpu.as_secs_f64());
-    add(&format!("processor time at rest with {pods} pods"), "ms/s", &|seen| {
-        seen.idle_cpu.as_secs_f64() * 1e3 / IDLE.as_secs_f64()
+    add(&format!("{pods} pods at once, until all run"), "s", &|measured| measured.together.as_secs_f64());
+    add("processor time for that", "s", &|measured| measured.together_cpu.as_secs_f64());
+    add(&format!("processor time at rest with {pods} pods"), "ms/s", &|measured| {
+        measured.idle_cpu.as_secs_f64() * 1e3 / IDLE.as_secs_f64()
     });
-    add(&format!("memory with {pods} pods"), "MiB", &|seen| seen.resident_bytes as f64 / MIB);
+    add(&format!("memory with {pods} pods"), "MiB", &|measured| measured.resident_bytes as f64 / MIB);
     Ok(())
 }
 
@@ -102,25 +102,25 @@ fn start_kubelet(program: &Path, cluster: &Path, dir: &Path) -> Outcome<Process>
     Process::start(command, &dir.join("kubelet.log"))
 }
 
-async fn measure(client: &Client, agent: u32, plan: &Plan) -> Outcome<Seen> {
-    let mut seen = Seen::default();
+async fn measure(client: &Client, agent: u32, plan: &Plan) -> Outcome<Measurements> {
+    let mut measured = Measurements::default();
     // The first pod waits for the start of the agent as well.
     for round in 0..=plan.single_pods {
         let took = run(client, 1).await?;
-        seen.single.extend((round > 0).then_some(took));
+        measured.single.extend((round > 0).then_some(took));
         clear(client).await?;
     }
-    seen.single.sort_unstable();
+    measured.single.sort_unstable();
     let before = usage::cpu_time(agent);
-    seen.together = run(client, plan.pods).await?;
-    seen.together_cpu = usage::cpu_time(agent).saturating_sub(before);
+    measured.together = run(client, plan.pods).await?;
+    measured.together_cpu = usage::cpu_time(agent).saturating_sub(before);
     sleep(REST).await;
     let before = usage::cpu_time(agent);
     sleep(IDLE).await;
-    seen.idle_cpu = usage::cpu_time(agent).saturating_sub(before);
-    seen.resident_bytes = usage::resident_bytes(agent);
+    measured.idle_cpu = usage::cpu_time(agent).saturating_sub(before);
+    measured.resident_bytes = usage::resident_bytes(agent);
     clear(client).await?;
-    Ok(seen)
+    Ok(measured)
 }
 
 /// Creates pods on the worker; returns how long it took until all ran.

@@ -51,7 +51,7 @@ impl Listeners {
 }
 
 #[derive(Default)]
-struct Seen {
+struct Measurements {
     complete: Duration,
     start_cpu: Duration,
     /// From the request that changes an endpoint until a connection reaches the new one.
@@ -84,15 +84,17 @@ pub async fn compare(
         super::run("nft flush ruleset")?;
     }
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
-    let mut add = |name: &str, unit: &str, figure: &dyn Fn(&Seen) -> f64| {
+    let mut add = |name: &str, unit: &str, figure: &dyn Fn(&Measurements) -> f64| {
         table.add_figure(format!("proxy: {name}"), unit, &all.iter().map(figure).collect::<Vec<_>>());
     };
-    add("from the start until all Services are served", "s", &|seen| seen.complete.as_secs_f64());
-    add("processor time of the start", "s", &|seen| seen.start_cpu.as_secs_f64());
-    add("one endpoint changes, median until traffic follows", "ms", &|seen| ms(seen.changed[seen.changed.len() / 2]));
-    add("the longest", "ms", &|seen| seen.changed.last().map_or(0.0, |time| ms(*time)));
-    add("processor time of a change", "ms", &|seen| ms(seen.change_cpu) / seen.changed.len() as f64);
-    add("memory", "MiB", &|seen| seen.resident_bytes as f64 / MIB);
+    add("from the start until all Services are served", "s", &|measured| measured.complete.as_secs_f64());
+    add("processor time of the start", "s", &|measured| measured.start_cpu.as_secs_f64());
+    add("one endpoint changes, median until traffic follows", "ms", &|measured| {
+        ms(measured.changed[measured.changed.len() / 2])
+    });
+    add("the longest", "ms", &|measured| measured.changed.last().map_or(0.0, |time| ms(*time)));
+    add("processor time of a change", "ms", &|measured| ms(measured.change_cpu) / measured.changed.len() as f64);
+    add("memory", "MiB", &|measured| measured.resident_bytes as f64 / MIB);
     Ok(())
 }
 
@@ -117,16 +119,16 @@ async fn measure(
     listeners: &Listeners,
     plan: &Plan,
     dir: &Path,
-) -> Outcome<Seen> {
-    let mut seen = Seen::default();
+) -> Outcome<Measurements> {
+    let mut measured = Measurements::default();
     let command = command(contestant, &dir.join("kubeconfig"));
     let begin = Instant::now();
     let process = Process::start(command, &dir.join(format!("{}-proxy.log", contestant.name)))?;
     for (_, address) in probes {
         reached(*address, 0, begin).await?;
     }
-    seen.complete = begin.elapsed();
-    seen.start_cpu = usage::cpu_time(process.pid());
+    measured.complete = begin.elapsed();
+    measured.start_cpu = usage::cpu_time(process.pid());
     sleep(REST).await;
     let before = usage::cpu_time(process.pid());
     for change in 0..plan.changes {
@@ -135,17 +137,17 @@ async fn measure(
         let begin = Instant::now();
         point(client, number, listeners.ports[round]).await?;
         reached(address, round as u8, begin).await?;
-        seen.changed.push(begin.elapsed());
+        measured.changed.push(begin.elapsed());
         sleep(CHANGE_REST).await;
     }
-    seen.change_cpu = usage::cpu_time(process.pid()).saturating_sub(before);
-    seen.resident_bytes = usage::resident_bytes(process.pid());
-    seen.changed.sort_unstable();
+    measured.change_cpu = usage::cpu_time(process.pid()).saturating_sub(before);
+    measured.resident_bytes = usage::resident_bytes(process.pid());
+    measured.changed.sort_unstable();
     drop(process);
     for (number, _) in probes {
         point(client, *number, listeners.ports[0]).await?;
     }
-    Ok(seen)
+    Ok(measured)
 }
 
 /// Moves a Service's endpoint to another port.

@@ -15,7 +15,7 @@ use keelstone_chaos_store::{
     Class, Line,
 };
 use keelstone_checkers::{
-    mirror::{check, Kind, Mirror, Seen},
+    mirror::{check, Kind, Mirror, WatchEvent},
     Event, Violation,
 };
 use rand::Rng;
@@ -134,7 +134,7 @@ impl Mirrors {
             let copy = copies.entry(number).or_default();
             let Some(mirror) = copy.mirrors.last_mut() else { return };
             if mirror.events.len() < MIRROR_EVENTS_MAX {
-                mirror.events.push(Seen { kind, key, revision: revision(object) });
+                mirror.events.push(WatchEvent { kind, key, revision: revision(object) });
             }
             copy.revision = copy.revision.max(revision(object));
         }

@@ -17,8 +17,8 @@ use super::{ending, typed, Actor, Workload};
 use crate::{
     cluster::Cluster,
     etcd_client::Reply,
-    patience::Patience,
     record::{Class, Line},
+    retry::Retry,
 };
 
 #[derive(Debug)]
@@ -32,10 +32,10 @@ impl Workload for Bank {
 
     async fn prepare(&self, cluster: &Cluster) -> Outcome<()> {
         let name = cluster.names().into_iter().next().unwrap_or_default();
-        let (mut client, patience) = (cluster.client(&name, 0)?, Patience::begin());
+        let (mut client, retry) = (cluster.client(&name, 0)?, Retry::begin());
         while let Reply::Failed(error) | Reply::Unknown(error) = client.txn(open()).await {
             let complaint = format!("the accounts cannot be made: {error}");
-            patience.again(&complaint).await.map_err(|_| Failure::impossible(complaint.as_str()))?;
+            retry.again(&complaint).await.map_err(|_| Failure::impossible(complaint.as_str()))?;
         }
         Ok(())
     }
@@ -48,9 +48,9 @@ impl Workload for Bank {
     }
 
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
-        let patience = Patience::begin();
+        let retry = Retry::begin();
         while read(actor).await.is_none() {
-            patience.again("the accounts cannot be read").await?;
+            retry.again("the accounts cannot be read").await?;
         }
         Ok(())
     }

@@ -19,8 +19,8 @@ use rand::Rng;
 use super::{typed, Actor, Workload};
 use crate::{
     etcd_client::Reply,
-    patience::{Patience, RETRY_PAUSE},
     record::{Class, Line},
+    retry::{Retry, RETRY_PAUSE},
 };
 
 const TTL_S: i64 = 3;
@@ -114,12 +114,12 @@ fn all_ended(left: &[i64], log: &[Event]) -> Result<(), Violation> {
 }
 
 async fn list(actor: &mut Actor) -> Outcome<pb::LeaseLeasesResponse> {
-    let patience = Patience::begin();
+    let retry = Retry::begin();
     loop {
         match actor.client.leases().await {
             Reply::Ok(listed) => return Ok(listed),
             Reply::Failed(error) | Reply::Unknown(error) => {
-                patience.again(&format!("the leases cannot be listed: {error}")).await?;
+                retry.again(&format!("the leases cannot be listed: {error}")).await?;
             }
         }
     }

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use super::{ending, typed, Actor, Workload};
 use crate::{
     etcd_client::Reply,
-    patience::Patience,
     record::{Class, Line},
+    retry::Retry,
 };
 
 /// Turns of a client on one set: reads stay short.
@@ -50,9 +50,9 @@ impl Workload for Sets {
     async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
         let last = last_set(actor).await?;
         for set in 0..=last {
-            let patience = Patience::begin();
+            let retry = Retry::begin();
             while read(actor, set).await != Class::Ok {
-                patience.again(&format!("set {set} cannot be read")).await?;
+                retry.again(&format!("set {set} cannot be read")).await?;
             }
         }
         Ok(())
@@ -69,12 +69,12 @@ impl Workload for Sets {
 
 /// The highest number of a set that anything was added to.
 async fn last_set(actor: &mut Actor) -> Outcome<u64> {
-    let patience = Patience::begin();
+    let retry = Retry::begin();
     let all = loop {
         match actor.client.range(prefix("set/")).await {
             Reply::Ok(all) => break all,
             Reply::Failed(error) | Reply::Unknown(error) => {
-                patience.again(&format!("the sets cannot be read: {error}")).await?;
+                retry.again(&format!("the sets cannot be read: {error}")).await?;
             }
         }
     };

@@ -18,8 +18,8 @@ use crate::{
     cluster::Cluster,
     constants::HEAL_TIME_MAX,
     etcd_client::{EtcdClient, Reply},
-    patience::Patience,
     record::{Class, Line},
+    retry::Retry,
 };
 
 /// The kind of their lines.
@@ -67,9 +67,9 @@ impl StandingWatches {
 
     /// Makes the last write, waits for the watches, and records the state of each.
     pub async fn finish(&self, actor: &mut Actor) -> Outcome<()> {
-        let patience = Patience::begin();
+        let retry = Retry::begin();
         while let Reply::Failed(error) | Reply::Unknown(error) = actor.client.put(put(KEY, "")).await {
-            patience.again(&format!("{} takes no write: {error}", actor.host)).await?;
+            retry.again(&format!("{} takes no write: {error}", actor.host)).await?;
         }
         let (start_us, deadline) = (actor.now_us(), Instant::now() + HEAL_TIME_MAX);
         let watches = std::mem::take(&mut *locked(&self.watches));

@@ -30,13 +30,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 pub struct Followers {
-    seen: Mutex<BTreeMap<u32, Seen>>,
+    seen: Mutex<BTreeMap<u32, Received>>,
     standing: StandingWatches,
 }
 
 /// The answers that one follower received.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Seen {
+struct Received {
     answers: Vec<Vec<Event>>,
     complete_to: i64,
     resumed: u32,
@@ -50,7 +50,7 @@ pub fn event(event: &keelstone_etcd_api::mvccpb::Event) -> Event {
 }
 
 impl Followers {
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<u32, Seen>> {
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<u32, Received>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -144,7 +144,7 @@ impl Workload for Followers {
 
     fn check(&self, lines: &[&Line], log: &[Event]) -> Result<(), Violation> {
         let own: Vec<Event> = log.iter().filter(|e| followed(e)).cloned().collect();
-        for seen in typed::<Seen>(lines, &["seen"])? {
+        for seen in typed::<Received>(lines, &["seen"])? {
             let observed = watch::Observed {
                 watcher: format!("that resumed {} times", seen.resumed),
                 start_revision: 1,
@@ -165,7 +165,7 @@ pub fn lost_and_repeated(lines: &[Line]) -> (usize, usize) {
     let log: Vec<Event> = log.and_then(|l| l.read().ok()).unwrap_or_default();
     let (mut lost, mut repeated) = (0, 0);
     for seen in lines.iter().filter(|l| l.source == "watch" && l.kind == "seen") {
-        let Ok(seen) = seen.read::<Seen>() else { continue };
+        let Ok(seen) = seen.read::<Received>() else { continue };
         let told: Vec<&Event> = seen.answers.iter().flatten().collect();
         let distinct: std::collections::BTreeSet<&Event> = told.iter().copied().collect();
         repeated += told.len() - distinct.len();

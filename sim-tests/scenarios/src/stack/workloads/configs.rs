@@ -156,10 +156,10 @@ pub fn value_of(object: &DynamicObject) -> String {
 
 /// The events that the watcher saw, and the state that its list and events together say.
 #[derive(Clone, Default)]
-pub struct Followed(Arc<Mutex<Seen>>);
+pub struct Followed(Arc<Mutex<Observations>>);
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     /// One entry for each list.
     observed: Vec<Observed>,
     /// Name to value.

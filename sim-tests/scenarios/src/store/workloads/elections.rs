@@ -1,5 +1,5 @@
-//! The store's own election service. Candidates campaign, say a few words as long as they lead, and resign or let their lease
-//! end; observers listen to the current leader.
+//! The store's own election service. Candidates campaign, proclaim a few values as long as they lead, and
+//! resign or let their lease end; observers listen to the current leader.
 
 use std::{
     sync::{Arc, Mutex},
@@ -7,7 +7,7 @@ use std::{
 };
 
 use keelstone_checkers::{
-    election::{self, Observed, Term, Word},
+    election::{self, Observed, Proclamation, Term},
     lease::Step,
     Ending, Event, Violation,
 };
@@ -44,11 +44,11 @@ const OBSERVE_MS_MAX: u64 = 5_000;
 
 #[derive(Clone, Default)]
 pub struct Elections {
-    seen: Arc<Mutex<Seen>>,
+    observations: Arc<Mutex<Observations>>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     terms: Vec<Term>,
     observed: Vec<Observed>,
 }
@@ -75,13 +75,13 @@ impl Workload for Elections {
     }
 
     fn check_log(&self, log: &[Event]) -> Result<(), Violation> {
-        self.with_seen(|seen| election::check(KEYS, &seen.terms, &seen.observed, log))
+        self.with_observations(|observations| election::check(KEYS, &observations.terms, &observations.observed, log))
     }
 }
 
 impl Elections {
-    fn with_seen<T>(&self, work: impl FnOnce(&mut Seen) -> T) -> T {
-        work(&mut self.seen.lock().expect("no panic while locked"))
+    fn with_observations<T>(&self, work: impl FnOnce(&mut Observations) -> T) -> T {
+        work(&mut self.observations.lock().expect("no panic while locked"))
     }
 }
 
@@ -99,7 +99,7 @@ async fn run(client: u32, kv: GrpcKv, random: SeededRandom, elections: Elections
         let (from_us, until_us) = (moment_us(), start_us + lease.ttl_us);
         let mut term = Term { client, created: leader.rev, from_us, until_us, said: Vec::new() };
         lead(&kv, &random, &clients, leader, lease.ttl_us, &mut term).await;
-        elections.with_seen(|seen| seen.terms.push(term));
+        elections.with_observations(|observations| observations.terms.push(term));
     }
 }
 
@@ -179,17 +179,17 @@ async fn observe(client: u32, random: SeededRandom, elections: Elections, client
         if !observed.words.is_empty() {
             clients.shared.saw("election_observed");
         }
-        elections.with_seen(|seen| seen.observed.push(observed));
+        elections.with_observations(|observations| observations.observed.push(observed));
     }
 }
 
 /// Takes down what the leaders say, until the stream ends.
-async fn listen(clients: &Clients, member: &str, words: &mut Vec<Word>) -> Option<()> {
+async fn listen(clients: &Clients, member: &str, words: &mut Vec<Proclamation>) -> Option<()> {
     let channel = clients.channel(member);
     let request = clients.signed(&channel, LeaderRequest { name: NAME.into() }).await;
     let mut stream = ElectionClient::new(channel).observe(request).await.ok()?.into_inner();
     loop {
         let kv = stream.message().await.ok()??.kv?;
-        words.push(Word { key: text(&kv.key), value: text(&kv.value), revision: kv.mod_revision });
+        words.push(Proclamation { key: text(&kv.key), value: text(&kv.value), revision: kv.mod_revision });
     }
 }

@@ -50,11 +50,11 @@ pub fn root() -> User {
 
 #[derive(Default)]
 pub struct Users {
-    seen: Arc<Mutex<Seen>>,
+    observations: Arc<Mutex<Observations>>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     changes: Vec<Change>,
     attempts: Vec<Attempt>,
     /// The keys of the doors, once there are users.
@@ -73,13 +73,13 @@ impl Workload for Users {
     }
 
     fn start(&self, clients: &Clients) -> Vec<JoinHandle<()>> {
-        let (random, seen) = (clients.random("root"), self.seen.clone());
-        let root = Root { clients: clients.clone(), random, seen, doors: 0 };
+        let (random, observations) = (clients.random("root"), self.observations.clone());
+        let root = Root { clients: clients.clone(), random, observations, doors: 0 };
         let visit = |guest| {
             let random = clients.random(&format!("guest {guest}"));
             let user = User { name: GUEST.into(), password: GUEST.into() };
             let kv = clients.kv_as(Some(user), u64::from(guest));
-            tokio::spawn(visit(guest, kv, random, self.seen.clone(), clients.clone()))
+            tokio::spawn(visit(guest, kv, random, self.observations.clone(), clients.clone()))
         };
         (0..GUESTS).map(visit).chain([tokio::spawn(root.run())]).collect()
     }
@@ -89,13 +89,13 @@ impl Workload for Users {
     }
 
     fn check_log(&self, log: &[Event]) -> Result<(), Violation> {
-        let seen = self.seen.lock().expect("no panic while locked");
-        access::check(&seen.changes, &seen.attempts, log)
+        let observations = self.observations.lock().expect("no panic while locked");
+        access::check(&observations.changes, &observations.attempts, log)
     }
 }
 
-async fn visit(guest: u32, kv: GrpcKv, random: SeededRandom, seen: Arc<Mutex<Seen>>, clients: Clients) {
-    let locked = || seen.lock().expect("no panic while locked");
+async fn visit(guest: u32, kv: GrpcKv, random: SeededRandom, observations: Arc<Mutex<Observations>>, clients: Clients) {
+    let locked = || observations.lock().expect("no panic while locked");
     let mut writes = 0;
     while clients.effort.goes_on() {
         clients.think(&random, THINK_MS_MAX).await;
@@ -117,8 +117,8 @@ async fn visit(guest: u32, kv: GrpcKv, random: SeededRandom, seen: Arc<Mutex<See
         );
         let was_allowed = match answer {
             Ok(revision) => {
-                let mut seen = locked();
-                seen.newest = seen.newest.max(revision);
+                let mut observations = locked();
+                observations.newest = observations.newest.max(revision);
                 true
             }
             Err(KvError::Api(ApiError::PermissionDenied)) => false,
@@ -139,7 +139,7 @@ struct Door {
 struct Root {
     clients: Clients,
     random: SeededRandom,
-    seen: Arc<Mutex<Seen>>,
+    observations: Arc<Mutex<Observations>>,
     /// How many there have been.
     doors: u64,
 }
@@ -152,7 +152,9 @@ impl Root {
             doors.push(self.new_door().await);
         }
         while self.clients.effort.goes_on() {
-            self.with_seen(|seen| seen.keys = doors.iter().map(|door| door.key.clone()).collect());
+            self.with_observations(|observations| {
+                observations.keys = doors.iter().map(|door| door.key.clone()).collect()
+            });
             self.clients.think(&self.random, CHANGE_PAUSE_MS_MAX).await;
             let door = &mut doors[self.random.below(DOORS) as usize];
             if !self.turn(door).await {
@@ -162,8 +164,8 @@ impl Root {
         }
     }
 
-    fn with_seen<T>(&self, work: impl FnOnce(&mut Seen) -> T) -> T {
-        work(&mut self.seen.lock().expect("no panic while locked"))
+    fn with_observations<T>(&self, work: impl FnOnce(&mut Observations) -> T) -> T {
+        work(&mut self.observations.lock().expect("no panic while locked"))
     }
 
     /// From the last step on, only authenticated clients are served.
@@ -199,11 +201,11 @@ impl Root {
 
     /// Opens a closed door or closes an open one; false if nobody knows whether that was done.
     async fn turn(&self, door: &mut Door) -> bool {
-        let change = self.with_seen(|seen| {
-            let (key, after) = (door.key.clone(), seen.newest);
+        let change = self.with_observations(|observations| {
+            let (key, after) = (door.key.clone(), observations.newest);
             let (start_us, end_us, upto) = (moment_us(), u64::MAX, i64::MAX);
-            seen.changes.push(Change { key, allows: !door.is_open, start_us, end_us, after, upto });
-            seen.changes.len() - 1
+            observations.changes.push(Change { key, allows: !door.is_open, start_us, end_us, after, upto });
+            observations.changes.len() - 1
         });
         let answer = match (&door.role, door.is_open) {
             (None, false) => self.ask(permission(GUESTS_ROLE, &door.key), role_grant_permission).await,
@@ -222,10 +224,10 @@ impl Root {
             }
         };
         let Ok(header) = answer else { return false };
-        self.with_seen(|seen| {
+        self.with_observations(|observations| {
             let upto = revision(&header);
-            seen.newest = seen.newest.max(upto);
-            (seen.changes[change].end_us, seen.changes[change].upto) = (moment_us(), upto);
+            observations.newest = observations.newest.max(upto);
+            (observations.changes[change].end_us, observations.changes[change].upto) = (moment_us(), upto);
         });
         door.is_open = !door.is_open;
         self.clients.shared.saw("permissions_changed");

@@ -47,10 +47,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(150);
 
 /// The events that all watchers saw; a watcher that lost its place to compaction begins a new entry.
 #[derive(Clone, Default)]
-struct Watched(Arc<Mutex<Seen>>);
+struct Watched(Arc<Mutex<Observations>>);
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     observed: Vec<Observed>,
     /// The entry at which each watcher that never ends is.
     current: BTreeMap<String, usize>,

@@ -8,7 +8,7 @@ use rand::{rngs::SmallRng, Rng};
 use crate::{
     cluster::Cluster,
     constants::READY_TIME_MAX,
-    patience::Patience,
+    retry::Retry,
     target::{client_address, peer_url},
 };
 
@@ -48,10 +48,10 @@ fn endpoints(cluster: &Cluster) -> String {
 
 /// Gives the host of a stopped member a new member with an empty folder.
 pub async fn replace(cluster: &Cluster, name: &str) -> Outcome<()> {
-    let (host, patience) = (cluster.host(name)?, Patience::begin());
+    let (host, retry) = (cluster.host(name)?, Retry::begin());
     let (endpoints, url) = (endpoints(cluster), peer_url(host));
     while let Err(failure) = store(cluster, host, &["member", "--endpoints", &endpoints, "join", name, &url]).await {
-        patience.again(failure.text()).await?;
+        retry.again(failure.text()).await?;
     }
     host.wipe()?;
     cluster.join(name)?;
@@ -61,7 +61,7 @@ pub async fn replace(cluster: &Cluster, name: &str) -> Outcome<()> {
 /// Waits until each host has a voter that serves and has told the others its addresses.
 pub async fn wait_until_whole(cluster: &Cluster) -> Outcome<()> {
     cluster.wait_ready(READY_TIME_MAX).await?;
-    let (members, patience) = (cluster.members(), Patience::begin());
+    let (members, retry) = (cluster.members(), Retry::begin());
     loop {
         let listed = store(cluster, &members[0], &["member", "--endpoints", &endpoints(cluster), "list"]).await;
         let listed = listed.unwrap_or_else(|failure| failure.text().to_owned());
@@ -71,6 +71,6 @@ pub async fn wait_until_whole(cluster: &Cluster) -> Outcome<()> {
         if members.iter().all(votes) {
             return Ok(());
         }
-        patience.again(&format!("the members are not all voters: {listed}")).await?;
+        retry.again(&format!("the members are not all voters: {listed}")).await?;
     }
 }

@@ -1,5 +1,5 @@
-//! Tries again while no fault lasts. One call may fail because the machine is overloaded; only a long row of failures is
-//! a violation.
+//! Retries while no fault lasts. One call may fail because the machine is overloaded; only a long row of
+//! failures is a violation.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use tokio::time::Instant;
 
 use crate::constants::HEAL_TIME_MAX;
 
-/// Between two tries.
+/// The pause before a retry.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The tries of one question, for [`HEAL_TIME_MAX`].
-pub struct Patience {
+/// The retries of one call, until [`HEAL_TIME_MAX`] is over.
+pub struct Retry {
     begun: Instant,
 }
 
-impl Patience {
+impl Retry {
     pub fn begin() -> Self {
         Self { begun: Instant::now() }
     }
@@ -40,9 +40,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn failures_are_a_violation_only_when_the_time_is_over() {
-        let patience = Patience::begin();
-        assert!(patience.again("no answer").await.is_ok());
+        let retry = Retry::begin();
+        assert!(retry.again("no answer").await.is_ok());
         tokio::time::sleep(HEAL_TIME_MAX).await;
-        assert!(matches!(patience.again("no answer").await, Err(Failure::Broken(text)) if text.contains("no answer")));
+        assert!(matches!(retry.again("no answer").await, Err(Failure::Broken(text)) if text.contains("no answer")));
     }
 }
