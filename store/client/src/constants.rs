@@ -7,9 +7,11 @@ pub const REQUEST_MS_MAX: u64 = 7_500;
 /// One attempt of a read, which may be tried on another member.
 pub const READ_ATTEMPT_MS_MAX: u64 = 2_000;
 
-/// When an attempt has no answer after this, its member is asked for a sign of life; without one within
+/// When an attempt has no answer after this, its member is probed; without an answer to the probe within
 /// [`PROBE_MS_MAX`] the attempt ends. So a frozen member costs a call the sum of both.
-pub const PATIENCE_MS: u64 = 500;
+pub const PROBE_AFTER_MS: u64 = 500;
+#[deprecated(since = "0.2.0", note = "use `PROBE_AFTER_MS`")]
+pub const PATIENCE_MS: u64 = PROBE_AFTER_MS;
 pub const PROBE_MS_MAX: u64 = 700;
 /// How often all members are probed, to learn which ones answer and which one leads.
 pub const PROBE_INTERVAL_MS: u64 = 1_000;

@@ -230,8 +230,8 @@ async fn attempt<R>(
 ) -> Result<Result<R, Status>, String> {
     tokio::pin!(call);
     loop {
-        let patience = end.min(Instant::now() + Duration::from_millis(PATIENCE_MS));
-        if let Ok(answer) = timeout_at(patience, call.as_mut()).await {
+        let probe_at = end.min(Instant::now() + Duration::from_millis(PROBE_AFTER_MS));
+        if let Ok(answer) = timeout_at(probe_at, call.as_mut()).await {
             return Ok(answer);
         }
         if Instant::now() >= end {

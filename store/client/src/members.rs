@@ -127,7 +127,7 @@ impl Members {
         self.stand_in.store((index + 1) % self.list.len(), Relaxed);
     }
 
-    /// Looks at all members from time to time, for as long as somebody holds them.
+    /// Probes all members at intervals, until `members` is dropped.
     pub async fn watch_over(members: Weak<Self>) {
         loop {
             let Some(all) = members.upgrade() else { return };

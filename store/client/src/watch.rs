@@ -101,7 +101,7 @@ impl OpenWatch {
     }
 }
 
-/// Resolves when the member is down; never if nobody looks any more.
+/// Resolves when the member is down; never if the prober has ended.
 async fn gone(down: &mut watch::Receiver<bool>) {
     if down.wait_for(|down| *down).await.is_err() {
         std::future::pending::<()>().await;

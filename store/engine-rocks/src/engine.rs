@@ -185,11 +185,11 @@ impl Engine for RocksEngine {
                 result => return result,
             },
         }
-        let mut patient = WriteOptions::default();
-        patient.disable_wal(true);
+        let mut blocking = WriteOptions::default();
+        blocking.disable_wal(true);
         loop {
             let writes = self.writes(&batch)?;
-            match block(|| self.db.write_opt(writes, &patient)).map_err(error) {
+            match block(|| self.db.write_opt(writes, &blocking)).map_err(error) {
                 Err(EngineError::Io(error)) if error.kind() == io::ErrorKind::StorageFull => {
                     if !self.waits_for_space.swap(true, Ordering::Relaxed) {
                         tracing::warn!(%error, "the state's disk is full: writes wait for space");

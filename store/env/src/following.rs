@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::{BoxedIo, ClientTls, Disk, Env, ServerTls, TlsAcceptor, TlsConnector, TlsStream};
 
-/// The shortest time between two looks at the files.
+/// The shortest interval between two checks of the TLS files for changes.
 pub const TLS_FILES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The files of one side. Whatever is not named stays as it was configured.
@@ -92,7 +92,7 @@ struct State<T: ?Sized> {
     current: Arc<T>,
     /// The contents of the files when they were last read, usable or not.
     texts: Texts,
-    looked: Instant,
+    checked: Instant,
 }
 
 impl<T: ?Sized + Send + Sync + 'static> Following<T> {
@@ -102,7 +102,7 @@ impl<T: ?Sized + Send + Sync + 'static> Following<T> {
         build: impl Fn(&Texts) -> io::Result<Arc<T>> + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let texts = files.read(&**env.disk())?;
-        let state = State { current: build(&texts)?, texts, looked: env.now() };
+        let state = State { current: build(&texts)?, texts, checked: env.now() };
         Ok(Self { env: env.clone(), files: files.clone(), build: Box::new(build), state: Mutex::new(state) })
     }
 
@@ -114,10 +114,10 @@ impl<T: ?Sized + Send + Sync + 'static> Following<T> {
         let now = self.env.now();
         {
             let mut state = self.state();
-            if now.saturating_duration_since(state.looked) < TLS_FILES_INTERVAL {
+            if now.saturating_duration_since(state.checked) < TLS_FILES_INTERVAL {
                 return Arc::clone(&state.current);
             }
-            state.looked = now;
+            state.checked = now;
         }
         let (disk, files) = (Arc::clone(self.env.disk()), self.files.clone());
         let read = self.env.offload(move || files.read(&*disk)).await;

@@ -6,7 +6,7 @@ use crate::auth::{AuthCommand, Caller};
 /// The replicated command: encoded once, by the member that proposes it. Versioned by its field numbers.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    /// The term in which it was proposed.
+    /// The term in which the command was proposed.
     #[prost(uint64, tag = "1")]
     pub proposer_term: u64,
     #[prost(oneof = "Op", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 30")]
@@ -44,7 +44,7 @@ pub enum Op {
     Auth(AuthCommand),
 }
 
-/// Revokes a lease whose time is over by the clock of the leader of `term`. Dropped unless the entry that
+/// Revokes a lease that has expired by the clock of the leader of `term`. Dropped unless the entry that
 /// carries it is of the same term, so that a deposed leader revokes nothing.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseExpire {
@@ -80,7 +80,7 @@ pub enum Payload {
     Command(Command),
 }
 
-/// How an entry ended.
+/// The result of applying an entry.
 pub type Reply = Result<Response, ApiError>;
 
 /// The response to an entry. Headers carry only `revision`; the rest is filled in by the server.

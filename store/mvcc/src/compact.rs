@@ -25,8 +25,8 @@ use crate::{
 pub struct Sweep {
     /// Every version that a revision before this one made unreadable is removed.
     swept: i64,
-    /// Where in revision `swept` to go on, for the compacted revision of the step before: for another one, its
-    /// deletions have to be looked at again.
+    /// Where in revision `swept` to go on, for the compacted revision of the step before: for another one,
+    /// its deletions have to be scanned again.
     next: Option<(i64, Revision)>,
 }
 
@@ -36,7 +36,7 @@ impl Sweep {
     }
 }
 
-/// Looks at up to `budget` revisions' changes; returns whether more is left. Writers are not held up but for the
+/// Scans up to `budget` revisions' changes; returns whether more is left. Writers are held up only by the
 /// write of what is removed.
 pub fn step(shared: &Shared, budget: usize) -> Result<bool, MvccError> {
     let mut sweep = shared.sweep();

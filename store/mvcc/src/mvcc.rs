@@ -177,8 +177,8 @@ impl Mvcc {
         AuthView::new(self.shared.view())
     }
 
-    /// Whether auth is on. An atomic load: while it is off, nothing else of auth need be looked at. Every read and
-    /// every command is checked against the state that it meets in any case.
+    /// Whether auth is on. An atomic load, so that requests skip the auth state while it is off. Every read
+    /// and every command is still checked against the state that it meets.
     pub fn auth_enabled(&self) -> bool {
         self.shared.auth_enabled.load(Ordering::Acquire)
     }
@@ -248,8 +248,8 @@ impl Mvcc {
         self.shared.set_lease_observer(observer);
     }
 
-    /// Removes what compaction made unreadable: looks at up to `budget` changes, in the order they were made.
-    /// Returns whether more is left: the caller calls again, at its own pace, beside traffic. Blocks.
+    /// One step of physical compaction: visits up to `budget` changes, oldest first, and removes what has
+    /// become unreadable. Returns whether more is left; the caller paces the steps. Blocks.
     pub fn compact_step(&self, budget: usize) -> Result<bool, MvccError> {
         compact::step(&self.shared, budget).inspect_err(|error| self.note_damage(error))
     }
@@ -290,7 +290,7 @@ impl Mvcc {
         })
     }
 
-    /// Looks anew at the bytes of live data, by which the quota is checked. Blocks.
+    /// Measures the bytes of live data again, by which the quota is checked. Blocks.
     pub fn refresh_in_use_bytes(&self) -> Result<u64, MvccError> {
         self.shared.refresh_size()?;
         Ok(self.shared.in_use_bytes())
@@ -302,12 +302,12 @@ impl Mvcc {
         Ok(self.shared.engine.reclaim()?)
     }
 
-    /// A consistent view of everything, at once.
+    /// Pins a consistent view of the whole state, for a snapshot. Takes no time.
     pub fn pin(&self) -> Result<Pinned, MvccError> {
         Ok(Pinned::new(self.shared.view()))
     }
 
-    /// Begins to take a snapshot beside the current state.
+    /// Begins to install a snapshot beside the current state.
     pub fn begin_install(&self) -> Result<Installer, MvccError> {
         Installer::new(Arc::clone(&self.shared))
     }

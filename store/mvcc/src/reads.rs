@@ -7,7 +7,7 @@ use crate::Op;
 pub struct Reads {
     /// The ranges that it reads, and the ranges whose previous key-values it reads.
     pub ranges: Vec<pb::RangeRequest>,
-    /// It looks at all keys of a range to compare them.
+    /// The command compares all keys of a range.
     compares_ranges: bool,
 }
 
@@ -29,7 +29,7 @@ impl Reads {
         reads
     }
 
-    /// Whether whole ranges are looked at, which may take long, and not only single keys.
+    /// Whether whole ranges are scanned, which may take long, and not only single keys.
     pub fn are_long(&self) -> bool {
         self.compares_ranges || self.ranges.iter().any(|range| !range.range_end.is_empty())
     }

@@ -88,7 +88,7 @@ impl Shared {
         Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Shows a new state to readers. The caller holds the writer.
+    /// Publishes a new state to readers. The caller holds the writer lock.
     pub fn publish(&self, view: View) {
         let view = Arc::new(view);
         let old = std::mem::replace(&mut *self.view.write().unwrap_or_else(PoisonError::into_inner), Arc::clone(&view));
@@ -108,7 +108,7 @@ impl Shared {
     }
 
     pub fn sweep(&self) -> MutexGuard<'_, Sweep> {
-        // It says less than was done, at worst.
+        // After a panic the sweep's position is at worst behind what was removed.
         self.sweep.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -121,7 +121,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Lets go of a snapshot that keeps removed data from being given back.
+    /// Replaces the engine snapshot, because the old one keeps the space of removed data from being reclaimed.
     pub fn refresh_snapshot(&self) -> Result<(), EngineError> {
         let _writer = self.writer();
         let mut view = View::clone(&self.view());

@@ -11,8 +11,9 @@ use crate::{
 
 type Written = BTreeMap<Bytes, Option<Bytes>>;
 
-/// Writes that wait for their batch, over the snapshot that they will change: a read here sees the data that the engine
-/// will hold. So reads within a batch of entries give the same results as all other reads.
+/// The pending write batch as an overlay on the engine's snapshot (read your own writes): a read here sees
+/// the data that the engine will hold. So reads within a batch of entries give the same results as all other
+/// reads.
 pub struct Staged {
     base: Arc<dyn Snapshot>,
     /// By column: the new value, or `None` for a deletion.
@@ -26,7 +27,7 @@ impl Staged {
         Self::with_recent(base, Arc::default())
     }
 
-    /// `recent` is what is known of the base.
+    /// An empty overlay on `base`; `recent` caches the rows of `base`.
     pub fn with_recent(base: Arc<dyn Snapshot>, recent: Arc<Recent>) -> Self {
         Self { base, written: Default::default(), recent }
     }
@@ -39,7 +40,7 @@ impl Staged {
         self.written[column as usize].insert(key, None);
     }
 
-    /// Lets `recent` know what is about to be written.
+    /// Adds the pending writes to the cache `recent`.
     pub fn note(&self, recent: &Recent) {
         let rows = self.written[Column::Index as usize].iter().filter(|(row, _)| rows::is_current(row));
         for (row, version) in rows {

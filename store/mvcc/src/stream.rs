@@ -26,7 +26,7 @@ pub struct RangeChunks {
     request: pb::RangeRequest,
     /// The revision that is read.
     at: i64,
-    /// The part of the range that was not looked at yet.
+    /// The part of the range that has not been read yet.
     rest: Option<RangeBounds>,
     /// Keys found, whose values were not read yet.
     found: VecDeque<(Bytes, Version)>,

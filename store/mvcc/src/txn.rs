@@ -119,7 +119,7 @@ pub fn read(
 fn holds(index: Index<'_>, compare: &pb::Compare) -> Result<bool, MvccError> {
     let targets_value = compare.target == CompareTarget::Value as i32;
     let (mut any, mut all) = (false, true);
-    let mut look_at = |key: Bytes, version: Version| -> Result<bool, MvccError> {
+    let mut compare_key = |key: Bytes, version: Version| -> Result<bool, MvccError> {
         let order = if targets_value {
             compare_value(index, compare, &key, version)?
         } else {
@@ -131,10 +131,10 @@ fn holds(index: Index<'_>, compare: &pb::Compare) -> Result<bool, MvccError> {
     match RangeBounds::new(&compare.key, &compare.range_end) {
         RangeBounds::Key(key) => {
             if let Some(version) = index.live(&key)? {
-                look_at(key, version)?;
+                compare_key(key, version)?;
             }
         }
-        bounds => index.each_current(&bounds, usize::MAX, look_at)?,
+        bounds => index.each_current(&bounds, usize::MAX, compare_key)?,
     }
     Ok(if any { all } else { !targets_value && matches(compare, compare_number(compare, Version::default())) })
 }

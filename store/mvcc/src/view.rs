@@ -20,7 +20,7 @@ use crate::{
 #[derive(Clone)]
 pub struct View {
     pub snapshot: Arc<dyn Snapshot>,
-    /// Some newest versions, of this state or a newer one.
+    /// The cache of recently written versions, of this state or a newer one.
     pub recent: Arc<Recent>,
     pub damage: Damage,
     /// How many keys exist, by bucket.
@@ -31,7 +31,7 @@ pub struct View {
     pub alarms: OrdSet<(u64, i32)>,
     pub auth: AuthState,
     pub revision: i64,
-    /// -1 if nothing was compacted.
+    /// The compacted revision; -1 if nothing was compacted.
     pub compacted: i64,
     /// The applied index plus one; 0 if nothing was applied.
     pub applied_next: u64,

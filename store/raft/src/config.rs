@@ -6,7 +6,7 @@ use keelstone_env::{ClientTls, TlsFiles};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberInfo {
     pub name: String,
-    /// Where the other members reach it: `host:port`.
+    /// The address at which the other members reach this one: `host:port`.
     pub peer_address: String,
     /// The URLs in the answer of `MemberList`.
     pub peer_urls: Vec<String>,
@@ -60,16 +60,16 @@ pub struct RaftConfig {
     pub peer_tls_files: Option<TlsFiles>,
 }
 
-/// The clocks of elections. Nobody votes against a leader for `election_max` after it was last heard (its
+/// Election timing. Nobody votes against a leader for `election_max` after its last heartbeat (the leader
 /// lease); a follower then waits a random time between `election_min` and `election_max` longer. So
-/// [`Timing::election_timeout`] is the longest silence; then votes are exchanged twice (pre-vote and vote). A candidate
-/// waits no longer than `election_min` for a vote, which has to be on the voter's disk by then.
+/// [`Timing::election_timeout`] is the longest silence; then votes are exchanged twice (pre-vote and vote). A
+/// candidate waits no longer than `election_min` for a vote, which has to be on the voter's disk by then.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
-    /// The longest time that a proposal or a linearizable read waits for its answer; then it ends in an error.
+    /// The time-out of a proposal or a linearizable read.
     pub request_max: Duration,
 }
 

@@ -14,20 +14,22 @@ pub const PROPOSALS_QUEUED_MAX: usize = 8_192;
 pub const PROPOSALS_BATCH_MAX: usize = 1_024;
 /// Bytes after which a batch of proposals is closed.
 pub const PROPOSALS_BATCH_BYTES_MAX: usize = 4 << 20;
-/// Batches that a member has on their way to the leader, which puts them together with the others'.
+/// Batches that a member has in flight to the leader, which merges them with the others'.
 pub const PROPOSAL_BATCHES_IN_FLIGHT_MAX: usize = 8;
-/// Batches on their way into the leader's log; what comes meanwhile, from all members, makes the next one larger.
+/// Batches in flight into the leader's log; what arrives meanwhile, from all members, makes the next one larger.
 pub const LOG_BATCHES_IN_FLIGHT_MAX: usize = 2;
 /// Linearizable reads and keep-alives waiting for the next shared round; the next one is refused with
 /// `too many requests`.
 pub const READS_QUEUED_MAX: usize = 65_536;
-/// How long a leader waits for as many members as it needs to confirm it, before it asks the others too.
-pub const WITNESS_PATIENCE: Duration = Duration::from_millis(5);
+/// How long a leader waits for its fastest quorum to confirm a read before it asks the other voters too.
+pub const WITNESS_HEDGE_DELAY: Duration = Duration::from_millis(5);
+#[deprecated(since = "0.2.0", note = "use `WITNESS_HEDGE_DELAY`")]
+pub const WITNESS_PATIENCE: Duration = WITNESS_HEDGE_DELAY;
 /// Entries applied in one write batch.
 pub const APPLY_BATCH_MAX: usize = 4_096;
 /// Bytes of commands applied in one write batch.
 pub const APPLY_BATCH_BYTES_MAX: usize = 16 << 20;
-/// Entries and bytes of a batch that is applied where it is asked for; larger ones go to the blocking pool.
+/// Entries and bytes of a batch that is applied inline; larger ones go to the blocking pool.
 pub const APPLY_SHORT_ENTRIES_MAX: usize = 64;
 pub const APPLY_SHORT_BYTES_MAX: usize = 256 << 10;
 /// Entries in one message to a follower.
@@ -46,17 +48,17 @@ pub const SNAPSHOT_SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Entries kept for followers that receive a snapshot or catch up through the log; one that needs more gets another
 /// snapshot. Each takes about 100 bytes of memory.
 pub const HELD_ENTRIES_MAX: u64 = 1_000_000;
-/// Bytes of log kept for them.
+/// Bytes of log kept for the same followers as [`HELD_ENTRIES_MAX`].
 pub const HELD_BYTES_MAX: u64 = 4 << 30;
-/// How late a message comes that the simulation repeats.
+/// The delay of a message that the simulation duplicates.
 pub const REPEATED_LATE: Duration = Duration::from_millis(700);
 /// Lease expiries proposed at once. Other commands wait while they are applied, on each member.
 pub const LEASE_EXPIRIES_BATCH_MAX: usize = 64;
 /// A leader that was frozen for longer than this (its timer came late) lets keep-alives that waited come first.
 pub const PAUSE_NOTICED: Duration = Duration::from_millis(500);
-/// How long it waits for them before any lease ends.
+/// How long a leader that was frozen waits for keep-alives before any lease expires.
 pub const PAUSE_GRACE: Duration = Duration::from_secs(1);
-/// Leases given their time at once after a change of leader.
+/// Leases that get their deadline in one step after a change of leader.
 pub const LEASES_LISTED_MAX: usize = 1_024;
 /// Pause before an error of the append stream is returned: openraft retries it at once.
 pub const STREAM_ERROR_PAUSE: Duration = Duration::from_millis(50);
@@ -70,13 +72,13 @@ pub const LEVEL_TIME_MAX: Duration = Duration::from_secs(2);
 pub const LEARNERS_MAX: usize = 1;
 /// A learner that lags by fewer entries may become a voter.
 pub const PROMOTION_LAG_ENTRIES_MAX: u64 = 1_000;
-/// How often the leader looks after the membership: learners that caught up, changes left half done.
+/// How often the leader checks the membership for learners that have caught up and changes left half done.
 pub const AUTOPILOT_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a member looks whether what the log says of it is right, and whether it was removed.
+/// How often a member checks that its entry in the membership is right, and whether it was removed.
 pub const PRESENCE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the others are asked while a member waits to form a cluster or catches up.
 pub const FORMATION_INTERVAL: Duration = Duration::from_millis(100);
-/// How long one of them may take to answer.
+/// The time-out of a `Describe` call to another member.
 pub const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Clusters that a recovered or restored member remembers to have succeeded; the oldest is forgotten first.
 pub const PREDECESSORS_MAX: usize = 16;
@@ -84,13 +86,13 @@ pub const PREDECESSORS_MAX: usize = 16;
 pub const DATA_LOCK_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often the leader compares the members' state hashes.
 pub const STATE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How long one of them may take to answer.
+/// The time-out of the call for one member's state hashes.
 pub const STATE_CHECK_TIME_MAX: Duration = Duration::from_secs(1);
-/// How often a member looks whether its state was found to be damaged.
+/// How often a member checks whether its state was found to be damaged.
 pub const QUARANTINE_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Pause before a repair that failed is tried again.
+/// The pause before a failed repair is retried.
 pub const REPAIR_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// A leader whose log takes longer for one write hands leadership over.
 pub const SLOW_WRITE_MAX: Duration = Duration::from_secs(1);
-/// How long it then waits before it tries again.
+/// The pause before a leader with a slow disk retries the leadership transfer.
 pub const BAD_DISK_REST: Duration = Duration::from_secs(5);

@@ -116,14 +116,14 @@ impl Core {
         (*self.raft.metrics().borrow_watched().membership_config).clone()
     }
 
-    /// Resolves when the leader is another than now, or the node is gone.
+    /// Resolves when the leader changes, or the node is gone.
     pub(crate) fn leader_moves(&self) -> impl Future<Output = ()> + Send + 'static {
         let mut status = self.status.subscribe();
         let leader = status.borrow().leader;
         async move { drop(status.wait_for(|status| status.leader != leader).await) }
     }
 
-    /// Says for good why this member does not go on.
+    /// Stops this member for good, and records why.
     pub(crate) fn fail(&self, why: &str) {
         tracing::error!(member = format!("{:x}", self.config.id), why, "this member stops");
         self.status.send_modify(|status| {

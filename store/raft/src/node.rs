@@ -24,14 +24,18 @@ use tokio::{
 use crate::{
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
     core::{Core, Leader},
-    leader::{asked::Asked, follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, silence::Silence},
+    leader::{
+        follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime, silence::Silence,
+    },
     log::{
         gate::Gate,
         log_store::LogStore,
         maintenance,
         proposer::{Pending, Proposer},
     },
-    members::{autopilot, data_dir::lock_data_dir, features, membership::Seen, ownership, presence, start_checks},
+    members::{
+        autopilot, data_dir::lock_data_dir, features, membership::MemberProgress, ownership, presence, start_checks,
+    },
     peer,
     state::{
         refill,
@@ -189,8 +193,9 @@ impl RaftNode {
         service::service(self.clone())
     }
 
-    /// Replicates a command and applies it; `op` must have passed `keelstone_mvcc::check`. Any member takes
-    /// it: a follower passes it on. Batched with others; never tried again once a leader may have it.
+    /// Replicates a command and applies it; `op` must have passed `keelstone_mvcc::check`. Any member accepts
+    /// it: a follower forwards it to the leader. It is batched with others, and never retried once a leader
+    /// may have it.
     pub async fn propose(&self, op: Op) -> Result<Response, RaftError> {
         self.propose_for(op, None).await
     }
@@ -237,7 +242,7 @@ impl RaftNode {
     pub fn misses(&self, id: u64) -> bool {
         use openraft::async_runtime::WatchReceiver;
         let metrics = self.core().raft.metrics();
-        let answers = Seen::of(self.core(), &metrics.borrow_watched()).answers(id);
+        let answers = MemberProgress::of(self.core(), &metrics.borrow_watched()).answers(id);
         self.core().status.borrow().is_leader() && !answers
     }
 
@@ -253,13 +258,13 @@ impl RaftNode {
         self.core().status.subscribe()
     }
 
-    /// Starts a lease's time anew; returns its granted time to live in seconds, 0 if there is no such lease.
-    /// Acknowledged only by a leader that a quorum confirmed after the call.
+    /// Renews a lease; returns its granted TTL in seconds, 0 if there is no such lease. Acknowledged only by
+    /// a leader that a quorum confirmed after the call.
     pub async fn lease_keep_alive(&self, id: i64) -> Result<i64, RaftError> {
         Ok(self.lease(id, true).await?.map_or(0, |(_, granted_s)| granted_s))
     }
 
-    /// Remaining and granted time of a lease in seconds; `None` if there is no such lease.
+    /// The remaining and the granted TTL of a lease in seconds; `None` if there is no such lease.
     pub async fn lease_time_to_live(&self, id: i64) -> Result<Option<(i64, i64)>, RaftError> {
         self.lease(id, false).await
     }
@@ -308,14 +313,14 @@ impl RaftNode {
         deadline: Instant,
     ) -> Result<Option<(Duration, i64)>, RaftError> {
         let core = self.core();
-        let mut asked = Asked::now(&core.env);
+        let mut sent = RequestTime::now(&core.env);
         let end = self.inner.reads.index(true, deadline).await?;
         core.wait_applied(end, deadline).await?;
         fault::pause(Point::LeaseRenew).await;
         // The promised time to live counts from now. After a long wait, or if this process or its machine did not run,
         // another leader may have begun to count before.
-        while asked.is_older_than(&core.env, core.config.timing.confirmed_max()) {
-            asked = Asked::now(&core.env);
+        while sent.is_older_than(&core.env, core.config.timing.confirmed_max()) {
+            sent = RequestTime::now(&core.env);
             self.inner.reads.index(true, deadline).await?;
         }
         let Some(lease) = core.mvcc.lease(id) else { return Ok(None) };

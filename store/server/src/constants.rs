@@ -17,9 +17,9 @@ pub const REQUEST_BYTES_MAX: usize = 3 << 19;
 /// The bytes that gRPC may add to a request before the connection refuses it; as in etcd.
 pub const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
 
-/// Requests being worked on at one time; the next one is `too many requests`.
+/// Requests in flight; the next one is `too many requests`.
 pub const IN_FLIGHT_REQUESTS_MAX: usize = 16_384;
-/// Bytes of requests being worked on at one time; the next one is `too many requests`.
+/// Bytes of requests in flight; the next one is `too many requests`.
 pub const IN_FLIGHT_BYTES_MAX: usize = 256 << 20;
 /// A larger range is sent in frames of about this number of bytes, each encoded when there is room for it in the
 /// connection.
@@ -27,8 +27,8 @@ pub const ANSWER_FRAME_BYTES: usize = 64 << 10;
 /// The first chunk of a streamed range; each may be twice as large as the one before, up to a request's size. So a stream that
 /// nobody reads holds little.
 pub const STREAM_CHUNK_BYTES_MIN: usize = 64 << 10;
-/// How often a streamed range looks for room for its next chunk, for as long as a request may take; then it is `too many
-/// requests`.
+/// How often a streamed range retries to reserve memory for its next chunk, until the request's time-out;
+/// then it is `too many requests`.
 pub const STREAM_ROOM_PAUSE: Duration = Duration::from_millis(20);
 /// Bytes that a command that writes may read for its answer: all else waits while it is applied. More is `request is too
 /// large`; one that only reads has no such bound.
@@ -85,7 +85,7 @@ pub const HTTP1_HEADER_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// How long connections may take to end at shutdown.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(2);
-/// The same for ranges that are being streamed: time is left to say that the member stops.
+/// [`DRAIN_TIME_MAX`] for ranges that are being streamed, less the time to tell the client that the member stops.
 pub const STREAM_DRAIN_TIME_MAX: Duration = Duration::from_millis(1_800);
 /// How long the other members' calls may take to end at shutdown; they try another member anyway.
 pub const PEER_DRAIN_TIME_MAX: Duration = Duration::from_millis(100);
@@ -94,17 +94,17 @@ pub const SHUTDOWN_TRANSFER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long `MoveLeader` may take.
 pub const LEADER_TRANSFER_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// How often a watch of the gRPC health service looks.
+/// The poll interval of a watch of the gRPC health service.
 pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most changes that one step of physical compaction looks at: compaction runs beside traffic.
+/// The most changes that one step of physical compaction scans: compaction runs beside traffic.
 pub const COMPACT_STEP_BUDGET: usize = 200;
 /// After a step the removal rests for this number of times the step's duration: it uses a quarter of one core at
 /// most.
 pub const COMPACT_REST_RATIO: u32 = 3;
-/// The shortest rest.
+/// The shortest pause between two steps of physical compaction.
 pub const COMPACT_REST_MIN: Duration = Duration::from_millis(1);
-/// How often a member looks whether there is something to compact physically.
+/// How often a member checks whether there is something to compact physically.
 pub const COMPACT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Snapshots sent to clients at one time; the next one is `too many requests`.
@@ -113,7 +113,7 @@ pub const SNAPSHOTS_MAX: usize = 4;
 /// Pause before a backup that failed is tried again.
 pub const BACKUP_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// How often a member looks at the space that it uses.
+/// How often a member checks the space that it uses.
 pub const SPACE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The NOSPACE alarm is cleared when the space in use falls below this percentage of the quota.
 pub const NOSPACE_CLEAR_PERCENT: u128 = 95;
@@ -137,9 +137,9 @@ pub const LEASE_TTL_S_MIN: i64 = 2;
 pub const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 pub const HEARTBEATS_PER_ELECTION_MIN: u64 = 5;
 
-/// How long a member that joins a running cluster looks for it before its start fails.
+/// How long a member that joins a running cluster tries to reach it before its start fails.
 pub const JOIN_TIME_MAX: Duration = Duration::from_secs(30);
-/// How often a member looks whether the cluster has removed it.
+/// How often a member checks whether the cluster has removed it.
 pub const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Upper bounds of the request-duration histogram, in seconds.

@@ -54,15 +54,15 @@ pub(crate) struct Member {
     pub stopping: CancellationToken,
     /// Cancelled when the other members are to be served no longer.
     pub peers_stopping: CancellationToken,
-    /// Room for what all watch streams read ahead of their clients.
+    /// The memory budget for the events that all watch streams read ahead of their clients.
     pub watched_ahead: Arc<tokio::sync::Semaphore>,
-    /// A place for each snapshot that is being sent to a client.
+    /// A permit for each snapshot that is being sent to a client.
     pub snapshots: Arc<tokio::sync::Semaphore>,
     /// How far the backup is, if one is kept.
     pub backup: std::sync::Mutex<Option<watch::Receiver<keelstone_backup::archive::Progress>>>,
     /// Held by the task that compacts physically.
     pub compaction: Mutex<()>,
-    /// Held while space is given back.
+    /// Held while disk space is reclaimed.
     pub reclaiming: Arc<Mutex<()>>,
     status: watch::Receiver<RaftStatus>,
     alarms: watch::Receiver<Vec<pb::AlarmMember>>,
@@ -153,7 +153,7 @@ impl Member {
         Ok(&self.mvcc)
     }
 
-    /// Resolves once [`Member::state`] is refused: what goes on for long must end then.
+    /// Resolves once [`Member::state`] is refused: long-running calls must end then.
     pub async fn damaged(&self) {
         // The state machine, which says it, lives as long as this.
         let _ = self.alarms.clone().wait_for(|alarms| is_quarantined(alarms, self.member_id)).await;
@@ -176,7 +176,7 @@ impl Member {
         Ok(())
     }
 
-    /// Takes a place for a request of `bytes` bytes, or refuses the request.
+    /// Takes a permit for a request of `bytes` bytes, or sheds the request.
     pub fn admit(&self, bytes: usize) -> Result<Admitted, ApiError> {
         if self.stopping.is_cancelled() {
             return Err(ApiError::Stopped);
@@ -184,8 +184,8 @@ impl Member {
         self.admission.admit(bytes)
     }
 
-    /// On whose behalf a call is made; `None` for the store itself. While auth is off nothing is looked at: a
-    /// caller without a name is refused by the state machine, should auth be on by then.
+    /// Authenticates a call; `None` for the store itself. While auth is off the credentials are ignored: the
+    /// state machine refuses a caller without a name, should auth be on by then.
     ///
     /// # Errors
     /// `invalid auth token`.
@@ -199,7 +199,7 @@ impl Member {
         self.auth.caller(&self.env, &self.mvcc.auth(), credentials).map(Some)
     }
 
-    /// Refuses a caller that may not call a method at all, whatever it asks for.
+    /// Authorizes the method as such; permissions on keys are checked later.
     pub fn allow(&self, method: Method, credentials: &Credentials) -> Result<(), ApiError> {
         let need = method.need();
         if need == Need::Nothing || !self.mvcc.auth_enabled() {
@@ -208,7 +208,7 @@ impl Member {
         let caller = self.caller(credentials)?;
         match need {
             Need::Root => self.mvcc.auth().check_root(caller.as_ref()),
-            Need::Known => self.mvcc.auth().check_known(caller.as_ref()),
+            Need::Authenticated => self.mvcc.auth().check_known(caller.as_ref()),
             Need::Nothing => Ok(()),
         }
     }
@@ -218,7 +218,7 @@ impl Member {
         self.propose_for(op, &Credentials::INTERNAL).await
     }
 
-    /// Replicates a command and waits until it is applied. What its client may do is checked then.
+    /// Replicates a command and waits until it is applied, which is when its client's permissions are checked.
     pub async fn propose_for(&self, op: Op, credentials: &Credentials) -> Result<Response, RaftError> {
         if !matches!(op, Op::Alarm(_)) {
             self.state()?;
@@ -256,7 +256,7 @@ impl Member {
         result
     }
 
-    /// The bound that keeps a request from hanging whatever it waits for.
+    /// Applies the request time-out, so that no request hangs whatever it waits for.
     pub async fn within<T>(
         &self,
         work: impl Future<Output = Result<T, RaftError>>,

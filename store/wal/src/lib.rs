@@ -1,9 +1,9 @@
-//! The Raft log on disk: segmented, checksummed, group-committed.
+//! The write-ahead log (WAL) that holds the Raft log: segmented, checksummed, group-committed.
 //!
-//! One writer task owns the disk. Votes, truncations, appends and purges reach it in ONE ordered stream, each with the
-//! committed mark of that moment; whatever waits when it looks is written as one batch with one fsync, and the answers go
-//! out in the order of the stream. Recovery replays the same stream, so that memory and disk cannot differ
-//! in order.
+//! One writer task owns the disk. Votes, truncations, appends and purges reach it in ONE ordered stream, each
+//! with the committed mark of that moment. All operations that are queued when it wakes are written as one
+//! batch with one fsync, and the answers go out in the order of the stream. Recovery replays the same stream,
+//! so that memory and disk cannot differ in order.
 //!
 //! # Format, version 1
 //!

@@ -93,7 +93,8 @@ impl OpenSegment {
         self.sync()
     }
 
-    /// A failure is for good and never "no space", which could pass: what it lost, also of older writes, is unknown.
+    /// Calls fsync. A failure is final and never "no space", which is retried: it is unknown which writes it
+    /// lost, older ones included.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.length {
             self.sync_file()?;
@@ -107,8 +108,8 @@ impl OpenSegment {
         Ok(())
     }
 
-    /// Gives back what was reserved: a segment that is not the last one ends with its last frame.
-    /// As with a sync, a failure is never "no space": what was written before it would be written again.
+    /// Cuts off the preallocated zeros: a segment that is not the last one ends with its last frame. As with
+    /// a sync, a failure is never "no space", after which the batch would be written again.
     pub(crate) fn close(&mut self) -> io::Result<()> {
         self.file.set_len(self.length).map_err(|error| not_full("cutting a segment", error))?;
         self.reserved = self.length;

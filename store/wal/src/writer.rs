@@ -1,4 +1,4 @@
-//! The one task that writes.
+//! The WAL's one writer task, which does the group commit.
 
 use std::{io, sync::Arc};
 
@@ -27,7 +27,7 @@ pub(crate) struct Writer {
     marks: Marks,
     /// Segments may be left whose entries are all purged.
     has_more_purged: bool,
-    /// Where batches are encoded, kept from one to the next.
+    /// The buffer in which batches are encoded, reused for each.
     buffer: Vec<u8>,
 }
 
@@ -66,7 +66,7 @@ impl Writer {
         }
     }
 
-    /// Runs what blocks: here, on a thread of its own, or offloaded.
+    /// Runs blocking work: inline if the writer has its own thread, else on the blocking pool.
     async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match self.shared.env.has_threads() {
             true => work(),
@@ -198,8 +198,8 @@ impl Writer {
         }
     }
 
-    /// Removes the oldest segments as far as all their entries are purged. A failure is no harm: it is tried
-    /// again at the next purge.
+    /// Removes the oldest segments as far as all their entries are purged. A failure does no harm: the next
+    /// purge retries.
     async fn remove_purged(&mut self) {
         let Some((through, _)) = self.marks.purged else { return };
         let purged = self.closed.iter().take_while(|(_, index_max)| *index_max <= through).count();
@@ -259,16 +259,16 @@ impl Writer {
     }
 }
 
-/// Closes a segment that has grown enough and begins the next one; returns what was closed. On a full disk the
-/// old one goes on for now: everything in it is durable already, so a failure is never "no space", after which the batch
-/// would be written again.
+/// Rotates the segment if it is full; returns the closed one's sequence and highest index. On a full disk the
+/// old segment stays in use. The batch is durable already, so a failure is never reported as "no space",
+/// after which it would be written again.
 fn roll(shared: &Shared, current: &mut OpenSegment, marks: &Marks) -> io::Result<Option<(u64, u64)>> {
     if current.length < shared.options.segment_bytes_max {
         return Ok(None);
     }
     current.close()?;
     let next = match OpenSegment::create(&shared.env, &shared.options.dir, current.sequence + 1, marks) {
-        // Its name, once it is there, says that the old one has ended.
+        // Once the new segment has its name, recovery takes the old one for closed.
         Err(error) if is_full(&error) && !has_name(shared, current.sequence + 1) => return Ok(None),
         next => next.map_err(|error| io::Error::other(format!("the next segment: {error}")))?,
     };
@@ -281,7 +281,7 @@ fn has_name(shared: &Shared, sequence: u64) -> bool {
     shared.env.disk().exists(&segment::path(&shared.options.dir, sequence))
 }
 
-/// No space: the one failure of a write after which all that was durable still is, and that may pass.
+/// Whether the error is ENOSPC: the one write failure that loses nothing durable and may pass.
 fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

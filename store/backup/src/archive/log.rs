@@ -16,9 +16,9 @@ use crate::BackupError;
 
 /// Why a session with the store ended.
 pub(super) enum Broken {
-    /// Tried again.
+    /// The connection to the store failed; the recorder retries.
     Source(SourceError),
-    /// Not.
+    /// Fatal, not retried: the backup cannot be written or continued.
     Backup(BackupError),
 }
 

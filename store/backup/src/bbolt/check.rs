@@ -22,16 +22,16 @@ pub struct Checked {
 /// # Errors
 /// The first thing that is wrong.
 pub fn check(bolt: &Bolt) -> Result<Checked, BackupError> {
-    let mut walk = Walk { bolt, seen: Seen::new(bolt.meta().pages)?, checked: Checked::default() };
-    walk.seen.mark(0, 0)?;
-    walk.seen.mark(1, 0)?;
+    let mut walk = Walk { bolt, visited: VisitedPages::new(bolt.meta().pages)?, checked: Checked::default() };
+    walk.visited.mark(0, 0)?;
+    walk.visited.mark(1, 0)?;
     // etcd does not write its freelist: what belongs to nothing is free then.
     let has_freelist = bolt.meta().freelist != NO_FREELIST;
     if has_freelist {
         walk.freelist()?;
     }
     walk.bucket(&bolt.root(), 0)?;
-    if let Some(lost) = walk.seen.first_unseen().filter(|_| has_freelist) {
+    if let Some(lost) = walk.visited.first_unseen().filter(|_| has_freelist) {
         return Err(BackupError::damaged(format!("page {lost} belongs to nothing")));
     }
     walk.checked.pages = bolt.meta().pages;
@@ -40,7 +40,7 @@ pub fn check(bolt: &Bolt) -> Result<Checked, BackupError> {
 
 struct Walk<'a> {
     bolt: &'a Bolt,
-    seen: Seen,
+    visited: VisitedPages,
     checked: Checked,
 }
 
@@ -51,7 +51,7 @@ impl Walk<'_> {
         if header.kind != FREELIST {
             return Err(BackupError::damaged(format!("page {id} is no freelist")));
         }
-        self.seen.mark(id, header.overflow)?;
+        self.visited.mark(id, header.overflow)?;
         let page = self.bolt.page_body(id, header)?;
         let mut numbers = page.bytes[super::page::HEADER_BYTES..].chunks_exact(8).map(|bytes| {
             let mut number = [0; 8];
@@ -65,7 +65,7 @@ impl Walk<'_> {
         };
         for read in 0..count {
             match numbers.next() {
-                Some(free) => self.seen.mark(free, 0)?,
+                Some(free) => self.visited.mark(free, 0)?,
                 None => return Err(BackupError::damaged(format!("the freelist has {read} pages instead of {count}"))),
             }
         }
@@ -98,7 +98,7 @@ impl Walk<'_> {
             return Err(BackupError::damaged(format!("a tree of more than {BOLT_DEPTH_MAX} levels")));
         }
         let page = self.bolt.page(id)?;
-        self.seen.mark(id, page.header.overflow)?;
+        self.visited.mark(id, page.header.overflow)?;
         if !page.is_leaf() {
             for at in 0..usize::from(page.header.count) {
                 self.pages(child(&page, at)?, depth + 1)?;
@@ -109,12 +109,12 @@ impl Walk<'_> {
 }
 
 /// One bit a page.
-struct Seen {
+struct VisitedPages {
     bits: Vec<u64>,
     pages: u64,
 }
 
-impl Seen {
+impl VisitedPages {
     fn new(pages: u64) -> Result<Self, BackupError> {
         // Bounded by the file's length, which was compared with the number of pages.
         let words = usize::try_from(pages.div_ceil(64)).map_err(|_| BackupError::damaged("too many pages"))?;

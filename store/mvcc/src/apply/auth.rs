@@ -8,12 +8,12 @@ use crate::{
     Op, Response,
 };
 
-/// Whether the caller may do what a command does, in the state that it is applied to.
+/// Checks the caller's permission for a command, in the state that the command is applied to.
 pub fn check(working: &Working, caller: Option<&Caller>, op: &Op) -> Result<(), ApplyError> {
     Ok(check_command(&working.view.auth, &|lease| working.index().attached(lease), caller, op)?)
 }
 
-/// The caller must have been checked. On an error nothing was changed.
+/// Applies a change of users or roles. The caller must have passed [`check`]. On an error nothing was changed.
 pub fn apply(working: &mut Working, command: AuthCommand) -> Result<Response, ApplyError> {
     match command.change {
         None => {}
@@ -66,7 +66,7 @@ fn disable(working: &mut Working) {
     }
 }
 
-/// Counts a change.
+/// Increments the auth revision and saves it.
 fn commit(working: &mut Working) {
     working.view.auth.revision += 1;
     working.save_auth_settings();
@@ -205,7 +205,7 @@ fn role_grant(working: &mut Working, request: pb::AuthRoleGrantPermissionRequest
     Ok(())
 }
 
-/// Whether any key can be meant.
+/// Whether a permission's key range is not empty.
 fn names_keys(permission: &Permission) -> bool {
     let (key, end) = (&permission.key[..], &permission.range_end[..]);
     !key.is_empty() && (end.is_empty() || end == [0] || key < end)

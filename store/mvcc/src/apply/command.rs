@@ -65,7 +65,7 @@ pub fn check_put(working: &Working, request: &pb::PutRequest) -> Result<(), Appl
     Ok(())
 }
 
-/// Must have passed [`check_put`].
+/// Applies a Put, which must have passed [`check_put`].
 pub fn put(working: &mut Working, request: pb::PutRequest) -> Result<pb::PutResponse, ApplyError> {
     let old = working.index().live(&request.key)?;
     let old_kv = match old {

@@ -17,7 +17,7 @@ use crate::{
     LeaseEvent, MvccError, RangeBounds,
 };
 
-/// The state while entries are applied to it, and what they will write.
+/// The working state of one apply batch: the view as changed so far, the staged writes and the events.
 pub struct Working {
     pub view: View,
     pub staged: Staged,
@@ -204,7 +204,7 @@ impl Working {
         self.view.mix(&effect);
     }
 
-    /// Reads the values before each event, while they are certainly there.
+    /// Reads the previous key-value of each event now, before compaction can remove it.
     pub fn fill_prev_kvs(&mut self) -> Result<(), MvccError> {
         let mut events = std::mem::take(&mut self.events);
         for change in events.iter_mut().flat_map(|events| &mut events.changes) {

@@ -44,7 +44,7 @@ impl IndexWriter<'_> {
         self.list(key, Version { at, ..Version::default() });
     }
 
-    /// `prev` was replaced by what happened at `by`.
+    /// Keeps `prev` in the key's history, now that the change at `by` has replaced it.
     fn replaced(&mut self, key: &[u8], prev: Version, by: Revision) {
         if self.has_links {
             self.staged.put(Column::Index, rows::link(self.generation, by), prev.encode());

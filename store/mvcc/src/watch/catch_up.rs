@@ -74,7 +74,7 @@ impl<'a> Scan<'a> {
                 if enough && self.events.last().is_some_and(|(main, _)| *main < at.main) {
                     return Ok(Some((at.main - 1, self.into_events())));
                 }
-                if !self.look_at(at, value)? {
+                if !self.visit(at, value)? {
                     return Ok(None);
                 }
             }
@@ -95,7 +95,7 @@ impl<'a> Scan<'a> {
     }
 
     /// False if the value before was compacted.
-    fn look_at(&mut self, at: Revision, record: Bytes) -> Result<bool, MvccError> {
+    fn visit(&mut self, at: Revision, record: Bytes) -> Result<bool, MvccError> {
         let kv = record::decode_kv(record)?;
         let kind = if kv.version == 0 { EventType::Delete } else { EventType::Put };
         if !self.filter.passes(kind, &kv.key) {

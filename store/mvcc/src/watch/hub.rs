@@ -63,7 +63,7 @@ struct Slot {
 pub enum Work {
     /// Nothing: it has everything up to `revision`.
     Idle { revision: i64 },
-    /// Look at these revisions; they reach to `upto`.
+    /// These revisions are to be scanned for events; they reach to `upto`.
     Window { revisions: Vec<Arc<RevisionEvents>>, upto: i64 },
     /// Read `from ..= upto` from the store.
     Store { from: i64, upto: i64 },
@@ -93,7 +93,7 @@ impl Hub {
         self.prev_kv_watchers.load(Ordering::Relaxed) > 0
     }
 
-    /// Looks at every watcher: not for frequent calls.
+    /// Counts changes and lagging watchers. Visits every watcher, so it is not for frequent calls.
     pub fn activity(&self) -> Activity {
         let inner = self.lock();
         let is_slow = |slot: &&Slot| slot.pending.is_some_and(|from| !inner.window.holds(from));
@@ -171,7 +171,7 @@ impl Hub {
         }
     }
 
-    /// Whether there is something that a watcher has not looked at.
+    /// Whether there are revisions that a watcher has not scanned.
     pub fn is_pending(&self, id: u64) -> bool {
         self.lock().slots.get(&id).is_some_and(|slot| slot.pending.is_some())
     }
@@ -191,7 +191,7 @@ impl Hub {
         }
     }
 
-    /// A watcher has looked at everything up to `upto`.
+    /// Notes that a watcher has scanned all revisions up to `upto`.
     pub fn settle(&self, id: u64, upto: i64) {
         let mut inner = self.lock();
         let newest = inner.revision;
@@ -200,7 +200,7 @@ impl Hub {
         }
     }
 
-    /// The revision up to which a watcher has looked at everything.
+    /// The revision up to which a watcher has scanned everything.
     pub fn progress(&self, id: u64) -> i64 {
         let inner = self.lock();
         inner.slots.get(&id).and_then(|slot| slot.pending).map_or(inner.revision, |pending| pending - 1)

@@ -48,8 +48,8 @@ impl Watcher {
         Ok(None)
     }
 
-    /// Waits until [`Watcher::read`] has something to look at; false once the watch has ended. Cancel safe. A caller
-    /// that must make room for a batch before it is read calls the two separately.
+    /// Waits until [`Watcher::read`] has revisions to scan; false once the watch has ended. Cancel safe. A
+    /// caller that must reserve memory for a batch before it is read calls the two separately.
     pub async fn ready(&mut self) -> bool {
         while !self.ended && self.refused.is_none() && !self.progress_requested && !self.shared.hub.is_pending(self.id)
         {

@@ -1,5 +1,5 @@
-//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks and the leader's
-//! silence who leads.
+//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks and the heartbeat
+//! suppression who leads.
 
 use std::{collections::BTreeMap, sync::Arc};
 

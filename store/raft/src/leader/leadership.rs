@@ -1,5 +1,5 @@
-//! Whether this member still leads, and up to where all that was acknowledged lies in its log: what a linearizable
-//! read needs (Raft dissertation, section 6.4).
+//! ReadIndex (Raft dissertation, section 6.4): a linearizable read needs the confirmation that this member
+//! still leads, and the index below which all acknowledged writes lie.
 //!
 //! A leader is confirmed by members that, after the read was asked for, followed it and had voted for nobody newer. A
 //! follower that asks for its own readers is such a member itself, so that of three members two need one message:
@@ -22,7 +22,7 @@ use keelstone_env::{
 };
 
 use crate::{
-    constants::WITNESS_PATIENCE,
+    constants::WITNESS_HEDGE_DELAY,
     core::Core,
     log::log_store::saved_vote,
     peer,
@@ -38,14 +38,15 @@ pub(crate) struct Witness {
     pub vote: Vote,
 }
 
-/// The answers of a member's witnesses about its leadership.
+/// The result of checking a member's leadership against the votes of its witnesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Judgement {
-    /// It led when the first witness spoke: a read that was asked for before must see all before this index.
+pub(crate) enum LeaderCheck {
+    /// The member led when the first witness answered: a read that began earlier must see all entries before
+    /// this index.
     LedUpTo(u64),
-    /// It may lead, but not enough witnesses say so, or no entry of its own term is committed yet.
+    /// The member may lead, but no quorum confirms it, or no entry of its own term is committed yet.
     Unknown,
-    /// It does not lead.
+    /// The member does not lead.
     NotLeading,
 }
 
@@ -57,38 +58,38 @@ impl Core {
         Some(convert::vote_out(&vote))
     }
 
-    /// Judges this member's leadership by the votes of `witnesses` and its own.
-    pub(crate) async fn judge_leadership(&self, witnesses: Vec<Witness>) -> Result<Judgement, RaftError> {
+    /// Checks this member's leadership against the votes of `witnesses` and its own.
+    pub(crate) async fn check_leadership(&self, witnesses: Vec<Witness>) -> Result<LeaderCheck, RaftError> {
         let own = self.config.id;
-        let judgement = self.raft.with_raft_state(move |state: &RaftState| {
+        let check = self.raft.with_raft_state(move |state: &RaftState| {
             let membership = state.membership_state.effective().membership();
-            judge(own, state.vote_ref(), state.cluster_committed(), membership.get_joint_config(), &witnesses)
+            check_quorum(own, state.vote_ref(), state.cluster_committed(), membership.get_joint_config(), &witnesses)
         });
-        let judgement = judgement.await?;
+        let check = check.await?;
         fault::pause(Point::ReadConfirmed).await;
-        Ok(match judgement {
+        Ok(match check {
             // tikv 6340 put back: reads see what is applied here, whichever leader committed it.
-            Judgement::LedUpTo(_) if bug::planted(Bug::ReadBeforeOwnCommit) => {
-                Judgement::LedUpTo(*self.progress.applied.borrow())
+            LeaderCheck::LedUpTo(_) if bug::planted(Bug::ReadBeforeOwnCommit) => {
+                LeaderCheck::LedUpTo(*self.progress.applied.borrow())
             }
-            judgement => judgement,
+            check => check,
         })
     }
 
     /// Asks the other voters for their votes until they are a quorum with this member.
-    pub(crate) async fn confirm_leadership(&self) -> Result<Judgement, RaftError> {
+    pub(crate) async fn confirm_leadership(&self) -> Result<LeaderCheck, RaftError> {
         let needed = self.status.borrow().voters.len() / 2;
         let mut witnesses = Vec::new();
         let mut answers = self.ask_witnesses(needed).filter_map(future::ready);
         loop {
-            // With fewer there is nothing to judge.
+            // Fewer witnesses cannot be a quorum.
             if witnesses.len() >= needed {
-                let judgement = self.judge_leadership(witnesses.clone()).await?;
-                if judgement != Judgement::Unknown {
-                    return Ok(judgement);
+                let check = self.check_leadership(witnesses.clone()).await?;
+                if check != LeaderCheck::Unknown {
+                    return Ok(check);
                 }
             }
-            let Some(witness) = answers.next().await else { return Ok(Judgement::Unknown) };
+            let Some(witness) = answers.next().await else { return Ok(LeaderCheck::Unknown) };
             if witnesses.is_empty() {
                 self.first_witness.store(witness.member, Ordering::Relaxed);
             }
@@ -96,8 +97,7 @@ impl Core {
         }
     }
 
-    /// As many as are needed are asked at once, beginning with the one that was the fastest last time; the others a
-    /// little later, if need be.
+    /// Asks `needed` voters at once, beginning with last time's fastest, and the others after [`WITNESS_HEDGE_DELAY`].
     fn ask_witnesses(&self, needed: usize) -> FuturesUnordered<impl Future<Output = Option<Witness>> + '_> {
         let mut others: Vec<_> = {
             let status = self.status.borrow();
@@ -108,7 +108,7 @@ impl Core {
         others.sort_by_key(|(id, _)| *id != first);
         let asked = others.into_iter().enumerate().map(|(rank, (member, address))| async move {
             if rank >= needed {
-                tokio::time::sleep(WITNESS_PATIENCE).await;
+                tokio::time::sleep(WITNESS_HEDGE_DELAY).await;
             }
             let mut client = self.peers.client(member, &address).ok()?;
             let limit = self.config.timing.election_max;
@@ -120,24 +120,24 @@ impl Core {
     }
 }
 
-fn judge(
+fn check_quorum(
     own: u64,
     vote: &Vote,
     committed: Option<&LogId>,
     configs: &[BTreeSet<u64>],
     witnesses: &[Witness],
-) -> Judgement {
+) -> LeaderCheck {
     if !vote.is_committed() || vote.leader_id().voted_for != own {
-        return Judgement::NotLeading;
+        return LeaderCheck::NotLeading;
     }
     let follow = witnesses.iter().filter(|witness| witness.vote.leader_id() == vote.leader_id());
     let agreed: BTreeSet<u64> = follow.map(|witness| witness.member).chain([own]).collect();
     let is_quorum = configs.iter().all(|voters| voters.intersection(&agreed).count() > voters.len() / 2);
     match committed {
         Some(last) if is_quorum && (is_own(last, vote) || bug::planted(Bug::ReadBeforeOwnCommit)) => {
-            Judgement::LedUpTo(last.index() + 1)
+            LeaderCheck::LedUpTo(last.index() + 1)
         }
-        _ => Judgement::Unknown,
+        _ => LeaderCheck::Unknown,
     }
 }
 
@@ -156,9 +156,9 @@ mod tests {
         Witness { member, vote: Vote::new(term, leader) }
     }
 
-    fn judged(committed: Option<LogId>, configs: &[&[u64]], witnesses: &[Witness]) -> Judgement {
+    fn judged(committed: Option<LogId>, configs: &[&[u64]], witnesses: &[Witness]) -> LeaderCheck {
         let configs: Vec<BTreeSet<u64>> = configs.iter().map(|voters| voters.iter().copied().collect()).collect();
-        judge(LEADER, &Vote::new_committed(7, LEADER), committed.as_ref(), &configs, witnesses)
+        check_quorum(LEADER, &Vote::new_committed(7, LEADER), committed.as_ref(), &configs, witnesses)
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
             (&[&[2, 4, 5]], vec![two.clone()], false),
             (&[&[2, 4, 5]], vec![two, four], true),
         ] {
-            let expected = if led { Judgement::LedUpTo(41) } else { Judgement::Unknown };
+            let expected = if led { LeaderCheck::LedUpTo(41) } else { LeaderCheck::Unknown };
             assert_eq!(judged(last, configs, &witnesses), expected, "{configs:?} {witnesses:?}");
         }
     }
@@ -188,7 +188,7 @@ mod tests {
     fn a_vote_for_anybody_else_counts_for_nothing() {
         let last = Some(log_id(7, 40));
         for witness in [follows(2, 8, 2), follows(2, 8, LEADER), follows(2, 7, 3), follows(2, 6, LEADER)] {
-            assert_eq!(judged(last, &[&[1, 2, 3]], &[witness]), Judgement::Unknown);
+            assert_eq!(judged(last, &[&[1, 2, 3]], &[witness]), LeaderCheck::Unknown);
         }
     }
 
@@ -196,7 +196,7 @@ mod tests {
     fn a_leader_must_have_committed_in_its_own_term() {
         let witnesses = [follows(2, 7, LEADER)];
         for last in [None, Some(log_id(6, 40))] {
-            assert_eq!(judged(last, &[&[1, 2, 3]], &witnesses), Judgement::Unknown);
+            assert_eq!(judged(last, &[&[1, 2, 3]], &witnesses), LeaderCheck::Unknown);
         }
     }
 
@@ -204,7 +204,7 @@ mod tests {
     fn a_candidate_and_a_follower_do_not_lead() {
         let configs = [BTreeSet::from([1])];
         for vote in [Vote::new(7, LEADER), Vote::new_committed(7, 2)] {
-            assert_eq!(judge(LEADER, &vote, Some(&log_id(7, 40)), &configs, &[]), Judgement::NotLeading);
+            assert_eq!(check_quorum(LEADER, &vote, Some(&log_id(7, 40)), &configs, &[]), LeaderCheck::NotLeading);
         }
     }
 }

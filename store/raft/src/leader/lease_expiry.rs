@@ -1,4 +1,4 @@
-//! The task that revokes leases whose time is over, while this member leads.
+//! The task that revokes expired leases while this member leads.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,13 +20,13 @@ use crate::{
     peer, RaftError,
 };
 
-/// How late a lease may end.
+/// The poll interval for expired leases, and so the longest delay of an expiry.
 const TICK: Duration = Duration::from_millis(200);
-/// How many times as long as a full batch took the expiry rests after it: other traffic goes on between two.
+/// After a full batch the task pauses for this multiple of the batch's duration, so that other writes get through.
 const REST_RATIO: u32 = 2;
-/// The shortest such rest.
+/// The shortest pause after a full batch.
 const REST_MIN: Duration = Duration::from_millis(5);
-/// Pause before an expiry whose fate is unknown is proposed again.
+/// The pause before an expiry with an unknown outcome is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(core: Arc<Core>) {
@@ -54,7 +54,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Gives every lease its time in the background, some at a time: their keep-alives go on meanwhile.
+/// Gives every lease its deadline, in chunks, so that keep-alives are served meanwhile.
 async fn list(core: &Core) {
     let mvcc = Arc::clone(&core.mvcc);
     let leases = core.env.offload(move || mvcc.leases()).await;
@@ -66,8 +66,8 @@ async fn list(core: &Core) {
     }
 }
 
-/// Notices that this process did not run for a while. Keep-alives then wait in its sockets, which their senders
-/// sent in time: they come first.
+/// Detects that this process was paused. Keep-alives that were sent in time then wait in its sockets, and
+/// must be handled before any lease expires.
 struct Pauses {
     woke: Instant,
     held_until: Option<Instant>,
@@ -96,7 +96,7 @@ impl Pauses {
     }
 }
 
-/// Proposes what is due, here and nowhere else: another leader counts for itself. Returns how many that were.
+/// Proposes the due expiries, and never forwards them: another leader has its own deadlines. Returns their number.
 async fn expire(core: &Arc<Core>) -> usize {
     let Some((term, due)) = core.clocks.due(LEASE_EXPIRIES_BATCH_MAX) else { return 0 };
     let count = due.len();

@@ -1,4 +1,4 @@
-//! Linearizable reads: all that wait share one confirmation of leadership.
+//! Linearizable reads: all waiting readers share one ReadIndex round.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,16 +12,16 @@ use tokio::{
 use crate::{
     constants::READS_QUEUED_MAX,
     core::{Core, Leader},
-    leader::leadership::Judgement,
+    leader::leadership::LeaderCheck,
     peer, RaftError,
 };
 
-/// Pause before a round that failed is tried again.
+/// The pause before a failed round is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// A reader that waits for a round that begins after it came.
 pub(crate) struct Reader {
-    /// Asked by another member: must not be passed on again.
+    /// The read comes from another member, and must not be forwarded again.
     pub here_only: bool,
     pub deadline: Instant,
     pub reply: oneshot::Sender<Result<u64, RaftError>>,
@@ -41,7 +41,7 @@ impl Reads {
         (Self { queue }, task)
     }
 
-    /// The index before which all must be applied for a read that was asked for now to be linearizable.
+    /// The read index: a read that begins now is linearizable once all entries before it are applied.
     pub(crate) async fn index(&self, here_only: bool, deadline: Instant) -> Result<u64, RaftError> {
         let (reply, result) = oneshot::channel();
         self.queue.try_send(Reader { here_only, deadline, reply }).map_err(|error| match error {
@@ -114,14 +114,13 @@ fn end(readers: Vec<Reader>, result: &Result<u64, RaftError>) {
     }
 }
 
-/// Asks a quorum whether this member still leads; returns the index before which all must be applied. `None` means to
-/// try again.
+/// Confirms this member's leadership with a quorum and returns the read index. `None` means to retry.
 async fn confirm(core: &Core) -> Result<Option<u64>, RaftError> {
     match core.confirm_leadership().await? {
-        Judgement::LedUpTo(index) => Ok(Some(index)),
-        Judgement::NotLeading => Ok(None),
+        LeaderCheck::LedUpTo(index) => Ok(Some(index)),
+        LeaderCheck::NotLeading => Ok(None),
         // Members of an older release cannot be asked for their votes, but follow or refuse a heartbeat.
-        Judgement::Unknown => confirm_by_heartbeat(core).await,
+        LeaderCheck::Unknown => confirm_by_heartbeat(core).await,
     }
 }
 

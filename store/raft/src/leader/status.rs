@@ -24,7 +24,7 @@ pub struct RaftStatus {
     pub membership_index: u64,
     /// The feature level of all members: commands and formats of a higher level are not used yet.
     pub feature_level: u32,
-    /// The others have removed this member: it must not take part again.
+    /// The others have removed this member, which must not take part again.
     pub removed: bool,
     /// The member had to stop (its disk or its state machine failed); the text says why.
     pub failed: Option<String>,

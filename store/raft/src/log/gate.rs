@@ -1,8 +1,8 @@
-//! The way into the log of the leader, for its own clients and for those of other members.
+//! Group commit at the leader: batches the proposals of its own clients and those that followers forward.
 //!
-//! A batch costs a sync on every member, messages to each follower and a write of the state machine, however many
-//! commands it has. So only some are under way at a time, and all that come meanwhile are put together. With one
-//! under way at most:
+//! A batch costs an fsync on every member, messages to each follower and a write of the state machine,
+//! however many commands it has. So few batches are in flight at a time, and the commands that arrive
+//! meanwhile form the next one. With at most one in flight:
 //!
 //! ```text
 //! from a: 1 2 | from b: 3 | from a: 4      the log is asked for 1 2, then for 3 4 at once
@@ -32,8 +32,8 @@ struct Waiting {
 
 #[derive(Default)]
 struct State {
-    /// Bounded by the callers that wait: each member has few batches under way, and callers that have gone away are
-    /// dropped.
+    /// Bounded by the callers that wait: each member has few batches in flight, and callers that have gone
+    /// away are dropped.
     waiting: VecDeque<Waiting>,
     in_flight: usize,
 }
@@ -48,7 +48,7 @@ impl Gate {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues commands. True if there is room for another batch, whose place then is the caller's.
+    /// Queues commands. True if another batch may be in flight; the caller then holds that slot.
     fn enter(&self, waiting: Waiting) -> bool {
         let mut state = self.state();
         state.waiting.retain(|waiting| !waiting.reply.is_closed());
@@ -59,7 +59,7 @@ impl Gate {
         has_room
     }
 
-    /// The next batch for the holder of a place; `None` if nothing waits, and the place is given back.
+    /// The next batch for the holder of a slot; `None` if nothing waits, and the slot is released.
     fn next(&self) -> Option<Vec<Waiting>> {
         let mut state = self.state();
         let (mut batch, mut commands, mut bytes) = (Vec::new(), 0, 0);
@@ -80,8 +80,8 @@ impl Gate {
     }
 }
 
-/// Puts commands into this member's log if it leads; returns their outcomes, in order. Commands of a caller that
-/// goes away may still get there.
+/// Proposes commands to this member's log if it leads; returns their outcomes, in order. Dropping the future
+/// does not withdraw the commands.
 pub(crate) async fn write(core: &Arc<Core>, commands: Vec<Bytes>) -> Vec<Outcome> {
     let count = commands.len();
     let (reply, outcomes) = oneshot::channel();
@@ -95,7 +95,7 @@ fn stopped() -> Outcome {
     Outcome::Unknown("the member stopped".into())
 }
 
-/// Passes batches on until none waits. One that is answered late, because its leader is gone, holds up no other.
+/// Proposes batches until none waits. A batch that is answered late, because the leader changed, holds up no other.
 async fn pass(core: Arc<Core>) {
     loop {
         // Yielding lets the commands that are already arriving join this batch.

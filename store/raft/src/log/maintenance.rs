@@ -9,11 +9,11 @@ use openraft::async_runtime::WatchReceiver;
 use crate::{
     constants::{HELD_BYTES_MAX, HELD_ENTRIES_MAX},
     core::Core,
-    members::membership::Seen,
+    members::membership::MemberProgress,
     state::transfer::purge_end,
 };
 
-/// How long openraft may take to note a snapshot, which takes no time to build.
+/// The time-out for openraft to register a snapshot, which takes no time to build.
 const SNAPSHOT_NOTE_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(core: Arc<Core>) {
@@ -47,8 +47,8 @@ async fn purge(core: &Core, durable: u64) -> Result<(), String> {
     let Some(first) = core.wal.state().first.filter(|first| wanted > *first) else { return Ok(()) };
     let slowest = {
         let metrics = core.raft.metrics();
-        let seen = Seen::of(core, &metrics.borrow_watched());
-        seen.slowest(core, first)
+        let progress = MemberProgress::of(core, &metrics.borrow_watched());
+        progress.slowest(core, first)
     };
     let bound = durable.saturating_sub(HELD_ENTRIES_MAX).max(core.wal.first_within(HELD_BYTES_MAX));
     let upto = purge_end(wanted, slowest, bound);

@@ -1,4 +1,4 @@
-//! The way of a command into the log, and the log as openraft sees it.
+//! The write path from a proposal into the Raft log, and openraft's log storage.
 
 pub(crate) mod gate;
 pub(crate) mod log_store;

@@ -1,4 +1,4 @@
-//! Answers to forwarded commands, as they go over the wire and back.
+//! The outcomes of forwarded proposals, and their wire format.
 
 use bytes::Bytes;
 use keelstone_etcd_api::ApiError;
@@ -15,9 +15,9 @@ use crate::{
 pub(crate) enum Outcome {
     /// Applied, with this answer.
     Answered(Reply),
-    /// In a log, fate unknown.
+    /// The proposal may be in a log, and may still be committed.
     Unknown(String),
-    /// Certainly not in a log; another member may be asked.
+    /// The proposal is certainly in no log, so it is safe to retry on another member.
     NotLeader,
 }
 
@@ -49,7 +49,7 @@ impl Outcome {
         }
     }
 
-    /// The end of a proposal that is not tried again.
+    /// The result for the caller of a proposal that is not retried.
     pub(crate) fn into_result(self) -> Result<Response, RaftError> {
         match self {
             Self::Answered(reply) => reply.map_err(RaftError::Api),

@@ -1,4 +1,5 @@
-//! The one task of a member that proposes: it drains its queue into the log, or to the leader, in batches.
+//! The one task of a member that proposes: it batches the queued commands and appends them to the log, or
+//! forwards them to the leader.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -19,7 +20,7 @@ use crate::{
     RaftError,
 };
 
-/// Pause before a command that no leader took is tried again.
+/// The pause before a command that no leader accepted is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// A command and the caller that waits for it.
@@ -46,7 +47,7 @@ fn batch_max() -> usize {
 
 pub(crate) struct Proposer {
     core: Arc<Core>,
-    /// The queue for commands that a leader has certainly not taken.
+    /// The queue for retries of commands that a leader has certainly not accepted.
     again: mpsc::WeakSender<Pending>,
     in_flight: Arc<Semaphore>,
 }
@@ -81,7 +82,7 @@ impl Proposer {
         }
     }
 
-    /// Sends one batch on its way as soon as there is a leader.
+    /// Proposes or forwards one batch as soon as there is a leader.
     async fn dispatch(&self, mut batch: Vec<Pending>, room: OwnedSemaphorePermit) {
         fault::pause(Point::ProposerBatch).await;
         batch = expire(batch, self.core.env.now(), &RaftError::Timeout);
@@ -146,8 +147,8 @@ impl Proposer {
     }
 }
 
-/// Keeps a place among the batches in flight until `work` is done or the leader moves: what went to a leader that is
-/// gone may be answered late, and must not hold up what the next one can take.
+/// Holds an in-flight permit until `work` is done or the leader changes: a batch that went to the old leader
+/// may be answered late, and must not hold up those for the new one.
 async fn holding<T>(room: OwnedSemaphorePermit, moved: impl Future<Output = ()>, work: impl Future<Output = T>) -> T {
     tokio::pin!(work);
     tokio::select! {
@@ -184,8 +185,9 @@ fn unknown(batch: Vec<Pending>, why: &str) -> Vec<Pending> {
     Vec::new()
 }
 
-/// Ends commands whose time is over with `error`; returns the others. A command whose caller has gone away is over
-/// too: that caller may have done something else instead, so the command must not be proposed late.
+/// Fails commands whose deadline has passed with `error`; returns the others. A command whose caller has gone
+/// away fails too: that caller may have done something else instead, so the command must not be proposed
+/// late.
 fn expire(batch: Vec<Pending>, now: Instant, error: &RaftError) -> Vec<Pending> {
     let goes_on = |pending: &Pending| pending.deadline > now && !pending.reply.is_closed();
     let (rest, over): (Vec<_>, Vec<_>) = batch.into_iter().partition(goes_on);
@@ -210,7 +212,7 @@ async fn retry(again: mpsc::WeakSender<Pending>, refused: Vec<Pending>) {
     }
 }
 
-/// Cuts a batch where it holds too many bytes.
+/// Splits the commands into batches of at most [`PROPOSALS_BATCH_BYTES_MAX`].
 fn cut(waiting: Vec<Pending>) -> Vec<Vec<Pending>> {
     let mut batches = Vec::new();
     let mut batch = Vec::new();

@@ -38,7 +38,7 @@ pub async fn seed_log(
         return Err(RaftError::Fatal(format!("{} holds a log already", data_dir.display())));
     }
     let seed = log_id(SEED_TERM, SEED_INDEX);
-    // As one that has voted in the first term: the first election is of the second.
+    // As if the member had voted in term 1, so that the first election is for term 2.
     wal.save_vote(convert::vote_out(&Vote::new(SEED_TERM, id)).encode_to_vec().into()).await?;
     wal.purge(SEED_INDEX, encode_log_id(&seed)).await?;
     let membership = Membership::new(vec![members.keys().copied().collect()], members)

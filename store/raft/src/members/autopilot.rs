@@ -1,5 +1,6 @@
-//! The task by which the leader looks after the cluster: it gives learners that have caught up their vote, ends
-//! changes that a leader left half done, and hands leadership over when its own disk is full or slow.
+//! The autopilot, the task by which the leader maintains the cluster: it promotes learners that have caught
+//! up, ends changes that a leader left half done, and hands leadership over when its own disk is full or
+//! slow.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -8,7 +9,7 @@ use openraft::{async_runtime::WatchReceiver, ChangeMembers};
 use crate::{
     constants::{AUTOPILOT_INTERVAL, BAD_DISK_REST, SLOW_WRITE_MAX},
     core::Core,
-    members::{membership::Seen, rules::MemberChange},
+    members::{membership::MemberProgress, rules::MemberChange},
     RaftError,
 };
 
@@ -40,7 +41,7 @@ fn has_bad_disk(core: &Core) -> bool {
 
 async fn hand_over(core: &Core) {
     let metrics = core.raft.metrics();
-    let heir = Seen::of(core, &metrics.borrow_watched()).heir(core.config.id);
+    let heir = MemberProgress::of(core, &metrics.borrow_watched()).heir(core.config.id);
     let Some(heir) = heir else { return };
     tracing::warn!(to = format!("{heir:x}"), health = ?core.wal.health(), "the disk is full or slow: another must lead");
     // Whether it worked shows in the next round.
@@ -50,9 +51,9 @@ async fn hand_over(core: &Core) {
 async fn round(core: &Core) -> Result<(), RaftError> {
     let (is_joint, promotable) = {
         let metrics = core.raft.metrics();
-        let seen = Seen::of(core, &metrics.borrow_watched());
-        let promotable: Vec<u64> = seen.promotable(core.config.promote_learners).collect();
-        (seen.is_joint, promotable)
+        let progress = MemberProgress::of(core, &metrics.borrow_watched());
+        let promotable: Vec<u64> = progress.promotable(core.config.promote_learners).collect();
+        (progress.is_joint, promotable)
     };
     let deadline = core.deadline();
     if is_joint {

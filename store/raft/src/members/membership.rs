@@ -82,8 +82,8 @@ impl Core {
             let (step, fresh_id, voters) = {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();
-                let seen = Seen::of(self, &metrics);
-                (rules::step(change, &seen.view())?, seen.new_id(self), seen.voters)
+                let progress = MemberProgress::of(self, &metrics);
+                (rules::step(change, &progress.view())?, progress.new_id(self), progress.voters)
             };
             if let Some(voters) = step.voters_after(voters) {
                 self.confirm_quorum(&voters, deadline).await?;
@@ -165,7 +165,7 @@ impl Core {
 }
 
 /// The members as the leader's metrics show them.
-pub(crate) struct Seen {
+pub(crate) struct MemberProgress {
     members: BTreeMap<u64, MemberInfo>,
     voters: Vec<u64>,
     active: Vec<u64>,
@@ -176,7 +176,7 @@ pub(crate) struct Seen {
     pub is_joint: bool,
 }
 
-impl Seen {
+impl MemberProgress {
     pub(crate) fn of(core: &Core, metrics: &RaftMetrics<TypeConfig>) -> Self {
         let membership = &metrics.membership_config;
         let members: BTreeMap<_, _> = membership.nodes().map(|(id, info)| (*id, info.clone())).collect();

@@ -40,7 +40,7 @@ pub struct Recovery {
 /// If the folder is in use, holds no member's data, or cannot be read.
 pub async fn plan_recovery(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery, RaftError> {
     let _lock = lock_data_dir(env, data_dir).await?;
-    Ok(Found::read(env, data_dir, mvcc).await?.recovery)
+    Ok(DataFolder::read(env, data_dir, mvcc).await?.recovery)
 }
 
 /// Makes the member whose data lies in `data_dir` the only one of a new cluster with all its data. At its next
@@ -50,31 +50,31 @@ pub async fn plan_recovery(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Re
 /// As [`plan_recovery`]; if the disk fails half-way it can be repeated.
 pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery, RaftError> {
     let _lock = lock_data_dir(env, data_dir).await?;
-    let found = Found::read(env, data_dir, mvcc).await?;
-    let id = found.recovery.member_id;
+    let folder = DataFolder::read(env, data_dir, mvcc).await?;
+    let id = folder.recovery.member_id;
     // First of all it stops to be a member of the old cluster.
-    let owner = DataOwner::successor(env.random().next_u64().max(1), &found.owner, &found.members);
+    let owner = DataOwner::successor(env.random().next_u64().max(1), &folder.owner, &folder.members);
     let (disk, dir) = (env.clone(), data_dir.to_owned());
     env.offload(move || owner.write(&disk, &dir)).await?;
 
     // A term that nobody else can have used: this member votes for itself in it.
-    let term = found.term + 1;
-    found.wal.save_vote(convert::vote_out(&Vote::new(term, id)).encode_to_vec().into()).await?;
-    let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, found.own)]))
+    let term = folder.term + 1;
+    folder.wal.save_vote(convert::vote_out(&Vote::new(term, id)).encode_to_vec().into()).await?;
+    let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, folder.own)]))
         .map_err(|error| RaftError::Fatal(format!("the membership makes no sense: {error}")))?;
     let entry = LogEntry {
-        index: found.recovery.last_index + 1,
+        index: folder.recovery.last_index + 1,
         term,
         kind: peer::EntryKind::Membership as u8,
         body: convert::membership_out(&alone).encode_to_vec().into(),
     };
     let (done, written) = tokio::sync::oneshot::channel();
-    found.wal.append(vec![entry], Box::new(move |result| drop(done.send(result)))).await?;
+    folder.wal.append(vec![entry], Box::new(move |result| drop(done.send(result)))).await?;
     written.await.map_err(|_| RaftError::Stopped)??;
-    Ok(found.recovery)
+    Ok(folder.recovery)
 }
 
-struct Found {
+struct DataFolder {
     wal: Wal,
     term: u64,
     owner: DataOwner,
@@ -83,7 +83,7 @@ struct Found {
     recovery: Recovery,
 }
 
-impl Found {
+impl DataFolder {
     async fn read(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Self, RaftError> {
         let fatal = |what: &str| RaftError::Fatal(format!("{}: {what}", data_dir.display()));
         let (disk, dir) = (env.clone(), data_dir.to_owned());
@@ -121,7 +121,7 @@ async fn last_membership(wal: &Wal, mvcc: &Mvcc, last_index: u64) -> Result<Stor
     let applied = mvcc.applied();
     let stored = peer::StoredMembership::decode(applied.membership);
     let stored = stored.map_err(|error| RaftError::Fatal(format!("the membership cannot be read: {error}")))?;
-    let mut found = convert::stored_membership_in(stored).map_err(invalid)?;
+    let mut folder = convert::stored_membership_in(stored).map_err(invalid)?;
     let mut next = if applied.log_id.is_empty() { 0 } else { applied.index + 1 };
     while next <= last_index {
         let entries = wal.read(next, last_index + 1, Some(APPEND_BYTES_MAX)).await?;
@@ -131,8 +131,8 @@ async fn last_membership(wal: &Wal, mvcc: &Mvcc, last_index: u64) -> Result<Stor
             let read = peer::Membership::decode(entry.body.clone());
             let read = read.map_err(|error| RaftError::Fatal(format!("entry {}: {error}", entry.index)))?;
             let log_id = crate::types::log_id(entry.term, entry.index);
-            found = StoredMembership::new(Some(log_id), convert::membership_in(read).map_err(invalid)?);
+            folder = StoredMembership::new(Some(log_id), convert::membership_in(read).map_err(invalid)?);
         }
     }
-    Ok(found)
+    Ok(folder)
 }

@@ -12,7 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use crate::{
     constants::{QUARANTINE_POLL_INTERVAL, REPAIR_RETRY_PAUSE},
     core::{Core, Leader},
-    members::membership::Seen,
+    members::membership::MemberProgress,
     peer,
     state::{
         damage_note::DamageNote,
@@ -80,7 +80,7 @@ async fn repair(core: &Core, kept: &mut bool) -> Result<u64, RaftError> {
     let status = core.status.borrow().clone();
     if status.is_leader() {
         let metrics = core.raft.metrics();
-        let heir = Seen::of(core, &metrics.borrow_watched()).heir(core.config.id);
+        let heir = MemberProgress::of(core, &metrics.borrow_watched()).heir(core.config.id);
         if let Some(heir) = heir {
             core.raft.trigger().transfer_leader(heir).await?;
         }

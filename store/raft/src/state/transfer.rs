@@ -124,8 +124,8 @@ async fn while_moving<T>(
             moved = sent.changed() => if moved.is_err() { break },
         }
     }
-    // The receiver installs it now and says nothing meanwhile. Another one could not be installed before that is over
-    // either, so that patience costs nothing.
+    // The receiver installs the snapshot now and is silent meanwhile. Another one could not be installed
+    // before that is over either, so the long time-out costs nothing.
     let parts = *sent.borrow();
     within(SNAPSHOT_CHUNK_TIME_MAX * parts, call).await
 }

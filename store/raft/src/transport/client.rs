@@ -1,4 +1,4 @@
-//! How one member calls another.
+//! The RPC client by which one member calls another.
 
 use std::ops::{Deref, DerefMut};
 
@@ -6,24 +6,24 @@ use tonic::{service::interceptor::InterceptedService, transport::Channel, Respon
 
 use crate::{
     peer::{self, answer::Result as Outcome, call::Method, peer_client::PeerClient},
-    transport::{line::Line, peers::Address},
+    transport::{connection::FramedConnection, peers::Address},
 };
 
 type Grpc = PeerClient<InterceptedService<Channel, Address>>;
 
-/// The other member's methods. What is called all the time goes over the line, as long as the other member knows lines;
-/// everything else by gRPC. Clones share their connections.
+/// The RPCs of another member. The frequent ones use the framed connection if that member supports it; all
+/// others use gRPC. Clones share their connections.
 #[derive(Clone)]
 pub(crate) struct Client {
     grpc: Grpc,
-    line: Line,
+    connection: FramedConnection,
 }
 
-/// Methods that are called over the line if there is one.
-macro_rules! by_line {
+/// Defines the RPCs that prefer the framed connection and fall back to gRPC.
+macro_rules! prefer_framed {
     ($($name:ident, $method:ident, $request:ident -> $response:ident;)*) => {$(
         pub(crate) async fn $name(&mut self, request: peer::$request) -> Result<Response<peer::$response>, Status> {
-            match self.line.call(Method::$method(request)).await? {
+            match self.connection.call(Method::$method(request)).await? {
                 Ok(Outcome::$method(response)) => Ok(Response::new(response)),
                 Err(Method::$method(request)) => self.grpc.$name(request).await,
                 _ => Err(Status::internal("the answer is to another call")),
@@ -33,11 +33,11 @@ macro_rules! by_line {
 }
 
 impl Client {
-    pub(crate) fn new(grpc: Grpc, line: Line) -> Self {
-        Self { grpc, line }
+    pub(crate) fn new(grpc: Grpc, connection: FramedConnection) -> Self {
+        Self { grpc, connection }
     }
 
-    by_line! {
+    prefer_framed! {
         append, Append, AppendRequest -> AppendResponse;
         forward, Forward, ForwardRequest -> ForwardResponse;
         read_index, ReadIndex, ReadIndexRequest -> ReadIndexResponse;
@@ -45,16 +45,16 @@ impl Client {
         lease, Lease, LeaseRequest -> LeaseResponse;
     }
 
-    /// Whether there is a line: then calls reach the other member in the order in which they are made.
+    /// Whether there is a framed connection, on which calls reach the other member in the order in which they are made.
     ///
     /// # Errors
     /// If the other member cannot be reached.
-    pub(crate) async fn has_line(&self) -> Result<bool, Status> {
-        self.line.is_up().await
+    pub(crate) async fn has_framed_connection(&self) -> Result<bool, Status> {
+        self.connection.is_up().await
     }
 }
 
-/// All other methods.
+/// All other RPCs, by gRPC.
 impl Deref for Client {
     type Target = Grpc;
 

@@ -15,7 +15,7 @@ use crate::{
     MemberInfo,
 };
 
-/// A message that makes no sense.
+/// A malformed message, and what is wrong with it.
 #[derive(Debug, thiserror::Error)]
 #[error("invalid message: {0}")]
 pub(crate) struct Invalid(pub &'static str);

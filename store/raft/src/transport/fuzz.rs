@@ -1,4 +1,4 @@
-//! Messages of members that somebody has bent: they are read or refused.
+//! Property tests: corrupted peer messages are decoded or refused, and never cause a panic.
 
 use proptest::{collection::vec, option, prelude::*};
 use prost::Message;

@@ -1,4 +1,4 @@
-//! openraft's network: the calling side.
+//! openraft's network: the client side of AppendEntries, votes and snapshots.
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
@@ -68,7 +68,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The way to one member.
+/// openraft's client for one member.
 pub(crate) struct Link {
     env: Env,
     id: u64,
@@ -76,11 +76,11 @@ pub(crate) struct Link {
     target: u64,
     transfers: Transfers,
     silence: Silence,
-    /// Or why there is no connection.
+    /// The client, or why none could be made.
     client: Result<Client, String>,
 }
 
-/// All failures are "unreachable", which makes openraft pause before it tries again.
+/// All failures are "unreachable", which makes openraft back off before it retries.
 fn unreachable(error: impl std::fmt::Display) -> Error {
     RPCError::Unreachable(Unreachable::new(&io::Error::other(error.to_string())))
 }
@@ -100,8 +100,8 @@ impl Link {
         convert::append_result_in(response.await?).map_err(unreachable)
     }
 
-    /// Makes a call that may reach the other member twice, as networks have it: in simulation it now and then does, the
-    /// second time late.
+    /// Makes an idempotent call. The simulation now and then duplicates it and delivers the copy late, as a
+    /// network may.
     async fn call<M, T, F>(&self, limit: Duration, message: M, call: impl Fn(Client, M) -> F) -> Result<T, Error>
     where
         M: Clone,
@@ -120,7 +120,7 @@ impl Link {
     }
 }
 
-/// A call with a deadline.
+/// Awaits a call with a time-out.
 pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
@@ -173,7 +173,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let opened = async {
                 fault::pause(Point::PeerAppend).await;
                 let mut client = self.client()?;
-                if client.has_line().await.map_err(|status| refused(&status))? {
+                if client.has_framed_connection().await.map_err(|status| refused(&status))? {
                     return Ok(append_all(client, input).boxed());
                 }
                 let answers = within(option.hard_ttl(), client.append_stream(input.map(convert::append_out)));
@@ -263,7 +263,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     }
 }
 
-/// Sends what comes without waiting for the answers, which come in order.
+/// Pipelines AppendEntries: sends requests without waiting for the answers, which come in order.
 fn append_all(
     client: Client,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! How this member reaches the others: a line and a gRPC connection to each, shared by all that speak to it.
+//! The connection pool: a framed connection and a gRPC channel to each other member, shared by all callers.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ use crate::{
     peer::peer_client::PeerClient,
     transport::{
         client::Client,
-        line::{never_connected, Destination, Line},
+        connection::{never_connected, Destination, FramedConnection},
     },
     RaftConfig,
 };
@@ -24,7 +24,7 @@ use crate::{
 pub(crate) const CLUSTER_HEADER: &str = "keelstone-cluster";
 pub(crate) const MEMBER_HEADER: &str = "keelstone-member";
 
-/// Writes the called member's id into a call.
+/// The gRPC interceptor that adds the ids of the cluster and of the called member to a call.
 #[derive(Clone)]
 pub(crate) struct Address {
     cluster: u64,
@@ -39,7 +39,7 @@ impl Interceptor for Address {
     }
 }
 
-/// The connections. Clones share them.
+/// The connections to the other members. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Peers {
     env: Env,
@@ -65,7 +65,7 @@ impl Peers {
         Self { clients: Arc::default(), ..self.clone() }
     }
 
-    /// The client for `member` at `address`, which connects when it is first used and again when it must.
+    /// The client for `member` at `address`, which connects at first use and reconnects by itself.
     pub(crate) fn client(&self, member: u64, address: &str) -> io::Result<Client> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((known, client)) = clients.get(&member) {
@@ -84,14 +84,14 @@ impl Peers {
         let grpc = PeerClient::with_interceptor(channel, Address { cluster: self.cluster, member })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let line = Line::new(Destination {
+        let connection = FramedConnection::new(Destination {
             env: self.env.clone(),
             address: address.to_owned(),
             tls: self.tls.clone(),
             cluster: self.cluster,
             member,
         });
-        let client = Client::new(grpc, line);
+        let client = Client::new(grpc, connection);
         clients.insert(member, (address.to_owned(), client.clone()));
         Ok(client)
     }

@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     constants::{MESSAGE_BYTES_MAX, SNAPSHOT_CHUNK_TIME_MAX},
-    leader::leadership::{Judgement, Witness},
+    leader::leadership::{LeaderCheck, Witness},
     log::gate,
     members::membership,
     peer::{
@@ -92,7 +92,7 @@ impl PeerHandler {
         Ok(())
     }
 
-    /// The same of a gRPC call.
+    /// [`Self::check_address`] for the headers of a gRPC call.
     fn check<T>(&self, request: Request<T>) -> Result<T, Status> {
         let header =
             |name| request.metadata().get(name).and_then(|value| value.to_str().ok()).and_then(|v| v.parse().ok());
@@ -100,7 +100,7 @@ impl PeerHandler {
         Ok(request.into_inner())
     }
 
-    /// Refuses what would make a member take part that must not (yet).
+    /// Refuses a Raft message while this member must not vote or take entries.
     fn check_part(&self) -> Result<(), Status> {
         if !self.node.core().takes_part.load(Ordering::Acquire) {
             return Err(Status::unavailable("this member does not take part"));
@@ -124,7 +124,7 @@ impl PeerHandler {
         Ok(request)
     }
 
-    /// Answers a call that came over a line.
+    /// Answers a call that came over a framed connection.
     pub(crate) async fn answer(&self, method: Method) -> Result<Outcome, Status> {
         Ok(match method {
             Method::Append(request) => Outcome::Append(self.append_entries(request).await?),
@@ -161,10 +161,10 @@ impl PeerHandler {
         // With three members, the asking member's vote completes the quorum. With more, or if it follows another
         // leader, all waiting readers share a round.
         if let Ok(vote) = convert::vote_in(vote) {
-            match core.judge_leadership(vec![Witness { member, vote }]).await.map_err(refuse)? {
-                Judgement::LedUpTo(index) => return Ok(peer::ReadIndexResponse { index }),
-                Judgement::NotLeading => return Err(refuse(RaftError::NoLeader)),
-                Judgement::Unknown => {}
+            match core.check_leadership(vec![Witness { member, vote }]).await.map_err(refuse)? {
+                LeaderCheck::LedUpTo(index) => return Ok(peer::ReadIndexResponse { index }),
+                LeaderCheck::NotLeading => return Err(refuse(RaftError::NoLeader)),
+                LeaderCheck::Unknown => {}
             }
         }
         let deadline = core.env.now() + core.config.timing.election_max * 2;

@@ -121,11 +121,11 @@ impl Member {
     }
 }
 
-/// Serves the members' lines; the other connections are for a gRPC server.
+/// Serves the members' framed connections; the others are for a gRPC server.
 fn without_lines(node: RaftNode, listener: Box<dyn Listener>) -> impl Stream<Item = io::Result<GrpcStream>> {
     let served = keelstone_env::incoming(listener, None).map(move |stream| {
         let node = node.clone();
-        async move { node.serve_line(stream.ok()?).await }
+        async move { node.serve_framed(stream.ok()?).await }
     });
     served.buffer_unordered(64).filter_map(|other| std::future::ready(other.map(Ok)))
 }

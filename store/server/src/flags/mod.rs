@@ -36,9 +36,9 @@ pub fn parse(
     read_file: impl Fn(&Path) -> io::Result<String>,
 ) -> Result<Command, FlagsError> {
     let mut given = match read::command_line(arguments)? {
-        read::Asked::Help => return Ok(Command::Help),
-        read::Asked::Version => return Ok(Command::Version),
-        read::Asked::Run(given) => given,
+        read::Action::Help => return Ok(Command::Help),
+        read::Action::Version => return Ok(Command::Version),
+        read::Action::Run(given) => given,
     };
     let config_file = given.get("config-file").or_else(|| variables.get("ETCD_CONFIG_FILE")).cloned();
     if let Some(path) = config_file.filter(|path| !path.is_empty()) {

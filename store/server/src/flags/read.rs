@@ -8,7 +8,7 @@ use super::{
 
 /// The action that a command line asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum Action {
     Help,
     Version,
     /// The flags that were given, by name.
@@ -21,7 +21,7 @@ pub enum Asked {
 /// # Errors
 /// [`FlagsError::Usage`] on an unknown flag, a missing value, or one that cannot be read;
 /// [`FlagsError::Refused`] on what is no flag.
-pub fn command_line(arguments: &[String]) -> Result<Asked, FlagsError> {
+pub fn command_line(arguments: &[String]) -> Result<Action, FlagsError> {
     let mut given = BTreeMap::new();
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
@@ -36,8 +36,8 @@ pub fn command_line(arguments: &[String]) -> Result<Asked, FlagsError> {
             None => (text, None),
         };
         match name {
-            "h" | "help" => return Ok(Asked::Help),
-            "version" => return Ok(Asked::Version),
+            "h" | "help" => return Ok(Action::Help),
+            "version" => return Ok(Action::Version),
             _ => {}
         }
         let flag =
@@ -57,7 +57,7 @@ pub fn command_line(arguments: &[String]) -> Result<Asked, FlagsError> {
     }
     match rest.next() {
         Some(argument) => Err(FlagsError::Refused(format!("'{argument}' is not a valid flag"))),
-        None => Ok(Asked::Run(given)),
+        None => Ok(Action::Run(given)),
     }
 }
 

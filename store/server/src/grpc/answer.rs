@@ -107,11 +107,11 @@ struct Answer {
     frame: Option<Bytes>,
     rest: Option<Pieces>,
     ended: bool,
-    /// Given back once the last frame is with the connection, or the client is gone.
+    /// Released once the last frame is with the connection, or the client is gone.
     _permit: Option<Admitted>,
 }
 
-/// A frame that gives its permit back when it has been written.
+/// A frame that releases its permit when it has been written.
 struct LargeFrame {
     bytes: Bytes,
     _permit: Admitted,

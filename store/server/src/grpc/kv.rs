@@ -15,7 +15,7 @@ use crate::{
     ops::StreamRefused,
 };
 
-/// The unary calls, for a caller that sends their answers itself.
+/// The unary KV calls, for the fast path, which encodes their responses itself.
 impl Services {
     pub(super) async fn held_range(
         &self,
@@ -49,7 +49,7 @@ impl Services {
     }
 }
 
-/// For a caller that does not send the answer itself: the permit is an extension of the response.
+/// Puts the permit into the response's extensions, so that it is held while tonic sends the response.
 fn with_permit<T>(answer: Held<T>) -> Response<T> {
     let mut response = Response::new(answer.message);
     response.extensions_mut().insert(Arc::new(answer.permit));
@@ -83,7 +83,8 @@ impl Kv for Services {
         };
         let stopping = self.member.stopping.clone();
         let stream = async_stream::stream! {
-            // Clients do not repeat a range that they have begun to read: it may end whole, as other calls do.
+            // Clients do not retry a range that they have begun to read, so it may finish during shutdown, as
+            // other calls do.
             let drained = async {
                 stopping.cancelled().await;
                 tokio::time::sleep(STREAM_DRAIN_TIME_MAX).await;

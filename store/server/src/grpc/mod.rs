@@ -1,4 +1,4 @@
-//! The etcd v3 gRPC services: metadata, counting and status codes around [`crate::ops`].
+//! The etcd v3 gRPC services: metadata, metrics and status codes around [`crate::ops`].
 
 mod answer;
 mod auth;
@@ -80,7 +80,7 @@ impl Services {
         result.map(Response::new)
     }
 
-    /// True if the caller wants to be told when there is no leader.
+    /// Checks that this member can serve the call. Returns whether the client requires a leader (`hasleader`).
     ///
     /// # Errors
     /// If this member has no leader and the client asked for one, if this member does not serve `method`, or if the
@@ -98,8 +98,7 @@ impl Services {
     }
 }
 
-/// Adds the reflection services, by which tools learn what is served here. The descriptors are embedded: they can
-/// be read, as a test shows, so without them is only said, not refused.
+/// Adds gRPC reflection. The descriptors are embedded and a test decodes them, so a failure is only logged.
 fn reflection(routes: Routes) -> Routes {
     let builder = || {
         tonic_reflection::server::Builder::configure()
@@ -115,7 +114,7 @@ fn reflection(routes: Routes) -> Routes {
     }
 }
 
-/// Counts a stream when it ends, also when its client just went away.
+/// Records a stream in the metrics when it ends, also when its client just went away.
 struct StreamCount {
     member: Arc<Member>,
     method: Method,

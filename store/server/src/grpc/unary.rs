@@ -1,8 +1,8 @@
-//! The calls of KV that are nearly all traffic, without the layers of a general server.
+//! The fast path for the unary KV calls, which are nearly all traffic: gRPC without tonic's layers.
 //!
 //! A general gRPC server boxes the request's body, the service's future and the response's body at each layer
-//! (routing, codec, interceptors). Here one message is read, one method called, and one frame with its trailers
-//! is the answer; a large range is several frames. What is not among these calls goes the general way.
+//! (routing, codec, interceptors). Here one message is read, one method called, and one frame with its
+//! trailers is the response; a large range is several frames. All other calls go through tonic.
 
 use bytes::{Buf, Bytes, BytesMut};
 use http::{request::Parts, Response};
@@ -29,7 +29,7 @@ pub(crate) fn direct_method(path: &str) -> Option<Method> {
 }
 
 impl Services {
-    /// Answers a call of a [`direct_method`], by the same functions as the general way.
+    /// Serves a call of a [`direct_method`], by the same handlers that tonic calls.
     pub(crate) async fn call_directly(&self, method: Method, request: http::Request<Incoming>) -> Response<Body> {
         match self.dispatch(method, request).await {
             Ok(response) => response,
@@ -41,7 +41,7 @@ impl Services {
         let (head, body) = request.into_parts();
         let bytes_max = self.member.limits.request_bytes_max + GRPC_OVERHEAD_BYTES;
         let message = read_message(body, bytes_max).await?;
-        // Boxed, so that a call has room for its own method alone.
+        // Boxed, so that a call's future is only as large as its own method needs.
         match method {
             Method::Range => answer::range(Box::pin(self.held_range(typed(head, message)?)).await?),
             Method::Put => answer::whole(Box::pin(self.held_put(typed(head, message)?)).await?),
@@ -96,7 +96,7 @@ fn check_length(received: &[u8], bytes_max: usize) -> Result<(), Status> {
         None => 0,
     };
     if announced > bytes_max {
-        // In the words of Go's gRPC.
+        // The message of grpc-go.
         let said = format!("grpc: received message larger than max ({announced} vs. {bytes_max})");
         return Err(Status::resource_exhausted(said));
     }

@@ -7,7 +7,7 @@ use keelstone_etcd_api::ApiError;
 
 use crate::constants::{IN_FLIGHT_BYTES_MAX, IN_FLIGHT_REQUESTS_MAX};
 
-/// Bounds what is being worked on at one time, in requests and bytes.
+/// Admission control (load shedding): bounds the requests in flight, by number and by bytes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Admission {
     working: Arc<Working>,
@@ -19,7 +19,7 @@ struct Working {
     bytes: AtomicUsize,
 }
 
-/// A permit for one request and its answer; given back when dropped.
+/// A permit for one request and its response; released when dropped.
 #[derive(Debug)]
 pub(crate) struct Admitted {
     working: Arc<Working>,
@@ -27,7 +27,7 @@ pub(crate) struct Admitted {
     bytes: usize,
 }
 
-/// An answer with its permit, to be kept until the answer has been sent.
+/// A response with its permit, to be kept until the response has been sent.
 #[derive(Debug)]
 pub(crate) struct Held<T> {
     pub message: T,
@@ -51,7 +51,7 @@ impl Admission {
 }
 
 impl Admitted {
-    /// Takes room for `bytes` bytes more, before they are there.
+    /// Reserves `bytes` more, before they are allocated.
     ///
     /// # Errors
     /// `too many requests` if the bound is reached.
@@ -64,7 +64,7 @@ impl Admitted {
         Ok(())
     }
 
-    /// Has room for `bytes` bytes instead of what it had.
+    /// Replaces the reservation with one of `bytes`.
     ///
     /// # Errors
     /// As [`Admitted::grow`]; the bytes count all the same.
@@ -73,7 +73,7 @@ impl Admitted {
         self.grow(bytes)
     }
 
-    /// The work is done and the answer waits for its client to read it: only its bytes count from here on.
+    /// Stops counting the request as in flight: while the response waits for its client, only its bytes count.
     pub fn answered(mut self) -> Self {
         self.is_answered = true;
         self.working.requests.fetch_sub(1, Ordering::Relaxed);

@@ -27,7 +27,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct ClientListener {
     member: Arc<Member>,
-    /// The services, and the way to all of them; `None`: health and metrics alone.
+    /// The gRPC services and tonic's routes to them; `None` if only health and metrics are served.
     grpc: Option<(Services, Routes)>,
     gateway: Option<Gateway>,
     connections: TaskTracker,
@@ -88,7 +88,7 @@ impl ClientListener {
 }
 
 const GRPC_STATUS: &str = "grpc-status";
-/// How tonic begins to refuse a message for its size.
+/// The prefix of tonic's error for a message that is too large.
 const TOO_LARGE: &str = "Error, decoded message length too large";
 
 /// The state that the requests of a connection share.
@@ -113,11 +113,12 @@ async fn route(connection: Arc<Connection>, mut request: Request<Incoming>) -> R
         request.extensions_mut().insert(calls.clone());
         return routes.clone().call(request).await.map(as_go_says);
     }
-    // Boxed, so that each call's task does not have room for it.
+    // Boxed, to keep the future of each gRPC call small.
     Ok(Box::pin(plain(listener, request)).await)
 }
 
-/// A message that is too large is out of range to tonic, and exhausts a resource in Go's gRPC, which clients of etcd know.
+/// Maps tonic's `OutOfRange` for a message that is too large to grpc-go's `ResourceExhausted`, which etcd's
+/// clients know.
 fn as_go_says(mut response: Response<Body>) -> Response<Body> {
     let refused = Status::from_header_map(response.headers());
     if refused.is_some_and(|status| status.code() == Code::OutOfRange && status.message().starts_with(TOO_LARGE)) {

@@ -1,4 +1,4 @@
-/// The gRPC methods that are served, for counting.
+/// The gRPC methods that are served, for metrics and authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Method {
     Range,
@@ -56,8 +56,8 @@ pub(crate) enum Method {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     Nothing,
-    /// To be any user.
-    Known,
+    /// Any authenticated user.
+    Authenticated,
     /// The role `root`.
     Root,
 }
@@ -125,22 +125,22 @@ impl Method {
     /// checked one by one. A lease without keys would pass that check, so revoking asks for a user here.
     pub fn need(self) -> Need {
         match (self, self.names().0) {
-            (Self::MemberList | Self::Status | Self::Alarm | Self::LeaseRevoke, _) => Need::Known,
+            (Self::MemberList | Self::Status | Self::Alarm | Self::LeaseRevoke, _) => Need::Authenticated,
             (Self::Compact, _) => Need::Root,
             (_, "etcdserverpb.Cluster" | "etcdserverpb.Maintenance") => Need::Root,
             _ => Need::Nothing,
         }
     }
 
-    /// The labels of Prometheus' gRPC metrics, without braces.
-    pub fn labels(self) -> String {
+    /// The labels of Prometheus' gRPC metrics.
+    pub fn labels(self) -> [(&'static str, &'static str); 3] {
         let (service, method) = self.names();
         let kind = match self {
             Self::Snapshot | Self::RangeStream | Self::Observe => "server_stream",
             Self::Watch | Self::LeaseKeepAlive => "bidi_stream",
             _ => "unary",
         };
-        format!("grpc_method=\"{method}\",grpc_service=\"{service}\",grpc_type=\"{kind}\"")
+        [("grpc_method", method), ("grpc_service", service), ("grpc_type", kind)]
     }
 
     /// etcd's name of the request in its metrics.

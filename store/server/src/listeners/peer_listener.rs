@@ -1,4 +1,4 @@
-//! The other members' way in.
+//! The peer listener, which serves the other members.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ pub(crate) fn serve(
     })
 }
 
-/// Streams of members never end by themselves: they are cut once the last answers are out.
+/// Serves one peer connection. Its streams never end by themselves: they are cut once the last answers are out.
 async fn serve_one(raft: RaftNode, routes: Routes, stream: GrpcStream, stop: CancellationToken) {
     let ended = async {
         stop.cancelled().await;
@@ -55,7 +55,7 @@ async fn serve_one(raft: RaftNode, routes: Routes, stream: GrpcStream, stop: Can
     };
     let other = tokio::select! {
         biased;
-        other = raft.serve_line(stream) => other,
+        other = raft.serve_framed(stream) => other,
         () = ended => None,
     };
     let Some(stream) = other else { return };

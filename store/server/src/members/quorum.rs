@@ -23,15 +23,15 @@ pub(crate) async fn probe(member: Arc<Member>) {
 
 async fn probe_forever(member: &Member) {
     let every = member.limits.election_max;
-    let patience = LEADERLESS_ELECTIONS_MAX * every;
+    let timeout = LEADERLESS_ELECTIONS_MAX * every;
     let mut confirmed = member.env.now();
     loop {
         let started = member.env.now();
-        let answered = matches!(tokio::time::timeout(patience, member.raft.read_index()).await, Ok(Ok(())));
+        let answered = matches!(tokio::time::timeout(timeout, member.raft.read_index()).await, Ok(Ok(())));
         if answered {
             confirmed = started;
         }
-        let present = confirmed.elapsed() < patience;
+        let present = confirmed.elapsed() < timeout;
         let changed = member.quorum.send_if_modified(|known| std::mem::replace(known, present) != present);
         if changed {
             tracing::info!(present, "quorum");
@@ -55,12 +55,12 @@ pub(crate) async fn leader_lost(member: &Member) {
     }
 }
 
-async fn leaderless(status: &mut watch::Receiver<RaftStatus>, patience: std::time::Duration) {
+async fn leaderless(status: &mut watch::Receiver<RaftStatus>, timeout: std::time::Duration) {
     loop {
         if status.wait_for(|status| status.leader.is_none()).await.is_err() {
             return;
         }
-        let found = tokio::time::timeout(patience, status.wait_for(|status| status.leader.is_some())).await;
+        let found = tokio::time::timeout(timeout, status.wait_for(|status| status.leader.is_some())).await;
         if !matches!(found, Ok(Ok(_))) {
             return;
         }

@@ -11,7 +11,7 @@ use crate::{
     member::Member,
 };
 
-/// Looks at the space in use now and then, until the member stops.
+/// Checks the space in use at intervals, until the member stops.
 pub(crate) async fn watch(member: Arc<Member>) {
     loop {
         tokio::select! {

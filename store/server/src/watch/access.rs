@@ -27,7 +27,7 @@ impl WatchAccess {
         Ok(Self { member: Arc::clone(member), caller, key, range_end, changes })
     }
 
-    /// Looks again if users or roles have changed since; an atomic load if not.
+    /// Checks the permission again if users or roles have changed since; an atomic load if not.
     ///
     /// # Errors
     /// If the user may no longer read the range, or is no more.

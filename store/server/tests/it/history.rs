@@ -9,7 +9,7 @@ use tonic::{transport::Channel, Code};
 use crate::{common::*, requests::all};
 
 /// Time that something in the background may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn channel(cluster: &Cluster, member: usize) -> Channel {
     let endpoint = format!("http://{}", cluster.endpoints()[member]);
@@ -57,7 +57,7 @@ async fn watched(cluster: &Cluster, first: i64, last: i64) -> Vec<i64> {
     let mut watch = kv.watch(from).await.unwrap();
     let mut revisions = Vec::new();
     while revisions.last() < Some(&last) {
-        let answer = tokio::time::timeout(PATIENCE, watch.next()).await.expect("an answer in time").unwrap().unwrap();
+        let answer = tokio::time::timeout(TIMEOUT, watch.next()).await.expect("an answer in time").unwrap().unwrap();
         assert!(!answer.canceled, "{answer:?}");
         revisions.extend(answer.events.into_iter().map(|event| event.kv.unwrap().mod_revision));
     }
@@ -86,7 +86,7 @@ async fn compaction_leaves_what_is_younger_than_the_retention() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, aged).await.expect("old history goes once it may");
+    tokio::time::timeout(TIMEOUT, aged).await.expect("old history goes once it may");
     let current = kv.range(get("k")).await.unwrap().into_inner().header.unwrap().revision;
     kv.compact(compact(current)).await.unwrap();
     assert!(cluster.running().all(|member| member.mvcc().compacted_revision() < current), "the youngest is kept");
@@ -118,7 +118,7 @@ async fn the_quota_alarm_comes_and_goes_by_itself() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, cleared).await.expect("space is back");
+    tokio::time::timeout(TIMEOUT, cleared).await.expect("space is back");
     cluster.stop_all().await;
 }
 
@@ -135,7 +135,7 @@ async fn the_quota_alarm_of_a_member_that_is_gone_stops_nobody() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, all_alarmed).await.expect("each member raises its own alarm");
+    tokio::time::timeout(TIMEOUT, all_alarmed).await.expect("each member raises its own alarm");
     cluster.stop(2).await;
     let space_is_back = async {
         while kv.compact(compact(last)).await.is_err_and(|status| status.code() != Code::OutOfRange) {}
@@ -147,7 +147,7 @@ async fn the_quota_alarm_of_a_member_that_is_gone_stops_nobody() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, space_is_back).await.expect("the others go on");
+    tokio::time::timeout(TIMEOUT, space_is_back).await.expect("the others go on");
     cluster.stop_all().await;
 }
 
@@ -165,6 +165,6 @@ async fn every_member_removes_what_one_was_asked_to_compact() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, removed).await.expect("all members removed it");
+    tokio::time::timeout(TIMEOUT, removed).await.expect("all members removed it");
     cluster.stop_all().await;
 }

@@ -71,14 +71,14 @@ impl Tools {
 
 /// A store as clients see it: for each revision that can be read, the key-values.
 #[derive(Debug, PartialEq)]
-struct Seen {
+struct Contents {
     revision: i64,
     states: Vec<(i64, Vec<mvccpb::KeyValue>)>,
     too_old: bool,
     leases: Vec<(i64, i64)>,
 }
 
-async fn see(kv: &dyn EtcdKv, leases: &[i64], from: i64) -> Seen {
+async fn contents(kv: &dyn EtcdKv, leases: &[i64], from: i64) -> Contents {
     let all = |revision| pb::RangeRequest {
         key: b"\0"[..].into(),
         range_end: b"\0"[..].into(),
@@ -94,7 +94,7 @@ async fn see(kv: &dyn EtcdKv, leases: &[i64], from: i64) -> Seen {
     for id in leases {
         found.push((*id, kv.lease_keep_alive_once(*id).await.unwrap().ttl));
     }
-    Seen { revision, states, too_old: kv.range(all(from - 1)).await.is_err(), leases: found }
+    Contents { revision, states, too_old: kv.range(all(from - 1)).await.is_err(), leases: found }
 }
 
 /// Hash of the history up to the newest revision, the compacted revision and the revision hashed.
@@ -177,7 +177,7 @@ async fn etcd_saves_checks_restores_and_serves_our_snapshot() {
     let endpoint = cluster.endpoints().remove(0);
     let ours = client(&endpoint);
     let (from, leases) = fill(&ours).await;
-    let before = see(&ours, &leases, from).await;
+    let before = contents(&ours, &leases, from).await;
 
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("snapshot.db");
@@ -202,7 +202,7 @@ async fn etcd_saves_checks_restores_and_serves_our_snapshot() {
     tools.restore(name, &restored, &ports).await;
     let _etcd = serve(&tools, &restored, &ports).await;
     let theirs = client(&format!("127.0.0.1:{}", ports[0]));
-    assert_eq!(see(&theirs, &leases, from).await, before);
+    assert_eq!(contents(&theirs, &leases, from).await, before);
     // It goes on from there.
     theirs.put(put("after", "restore")).await.unwrap();
     cluster.stop_all().await;
@@ -261,14 +261,14 @@ async fn snapshots_of_etcd_are_imported_by_three_members() {
         let Some(etcd) = etcd::Etcd::start_binary(binary, 1).await else { return };
         let theirs = client(&etcd.endpoints[0]);
         let (from, leases) = fill(&theirs).await;
-        let before = see(&theirs, &leases, from).await;
+        let before = contents(&theirs, &leases, from).await;
         let hash = hash_kv(&etcd.endpoints[0]).await;
         let dir = TempDir::new().unwrap();
         let path = dir.path().join("snapshot.db");
         tools.run("etcdctl", &["--endpoints", &etcd.endpoints[0], "snapshot", "save", path.to_str().unwrap()]).await;
         let mut cluster = restored_cluster(3, import(&path, Epoch::default())).await;
         for endpoint in cluster.endpoints() {
-            assert_eq!(see(&client(&endpoint), &leases, from).await, before);
+            assert_eq!(contents(&client(&endpoint), &leases, from).await, before);
             let found = hash_kv(&endpoint).await;
             assert_eq!((found.0, found.1), (hash.0, hash.1));
         }
@@ -283,7 +283,7 @@ async fn snapshots_of_etcd_are_imported_by_three_members() {
             cluster.restart(member).await;
         }
         cluster.wait_for_leader().await;
-        let after = see(&client(&cluster.endpoints()[1]), &leases, from).await;
+        let after = contents(&client(&cluster.endpoints()[1]), &leases, from).await;
         assert_eq!((after.revision, &after.states[..before.states.len()]), (before.revision + 1, &before.states[..]));
         cluster.stop_all().await;
     }

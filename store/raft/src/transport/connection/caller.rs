@@ -1,4 +1,4 @@
-//! The end of a line that calls.
+//! The client side of a framed connection.
 
 use std::{
     collections::BTreeMap,
@@ -20,10 +20,13 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-use super::{patience::Patience, wire, Wire, CALLER_PATIENCE, CALLS_QUEUED_MAX, CONNECT_TIME_MAX, GRPC_TIME, PREFACE};
+use super::{
+    heartbeat::HeartbeatTimer, wire, Wire, CALLER_MISSED_HEARTBEATS_MAX, CALLS_QUEUED_MAX, CONNECT_TIME_MAX,
+    GRPC_FALLBACK_TIME, PREFACE,
+};
 use crate::peer::{self, answer::Result as Outcome, call::Method};
 
-/// Where a line leads.
+/// The member that a connection is for, and how to reach it.
 #[derive(Clone)]
 pub(crate) struct Destination {
     pub env: Env,
@@ -34,9 +37,10 @@ pub(crate) struct Destination {
     pub member: u64,
 }
 
-/// The line to one member, shared by all its callers. It connects when it is first used, and again when it must.
+/// The framed connection to one member, shared by all its callers. It connects at first use, and reconnects
+/// when it has broken.
 #[derive(Clone)]
-pub(crate) struct Line {
+pub(crate) struct FramedConnection {
     to: Arc<Destination>,
     state: Arc<Mutex<Option<Shared<BoxFuture<'static, State>>>>>,
 }
@@ -44,7 +48,7 @@ pub(crate) struct Line {
 #[derive(Clone)]
 enum State {
     Up(mpsc::Sender<Calling>),
-    /// The member does not know lines. To be asked again then.
+    /// The member does not support framed connections. gRPC is used until this time, then the connection is retried.
     GrpcUntil(Instant),
     Down(Arc<io::Error>),
 }
@@ -54,7 +58,7 @@ struct Calling {
     reply: oneshot::Sender<Outcome>,
 }
 
-/// The line could not be made: the call certainly never left this member.
+/// Connecting failed: the call certainly never left this member.
 #[derive(Debug, thiserror::Error)]
 #[error("no connection")]
 struct NotConnected(#[source] Arc<io::Error>);
@@ -74,12 +78,12 @@ impl State {
     }
 }
 
-impl Line {
+impl FramedConnection {
     pub fn new(to: Destination) -> Self {
         Self { to: Arc::new(to), state: Arc::default() }
     }
 
-    /// Whether the member can be called over the line, which is connected then.
+    /// Whether the member accepts a framed connection, which is then established.
     ///
     /// # Errors
     /// If the member cannot be reached.
@@ -87,11 +91,11 @@ impl Line {
         Ok(self.calls().await?.is_some())
     }
 
-    /// Calls the member; gives the method back if that must be done by gRPC.
+    /// Calls the member; gives the method back if the caller must fall back to gRPC.
     pub async fn call(&self, method: Method) -> Result<Result<Outcome, Method>, Status> {
         let Some(calls) = self.calls().await? else { return Ok(Err(method)) };
         let (reply, outcome) = oneshot::channel();
-        let ended = || Status::unavailable("the line ended");
+        let ended = || Status::unavailable("the connection to the member was closed");
         calls.send(Calling { method, reply }).await.map_err(|_| ended())?;
         match outcome.await.map_err(|_| ended())? {
             Outcome::Refused(peer::Refusal { code, text }) => Err(Status::new(Code::from_i32(code), text)),
@@ -111,7 +115,7 @@ impl Line {
         }
     }
 
-    /// All callers that need the line while it is being connected wait for the same attempt.
+    /// The connection's state. Callers that arrive while it is being established wait for the same attempt.
     fn state(&self) -> Shared<BoxFuture<'static, State>> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match &*state {
@@ -127,20 +131,21 @@ async fn connect(to: Arc<Destination>) -> State {
         Err(error) => return State::Down(Arc::new(error)),
     };
     let mut wire = wire(io);
-    match tokio::time::timeout(CONNECT_TIME_MAX, greet(&mut wire, &to)).await {
+    match tokio::time::timeout(CONNECT_TIME_MAX, handshake(&mut wire, &to)).await {
         Ok(Ok(None)) => {
             let (calls, new) = mpsc::channel(CALLS_QUEUED_MAX);
             to.env.spawn(run(wire, new));
             State::Up(calls)
         }
         Ok(Ok(Some(refusal))) => State::Down(Arc::new(io::Error::other(refusal))),
-        Ok(Err(_)) => State::GrpcUntil(to.env.now() + GRPC_TIME),
+        Ok(Err(_)) => State::GrpcUntil(to.env.now() + GRPC_FALLBACK_TIME),
         Err(_) => State::Down(Arc::new(io::ErrorKind::TimedOut.into())),
     }
 }
 
-/// Says which member this line is for; returns why that is refused, if it is.
-async fn greet(wire: &mut Wire<peer::Answer, peer::Call>, to: &Destination) -> io::Result<Option<String>> {
+/// The handshake: names the cluster and member that the connection is for. Returns the reason if the other
+/// side refuses.
+async fn handshake(wire: &mut Wire<peer::Answer, peer::Call>, to: &Destination) -> io::Result<Option<String>> {
     let head = [&PREFACE[..], &to.cluster.to_be_bytes(), &to.member.to_be_bytes()].concat();
     wire.get_mut().write_all(&head).await?;
     wire.get_mut().flush().await?;
@@ -152,10 +157,10 @@ async fn greet(wire: &mut Wire<peer::Answer, peer::Call>, to: &Destination) -> i
 }
 
 async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>) {
-    let mut caller = Caller { wire, new, waiting: BTreeMap::new(), last_id: 0, patience: Patience::new() };
-    // Callers that wait for an answer learn of this by the end of their reply.
+    let mut caller = Caller { wire, new, waiting: BTreeMap::new(), last_id: 0, heartbeat: HeartbeatTimer::new() };
+    // Callers that wait for an answer learn of the end when their reply channel is dropped.
     if let Err(error) = poll_fn(|cx| caller.poll(cx)).await {
-        tracing::debug!(%error, "the line to a member ended");
+        tracing::debug!(%error, "the connection to a member ended");
     }
 }
 
@@ -165,12 +170,12 @@ struct Caller {
     /// The callers that wait for an answer, by the call's id.
     waiting: BTreeMap<u64, oneshot::Sender<Outcome>>,
     last_id: u64,
-    patience: Patience,
+    heartbeat: HeartbeatTimer,
 }
 
 impl Caller {
-    /// Passes on all answers that came and writes all new calls. Ready when the line has ended, or nobody can use it any
-    /// more.
+    /// Writes new calls, delivers the answers that have arrived, and sends a heartbeat if the member is
+    /// silent. Ready when the connection has ended, or all its handles are dropped.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             while self.wire.poll_ready_unpin(cx)?.is_ready() {
@@ -190,12 +195,12 @@ impl Caller {
                 Poll::Ready(None) => return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
                 Poll::Pending => break,
             }
-            self.patience.heard();
+            self.heartbeat.reset();
         }
-        while let Poll::Ready(silent_looks) = self.patience.poll_look(cx) {
-            match silent_looks {
+        while let Poll::Ready(silent_ticks) = self.heartbeat.poll_tick(cx) {
+            match silent_ticks {
                 0 => {}
-                1..=CALLER_PATIENCE => self.send(None, None)?,
+                1..=CALLER_MISSED_HEARTBEATS_MAX => self.send(None, None)?,
                 _ => return Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
             }
         }

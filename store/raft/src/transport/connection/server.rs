@@ -1,4 +1,4 @@
-//! The end of a line that answers.
+//! The server side of a framed connection.
 
 use std::{
     future::{poll_fn, Future},
@@ -11,7 +11,7 @@ use keelstone_env::{BoxedIo, GrpcStream};
 use tokio::io::AsyncReadExt;
 use tonic::Status;
 
-use super::{patience::Patience, wire, Wire, CALLS_RUNNING_MAX, PREFACE, SERVER_PATIENCE};
+use super::{heartbeat::HeartbeatTimer, wire, Wire, CALLS_RUNNING_MAX, PREFACE, SERVER_MISSED_HEARTBEATS_MAX};
 use crate::{
     peer::{self, answer::Result as Outcome, call::Method},
     transport::service::PeerHandler,
@@ -19,25 +19,30 @@ use crate::{
 };
 
 impl RaftNode {
-    /// Serves a connection of another member to its end, if it is a line; any other is given back, for a gRPC server.
-    /// To be dropped when the member stops.
-    pub async fn serve_line(&self, mut stream: GrpcStream) -> Option<GrpcStream> {
+    /// Serves a framed connection of another member until it ends. Any other connection is given back, for a
+    /// gRPC server. Drop the future when the member stops.
+    pub async fn serve_framed(&self, mut stream: GrpcStream) -> Option<GrpcStream> {
         match stream.take_preface(PREFACE).await {
             Ok(false) => return Some(stream),
             Ok(true) => {}
-            // Nobody spoke.
+            // The other side sent no preface.
             Err(_) => return None,
         }
         let handler = PeerHandler::new(self.clone());
         let is_for_us = |cluster, member| handler.check_address(Some(cluster), Some(member));
         if let Err(error) = serve(stream.into_io(), is_for_us, |method| handler.answer(method)).await {
-            tracing::debug!(%error, "a member's line ended");
+            tracing::debug!(%error, "a connection from a member ended");
         }
         None
     }
+
+    #[deprecated(since = "0.2.0", note = "use `serve_framed`")]
+    pub async fn serve_line(&self, stream: GrpcStream) -> Option<GrpcStream> {
+        self.serve_framed(stream).await
+    }
 }
 
-/// Answers what comes over `io` after the preface, until the other end hangs up or has been silent for too long.
+/// Does the handshake and answers calls, until the other end hangs up or misses too many heartbeats.
 pub(super) async fn serve<F>(
     mut io: BoxedIo,
     is_for_us: impl FnOnce(u64, u64) -> Result<(), Status>,
@@ -62,7 +67,7 @@ where
             peer::Answer { id: call.id, result }
         }
     };
-    let mut server = Server { wire, run, running: FuturesUnordered::new(), patience: Patience::new() };
+    let mut server = Server { wire, run, running: FuturesUnordered::new(), heartbeat: HeartbeatTimer::new() };
     poll_fn(|cx| server.poll(cx)).await
 }
 
@@ -74,7 +79,7 @@ struct Server<R, F> {
     wire: Wire<peer::Call, peer::Answer>,
     run: R,
     running: FuturesUnordered<F>,
-    patience: Patience,
+    heartbeat: HeartbeatTimer,
 }
 
 impl<R, F> Server<R, F>
@@ -82,7 +87,8 @@ where
     R: Fn(peer::Call) -> F,
     F: Future<Output = peer::Answer>,
 {
-    /// Begins all calls that came, in their order, and writes all answers that are ready. Ready when the line has ended.
+    /// Starts the calls that have arrived, in their order, and writes the answers that are ready. Ready when
+    /// the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             while self.wire.poll_ready_unpin(cx)?.is_ready() {
@@ -97,10 +103,10 @@ where
                 Poll::Ready(None) => return Poll::Ready(Ok(())),
                 Poll::Pending => break,
             }
-            self.patience.heard();
+            self.heartbeat.reset();
         }
-        while let Poll::Ready(silent_looks) = self.patience.poll_look(cx) {
-            if silent_looks > SERVER_PATIENCE {
+        while let Poll::Ready(silent_ticks) = self.heartbeat.poll_tick(cx) {
+            if silent_ticks > SERVER_MISSED_HEARTBEATS_MAX {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }

@@ -8,7 +8,7 @@ use crate::constants::MESSAGE_BYTES_MAX;
 
 const LENGTH_BYTES: usize = 4;
 
-/// Messages, each after its length; reads `In`, writes `Out`.
+/// Length-prefixed protobuf messages; decodes `In`, encodes `Out`.
 pub(super) struct Codec<In, Out>(PhantomData<fn(Out) -> In>);
 
 impl<In, Out> Default for Codec<In, Out> {

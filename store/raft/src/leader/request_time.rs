@@ -1,23 +1,24 @@
-//! How long ago something was asked.
+//! The age of a request, measured so that a suspended machine cannot hide it.
 
 use std::time::{Duration, SystemTime};
 
 use keelstone_env::Env;
 use tokio::time::Instant;
 
-/// The moment of a question, by both clocks: the monotonic one stands still while the machine sleeps.
+/// The time at which a request was sent, by both clocks: the monotonic one stands still while the machine is suspended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct RequestTime {
     at: Instant,
     wall: SystemTime,
 }
 
-impl Asked {
+impl RequestTime {
     pub(crate) fn now(env: &Env) -> Self {
         Self { at: env.now(), wall: env.wall_now() }
     }
 
-    /// Whether that may be longer ago. A wall clock that was set forward says so too: then it is asked once more.
+    /// Whether the request may be older than `limit`. A wall clock that jumped forward says so too, which
+    /// only costs a retry.
     pub(crate) fn is_older_than(&self, env: &Env, limit: Duration) -> bool {
         let slept = env.wall_now().duration_since(self.wall).unwrap_or_default();
         (env.now() - self.at).max(slept) > limit
@@ -31,11 +32,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_machine_that_slept_asked_long_ago() {
         let (env, limit) = (Env::os(), Duration::from_secs(5));
-        let asked = Asked::now(&env);
-        assert!(!asked.is_older_than(&env, limit));
-        let before_the_sleep = Asked { wall: asked.wall - Duration::from_secs(60), ..asked };
+        let sent = RequestTime::now(&env);
+        assert!(!sent.is_older_than(&env, limit));
+        let before_the_sleep = RequestTime { wall: sent.wall - Duration::from_secs(60), ..sent };
         assert!(before_the_sleep.is_older_than(&env, limit));
         tokio::time::advance(Duration::from_secs(6)).await;
-        assert!(asked.is_older_than(&env, limit));
+        assert!(sent.is_older_than(&env, limit));
     }
 }

@@ -12,9 +12,9 @@ use tokio::{
 use tonic::{async_trait, Status};
 
 use super::{
-    caller::{Destination, Line},
+    caller::{Destination, FramedConnection},
     server::serve,
-    GRPC_TIME, PREFACE,
+    GRPC_FALLBACK_TIME, PREFACE,
 };
 use crate::{
     peer::{self, answer::Result as Outcome, call::Method},
@@ -37,11 +37,11 @@ impl Net for Pipes {
     }
 }
 
-fn line() -> (Line, mpsc::UnboundedReceiver<BoxedIo>) {
+fn connection() -> (FramedConnection, mpsc::UnboundedReceiver<BoxedIo>) {
     let (accepted, connections) = mpsc::unbounded_channel();
     let env = Env::os().with_net(Arc::new(Pipes(Mutex::new(accepted))));
     let to = Destination { env, address: "member:2380".into(), tls: None, cluster: 7, member: 1 };
-    (Line::new(to), connections)
+    (FramedConnection::new(to), connections)
 }
 
 /// Answers for member 1 of cluster 7: leases of `n` seconds after as many seconds; there is no lease 0.
@@ -73,8 +73,8 @@ fn serve_all(mut connections: mpsc::UnboundedReceiver<BoxedIo>) {
     });
 }
 
-async fn lease(line: &Line, id: i64) -> Result<i64, Status> {
-    match line.call(Method::Lease(peer::LeaseRequest { id, renew: true })).await? {
+async fn lease(connection: &FramedConnection, id: i64) -> Result<i64, Status> {
+    match connection.call(Method::Lease(peer::LeaseRequest { id, renew: true })).await? {
         Ok(Outcome::Lease(lease)) => Ok(lease.granted_s),
         other => panic!("{other:?}"),
     }
@@ -82,17 +82,17 @@ async fn lease(line: &Line, id: i64) -> Result<i64, Status> {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_call_holds_up_no_other_and_a_refusal_comes_back() {
-    let (line, connections) = line();
+    let (connection, connections) = connection();
     serve_all(connections);
     let begun = tokio::time::Instant::now();
     // Slower than a silent member is waited for.
     let slow = tokio::spawn({
-        let line = line.clone();
-        async move { lease(&line, 20).await.unwrap() }
+        let connection = connection.clone();
+        async move { lease(&connection, 20).await.unwrap() }
     });
-    assert_eq!(lease(&line, 1).await.unwrap(), 1);
+    assert_eq!(lease(&connection, 1).await.unwrap(), 1);
     assert_eq!(begun.elapsed().as_secs(), 1);
-    let refused = lease(&line, 0).await.unwrap_err();
+    let refused = lease(&connection, 0).await.unwrap_err();
     assert_eq!((refused.code(), refused.message()), (tonic::Code::NotFound, "no lease"));
     assert!(!never_sent(&refused));
     assert_eq!(slow.await.unwrap(), 20);
@@ -100,7 +100,7 @@ async fn a_slow_call_holds_up_no_other_and_a_refusal_comes_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_larger_than_the_pipe_arrives_whole() {
-    let (line, mut connections) = line();
+    let (connection, mut connections) = connection();
     let body = bytes::Bytes::from(vec![7; 100 << 10]);
     let sent = peer::ForwardRequest { commands: vec![body.clone()] };
     tokio::spawn(async move {
@@ -116,7 +116,7 @@ async fn a_message_larger_than_the_pipe_arrives_whole() {
         };
         serve(io, |_, _| Ok(()), answer).await
     });
-    match line.call(Method::Forward(sent)).await.unwrap() {
+    match connection.call(Method::Forward(sent)).await.unwrap() {
         Ok(Outcome::Forward(response)) => assert_eq!(response.outcomes[0].body, body),
         other => panic!("{other:?}"),
     }
@@ -124,47 +124,47 @@ async fn a_message_larger_than_the_pipe_arrives_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn whoever_hangs_up_on_the_preface_is_called_by_grpc_for_a_while() {
-    let (line, mut connections) = line();
+    let (connection, mut connections) = connection();
     tokio::spawn(async move {
         let mut older = connections.recv().await.unwrap();
         older.read_exact(&mut [0; PREFACE.len()]).await.unwrap();
         drop(older);
         serve_all(connections);
     });
-    assert!(!line.is_up().await.unwrap());
-    let again = line.call(Method::CurrentVote(peer::CurrentVoteRequest {})).await.unwrap();
+    assert!(!connection.is_up().await.unwrap());
+    let again = connection.call(Method::CurrentVote(peer::CurrentVoteRequest {})).await.unwrap();
     assert!(matches!(again, Err(Method::CurrentVote(_))));
-    tokio::time::sleep(GRPC_TIME).await;
-    assert!(line.is_up().await.unwrap(), "it was replaced by a newer release");
+    tokio::time::sleep(GRPC_FALLBACK_TIME).await;
+    assert!(connection.is_up().await.unwrap(), "it was replaced by a newer release");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_call_that_never_left_says_so_and_one_that_did_does_not() {
-    let (line, connections) = line();
+    let (connection, connections) = connection();
     drop(connections);
-    assert!(never_sent(&lease(&line, 1).await.unwrap_err()), "nobody was there");
+    assert!(never_sent(&lease(&connection, 1).await.unwrap_err()), "nobody was there");
 
-    let (line, mut connections) = self::line();
+    let (connection, mut connections) = self::connection();
     tokio::spawn(async move {
         let mut silent = connections.recv().await.unwrap();
         silent.read_exact(&mut [0; PREFACE.len() + 16]).await.unwrap();
-        // An empty answer: the line is welcome.
+        // An empty answer accepts the handshake.
         silent.write_all(&[0; 4]).await.unwrap();
         std::future::pending::<()>().await;
         drop(silent);
     });
     let begun = tokio::time::Instant::now();
-    let lost = lease(&line, 1).await.unwrap_err();
+    let lost = lease(&connection, 1).await.unwrap_err();
     assert!(!never_sent(&lost), "{lost}");
     assert!(begun.elapsed() <= Duration::from_secs(3), "{:?}", begun.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_line_to_the_wrong_member_is_refused() {
+async fn a_connection_to_the_wrong_member_is_refused() {
     let (accepted, connections) = mpsc::unbounded_channel();
     serve_all(connections);
     let env = Env::os().with_net(Arc::new(Pipes(Mutex::new(accepted))));
     let to = Destination { env, address: "member:2380".into(), tls: None, cluster: 7, member: 2 };
-    let refused = lease(&Line::new(to), 1).await.unwrap_err();
+    let refused = lease(&FramedConnection::new(to), 1).await.unwrap_err();
     assert!(never_sent(&refused) && refused.message().contains("member ID mismatch"), "{refused}");
 }
