@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Tokens that are longer are not looked at.
+/// Longer tokens are refused unread.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 /// A service account token's lifetime in seconds when the request names none.
 pub const TOKEN_S_DEFAULT: i64 = 3600;
@@ -16,15 +16,15 @@ pub const CLOCK_LEEWAY_S: i64 = 60;
 pub const POD_TOKEN_S: i64 = 3607;
 /// How long a pod stays on a node that is not ready or not reachable, in seconds, unless it says otherwise.
 pub const TOLERATION_S_DEFAULT: i64 = 300;
-/// How often, 100 ms apart, admission looks for the service account `default` of a new namespace.
+/// How often, 100 ms apart, admission polls for the service account `default` of a new namespace.
 pub const DEFAULT_ACCOUNT_TRIES_MAX: u32 = 10;
 pub const DEFAULT_ACCOUNT_WAIT_MS: u64 = 100;
 /// Warnings that admission gives to one request.
 pub const WARNINGS_PER_REQUEST_MAX: usize = 64;
-/// Pods that are looked at when the policy of their namespace becomes stricter, and for how long at most.
+/// The most pods that are checked when the policy of their namespace becomes stricter, and the time-out of that.
 pub const EXISTING_PODS_MAX: usize = 3000;
 pub const EXISTING_PODS_MS_MAX: u64 = 1000;
-/// Pods that are looked at before other work is let in.
+/// The pods that are checked before the task yields.
 pub const EXISTING_PODS_AT_ONCE: usize = 100;
 /// Rules in one answer to a SelfSubjectRulesReview.
 pub const REVIEW_RULES_MAX: usize = 10_000;

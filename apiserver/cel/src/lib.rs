@@ -28,7 +28,10 @@ pub use library::authorizer::{Authorizer, Check, Decision, Question, Target};
 pub use library::regex::compile as pattern;
 pub use policy::Conditions;
 pub use program::{Inputs, Program};
-pub use rules::{Found, Rules};
+pub use rules::{RuleResults, Rules};
 pub use schema::{escape, Schema};
 pub use types::{Struct, Type};
 pub use value::{Error, Key, List, Made, Map, Text, Value};
+
+#[deprecated(since = "0.2.0", note = "use `RuleResults`")]
+pub type Found = RuleResults;

@@ -33,7 +33,7 @@ pub(crate) enum Shape {
     Duration,
     Date,
     Time,
-    /// Anything, known when it is there.
+    /// `dyn`: any value, whose type is known only at evaluation.
     Any,
     Object {
         /// By their names in JSON.
@@ -55,7 +55,7 @@ pub(crate) enum ListStyle {
     Map(Vec<String>),
 }
 
-/// Schemas within schemas that are looked at.
+/// The greatest nesting depth of a schema.
 const DEPTH_MAX: u32 = 64;
 /// Bytes of a value of each of these formats, with its quotation marks: the least and the most.
 const DURATION_BYTES: (u64, u64) = (3, 32);
@@ -215,8 +215,8 @@ impl Schema {
     }
 }
 
-/// Words of the language, which cannot be names of fields.
-const WORDS: [&str; 21] = [
+/// CEL's reserved words, which cannot be names of fields.
+const RESERVED_WORDS: [&str; 21] = [
     "true",
     "false",
     "null",
@@ -246,7 +246,7 @@ pub fn escape(name: &str) -> Option<String> {
     if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
-    if WORDS.contains(&name) {
+    if RESERVED_WORDS.contains(&name) {
         return Some(format!("__{name}__"));
     }
     let mut out = String::with_capacity(name.len());
@@ -279,7 +279,7 @@ pub(crate) fn unescape(name: &str) -> Option<Cow<'_, str>> {
         let word = &inner[..end];
         match ESCAPES.iter().find(|(_, escaped)| *escaped == word) {
             Some((text, _)) => out.push_str(text),
-            None if WORDS.contains(&word) && name.len() == word.len() + 4 => out.push_str(word),
+            None if RESERVED_WORDS.contains(&word) && name.len() == word.len() + 4 => out.push_str(word),
             None => return None,
         }
         rest = &inner[end + 2..];

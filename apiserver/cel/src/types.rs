@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 /// The static type of a value, known before evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Type {
-    /// Known when the expression is evaluated.
+    /// `dyn`: the type is known only when the expression is evaluated.
     Dyn,
     /// The type of an expression that has an error already.
     Error,

@@ -67,8 +67,8 @@ pub const FROZEN_SUSPECT_MS: u64 = 5_000;
 /// HTTP/2 flow control: what one response, and all of a connection, may have under way.
 pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
-/// The interval between looks at the current master's /readyz, if there is a choice of masters.
+/// The interval between probes of the current master's /readyz, if there is a choice of masters.
 pub const PROBE_INTERVAL_MS: u64 = 2_000;
 pub const PROBE_TIMEOUT_MS: u64 = 2_000;
-/// The number of failed probes in a row after which the transport looks for another master.
+/// The number of failed probes in a row after which the transport fails over to another master.
 pub const PROBE_FAILURES_MIN: u32 = 2;

@@ -48,7 +48,7 @@ pub struct Informer<T: Object> {
 }
 
 impl<T: Object> Informer<T> {
-    /// Starts to follow the objects of `api`.
+    /// Starts to list and watch the objects of `api`.
     pub fn spawn(api: Api<T>, options: InformerOptions) -> Self {
         let store = Store::fed_from(Some(api.clone()));
         let env = api.client().env().clone();
@@ -74,9 +74,9 @@ impl<T: Object> Drop for Informer<T> {
 
 /// How a watch ended.
 enum Ended {
-    /// By the server, or a broken connection: watch on from the last version.
+    /// The server ended the watch, or the connection broke: resume from the last resourceVersion.
     Resume,
-    /// The last version is too old to watch from: list again.
+    /// The last resourceVersion is too old to watch from (410 Gone): relist.
     Expired,
     /// A reader waits for a newer version, and no events come: get a bookmark by a short watch.
     Quiet,
@@ -89,19 +89,19 @@ struct Reflector<T> {
 }
 
 impl<T: Object> Reflector<T> {
-    /// A panic must not leave readers with a store that stands still.
+    /// Runs the list-and-watch loop, and restarts it after a panic, which must not leave readers with a stale store.
     async fn run(self) {
         let mut backoff = Backoff::default();
-        while let Err(error) = contained(self.follow()).await {
-            tracing::error!(resource = %self.api.gvr().group_resource(), %error, "an informer failed and begins anew");
+        while let Err(error) = contained(self.list_and_watch()).await {
+            tracing::error!(resource = %self.api.gvr().group_resource(), %error, "an informer failed and is restarted");
             backoff.pause(&self.api).await;
         }
     }
 
-    async fn follow(&self) {
+    async fn list_and_watch(&self) {
         let mut backoff = Backoff::default();
         let mut list_needed = true;
-        // Two expirations in a row without an event between are not worth hurrying for.
+        // A second 410 in a row without an event between is retried only after a backoff.
         let mut hurry = true;
         let mut short = false;
         loop {
@@ -149,7 +149,7 @@ impl<T: Object> Reflector<T> {
     }
 
     fn log(&self, verb: &str, error: &ClientError) {
-        tracing::info!(resource = %self.api.gvr().group_resource(), verb, %error, "an informer's request failed and will be repeated");
+        tracing::info!(resource = %self.api.gvr().group_resource(), verb, %error, "an informer's request failed and will be retried");
     }
 
     /// Lists everything: the first time the newest state, later any state that is not older than what was seen.
@@ -196,7 +196,7 @@ impl<T: Object> Reflector<T> {
         Ok(())
     }
 
-    /// Every page of a list; of fewer objects each if an answer with more is too large.
+    /// Reads every page of a list, and retries with smaller pages if a response is too large.
     async fn pages(&self, mut options: ListOptions) -> ClientResult<ObjectList<Arc<T>>> {
         loop {
             match self.api.list_all_as(&options).await {
@@ -259,14 +259,15 @@ impl<T: Object> Reflector<T> {
         }
     }
 
-    /// Begun anew after each event: a watch that is working off a backlog must not be broken off.
+    /// Resolves when a reader waits for a newer version and the watch is idle. Restarted after each event: a
+    /// watch that is working off a backlog must not be broken off.
     async fn quiet(&self) {
         self.store.wait_requested().await;
         tokio::time::sleep(Duration::from_millis(WATCH_QUIET_MS)).await;
     }
 }
 
-/// Doubling pauses, each with up to as much again at random.
+/// Exponential backoff, with a jitter of up to 100%.
 #[derive(Default)]
 struct Backoff {
     doublings: u32,

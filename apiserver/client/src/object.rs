@@ -28,8 +28,9 @@ pub trait Object: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Notes what the object is, where its list said so once for all. Typed objects know it anyway.
     fn set_type(&mut self, _api_version: &str, _kind: &str) {}
 
-    /// Drops the fields that no reader of a [`Store`](crate::Store) looks at: `managedFields`, and in dynamic objects
-    /// also the data of ConfigMaps and Secrets. An update without `managedFields` leaves the stored ones as they are.
+    /// Drops the fields that no reader of a [`Store`](crate::Store) uses: `managedFields`, and in dynamic
+    /// objects also the data of ConfigMaps and Secrets. An update without `managedFields` leaves the stored
+    /// ones as they are.
     fn slim(&mut self) {}
 
     /// `namespace/name`, or `name` for cluster-scoped objects.

@@ -64,7 +64,7 @@ pub enum StoreEvent<T> {
         new: Arc<T>,
     },
     Deleted(Arc<T>),
-    /// Events were left out (or this is the beginning): look at the whole store.
+    /// Events were dropped, or the subscription has just begun: the reader must go through the whole store.
     Resync,
 }
 
@@ -75,7 +75,7 @@ struct IndexState<T> {
 }
 
 impl<T> IndexState<T> {
-    /// Where an object is to be found: nowhere if the index cannot cope with it.
+    /// The index values of an object; none if the index function panics.
     fn values(&self, object: &T) -> Vec<String> {
         contain(|| (self.function)(object)).unwrap_or_else(|error| {
             tracing::error!(%error, "an object cannot be found by an index");
@@ -96,9 +96,9 @@ struct EventQueue<T> {
     events_max: usize,
 }
 
-/// The store's progress in following the API server.
+/// How far the store is synced with the API server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Seen {
+struct SyncState {
     /// The version of the last event, bookmark or list; 0 before the first.
     version: u64,
     synced: bool,
@@ -106,16 +106,16 @@ struct Seen {
 }
 
 struct Inner<T> {
-    /// Where the objects come from; `None` without an informer.
+    /// The API that the objects come from; `None` without an informer.
     api: Option<Api<T>>,
     objects: RwLock<Objects<T>>,
-    seen: watch::Sender<Seen>,
+    sync: watch::Sender<SyncState>,
     /// The newest version that was passed to [`Store::request_version`] and that the informer has not acted on.
     requested: watch::Sender<u64>,
 }
 
-/// A local copy of a resource's objects by `namespace/name`, in that order, kept up to date by an
-/// [`crate::Informer`]. Cheap to clone; clones are the same store.
+/// An informer's cache: a local copy of a resource's objects, ordered by `namespace/name` and kept up to date
+/// by an [`crate::Informer`]. Cheap to clone; clones are the same store.
 pub struct Store<T> {
     inner: Arc<Inner<T>>,
 }
@@ -145,8 +145,8 @@ impl<T: Object> Store<T> {
 
     pub(crate) fn fed_from(api: Option<Api<T>>) -> Self {
         let objects = Objects { by_key: BTreeMap::new(), indexes: BTreeMap::new(), queues: Vec::new() };
-        let (seen, requested) = (watch::Sender::default(), watch::Sender::default());
-        Self { inner: Arc::new(Inner { api, objects: RwLock::new(objects), seen, requested }) }
+        let (sync, requested) = (watch::Sender::default(), watch::Sender::default());
+        Self { inner: Arc::new(Inner { api, objects: RwLock::new(objects), sync, requested }) }
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Objects<T>> {
@@ -218,22 +218,22 @@ impl<T: Object> Store<T> {
 
     /// The newest version that this store reflects; 0 before the first list.
     pub fn version(&self) -> u64 {
-        self.inner.seen.borrow().version
+        self.inner.sync.borrow().version
     }
 
-    /// The first list has been taken over.
+    /// Whether the initial list has been loaded.
     pub fn has_synced(&self) -> bool {
-        self.inner.seen.borrow().synced
+        self.inner.sync.borrow().synced
     }
 
-    /// Waits until the first list has been taken over (or the store was closed).
+    /// Waits until the initial list has been loaded (or the store was closed).
     pub async fn wait_synced(&self) {
-        let mut seen = self.inner.seen.subscribe();
+        let mut sync = self.inner.sync.subscribe();
         // The sender lives as long as the store, so this cannot fail.
-        let _ = seen.wait_for(|seen| seen.synced || seen.closed).await;
+        let _ = sync.wait_for(|sync| sync.synced || sync.closed).await;
     }
 
-    /// The store reflects this version or a newer one.
+    /// Whether the store reflects this resourceVersion or a newer one.
     pub fn not_older_than(&self, resource_version: &str) -> bool {
         self.version() >= parse_version(resource_version)
     }
@@ -245,9 +245,9 @@ impl<T: Object> Store<T> {
     /// `Transport` after `longest`, or when the store is closed.
     pub async fn wait_for(&self, resource_version: &str, longest: Duration) -> ClientResult<()> {
         let version = parse_version(resource_version);
-        let mut seen = self.inner.seen.subscribe();
+        let mut sync = self.inner.sync.subscribe();
         let wait =
-            async { seen.wait_for(|seen| seen.version >= version || seen.closed).await.map(|seen| seen.version) };
+            async { sync.wait_for(|sync| sync.version >= version || sync.closed).await.map(|sync| sync.version) };
         let reached = timeout(longest, wait).await;
         if matches!(reached, Ok(Ok(reached)) if reached >= version) {
             return Ok(());
@@ -271,11 +271,11 @@ impl<T: Object> Store<T> {
         self.inner.requested.send_replace(0);
     }
 
-    /// Reads an object past this store. True if the store shows what is there, or does so soon; always without an
-    /// informer.
+    /// Checks the cached object against a live read. True if the store shows what the API server has, or does
+    /// so soon; always without an informer.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the live read fails.
     pub async fn confirm(&self, key: &str) -> ClientResult<bool> {
         let Some(api) = &self.inner.api else { return Ok(true) };
         let (namespace, name) = split_key(key);
@@ -304,8 +304,8 @@ impl<T: Object> Store<T> {
         Subscription { queue, store: self.clone() }
     }
 
-    /// Takes over a complete list at `version`; what is not in it is gone. Refused (false) if the store has
-    /// already seen a newer version.
+    /// Replaces the contents with a complete list at `version`; what is not in it is deleted. Refused (false)
+    /// if the store has already seen a newer version.
     pub fn replace(&self, items: Vec<T>, version: u64) -> bool {
         self.replace_but(items.into_iter().map(Arc::new).collect(), &BTreeSet::new(), version)
     }
@@ -323,14 +323,14 @@ impl<T: Object> Store<T> {
         }
         gone.difference(kept).for_each(|key| objects.remove(key, None));
         drop(objects);
-        self.inner.seen.send_modify(|seen| {
-            seen.version = version;
-            seen.synced = true;
+        self.inner.sync.send_modify(|sync| {
+            sync.version = version;
+            sync.synced = true;
         });
         true
     }
 
-    /// Takes over a changed or added object; ignored if the store has a newer one.
+    /// Adds or updates an object; ignored if the store has a newer one.
     pub fn apply(&self, object: T) {
         self.put(Arc::new(object));
     }
@@ -341,30 +341,30 @@ impl<T: Object> Store<T> {
         self.advance(version);
     }
 
-    /// Takes over a deletion. The object's version is that of the deletion.
+    /// Removes an object. The object's version is that of the deletion.
     pub fn delete(&self, object: T) {
         let version = parse_version(object.resource_version());
         self.write().remove(&object.key(), Some(object));
         self.advance(version);
     }
 
-    /// Takes over the deletion of an object whose last state is not known better than by the store.
+    /// Removes an object by its key; subscribers get the last state that the store had.
     pub(crate) fn forget(&self, key: &str, version: u64) {
         self.write().remove(key, None);
         self.advance(version);
     }
 
-    /// Everything up to `version` has been taken over.
+    /// Notes that the store reflects everything up to `version`.
     pub fn advance(&self, version: u64) {
-        self.inner.seen.send_if_modified(|seen| {
-            let newer = version > seen.version;
-            seen.version = seen.version.max(version);
+        self.inner.sync.send_if_modified(|sync| {
+            let newer = version > sync.version;
+            sync.version = sync.version.max(version);
             newer
         });
     }
 
     pub(crate) fn close(&self) {
-        self.inner.seen.send_modify(|seen| seen.closed = true);
+        self.inner.sync.send_modify(|sync| sync.closed = true);
     }
 }
 

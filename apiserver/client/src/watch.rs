@@ -23,7 +23,7 @@ pub enum WatchEvent<T> {
     Added(T),
     Modified(T),
     Deleted(T),
-    /// An object was added, modified or deleted that does not fit the type.
+    /// An object that was added, modified or deleted, but cannot be decoded as `T`.
     Unreadable {
         object: Unreadable,
         deleted: bool,

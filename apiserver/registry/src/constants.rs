@@ -15,7 +15,7 @@ pub const GENERATED_PREFIX_CHARS_MAX: usize = 63 - GENERATED_SUFFIX_CHARS;
 /// How many objects one page of a deletecollection reads.
 pub const DELETE_COLLECTION_PAGE_OBJECTS_MAX: usize = 500;
 
-/// How often the filling of the caches is looked at.
+/// The poll interval for whether the caches are filled.
 pub const READY_POLL: std::time::Duration = std::time::Duration::from_millis(20);
 /// Longest grace period of a deletion, 292 years: its end can be written down, and Go can count it in nanoseconds.
 pub const GRACE_PERIOD_S_MAX: i64 = i64::MAX / 1_000_000_000;

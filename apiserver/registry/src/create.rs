@@ -10,7 +10,8 @@ use serde_json::Value;
 use crate::{constants::GENERATE_NAME_TRIES_MAX, name, strategy, Operation, ResourceStore, WriteHook, WriteRequest};
 
 impl ResourceStore {
-    /// Creates an object; with generateName it tries up to eight names.
+    /// Creates an object: defaults, mutating admission, strategy and validation, validating admission, then
+    /// storage. With generateName it retries with up to eight names.
     ///
     /// # Errors
     /// 400, 409, 422, and what the hook refuses.
@@ -33,7 +34,7 @@ impl ResourceStore {
         let generated = meta::name(&object).is_empty() && !meta::generate_name(&object).is_empty();
         let mut tries = if generated { GENERATE_NAME_TRIES_MAX } else { 1 };
         loop {
-            // The last one needs no copy for another.
+            // The last attempt takes the object instead of cloning it.
             let attempt = if tries > 1 { object.clone() } else { std::mem::take(&mut object) };
             let attempt = self.prepare_new(request, attempt)?;
             hook.warn(self.resource.warnings(&attempt, None));
@@ -59,7 +60,7 @@ impl ResourceStore {
         }
     }
 
-    /// Says of a name that is taken whether it will be free soon.
+    /// Adds to an AlreadyExists error that the object is being deleted, if it is.
     async fn taken(&self, key: &str, mut error: ApiStatus) -> ApiStatus {
         let is_going = |object: StoredObject| meta::deletion_timestamp(object.value()).is_some();
         if self.storage.get(key, Freshness::Any).await.is_ok_and(is_going) {

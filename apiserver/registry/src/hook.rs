@@ -15,20 +15,20 @@ pub enum Operation {
 /// several times, each time with the state that the write would be based on.
 #[async_trait]
 pub trait WriteHook: Send + Sync {
-    /// Asked when an update or an apply finds no object and would create it: the request was allowed as what it
-    /// says, not as a creation.
+    /// Authorizes `create` when an update or an apply finds no object and would create it: the request was
+    /// authorized only for its own verb.
     async fn may_create(&self) -> ApiResult<()> {
         Ok(())
     }
 
-    /// May change the object; runs after the request was merged into the current state and before the
-    /// strategy and the validation.
+    /// Mutating admission. Runs after the request was merged into the current state, and before the strategy
+    /// and the validation.
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()>;
 
-    /// Takes what the client is to be warned of. Each attempt at a write gives its own.
+    /// Takes the warnings for the client. Each attempt at a write gives its own.
     fn warn(&self, _warnings: Vec<String>) {}
 
-    /// May refuse; runs last before the write. `object` is `None` for a deletion.
+    /// Validating admission. Runs last before the write. `object` is `None` for a deletion.
     async fn validate(&self, operation: Operation, object: Option<&Value>, old: Option<&Value>) -> ApiResult<()>;
 
     /// Called once after a write that was carried out with a state other than before (never for dry runs); for

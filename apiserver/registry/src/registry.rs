@@ -20,7 +20,7 @@ pub struct Registry {
     stores: RwLock<BTreeMap<GroupVersionResource, Arc<ResourceStore>>>,
 }
 
-/// A kind that clients defined, as it is served from now on.
+/// A CustomResourceDefinition's kind, as it is served from now on.
 pub struct CustomKind {
     /// The version in which objects are stored, served or not.
     pub stored: Arc<dyn Resource>,
@@ -68,7 +68,7 @@ impl Registry {
         store
     }
 
-    /// Serves a kind that clients defined, in place of what was served of its resource before. Its watches begin again.
+    /// Serves a custom resource, in place of what was served of it before. Its watches are restarted.
     pub fn serve(&self, kind: CustomKind) {
         self.serve_from(kind, Cacher::replace);
     }

@@ -133,7 +133,7 @@ impl ResourceStore {
         meta::now_rfc3339(self.env.wall_now())
     }
 
-    /// The object must say the kind, namespace and name of the URL, or leave them out.
+    /// Checks that the object has the kind, namespace and name of the URL, or leaves them out.
     pub(crate) fn check_identity(&self, namespace: &str, name: Option<&str>, object: &mut Value) -> ApiResult<()> {
         let info = self.info();
         if !object.is_object() {

@@ -1,4 +1,5 @@
-//! How a kind prepares and validates a new or changed object. Pure: no store, no clock.
+//! The create and update strategies: how a kind prepares and validates a new or changed object. Pure: no
+//! store, no clock.
 
 use keelstone_machinery::{
     field::{Causes, Path},
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 use crate::{Resource, WriteContext};
 
-/// Gives a new object, which has its name, uid and time, what the server decides.
+/// PrepareForCreate: sets the server's fields on a new object, which has its name, uid and time.
 pub fn prepare_new(resource: &dyn Resource, context: &WriteContext, object: &mut Value) {
     for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "resourceVersion"] {
         meta::set(object, field, Value::Null);
@@ -38,12 +39,12 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
     causes
 }
 
-/// Puts back on `new` what this request may not change, and counts the generation.
+/// PrepareForUpdate: resets on `new` what this request may not change, and increments the generation.
 pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut Value, old: &Value) {
     keep_system_fields(new, old);
     zeros::spell_like(&resource.schema(), new, old);
     resource.prepare_for_update(context, new, old);
-    // A status says nothing of what is wanted.
+    // A status update does not change the desired state.
     let counts = resource.has_generation() && context.subresource != "status";
     if counts && resource.generation_changes(new, old) {
         meta::set_generation(new, meta::generation(old).saturating_add(1));

@@ -1,4 +1,5 @@
-//! Authentication by other services: issuers of tokens, whose file is read again when it changes, and a webhook.
+//! Authentication by other services: OIDC issuers, whose configuration file is reloaded when it changes, and
+//! the token webhook.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -17,14 +18,14 @@ use crate::{
     webhook::{kubeconfig, Asker, Client, Target},
 };
 
-/// A webhook that knows whose a token is.
+/// The settings of webhook token authentication (TokenReview).
 #[derive(Clone, Debug)]
 pub struct TokenWebhookConfig {
-    /// A file in the form of a kubeconfig that says where it is, and how this server shows itself.
+    /// The kubeconfig with the webhook's address and this server's credentials for it.
     pub connection: PathBuf,
     /// `v1` or `v1beta1`.
     pub version: String,
-    /// For how long its answers are good.
+    /// How long the webhook's answers are cached.
     pub kept_time: Duration,
 }
 
@@ -67,7 +68,7 @@ pub fn webhook(env: &Env, config: &ApiServerConfig, client: &Arc<Client>) -> Res
     Ok(Some(TokenWebhook::new(env.clone(), &version, webhook.kept_time, asker)))
 }
 
-/// Follows the file of issuers until the server stops.
+/// Reloads the authentication configuration when it changes, until the server stops.
 pub async fn follow(state: Arc<State>, stop: watch::Receiver<bool>) {
     if state.config.authentication_file.is_none() {
         return;

@@ -1,4 +1,4 @@
-//! The authorizers that the configuration names. It is read again when it changes, with the files that it names.
+//! The authorization configuration, which is reloaded when it, or a file that it names, changes.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
@@ -16,22 +16,22 @@ use crate::{
 
 /// The contents of the files that configure authorization.
 #[derive(Clone, PartialEq)]
-struct Found {
+struct ConfigFiles {
     /// The text of the configuration's own file; `None`: flags name the authorizers.
     text: Option<String>,
     /// The targets of its webhooks, by the files that name them.
     targets: BTreeMap<PathBuf, Target>,
 }
 
-impl Found {
+impl ConfigFiles {
     fn read(env: &Env, config: &ApiServerConfig) -> Result<Self, String> {
         let text = config.authorization_file.as_ref().map(|file| files::text(env, file)).transpose()?;
-        let mut found = Self { text, targets: BTreeMap::new() };
-        for webhook in found.config(config)?.webhooks() {
+        let mut loaded = Self { text, targets: BTreeMap::new() };
+        for webhook in loaded.config(config)?.webhooks() {
             let target = kubeconfig::read(env, &webhook.connection)?;
-            found.targets.insert(webhook.connection.clone(), target);
+            loaded.targets.insert(webhook.connection.clone(), target);
         }
-        Ok(found)
+        Ok(loaded)
     }
 
     fn config(&self, config: &ApiServerConfig) -> Result<AuthorizationConfig, String> {
@@ -43,7 +43,7 @@ impl Found {
         }
     }
 
-    /// Has these authorizers decide from now on.
+    /// Replaces the authorizers with the configured ones.
     fn take(
         &self,
         env: &Env,
@@ -61,7 +61,7 @@ impl Found {
     }
 }
 
-/// Has the configured authorizers decide.
+/// Installs the configured authorizers.
 ///
 /// # Errors
 /// The reason why the configuration cannot be used.
@@ -71,16 +71,17 @@ pub fn begin(
     client: &Arc<Client>,
     authorizer: &Authorizer,
 ) -> Result<(), StartError> {
-    let found = Found::read(env, config).map_err(StartError::Config)?;
-    found.take(env, config, client, authorizer).map_err(StartError::Config)
+    let loaded = ConfigFiles::read(env, config).map_err(StartError::Config)?;
+    loaded.take(env, config, client, authorizer).map_err(StartError::Config)
 }
 
-/// Follows the files until the server stops.
+/// Reloads the authorization configuration when its files change, until the server stops.
 pub async fn follow(state: Arc<State>, stop: watch::Receiver<bool>) {
     if state.config.authorization_file.is_none() && state.config.authorization.webhooks().next().is_none() {
         return;
     }
-    let read = |state: &State| Found::read(&state.env, &state.config);
-    let take = |state: &State, found: Found| found.take(&state.env, &state.config, &state.client, &state.authorizer);
+    let read = |state: &State| ConfigFiles::read(&state.env, &state.config);
+    let take =
+        |state: &State, loaded: ConfigFiles| loaded.take(&state.env, &state.config, &state.client, &state.authorizer);
     files::follow(state, stop, "authorization", read, take).await;
 }

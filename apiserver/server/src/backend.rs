@@ -1,5 +1,5 @@
-//! Requests that are passed on: to nodes' agents, pods and services. What both sides say after a change of the protocol is
-//! passed on as it is, whatever it is.
+//! Reverse proxying to kubelets, pods and services. After an HTTP upgrade the bytes of both sides are copied
+//! as they are.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::{
     state::State,
 };
 
-/// Headers that are about one connection, and not about what is passed on.
+/// The hop-by-hop headers, which are not forwarded.
 const OF_CONNECTION: [HeaderName; 7] = [
     header::CONNECTION,
     header::PROXY_AUTHENTICATE,
@@ -36,7 +36,7 @@ const OF_CONNECTION: [HeaderName; 7] = [
 /// The headers by which a client identifies itself, to this server alone.
 const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "impersonate-"];
 
-/// Where requests are passed on to.
+/// The target of a proxied request.
 #[derive(Clone)]
 pub struct Backend {
     /// A name or an address, without brackets.
@@ -50,11 +50,11 @@ pub struct Backend {
     pub common_name: Option<String>,
 }
 
-/// A client's connection on which another protocol is wanted.
+/// A client's connection that asks for an HTTP upgrade.
 #[derive(Clone)]
 pub struct Upgrade {
     pub connection: OnUpgrade,
-    /// The connection's place among those of the server.
+    /// The connection's slot among those of the server.
     pub permit: Option<Arc<Connection>>,
     /// Ends with the connection.
     pub trail: Option<Arc<Trail>>,
@@ -108,7 +108,7 @@ impl Backend {
         sender.send_request(request).await.map_err(|error| error.to_string())
     }
 
-    /// Passes on a request, and its answer. If the answer changes the protocol, the two connections are joined.
+    /// Proxies a request and its response. If the response is an upgrade, the two connections are joined.
     ///
     /// # Errors
     /// The reason if there is no answer, or one that neither changes the protocol as asked nor is an error: a client

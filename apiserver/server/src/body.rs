@@ -61,7 +61,7 @@ pub async fn read(mut body: Body) -> ApiResult<Bytes> {
     Ok(read.finish())
 }
 
-/// Reads a client's body, which takes memory of `room`.
+/// Reads a client's body, and reserves its memory in `room`.
 ///
 /// # Errors
 /// 408 if it comes too slowly, 413 if it is larger than [`REQUEST_BYTES_MAX`], 429 if that is too much, 400 if the

@@ -1,15 +1,16 @@
-//! Bounds of the clients' connections.
+//! Connection limits for clients.
 //!
-//! A connection is a newcomer until its first request has come, which must be soon; it needs a place then. When there
-//! are too many newcomers, the oldest are closed: silent clients do not keep out clients that send requests.
+//! A connection is a newcomer until its first request has come, which must be soon; it needs a slot then.
+//! When there are too many newcomers, the oldest are closed: silent clients do not keep out clients that send
+//! requests.
 //!
-//! Nodes, ingress proxies, administrators and the control plane have places of their own. They are known by their
-//! certificates and not by their addresses: behind a balancer, and on a machine with several nodes, many share one. All
-//! others are counted by the address that they come from, which has room for those behind a balancer and not for
-//! everything.
+//! Nodes, ingress proxies, administrators and the control plane have reserved slots. They are known by their
+//! certificates and not by their addresses: behind a load balancer, and on a machine with several nodes, many
+//! share one. All others are counted by their source address, whose limit is enough for those behind a load
+//! balancer but less than the total.
 //!
-//! Clients without credentials can take none of these places: until a request on it has been authenticated, a connection
-//! has a place of a third kind, or stays a newcomer.
+//! Clients without credentials can take none of these slots: until a request on it has been authenticated, a
+//! connection has a slot of a third kind, or stays a newcomer.
 
 use std::{
     collections::BTreeMap,
@@ -34,8 +35,8 @@ use crate::constants::{
 
 /// The users that the cluster needs beside nodes and administrators.
 const CONTROL_PLANE: [&str; 2] = ["system:kube-controller-manager", "system:kube-scheduler"];
-/// The groups that have places of their own too. Unlike [`is_member`], this exempts them from nothing else.
-const GROUPS_WITH_PLACES: [&str; 2] = ["keelstone:ingress", "keelstone:cluster-admins"];
+/// The groups that have reserved slots too. Unlike [`is_member`], this exempts them from nothing else.
+const GROUPS_WITH_SLOTS: [&str; 2] = ["keelstone:ingress", "keelstone:cluster-admins"];
 /// The user that all ingress proxies of older clusters share.
 const SHARED_INGRESS_USER: &str = "system:keelstone-ingress";
 
@@ -59,7 +60,7 @@ struct Counts {
 }
 
 impl Counts {
-    /// Takes a place for the first of `holders` that may have one more.
+    /// Takes a slot for the first of `holders` that may have one more.
     fn take(&mut self, holders: impl IntoIterator<Item = Holder>) -> Option<Holder> {
         let holder = holders.into_iter().find(|holder| self.has_room(holder))?;
         self.all += 1;
@@ -90,13 +91,13 @@ impl Counts {
     }
 }
 
-/// Whether a user is a node, a master or another part of the control plane, whose places others cannot fill.
+/// Whether a user is a node, a master or another part of the control plane, whose slots others cannot fill.
 pub fn is_member(user: &User) -> bool {
     user.in_group(MASTERS) || user.in_group(NODES_GROUP) || CONTROL_PLANE.contains(&user.name.as_str())
 }
 
 fn has_own_places(user: &User) -> bool {
-    is_member(user) || user.name == SHARED_INGRESS_USER || GROUPS_WITH_PLACES.iter().any(|group| user.in_group(group))
+    is_member(user) || user.name == SHARED_INGRESS_USER || GROUPS_WITH_SLOTS.iter().any(|group| user.in_group(group))
 }
 
 fn member_of(certificate: Option<&Identity>) -> Option<Holder> {
@@ -105,7 +106,7 @@ fn member_of(certificate: Option<&Identity>) -> Option<Holder> {
 
 struct Newcomer {
     arrived: Instant,
-    /// Told when it has a place. Dropped without that, the connection is closed.
+    /// Signalled when the connection gets a slot. If it is dropped without that, the connection is closed.
     stays: oneshot::Sender<()>,
     _room: OwnedSemaphorePermit,
 }
@@ -125,7 +126,7 @@ pub struct Connections {
     newcomers: Arc<Semaphore>,
 }
 
-/// One connection. Its place is free again when this is dropped.
+/// One connection. Its slot is free again when this is dropped.
 pub struct Connection {
     connections: Connections,
     id: u64,
@@ -184,24 +185,24 @@ impl Connections {
 }
 
 impl Connection {
-    /// Where the client is, without its port.
+    /// The client's IP address.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// A request has come, of which only the certificate is known yet: the connection gets a place if there is one.
+    /// A request has come, of which only the certificate is known yet: the connection gets a slot if there is one.
     pub fn begin(&self, certificate: Option<&Identity>) {
         let mut holder = self.holder();
         if holder.is_none() {
-            self.take_place(&mut holder, member_of(certificate).into_iter().chain([Holder::Unauthenticated]));
+            self.take_slot(&mut holder, member_of(certificate).into_iter().chain([Holder::Unauthenticated]));
         }
     }
 
-    /// A request has been authenticated: the connection needs a place among those of users. False if all are taken.
+    /// A request has been authenticated: the connection needs a slot among those of users. False if all are taken.
     pub fn settle(&self, certificate: Option<&Identity>) -> bool {
         let mut holder = self.holder();
         matches!(*holder, Some(Holder::Member(_) | Holder::Address(_)))
-            || self.take_place(
+            || self.take_slot(
                 &mut holder,
                 member_of(certificate).into_iter().chain([Holder::Address(self.address.clone())]),
             )
@@ -211,15 +212,15 @@ impl Connection {
         self.holder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Moves to a place of the first of `wanted` that has room. False if none has.
-    fn take_place(&self, holder: &mut Option<Holder>, wanted: impl IntoIterator<Item = Holder>) -> bool {
+    /// Moves to a slot of the first of `holders` that has room. False if none has.
+    fn take_slot(&self, holder: &mut Option<Holder>, holders: impl IntoIterator<Item = Holder>) -> bool {
         let mut inner = self.connections.lock();
-        let Some(new) = inner.counts.take(wanted) else { return false };
+        let Some(new) = inner.counts.take(holders) else { return false };
         if let Some(old) = holder.replace(new) {
             inner.counts.give_back(&old);
         }
         if let Some(newcomer) = inner.newcomers.remove(&self.id) {
-            // A connection that is closing already needs no word.
+            // A connection that is closing already does not listen.
             let _ = newcomer.stays.send(());
         }
         true

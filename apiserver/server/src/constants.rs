@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const DEFINITIONS_WAIT: Duration = Duration::from_millis(500);
 /// How long it does not wait again after that was in vain.
 pub const DEFINITIONS_PAUSE: Duration = Duration::from_secs(10);
-/// How often the names of definitions are looked at when nothing changes.
+/// The resync interval of the names of CustomResourceDefinitions.
 pub const DEFINITIONS_INTERVAL: Duration = Duration::from_secs(60);
 /// The same while one waits for its objects to go, or the store does not answer.
 pub const DEFINITIONS_RETRY: Duration = Duration::from_secs(1);
@@ -33,8 +33,8 @@ pub const LEVEL_ANSWER_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// Requests in flight that only read, and that may write. Their sum is the number of seats that priority levels share.
 pub const READS_IN_FLIGHT_MAX: usize = 400;
 pub const WRITES_IN_FLIGHT_MAX: usize = 200;
-/// How long changes of flow schemas and priority levels are gathered before they count, and how often the schemas and
-/// levels that every cluster has are looked after.
+/// How long changes of flow schemas and priority levels are gathered before they count, and how often the
+/// default schemas and levels are reconciled.
 pub const FLOW_CHANGES_PAUSE: Duration = Duration::from_millis(100);
 pub const FLOW_UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a request waits for its seats; then it is a 429.
@@ -84,13 +84,13 @@ pub const UNREADABLE_NAMED_MAX: usize = 5;
 pub const READY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a stopping server waits for requests that are under way.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often the `kubernetes` Service's endpoints and this master's identity lease are looked after.
+/// How often the `kubernetes` Service's endpoints and this master's identity lease are reconciled.
 pub const IDENTITY_INTERVAL: Duration = Duration::from_secs(2);
 /// Ingress proxies of earlier releases keep their right until none was seen for so long: a reboot hides one too.
 pub const OLD_PROXIES_WAIT: Duration = Duration::from_secs(600);
 /// A master whose identity lease is older than this is taken out of the `kubernetes` Service.
 pub const IDENTITY_TTL_S: i64 = 10;
-/// How often what must exist is looked for again (namespaces, roles, the allocation of addresses and ports).
+/// How often the repair loop checks what must exist (namespaces, roles, the allocation of addresses and ports).
 pub const REPAIR_INTERVAL: Duration = Duration::from_secs(180);
 /// Pauses between attempts at the first start, while the store has no quorum yet.
 pub const BOOTSTRAP_RETRY: Duration = Duration::from_millis(500);
@@ -178,7 +178,9 @@ pub const AUDIT_ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Rows of webhooks that `/metrics` has.
 pub const WEBHOOK_ROWS_MAX: usize = 1000;
 /// The files of authentication and authorization are read again so often.
-pub const CONFIGURATION_LOOK: Duration = Duration::from_secs(10);
+pub const CONFIGURATION_POLL_INTERVAL: Duration = Duration::from_secs(10);
+#[deprecated(since = "0.2.0", note = "use `CONFIGURATION_POLL_INTERVAL`")]
+pub const CONFIGURATION_LOOK: Duration = CONFIGURATION_POLL_INTERVAL;
 /// An issuer that does not answer within this time publishes nothing.
 pub const ISSUER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a webhook has to say whose a token is.

@@ -23,23 +23,23 @@ const MANAGER_CHARS_MAX: usize = 128;
 /// One request without its body.
 pub struct Context {
     pub info: RequestInfo,
-    /// The resource that is asked for, if it is one that is stored.
+    /// The requested resource's store, if the resource is a stored one.
     pub store: Option<Arc<ResourceStore>>,
     pub query: Query,
-    /// As the client has written it.
+    /// The query as the client has written it.
     pub raw_query: Option<String>,
     pub method: Method,
     pub headers: HeaderMap,
-    /// On which the request has come; `None` for parts of this process.
+    /// The connection on which the request has come; `None` for parts of this process.
     pub connection: Option<Arc<Connection>>,
-    /// Set if the client wants to speak another protocol on its connection.
+    /// Set if the client asks for an HTTP upgrade (WebSocket or SPDY).
     pub upgrade: Option<Upgrade>,
     pub user: User,
     /// The wall clock when the request came, seconds since 1970.
     pub now_unix_s: i64,
     /// Set if a plan of perturbation names the user.
     pub perturbed: Option<Perturbed>,
-    /// Set if there is an audit log.
+    /// The request's audit trail, if there is an audit log.
     pub trail: Option<Arc<Trail>>,
 }
 
@@ -60,7 +60,7 @@ impl Context {
         }
     }
 
-    /// The form of the answer; `tables` if the handler can make Tables and partial objects.
+    /// Content negotiation: the form of the response; `tables` if the handler can make Tables and partial objects.
     ///
     /// # Errors
     /// 406.

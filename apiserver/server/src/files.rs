@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use keelstone_env::Env;
 use tokio::{sync::watch, time::sleep};
 
-use crate::{constants::CONFIGURATION_LOOK, state::State};
+use crate::{constants::CONFIGURATION_POLL_INTERVAL, state::State};
 
 /// The text of a file.
 ///
@@ -29,7 +29,7 @@ pub async fn follow<T: Clone + PartialEq + Send + 'static>(
     let following = async {
         let mut seen = read(&state);
         loop {
-            sleep(CONFIGURATION_LOOK).await;
+            sleep(CONFIGURATION_POLL_INTERVAL).await;
             let of = state.clone();
             let now = state.env.offload(move || read(&of)).await;
             if now == seen {

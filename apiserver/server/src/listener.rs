@@ -1,4 +1,4 @@
-//! Connections: accepted, secured, and served over HTTP/1.1 or HTTP/2.
+//! The listener: accepts connections, terminates TLS, and serves HTTP/1.1 or HTTP/2.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::{
     constants::{
         HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, SHUTDOWN_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
     },
-    serve::{serve, Caller},
+    filters::{serve, Caller},
     state::State,
     unread,
 };
@@ -88,7 +88,7 @@ async fn connection(
     let certificate = stream.peer;
     let late = Arc::new(Notify::new());
     let reader_is_late = late.clone();
-    // It is free once the connection has ended, also where that speaks another protocol by then.
+    // The permit is released when the connection ends, also after an upgrade to another protocol.
     let permit = Arc::new(permit);
     let service = service_fn(move |mut request: Request<Incoming>| {
         permit.begin(certificate.as_ref());

@@ -13,7 +13,7 @@ use keelstone_access::User;
 
 use crate::{
     body::{full, Body},
-    serve::{serve, Caller},
+    filters::{serve, Caller},
     state::State,
 };
 
@@ -32,7 +32,7 @@ impl LocalService {
 
     /// Answers one request.
     pub async fn call_local(&self, request: Request<Bytes>) -> Response<Body> {
-        serve(self.state.clone(), Caller::Known(self.user.clone()), request.map(full)).await
+        serve(self.state.clone(), Caller::InProcess(self.user.clone()), request.map(full)).await
     }
 }
 
@@ -49,6 +49,6 @@ impl tower::Service<Request<Full<Bytes>>> for LocalService {
         use http_body_util::BodyExt;
         let (state, user) = (self.state.clone(), self.user.clone());
         let request = request.map(|body| body.map_err(|never| match never {}).boxed_unsync());
-        Box::pin(async move { Ok(serve(state, Caller::Known(user), request).await) })
+        Box::pin(async move { Ok(serve(state, Caller::InProcess(user), request).await) })
     }
 }

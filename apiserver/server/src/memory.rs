@@ -10,7 +10,7 @@ use keelstone_machinery::status::{ApiResult, ApiStatus};
 
 use crate::{constants::RETRY_AFTER_S, flow::LevelId};
 
-/// The holder of memory: a level and a user of it.
+/// The holder of memory: a priority level and a user of it.
 type Who = (LevelId, String);
 
 /// Bytes by level, and by user within it: no level can take the memory of another.
@@ -57,7 +57,7 @@ impl Held {
 #[derive(Clone)]
 pub struct Memory(Arc<Mutex<Held>>);
 
-/// The memory of one request. It is free again when this is dropped.
+/// The memory reservation of one request, released when this is dropped.
 pub struct Room {
     memory: Memory,
     who: Who,

@@ -8,7 +8,7 @@ use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_machinery::openapi::{self, Described, V2Part};
 use sha2::{Digest, Sha512};
 
-use crate::{body::Body, discovery::Other, negotiate, query::Query, respond, served::Shown};
+use crate::{body::Body, discovery::Other, documents::Shown, negotiate, query::Query, respond};
 
 /// The media types that clients ask for. The older name holds an `@`, which content types must not, so the answer to
 /// both bears the newer name.

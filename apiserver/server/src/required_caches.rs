@@ -61,7 +61,7 @@ impl RequiredCaches {
         are_cached(&self.roles)
     }
 
-    /// Waits until admission knows its rules.
+    /// Waits until the caches that admission needs are synced.
     ///
     /// # Errors
     /// 403 if that takes too long, or if a rule that may concern the request cannot be read. The cluster's own parts go

@@ -70,8 +70,9 @@ pub fn encoded(code: StatusCode, json: &Bytes, style: Style) -> Response<Body> {
     }
 }
 
-/// The answer of an error: a Status in JSON or YAML. Only 429 bears `Retry-After`: client-go silently repeats a
-/// 5xx answer that bears one, and its user would wait for minutes to hear that the quorum is lost.
+/// The response for an error: a Status in JSON or YAML. Only 429 bears `Retry-After`: client-go silently
+/// retries a 5xx response that bears one, and its user would wait for minutes to hear that the quorum is
+/// lost.
 pub fn status(error: &ApiStatus, style: Style) -> Response<Body> {
     let style =
         Style { encoding: if style.encoding == Encoding::Yaml { Encoding::Yaml } else { Encoding::Json }, ..style };

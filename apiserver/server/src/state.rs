@@ -22,13 +22,13 @@ use crate::{
     companions::Companions,
     config::ApiServerConfig,
     custom::Definitions,
+    documents::Served,
     flow::Flow,
     health::LastFailures,
     memory::Memory,
     metrics::Metrics,
     perturb::Perturber,
     required_caches::RequiredCaches,
-    served::Served,
     usage,
     webhook::{Client, Webhooks},
 };
@@ -42,7 +42,7 @@ pub struct State {
     pub registry: Arc<Registry>,
     pub lister: Arc<dyn Lister>,
     pub authenticator: Authenticator,
-    /// Decides on requests.
+    /// Authorizes requests.
     pub authorizer: Authorizer,
     pub rbac: Rbac,
     /// Calls the webhooks that the configuration names.
@@ -50,23 +50,23 @@ pub struct State {
     pub admission: Admission,
     pub required_caches: RequiredCaches,
     pub webhooks: Webhooks,
-    /// The group versions that others serve.
+    /// The aggregated APIs (APIServices).
     pub aggregation: Arc<Aggregation>,
     pub pools: Pools,
-    /// The kinds that clients define.
+    /// The CustomResourceDefinitions.
     pub definitions: Definitions,
     /// The discovery and OpenAPI documents of all kinds.
     pub served: Served,
     pub metrics: Metrics,
     pub last_failures: LastFailures,
-    /// Of the bodies of requests, and of answers that are not read yet.
+    /// The memory limits of request bodies, and of responses that are not read yet.
     pub bodies: Memory,
     pub answers: Memory,
     pub flow: Arc<Flow>,
     /// Set by a plan of perturbation.
     pub perturber: Option<Arc<Perturber>>,
     pub audit: Option<Arc<Audit>>,
-    /// How node agents are reached; `None` without a client certificate for them.
+    /// The TLS client for kubelets; `None` without a client certificate for them.
     pub node_tls: Option<Arc<dyn TlsConnector>>,
     /// The resource usage of nodes and pods.
     pub usage: usage::Figures,

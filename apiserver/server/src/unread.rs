@@ -1,5 +1,5 @@
-//! Answers that are not read yet. A client that does not read must not fill the server's memory: a large answer is
-//! passed on in pieces, so that it is known how long it is there, and the connection ends if that is too long.
+//! Protection against slow readers, which must not fill the server's memory: a large response is sent in
+//! chunks, so that it is known how long it is held, and the connection ends if that is too long.
 
 use std::{
     pin::Pin,

@@ -16,7 +16,7 @@ use crate::{
     lease_pool::LeasePool,
 };
 
-/// The store with deadlines, retries that cannot do harm, and shared leases.
+/// The store's client, with deadlines, safe retries and shared leases.
 pub struct StoreAccess {
     env: Env,
     kv: Arc<dyn EtcdKv>,
@@ -49,7 +49,7 @@ pub enum Change {
 pub enum CasOutcome {
     /// Written at this revision.
     Done { revision: i64 },
-    /// Another write came before; this is what it left.
+    /// Conflict: another write came first, and left this.
     Lost { current: Option<KeyValue> },
 }
 
@@ -71,7 +71,7 @@ impl StoreAccess {
         Deadline::after(&self.env, OPERATION_TIMEOUT)
     }
 
-    /// Repeats a call without side effects until it succeeds, is refused, or the deadline passes.
+    /// Retries a call without side effects until it succeeds, is refused, or the deadline passes.
     async fn retry<T, F, C>(&self, deadline: Deadline, call: C) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, KvError>> + Send,
@@ -114,10 +114,10 @@ impl StoreAccess {
 
     /// Writes `change` under `key` if its modification revision is `expected` (0: if there is no such key).
     ///
-    /// An unknown outcome is resolved by doing the same again: either the first try took effect, then the comparison
-    /// fails and the key's history shows our own value ([`Self::settle`]); or it did not, then it never can once the key
-    /// has another revision. A creation is the exception: the key may be absent again when a late first try arrives, so
-    /// it is not tried twice, only looked for.
+    /// An unknown outcome is resolved by a retry: either the first attempt took effect, then the comparison
+    /// fails and the key's history shows our own value ([`Self::settle`]); or it did not, then it never can
+    /// once the key has another revision. A creation is the exception: the key may be absent again when a
+    /// late first attempt arrives, so it is not retried, only searched for in the history.
     pub async fn compare_and_set(
         &self,
         deadline: Deadline,
@@ -129,7 +129,7 @@ impl StoreAccess {
         let mut lease_lost = false;
         loop {
             if unknown && expected == 0 {
-                let current = self.look(deadline, key, 0).await?;
+                let current = self.read_at(deadline, key, 0).await?;
                 return self.settle(deadline, key, expected, change, current).await;
             }
             let request = self.cas_request(deadline, key, expected, change, lease_lost).await.map_err(|e| match e {
@@ -165,8 +165,8 @@ impl StoreAccess {
         }
     }
 
-    /// The key's state at `revision` (0: now). Failing to look leaves a write unknown.
-    async fn look(&self, deadline: Deadline, key: &str, revision: i64) -> Result<Option<KeyValue>, StoreError> {
+    /// Reads the key at `revision` (0: now). A failed read leaves the outcome of a write unknown.
+    async fn read_at(&self, deadline: Deadline, key: &str, revision: i64) -> Result<Option<KeyValue>, StoreError> {
         let request = pb::RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), revision, ..Default::default() };
         match self.range(deadline, request).await {
             Ok(answer) => Ok(answer.kvs.into_iter().next()),
@@ -201,7 +201,7 @@ impl StoreAccess {
             if kv.value == *value {
                 return Ok(CasOutcome::Done { revision: kv.mod_revision });
             }
-            state = self.look(deadline, key, kv.mod_revision - 1).await?;
+            state = self.read_at(deadline, key, kv.mod_revision - 1).await?;
         }
         unknown()
     }

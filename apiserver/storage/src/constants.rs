@@ -14,8 +14,8 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two tries of a store call that failed because there was no leader.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// How many earlier states of an object are looked at to learn what became of a write whose answer got lost. Beyond that
-/// its outcome is told as unknown.
+/// How many earlier versions of an object are read to learn the outcome of a write whose response was lost.
+/// Beyond that the outcome is reported as unknown.
 pub const SETTLE_STEPS_MAX: usize = 16;
 
 /// How long a read that names a resourceVersion may wait until the cache has reached it (kube-apiserver: 3 s).
@@ -45,7 +45,7 @@ pub const CHANGES_BYTES_MAX: usize = 64 << 20;
 /// How many objects are brought to another version in one call.
 pub const CONVERTED_AT_ONCE_OBJECTS_MAX: usize = 256;
 
-/// How many changes a watcher looks at before others run.
+/// How many changes a watcher scans before it yields to other tasks.
 pub const WATCH_STEP_CHANGES_MAX: usize = 256;
 
 /// How many bytes of the state that a watch begins with are taken out of the cache at once, while there is room; else

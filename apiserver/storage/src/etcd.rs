@@ -22,7 +22,7 @@ use crate::{
     WatchEvents, WatchOptions,
 };
 
-/// Storage that asks the store for everything.
+/// Storage without a watch cache: every call goes to the store.
 pub struct EtcdStorage {
     pub(crate) access: Arc<StoreAccess>,
     pub(crate) config: StorageConfig,
@@ -234,7 +234,7 @@ fn too_large(bytes: usize) -> ApiStatus {
     ApiStatus::too_large(&format!("object is {bytes} bytes, limit is {OBJECT_BYTES_MAX}"))
 }
 
-/// Checks what the client knew of the object; without preconditions there is nothing to check.
+/// Checks the request's preconditions (uid and resourceVersion) against the stored object.
 fn check(
     resource: &GroupResource,
     key: &str,

@@ -103,7 +103,7 @@ impl StoredObject {
         known.cloned().unwrap_or_else(|| Arc::new(decode(self.json())))
     }
 
-    /// The value, which stays with this object for all readers. It is meant for objects that every request looks at.
+    /// The decoded value, cached in this object for all readers. It is meant for objects that every request reads.
     pub fn kept_value(&self) -> &Value {
         self.shared.kept_value.get_or_init(|| self.tree())
     }

@@ -26,7 +26,7 @@ impl Predicate {
         Self { labels, fields, ..Self::default() }
     }
 
-    /// Looks at the whole object, which is slower.
+    /// A predicate on the whole decoded object, which is slower than a selector.
     pub fn new(matches: impl Fn(&Value) -> bool + Send + Sync + 'static) -> Self {
         Self { matches: Some(Arc::new(matches)), ..Self::default() }
     }

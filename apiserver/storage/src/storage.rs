@@ -129,7 +129,7 @@ pub struct Preconditions {
 /// The decision of an [`Update`].
 #[derive(Clone, Debug)]
 pub enum Verdict {
-    /// Store this. `ttl_s` in seconds; `None`: for ever.
+    /// Store this object, with a TTL in seconds if one is given.
     Write { object: Value, ttl_s: Option<i64> },
     /// Remove the object; nothing happens if it does not exist.
     Delete,

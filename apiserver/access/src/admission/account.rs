@@ -1,4 +1,4 @@
-//! ServiceAccount: every pod runs as an account, and sees its token unless it does not want to.
+//! The ServiceAccount admission plugin: every pod runs as an account, and mounts its token unless it opts out.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -52,8 +52,8 @@ pub(super) async fn add_service_account(
     Ok(())
 }
 
-/// Judges a new pod, or new ephemeral containers, after the mutating webhooks: the account must be there, and one
-/// with the annotation `enforce-mountable-secrets` lets its pods use only the Secrets that it lists.
+/// Validates a new pod, or new ephemeral containers, after the mutating webhooks: the account must exist, and
+/// one with the annotation `enforce-mountable-secrets` lets its pods use only the Secrets that it lists.
 pub(super) async fn check(request: &Request, pod: Option<&Value>, lister: &Arc<dyn Lister>) -> ApiResult<()> {
     let Some(pod) = pod.filter(|_| request.group.is_empty() && request.resource == "pods") else { return Ok(()) };
     let unlisted = match (request.operation, request.subresource.as_str()) {

@@ -23,7 +23,7 @@ pub enum Operation {
     Create,
     Update,
     Delete,
-    /// Joining a client with what runs: `exec`, `attach`, `portforward`, `proxy`.
+    /// A CONNECT: `exec`, `attach`, `portforward`, `proxy`.
     Connect,
 }
 
@@ -101,19 +101,19 @@ impl Admission {
         Self { env, lister, rbac, authorizer, config, policies }
     }
 
-    /// Asks this authorizer for the rights that some writes need beside.
+    /// Uses this authorizer for the extra permissions that some writes need.
     #[must_use]
     pub fn asking(self, authorizer: &Authorizer) -> Self {
         let policies = self.policies.asking(authorizer);
         Self { authorizer: authorizer.clone(), policies, ..self }
     }
 
-    /// The policies that users write. They come after all of these plugins.
+    /// The mutating and validating admission policies. They run after all of these plugins.
     pub fn policies(&self) -> &Policies {
         &self.policies
     }
 
-    /// Adds what the plugins add. `old` is the stored object of an update.
+    /// Runs the mutating plugins. `old` is the stored object of an update.
     ///
     /// # Errors
     /// 403 where what would have to be added is not there.
@@ -140,7 +140,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Refuses what the plugins refuse. `object` is `None` for a deletion. `notes` takes what there is to say beside.
+    /// Runs the validating plugins. `object` is `None` for a deletion. `notes` takes their warnings and audit
+    /// annotations.
     ///
     /// # Errors
     /// 403; 404 for a namespace that is not there; 422 for labels that a plugin cannot read.

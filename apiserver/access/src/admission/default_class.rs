@@ -1,4 +1,4 @@
-//! Gives claims and ingresses that name no class the default one.
+//! DefaultStorageClass and DefaultIngressClass: a claim or an ingress that names no class gets the default one.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -14,7 +14,7 @@ const INGRESS_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
 pub(super) const OLD_CLASS_OF_CLAIM: &str = "volume.beta.kubernetes.io/storage-class";
 const OLD_CLASS_OF_INGRESS: &str = "kubernetes.io/ingress.class";
 
-/// `request` is a creation. Of several default classes the newest counts, then the first by name.
+/// Sets the default class on a new object. Of several default classes the newest counts, then the first by name.
 pub fn add_default_class(request: &Request, object: &mut Value, lister: &Arc<dyn Lister>) {
     let (field, old, group, classes, marks): (_, _, _, _, &[&str]) = if request.is("", "persistentvolumeclaims") {
         let marks = &[STORAGE_CLASS, OLD_STORAGE_CLASS];

@@ -1,5 +1,5 @@
-//! LimitRanger: containers get the amounts that their namespace's LimitRanges give by default, and pods, containers and
-//! claims stay within the bounds there.
+//! LimitRanger: containers get the default requests and limits of their namespace's LimitRanges, and pods,
+//! containers and claims stay within the bounds there.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     ["containers", "initContainers"].into_iter().flat_map(|list| pod["spec"][list].as_array().into_iter().flatten())
 }
 
-/// Gives containers what they do not ask for.
+/// Sets the default requests and limits on containers that have none.
 pub(super) fn add_defaults(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) {
     let mut given = Vec::new();
     for limit in limits(request, lister).iter().filter(|limit| limit["type"] == "Container") {

@@ -13,8 +13,8 @@ use super::{namespace, Operation, Request};
 use crate::Lister;
 
 const CONFIGURATIONS: &str = "admissionregistration.k8s.io";
-/// Questions about access. Were they refused, nobody could mend what refuses them.
-const QUESTIONS: [(&str, &str); 6] = [
+/// The token and access reviews. Were they refused, nobody could mend what refuses them.
+const REVIEWS: [(&str, &str); 6] = [
     ("authentication.k8s.io", "selfsubjectreviews"),
     ("authentication.k8s.io", "tokenreviews"),
     ("authorization.k8s.io", "localsubjectaccessreviews"),
@@ -23,9 +23,9 @@ const QUESTIONS: [(&str, &str); 6] = [
     ("authorization.k8s.io", "subjectaccessreviews"),
 ];
 
-/// True for requests that no webhook and no policy sees: what these are made of, and questions about access.
+/// Whether no webhook and no policy sees the request: true for their own configurations, and for the reviews.
 pub fn is_exempt(request: &Request) -> bool {
-    request.group == CONFIGURATIONS || QUESTIONS.contains(&(request.group.as_str(), request.resource.as_str()))
+    request.group == CONFIGURATIONS || REVIEWS.contains(&(request.group.as_str(), request.resource.as_str()))
 }
 
 /// True if a rule (operations, API groups and versions, resources, scope) is about this request, taken as one for
@@ -50,12 +50,12 @@ pub fn rule(rule: &Value, request: &Request, resource: &GroupVersionResource) ->
         }
 }
 
-/// True if a selector takes the request's object, as it is or as it was.
+/// Whether an `objectSelector` matches the request's object, as it is or as it was.
 pub fn object(selector: &LabelSelector, object: Option<&Value>, old: Option<&Value>) -> bool {
     selector.is_everything() || [object, old].into_iter().flatten().any(|object| selector.matches_object(object))
 }
 
-/// True if a selector takes the request's namespace. Requests outside of namespaces are always taken.
+/// Whether a `namespaceSelector` matches the request's namespace. Requests outside of namespaces always match.
 ///
 /// # Errors
 /// 404 if there is no such namespace; the store's.
@@ -69,7 +69,7 @@ pub async fn namespace(
     if selector.is_everything() || (request.namespace.is_empty() && !is_namespace) {
         return Ok(true);
     }
-    // A namespace that is being written is judged by what it becomes.
+    // A namespace that is being written is matched by its new labels.
     let becomes = object.filter(|_| is_namespace && request.subresource.is_empty());
     if let Some(object) = becomes.filter(|_| request.operation != Operation::Delete) {
         return Ok(selector.matches_object(object));

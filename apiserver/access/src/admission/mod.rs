@@ -1,4 +1,5 @@
-//! Admission: what is added to objects and what is refused, beyond what their kind says of itself.
+//! The built-in admission plugins, and admission policies: they mutate and validate objects beyond their
+//! kind's own rules.
 
 mod account;
 mod chain;

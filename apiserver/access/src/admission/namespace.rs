@@ -1,4 +1,4 @@
-//! NamespaceLifecycle: nothing is created in a namespace that is not there or is going away.
+//! NamespaceLifecycle: nothing is created in a namespace that does not exist or is terminating.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ pub(super) fn check_delete(request: &Request) -> ApiResult<()> {
     Ok(())
 }
 
-/// Questions about access are asked of a namespace without creating anything in it.
+/// Whether the request is a LocalSubjectAccessReview, which names a namespace without creating anything in it.
 fn is_review(request: &Request) -> bool {
     request.group == "authorization.k8s.io" && request.resource == "localsubjectaccessreviews"
 }

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use crate::constants::WARNINGS_PER_REQUEST_MAX;
 
-/// The warnings and annotations that plug-ins add to their verdict. They are made anew for each attempt at a write.
+/// The warnings and audit annotations of admission plugins. They are made anew for each attempt at a write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     warnings: Vec<String>,
@@ -10,7 +10,7 @@ pub struct Notes {
 }
 
 impl Notes {
-    /// Tells the client something that it did not ask for. What is over the bound is left out.
+    /// Adds a warning for the client. What is over the bound is left out.
     pub fn warn(&mut self, text: impl Into<String>) {
         let text = text.into();
         if self.warnings.len() < WARNINGS_PER_REQUEST_MAX && !self.warnings.contains(&text) {
@@ -18,7 +18,7 @@ impl Notes {
         }
     }
 
-    /// Tells the operator something, as an annotation of the audit event.
+    /// Adds an annotation to the audit event.
     pub fn annotate(&mut self, key: &str, value: impl Into<String>) {
         self.annotations.insert(key.to_owned(), value.into());
     }

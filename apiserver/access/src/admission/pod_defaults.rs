@@ -8,7 +8,7 @@ use serde_json::{json, Value};
 use super::{AdmissionConfig, Request};
 use crate::Lister;
 
-/// Pods stay for a while on nodes that are not ready or not reachable, unless they say how long themselves.
+/// Adds the default tolerations for not-ready and unreachable nodes, unless the pod has its own.
 pub(super) fn add_tolerations(pod: &mut Value, config: &AdmissionConfig) {
     let spec = &mut pod["spec"];
     if !spec.is_object() {
@@ -33,7 +33,7 @@ fn tolerates(toleration: &Value, key: &str) -> bool {
     effect_matches && (text("key") == key || text("key").is_empty())
 }
 
-/// Turns the class's name into a number. Without a class: the default class, or 0.
+/// Resolves `priorityClassName` to `priority`. Without a class: the default PriorityClass, or 0.
 pub(super) async fn add_priority(request: &Request, pod: &mut Value, lister: &Arc<dyn Lister>) -> ApiResult<()> {
     const GROUP: &str = "scheduling.k8s.io";
     let spec = &mut pod["spec"];

@@ -4,8 +4,8 @@ use serde_json::{json, Value};
 use super::Request;
 
 impl Request {
-    /// The `AdmissionRequest` that webhooks are sent and policies look at, without the objects. `resource` and `kind`
-    /// are in the version that the webhook or policy wants.
+    /// The `AdmissionRequest` that webhooks are sent and policies evaluate, without the objects. `resource`
+    /// and `kind` are in the version that the webhook or policy wants.
     pub fn to_review(&self, uid: &str, resource: &GroupVersionResource, kind: &GroupVersionKind) -> Value {
         let mut review = json!({
             "uid": uid,

@@ -2,9 +2,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// The calls to the mutating webhooks, or the mutating policies, of one request. When one changes the object, all
-/// mutating admission runs a second time, including the webhooks or policies that were called before the change and ask
-/// to be called again.
+/// The reinvocation policy's state for the mutating webhooks, or the mutating policies, of one request. When
+/// one changes the object, all mutating admission runs a second time, including the webhooks or policies that
+/// were called before the change and have `reinvocationPolicy: IfNeeded`.
 #[derive(Default)]
 pub struct Rounds {
     is_second: bool,

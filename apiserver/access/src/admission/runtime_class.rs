@@ -1,4 +1,4 @@
-//! RuntimeClass: a pod gets the overhead and the place of the class that it names.
+//! RuntimeClass: a pod gets the overhead and the scheduling constraints of the class that it names.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) async fn add_runtime_class(request: &Request, pod: &mut Value, lister
     }
     let class = class.as_ref().map_or(&Value::Null, |class| &***class);
     add_overhead(spec, &class["overhead"]["podFixed"]).map_err(|text| request.forbidden(text))?;
-    add_place(spec, &class["scheduling"]).map_err(|text| request.forbidden(&text))
+    add_scheduling(spec, &class["scheduling"]).map_err(|text| request.forbidden(&text))
 }
 
 fn add_overhead(spec: &mut Value, overhead: &Value) -> Result<(), &'static str> {
@@ -44,8 +44,8 @@ fn add_overhead(spec: &mut Value, overhead: &Value) -> Result<(), &'static str> 
     }
 }
 
-/// Only nodes that have the runtime take the pod, and the pod tolerates what keeps others from them.
-fn add_place(spec: &mut Value, scheduling: &Value) -> Result<(), String> {
+/// Merges the class's node selector and tolerations into the pod.
+fn add_scheduling(spec: &mut Value, scheduling: &Value) -> Result<(), String> {
     for (key, value) in scheduling["nodeSelector"].as_object().into_iter().flatten() {
         let own = &spec["nodeSelector"][key];
         if !own.is_null() && own != value {

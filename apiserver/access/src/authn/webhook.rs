@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// A user, and the audiences for which the token is good.
-type Known = (User, Vec<String>);
+type Authenticated = (User, Vec<String>);
 
 /// Asks a webhook whose a token is.
 pub struct TokenWebhook {
@@ -27,7 +27,7 @@ pub struct TokenWebhook {
     /// For how long its answers are good.
     kept_time: Duration,
     reviewer: Arc<dyn Reviewer>,
-    answers: Mutex<Kept<Option<Known>>>,
+    answers: Mutex<Kept<Option<Authenticated>>>,
 }
 
 impl TokenWebhook {
@@ -40,7 +40,12 @@ impl TokenWebhook {
     ///
     /// # Errors
     /// The webhook's reason for refusing the token, or the reason why the webhook could not be asked.
-    pub async fn authenticate(&self, token: &str, wanted: &[String], own: &[String]) -> Result<Option<Known>, String> {
+    pub async fn authenticate(
+        &self,
+        token: &str,
+        wanted: &[String],
+        own: &[String],
+    ) -> Result<Option<Authenticated>, String> {
         if token.len() > TOKEN_BYTES_MAX {
             return Ok(None);
         }
@@ -59,7 +64,7 @@ impl TokenWebhook {
     }
 }
 
-fn read(status: &Value, wanted: &[String], own: &[String]) -> Result<Option<Known>, String> {
+fn read(status: &Value, wanted: &[String], own: &[String]) -> Result<Option<Authenticated>, String> {
     if status["authenticated"] != true {
         return match status["error"].as_str() {
             None | Some("") => Ok(None),

@@ -92,7 +92,7 @@ async fn pods_are_judged_as_upstream_judges_them() {
 /// A write, what there is when it comes, and the answer.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Asked {
+struct Case {
     what: String,
     #[serde(default)]
     configuration: Value,
@@ -123,7 +123,7 @@ struct Answer {
     annotations: BTreeMap<String, String>,
 }
 
-impl Asked {
+impl Case {
     async fn ask(&self) -> Answer {
         let config = match &self.configuration {
             Value::Null => PodSecurityConfig::default(),
@@ -161,7 +161,7 @@ impl Asked {
 
 #[tokio::test]
 async fn requests_are_answered_as_upstream_answers_them() {
-    let requests: Vec<Asked> = lines(REQUESTS);
+    let requests: Vec<Case> = lines(REQUESTS);
     assert!(requests.len() > 50);
     for asked in &requests {
         assert_eq!(asked.ask().await, asked.answer, "{}", asked.what);

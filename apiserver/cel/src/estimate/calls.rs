@@ -1,7 +1,7 @@
 //! The estimated costs of calls, from the sizes of their arguments. Clusters have to agree on the estimates: an
 //! expression that one cluster accepts, the others accept as well.
 
-use super::{Found, Range};
+use super::{NodeEstimate, Range};
 use crate::{
     program::cost::{AUTHORIZATION, REGEX, TEXT},
     types::Type,
@@ -12,8 +12,8 @@ const FORMAT_REGEX_CHARS: f64 = 128.0;
 const FORMAT_NAME_CHARS: u64 = 64;
 
 /// The cost of a call without its arguments, and the size of its result if something is known of it.
-pub(super) fn cost(function: &str, overload: &str, args: &[Found]) -> (Range, Option<Range>) {
-    let size = |index: usize| args.get(index).map_or(Range::UNKNOWN, Found::size);
+pub(super) fn cost(function: &str, overload: &str, args: &[NodeEstimate]) -> (Range, Option<Range>) {
+    let size = |index: usize| args.get(index).map_or(Range::UNKNOWN, NodeEstimate::size);
     let one = Range::fixed(1);
     match function {
         "check" => (Range::fixed(AUTHORIZATION), None),
@@ -33,7 +33,7 @@ pub(super) fn cost(function: &str, overload: &str, args: &[Found]) -> (Range, Op
         }
         "join" => {
             let count = size(0);
-            let mut length = count.times(args.first().map_or(Range::UNKNOWN, Found::item_size));
+            let mut length = count.times(args.first().map_or(Range::UNKNOWN, NodeEstimate::item_size));
             if args.len() > 1 {
                 let separators = Range { min: count.min.saturating_sub(1), max: count.max.saturating_sub(1) };
                 length = length.add(size(1).times(separators));
@@ -73,7 +73,7 @@ pub(super) fn cost(function: &str, overload: &str, args: &[Found]) -> (Range, Op
     }
 }
 
-fn by_overload(overload: &str, args: &[Found], size: impl Fn(usize) -> Range) -> (Range, Option<Range>) {
+fn by_overload(overload: &str, args: &[NodeEstimate], size: impl Fn(usize) -> Range) -> (Range, Option<Range>) {
     let one = Range::fixed(1);
     match overload {
         "string_format" => (size(0).by(TEXT), None),
@@ -110,7 +110,7 @@ fn regex(text: Range, pattern: Range) -> Range {
     text.add(Range::fixed(1)).by(TEXT).times(pattern.by(REGEX))
 }
 
-fn traversal(function: &str, args: &[Found]) -> Range {
+fn traversal(function: &str, args: &[NodeEstimate]) -> Range {
     let Some(target) = args.first() else { return Range::fixed(1) };
     let one = Range::fixed(1);
     match &target.ty {
@@ -139,8 +139,8 @@ fn replaced(text: Range, old: Range, new: Range) -> Range {
 }
 
 /// Functions that make a list.
-fn lists(function: &str, overload: &str, args: &[Found]) -> (Range, Option<Range>) {
-    let size = args.first().map_or(Range::UNKNOWN, Found::size);
+fn lists(function: &str, overload: &str, args: &[NodeEstimate]) -> (Range, Option<Range>) {
+    let size = args.first().map_or(Range::UNKNOWN, NodeEstimate::size);
     let number = |index: usize, default: u64| {
         let number = args.get(index).and_then(|arg| arg.number);
         number.map_or(default, |number| u64::try_from(number).unwrap_or(0))
@@ -151,7 +151,7 @@ fn lists(function: &str, overload: &str, args: &[Found]) -> (Range, Option<Range
         "flatten" if args.len() > 1 => (number(1, u64::MAX) as f64, size),
         "reverse" | "flatten" => (1.0, size),
         _ => {
-            let size = if function.starts_with('@') { args.get(1).map_or(size, Found::size) } else { size };
+            let size = if function.starts_with('@') { args.get(1).map_or(size, NodeEstimate::size) } else { size };
             let of_text = ["list_string_", "list_bytes_"].iter().any(|start| overload.starts_with(start));
             (if of_text { 2.0 + TEXT } else { 2.0 }, size.times(size))
         }

@@ -24,7 +24,7 @@ pub(crate) fn cost_max(checked: &Checked, schema: &Schema) -> u64 {
 
 /// The estimate for a part of the expression.
 #[derive(Clone)]
-struct Found<'s> {
+struct NodeEstimate<'s> {
     cost: Range,
     size: Option<Range>,
     items: Option<Items>,
@@ -53,7 +53,7 @@ enum Origin<'s> {
 
 struct Local<'s> {
     name: Arc<str>,
-    found: Found<'s>,
+    found: NodeEstimate<'s>,
 }
 
 impl<'s> Origin<'s> {
@@ -75,7 +75,7 @@ impl<'s> Origin<'s> {
     }
 }
 
-impl<'s> Found<'s> {
+impl<'s> NodeEstimate<'s> {
     fn size(&self) -> Range {
         self.size.unwrap_or(Range::UNKNOWN)
     }
@@ -111,8 +111,8 @@ impl<'s> Estimate<'s> {
         Some(origin.map_or(Origin::At(self.schema), step))
     }
 
-    fn of(&mut self, expr: &Expr) -> Found<'s> {
-        let mut found = Found {
+    fn of(&mut self, expr: &Expr) -> NodeEstimate<'s> {
+        let mut found = NodeEstimate {
             cost: Range::fixed(0),
             size: None,
             items: None,
@@ -154,21 +154,21 @@ impl<'s> Estimate<'s> {
             }
             Kind::Call { .. } => self.call(expr, &mut found),
             Kind::List(items) => {
-                let parts: Vec<Found> = items.iter().map(|item| self.of(&item.value)).collect();
+                let parts: Vec<NodeEstimate> = items.iter().map(|item| self.of(&item.value)).collect();
                 found.cost = costs(&parts).add(Range::fixed(10));
                 found.items = Some(Items { is_list: true, key: Range::fixed(1), value: sizes(parts.iter()) });
                 known = Some(Range::fixed(items.len() as u64));
             }
             Kind::Map(entries) => {
                 let both = entries.iter().flat_map(|entry| [&entry.key, &entry.value]);
-                let parts: Vec<Found> = both.map(|part| self.of(part)).collect();
+                let parts: Vec<NodeEstimate> = both.map(|part| self.of(part)).collect();
                 found.cost = costs(&parts).add(Range::fixed(30));
                 let (key, value) = (sizes(parts.iter().step_by(2)), sizes(parts.iter().skip(1).step_by(2)));
                 found.items = Some(Items { is_list: false, key, value });
                 known = Some(Range::fixed(entries.len() as u64));
             }
             Kind::Struct { fields, .. } => {
-                let parts: Vec<Found> = fields.iter().map(|field| self.of(&field.value)).collect();
+                let parts: Vec<NodeEstimate> = fields.iter().map(|field| self.of(&field.value)).collect();
                 found.cost = costs(&parts).add(Range::fixed(40));
             }
             Kind::Fold(fold) => self.fold(fold, &mut found),
@@ -180,9 +180,9 @@ impl<'s> Estimate<'s> {
         found
     }
 
-    fn call(&mut self, expr: &Expr, found: &mut Found<'s>) {
+    fn call(&mut self, expr: &Expr, found: &mut NodeEstimate<'s>) {
         let Kind::Call { function, target, args } = &expr.kind else { return };
-        let parts: Vec<Found> = target.as_deref().into_iter().chain(args).map(|arg| self.of(arg)).collect();
+        let parts: Vec<NodeEstimate> = target.as_deref().into_iter().chain(args).map(|arg| self.of(arg)).collect();
         let all = costs(&parts);
         match (&**function, parts.as_slice()) {
             ("dyn", [arg]) => {
@@ -227,13 +227,13 @@ impl<'s> Estimate<'s> {
         out
     }
 
-    fn fold(&mut self, fold: &Fold, found: &mut Found<'s>) {
+    fn fold(&mut self, fold: &Fold, found: &mut NodeEstimate<'s>) {
         let range = self.of(&fold.range);
         let init = self.of(&fold.init);
         // Reading a variable costs 1. An optional that is looked at twice counts as evaluated twice.
         let is_optional = *fold.accu == *"@optional";
         let reading = if is_optional { init.cost } else { Range::fixed(1) };
-        let accu = || Local { name: fold.accu.clone(), found: Found { cost: reading, ..init.clone() } };
+        let accu = || Local { name: fold.accu.clone(), found: NodeEstimate { cost: reading, ..init.clone() } };
         let binds = matches!(fold.condition.kind, Kind::Literal(Value::Bool(false))) && *fold.accu != *RESULT;
         if binds {
             let result = self.with(vec![accu()], |estimate| estimate.of(&fold.result));
@@ -249,7 +249,7 @@ impl<'s> Estimate<'s> {
                 Origin::At(Schema { shape: Shape::Map(_), key_max, .. }) => Origin::Key(*key_max),
                 _ => Origin::Lost,
             });
-            let found = Found { cost: Range::fixed(1), size, items: None, origin, ty: Type::Dyn, number: None };
+            let found = NodeEstimate { cost: Range::fixed(1), size, items: None, origin, ty: Type::Dyn, number: None };
             Local { name: name.clone(), found }
         };
         let locals = match &fold.var2 {
@@ -271,10 +271,10 @@ impl<'s> Estimate<'s> {
     }
 }
 
-fn costs(parts: &[Found]) -> Range {
+fn costs(parts: &[NodeEstimate]) -> Range {
     parts.iter().fold(Range::fixed(0), |sum, part| sum.add(part.cost))
 }
 
-fn sizes<'f, 's: 'f>(parts: impl Iterator<Item = &'f Found<'s>>) -> Range {
-    parts.map(Found::size).reduce(Range::union).unwrap_or(Range::fixed(0))
+fn sizes<'f, 's: 'f>(parts: impl Iterator<Item = &'f NodeEstimate<'s>>) -> Range {
+    parts.map(NodeEstimate::size).reduce(Range::union).unwrap_or(Range::fixed(0))
 }

@@ -108,7 +108,7 @@ fn last_index_of<'a>(args: &[Value<'a>]) -> Outcome<'a> {
     Ok(Value::Int(text[..end].rfind(&**part).map_or(-1, |at| count(&text[..at]))))
 }
 
-/// Looks first how long the result would be.
+/// Checks the length of a result before it is built.
 fn bounded(bytes: usize) -> Result<(), Error> {
     if bytes > TEXT_BYTES_MAX {
         return Err(Error::Cost);

@@ -9,7 +9,7 @@ use crate::{
 
 /// The result of one validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum ValidationResult {
     Fine,
     Refused {
         message: String,
@@ -66,7 +66,7 @@ impl Policy {
     ///
     /// # Errors
     /// If all of them cost too much.
-    pub fn judge(&self, subject: &Subject) -> Result<Vec<Judgement>, String> {
+    pub fn judge(&self, subject: &Subject) -> Result<Vec<ValidationResult>, String> {
         let inputs = self.inputs(subject);
         self.validations.iter().map(|validation| validation.judge(&inputs)).collect()
     }
@@ -94,11 +94,11 @@ impl Policy {
 }
 
 impl Validation {
-    fn judge(&self, inputs: &Inputs) -> Result<Judgement, String> {
+    fn judge(&self, inputs: &Inputs) -> Result<ValidationResult, String> {
         Ok(match evaluate(&self.expression, inputs, OBJECT_COST_MAX)? {
-            Ok(Value::Bool(true)) => Judgement::Fine,
-            Ok(_) => Judgement::Refused { message: self.message(inputs), reason: self.reason.clone() },
-            Err(error) => Judgement::Failed(error),
+            Ok(Value::Bool(true)) => ValidationResult::Fine,
+            Ok(_) => ValidationResult::Refused { message: self.message(inputs), reason: self.reason.clone() },
+            Err(error) => ValidationResult::Failed(error),
         })
     }
 

@@ -20,8 +20,11 @@ use crate::{
 pub use check::{type_faults, validate};
 pub use conditions::Conditions;
 use env::{compile, variable_type, Scope};
-pub use evaluate::{Annotation, Judgement};
+pub use evaluate::{Annotation, ValidationResult};
 pub use patch::Patch;
+
+#[deprecated(since = "0.2.0", note = "use `ValidationResult`")]
+pub type Judgement = ValidationResult;
 
 /// The values that expressions look at. An absent value is null.
 #[derive(Clone, Copy)]

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use super::{path::below, Found, Rule, RuleTree};
+use super::{path::below, Rule, RuleResults, RuleTree};
 use crate::{
     constants::{MESSAGE_BYTES_MAX, OBJECT_COST_MAX},
     program::Inputs,
@@ -37,11 +37,11 @@ struct Stop;
 
 struct State {
     budget: u64,
-    found: Found,
+    found: RuleResults,
 }
 
-pub(super) fn check(root: &RuleTree, schema: Option<&Schema>, new: &Json, old: Option<&Json>) -> Found {
-    let mut state = State { budget: OBJECT_COST_MAX, found: Found::default() };
+pub(super) fn check(root: &RuleTree, schema: Option<&Schema>, new: &Json, old: Option<&Json>) -> RuleResults {
+    let mut state = State { budget: OBJECT_COST_MAX, found: RuleResults::default() };
     let origin = Origin { own: old.map(|old| Pair { new, old, schema }), parent: None };
     // Stopped or not, all causes are there.
     let _ = state.walk(root, schema, &Path::root(), new, old, origin);

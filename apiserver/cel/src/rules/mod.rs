@@ -23,7 +23,7 @@ pub struct Rules {
 
 /// The errors and warnings that the rules find in an object.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct RuleResults {
     pub causes: Causes,
     /// The warnings of rules that fail for values that an update leaves unchanged: the update goes through.
     pub warnings: Vec<String>,
@@ -71,10 +71,10 @@ impl Rules {
     }
 
     /// Applies the rules to an object, which is valid but for them. `old` is the object before an update.
-    pub fn check(&self, new: &Json, old: Option<&Json>) -> Found {
+    pub fn check(&self, new: &Json, old: Option<&Json>) -> RuleResults {
         match &self.root {
             Some(root) => check::check(root, self.schema.as_ref(), new, old),
-            None => Found::default(),
+            None => RuleResults::default(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Policies and conditions on requests.
 
 use keelstone_cel::{
-    policy::{type_faults, validate, Judgement, Patch, Policy, Subject},
+    policy::{type_faults, validate, Patch, Policy, Subject, ValidationResult},
     Authorizer, Conditions, Decision, Question, Struct, Target, Type,
 };
 use keelstone_machinery::field::{Causes, Path};
@@ -59,7 +59,7 @@ fn validations_say_why() {
     }));
     let (object, request, params) = (json!({"n": 3}), request(), json!({"data": {"max": "2"}}));
     let subject = subject(&object, &request, &params);
-    let refused = |message: &str, reason: Option<&str>| Judgement::Refused {
+    let refused = |message: &str, reason: Option<&str>| ValidationResult::Refused {
         message: message.into(),
         reason: reason.map(str::to_owned),
     };
@@ -69,7 +69,7 @@ fn validations_say_why() {
             refused("failed expression: variables.twice < 5", None),
             refused("too many", Some("Forbidden")),
             refused("3 is too much", None),
-            Judgement::Failed("expression 'object.nothing == 1' resulted in error: no such key: nothing".into()),
+            ValidationResult::Failed("expression 'object.nothing == 1' resulted in error: no such key: nothing".into()),
         ]
     );
     assert_eq!(policy.annotate(&subject).unwrap(), [("n".into(), Ok(Some("3".into()))), ("none".into(), Ok(None))]);

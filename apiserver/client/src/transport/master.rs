@@ -45,8 +45,8 @@ pub(super) struct Master {
     tls: Option<Arc<dyn TlsConnector>>,
     http2_plain: bool,
     connect_timeout: Duration,
-    /// See [`super::TcpTransport::patient`].
-    patience: u32,
+    /// See [`super::TcpTransport::with_timeout_factor`].
+    timeout_factor: u32,
     idle: Mutex<Vec<Http1>>,
     streams: Mutex<Streams>,
     /// The tasks of all open connections.
@@ -67,7 +67,7 @@ impl Master {
         tls: Option<Arc<dyn TlsConnector>>,
         http2_plain: bool,
         connect_timeout: Duration,
-        patience: u32,
+        timeout_factor: u32,
     ) -> Option<Self> {
         let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -80,7 +80,7 @@ impl Master {
             tls,
             http2_plain,
             connect_timeout,
-            patience,
+            timeout_factor,
             idle: Mutex::default(),
             streams: Mutex::default(),
             connections: Mutex::default(),
@@ -185,8 +185,8 @@ impl Master {
         if http2 {
             let (link, connection) = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
-                .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS) * self.patience)
-                .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS) * self.patience)
+                .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS) * self.timeout_factor)
+                .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS) * self.timeout_factor)
                 .initial_stream_window_size(STREAM_WINDOW_BYTES)
                 .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
                 .handshake(TokioIo::new(io))

@@ -88,7 +88,7 @@ struct Shared {
     authorization: Option<HeaderValue>,
     cluster: ClusterPin,
     read_attempt_timeout: Duration,
-    patience: u32,
+    timeout_factor: u32,
     probing: AtomicBool,
 }
 
@@ -96,16 +96,22 @@ impl TcpTransport {
     /// # Errors
     /// If there are no addresses, an address is not `host:port`, or TLS material or token cannot be used.
     pub fn new(env: &Env, options: TcpOptions) -> io::Result<Self> {
-        Self::patient(env, options, 1)
+        Self::with_timeout_factor(env, options, 1)
     }
 
-    /// The same for a client of which a cluster has thousands: it pings and probes its master `patience` times as seldom, waits as
-    /// many times as long for the answer and for a new connection, and so leaves a failed master later.
+    #[deprecated(since = "0.2.0", note = "use `with_timeout_factor`")]
+    pub fn patient(env: &Env, options: TcpOptions, timeout_factor: u32) -> io::Result<Self> {
+        Self::with_timeout_factor(env, options, timeout_factor)
+    }
+
+    /// [`TcpTransport::new`] for a client of which a cluster has thousands, such as a kubelet. The intervals
+    /// of its pings and probes, their time-outs and the connect time-out are multiplied by `timeout_factor`,
+    /// so it fails over later.
     ///
     /// # Errors
     /// As [`TcpTransport::new`].
-    pub fn patient(env: &Env, options: TcpOptions, patience: u32) -> io::Result<Self> {
-        let patience = patience.max(1);
+    pub fn with_timeout_factor(env: &Env, options: TcpOptions, timeout_factor: u32) -> io::Result<Self> {
+        let timeout_factor = timeout_factor.max(1);
         let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
         if options.addresses.is_empty() {
             return Err(invalid("no API server address".into()));
@@ -129,9 +135,9 @@ impl TcpTransport {
             }
         };
         // When thousands connect at once, a handshake that is given up and begun again only adds to the master's work.
-        let connect_timeout = options.connect_timeout * patience;
+        let connect_timeout = options.connect_timeout * timeout_factor;
         let masters = options.addresses.iter().map(|address| {
-            Master::new(env, address, tls.clone(), options.http2_plain, connect_timeout, patience)
+            Master::new(env, address, tls.clone(), options.http2_plain, connect_timeout, timeout_factor)
                 .map(Arc::new)
                 .ok_or_else(|| invalid(format!("not an address of the form host:port: {address:?}")))
         });
@@ -142,7 +148,7 @@ impl TcpTransport {
             authorization,
             cluster: options.cluster,
             read_attempt_timeout: options.read_attempt_timeout,
-            patience,
+            timeout_factor,
             probing: AtomicBool::new(false),
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -157,7 +163,7 @@ impl TcpTransport {
     fn probe(&self) {
         let shared = &self.shared;
         if shared.masters.len() > 1 && !shared.probing.swap(true, Ordering::Relaxed) {
-            shared.env.spawn(probe_all(Arc::downgrade(shared), shared.env.clone(), shared.patience));
+            shared.env.spawn(probe_all(Arc::downgrade(shared), shared.env.clone(), shared.timeout_factor));
         }
     }
 }
@@ -165,11 +171,11 @@ impl TcpTransport {
 /// Watches over the current master for as long as the transport lives. A master can lose the quorum and still
 /// answer watches, with silence: when its /readyz fails repeatedly and another's does not, all connections to it
 /// are closed, so that watches begin anew at the other.
-async fn probe_all(shared: Weak<Shared>, env: Env, patience: u32) {
+async fn probe_all(shared: Weak<Shared>, env: Env, timeout_factor: u32) {
     let mut failures = 0;
     loop {
         let pause_ms = PROBE_INTERVAL_MS + env.random().below(PROBE_INTERVAL_MS / 4);
-        tokio::time::sleep(Duration::from_millis(pause_ms) * patience).await;
+        tokio::time::sleep(Duration::from_millis(pause_ms) * timeout_factor).await;
         let Some(shared) = shared.upgrade() else { return };
         let current = shared.current.load(Ordering::Relaxed);
         if shared.is_ready(current).await {
@@ -200,7 +206,7 @@ impl Shared {
         *request.uri_mut() = Uri::from_static("/readyz");
         self.authorize(&mut request);
         let probe = self.send_to(index, request);
-        let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS) * self.patience, probe).await;
+        let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS) * self.timeout_factor, probe).await;
         // A 404 or 403 comes from a server that is at least alive and well enough to say so.
         matches!(answer, Ok(Ok(response)) if !response.status().is_server_error())
     }

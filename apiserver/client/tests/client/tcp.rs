@@ -149,19 +149,19 @@ async fn watches_that_fill_a_connection_hold_no_request_up() {
 }
 
 #[tokio::test]
-async fn a_patient_client_leaves_an_unready_master_later() {
+async fn a_client_with_longer_timeouts_leaves_an_unready_master_later() {
     let api = FakeApi::new();
     let (one, two) = (Master::start(&api, None).await, Master::start(&api, None).await);
     let options = TcpOptions::new(vec![one.address.clone(), two.address.clone()]);
-    let [prompt, patient] =
-        [1, 2].map(|patience| TcpTransport::patient(&Env::os(), options.clone(), patience).unwrap());
+    let [prompt, slow] =
+        [1, 2].map(|factor| TcpTransport::with_timeout_factor(&Env::os(), options.clone(), factor).unwrap());
     let begin = Instant::now();
-    for transport in [&prompt, &patient] {
+    for transport in [&prompt, &slow] {
         transport.send(Request::get("/readyz").body(Bytes::new()).unwrap()).await.unwrap();
     }
     one.unready.store(true, Ordering::Relaxed);
     // Two probes have to fail.
-    for (transport, intervals) in [(prompt, 2), (patient, 4)] {
+    for (transport, intervals) in [(prompt, 2), (slow, 4)] {
         while transport.current_address() == one.address {
             assert!(begin.elapsed() < Duration::from_secs(60));
             sleep(Duration::from_millis(50)).await;

@@ -31,7 +31,7 @@ static COLUMNS: &[Column] = &[
     columns::AGE,
 ];
 
-/// The annotations that make a class the one of claims which name none.
+/// The annotations that mark the default StorageClass.
 const DEFAULT_ANNOTATIONS: [&str; 2] =
     ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 

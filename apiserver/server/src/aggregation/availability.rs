@@ -17,7 +17,7 @@ use crate::{
     bootstrap::ApiCaller,
     constants::{AVAILABILITY_ENDPOINTS_MAX, AVAILABILITY_TIMEOUT, OTHERS_DOCUMENT_BYTES_MAX, OTHERS_OPENAPI_INTERVAL},
     discovery::Other,
-    service,
+    service_endpoints,
     state::State,
 };
 
@@ -110,13 +110,14 @@ fn missing(state: &State, api_service: &Value) -> Option<(&'static str, String)>
     if found["spec"]["type"] == "ExternalName" {
         return None;
     }
-    let Ok(port_name) = service::port_name(&found, port) else {
+    let Ok(port_name) = service_endpoints::port_name(&found, port) else {
         return Some(("ServicePortError", format!("{what} is not listening on port {port}")));
     };
-    if !service::has_slices(&state.lister, namespace, name) {
+    if !service_endpoints::has_slices(&state.lister, namespace, name) {
         return Some(("EndpointsNotFound", format!("cannot find endpointslices for {what}")));
     }
-    let ready = service::endpoints(&state.lister, namespace, name, &port_name, service::Whose::Anybody);
+    let ready =
+        service_endpoints::endpoints(&state.lister, namespace, name, &port_name, service_endpoints::Whose::Anybody);
     let text = format!("endpointslices for {what} have no addresses with port name {port_name:?}");
     ready.is_empty().then_some(("MissingEndpoints", text))
 }

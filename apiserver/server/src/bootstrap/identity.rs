@@ -110,7 +110,7 @@ impl Masters {
         Ok(live)
     }
 
-    /// True if all masters that were live at the last look have the Node authorizer.
+    /// True if all masters that were live at the last check have the Node authorizer.
     pub fn all_authorize_nodes(&self) -> bool {
         self.all_authorize_nodes
     }

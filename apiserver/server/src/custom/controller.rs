@@ -25,7 +25,7 @@ use crate::{
 
 type Names = (BTreeSet<String>, BTreeSet<String>);
 
-/// A definition that needed nothing when it was last looked at.
+/// A definition that needed nothing when it was last reconciled.
 struct Settled {
     revision: i64,
     group: String,
@@ -61,18 +61,18 @@ impl Drop for Finishing {
     }
 }
 
-/// Looks after definitions until `stop` says true.
+/// Reconciles CustomResourceDefinitions until `stop` says true.
 pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     let work = async {
         let (mut settled, mut finishing) = (BTreeMap::new(), Finishing::default());
         loop {
             state.definitions.settle(&state).await;
             finishing.0.retain(|_, task| !task.is_finished());
-            let pause = match look(&state, &mut settled, &mut finishing).await {
+            let pause = match reconcile_all(&state, &mut settled, &mut finishing).await {
                 Ok(true) => DEFINITIONS_INTERVAL,
                 Ok(false) => DEFINITIONS_RETRY,
                 Err(error) => {
-                    tracing::info!(%error, "the definitions of custom resources cannot be looked after now");
+                    tracing::info!(%error, "CustomResourceDefinitions cannot be reconciled now");
                     DEFINITIONS_RETRY
                 }
             };
@@ -98,8 +98,8 @@ fn request() -> WriteRequest {
     }
 }
 
-/// False if a definition has to be looked at again soon.
-async fn look(
+/// Reconciles all definitions once. False if one has to be retried soon.
+async fn reconcile_all(
     state: &Arc<State>,
     settled: &mut BTreeMap<String, Settled>,
     finishing: &mut Finishing,

@@ -1,4 +1,5 @@
-//! Follows the API's schemas and levels, and tells their operator of schemas whose level is missing.
+//! Watches FlowSchemas and PriorityLevelConfigurations, and sets the condition `Dangling` on schemas whose
+//! level is missing.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -25,13 +26,13 @@ const DANGLING: &str = "Dangling";
 
 /// The objects of one kind as the watch cache has them.
 #[derive(Default)]
-struct Known(Mutex<Objects>);
+struct Mirror(Mutex<Objects>);
 
-impl Known {
-    /// From now on `changed` is told of every change.
+impl Mirror {
+    /// Mirrors a resource's watch cache, and notifies `changed` of every change.
     fn follow(state: &State, resource: &str, changed: &Arc<Notify>) -> Arc<Self> {
-        let (known, changed) = (Arc::new(Self::default()), changed.clone());
-        let told = known.clone();
+        let (mirror, changed) = (Arc::new(Self::default()), changed.clone());
+        let told = mirror.clone();
         let observe = move |name: &str, object: Option<&Value>| {
             match object {
                 Some(object) => drop(told.lock().insert(name.to_owned(), object.clone())),
@@ -40,7 +41,7 @@ impl Known {
             changed.notify_one();
         };
         state.cacher.observe(&GroupResource { group: GROUP.into(), resource: resource.into() }, Arc::new(observe));
-        known
+        mirror
     }
 
     fn lock(&self) -> MutexGuard<'_, Objects> {
@@ -52,8 +53,7 @@ impl Known {
     }
 }
 
-/// Has this server go by the flow schemas and priority levels, and looks after the ones that every cluster has, until
-/// `stop` says true.
+/// Applies the FlowSchemas and priority levels to this server, and maintains the default ones, until `stop` says true.
 pub async fn follow(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     tokio::select! {
         biased;
@@ -66,7 +66,7 @@ pub async fn follow(state: Arc<State>, mut stop: watch::Receiver<bool>) {
 async fn follow_forever(state: &Arc<State>) {
     let caller = ApiCaller::new(LocalService::new(state.clone(), User::api_server()));
     let changed = Arc::new(Notify::new());
-    let [schemas, levels] = [SCHEMAS, LEVELS].map(|resource| Known::follow(state, resource, &changed));
+    let [schemas, levels] = [SCHEMAS, LEVELS].map(|resource| Mirror::follow(state, resource, &changed));
     let mut upkeep = state.env.now() + FLOW_UPKEEP_INTERVAL;
     loop {
         if timeout_at(upkeep, changed.notified()).await.is_ok() {
@@ -81,13 +81,13 @@ async fn follow_forever(state: &Arc<State>) {
         let schemas = schemas.now();
         state.flow.adopt(&schemas, &levels.now());
         for schema in schemas.values() {
-            tell(state, &caller, schema).await;
+            update_condition(state, &caller, schema).await;
         }
     }
 }
 
-/// Writes the condition of a schema if it is another than before.
-async fn tell(state: &State, caller: &ApiCaller, schema: &Value) {
+/// Updates a schema's condition `Dangling` if it has changed.
+async fn update_condition(state: &State, caller: &ApiCaller, schema: &Value) {
     let level = schema["spec"]["priorityLevelConfiguration"]["name"].as_str().unwrap_or_default();
     let now = meta::rfc3339_from_unix(state.env.unix_time_s());
     let Some(changed) = with_condition(schema, level, state.flow.table().has_level(level), &now) else { return };

@@ -8,10 +8,11 @@ use serde_json::Value;
 
 use crate::{context::Context, options};
 
-/// How much of a body its refusal repeats.
+/// How much of a body an error message quotes.
 const SUMMARY_BYTES_MAX: usize = 30;
 
-/// Reads a body, which must be of the given kind and fit its schema: the object and what there is to warn of.
+/// Decodes a body, which must be of the given kind and fit its schema. Returns the object and the warnings of
+/// field validation.
 ///
 /// # Errors
 /// 400, 413, 415; 400 for unknown fields where the request is strict.

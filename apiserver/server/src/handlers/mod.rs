@@ -47,10 +47,12 @@ pub struct Call<'a> {
     pub state: &'a Arc<State>,
     pub context: &'a Context,
     pub store: Arc<ResourceStore>,
-    /// The notes that admission made beside its yes or no.
+    /// The warnings and audit annotations of admission.
     pub notes: Mutex<Notes>,
 }
 
+/// Routes a request on a resource to the handler of its verb.
+///
 /// # Errors
 /// Any Status.
 pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiResult<Response<Body>> {
@@ -95,7 +97,7 @@ async fn bind(state: &Arc<State>, context: &Context, body: Body) -> ApiResult<Re
 }
 
 impl Call<'_> {
-    /// Paths that no route of a resource takes.
+    /// Refuses paths that no route of a resource takes.
     fn check_path(&self) -> ApiResult<()> {
         let info = &self.context.info;
         let own = self.store.info();

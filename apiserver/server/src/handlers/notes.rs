@@ -12,7 +12,8 @@ impl Call<'_> {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds admission's warnings to the answer, and writes to the log what the operator wants to know of.
+    /// Adds admission's warnings to the response and its annotations to the audit event, and logs Pod
+    /// Security's audit violations.
     pub(super) fn pass_notes_on(&self, answer: ApiResult<Response<Body>>) -> ApiResult<Response<Body>> {
         let notes = self.notes();
         for (trail, (key, value)) in

@@ -71,8 +71,8 @@ impl Call<'_> {
         self.success()
     }
 
-    /// Takes the pod from the disruption budget that covers it. Returns the pod as it was judged if it goes for free, because it
-    /// does not serve yet.
+    /// Charges the eviction to the PodDisruptionBudget that covers the pod. Returns the pod as it was checked
+    /// if the eviction is free because the pod is not ready.
     async fn spend_budget(&self, dry_run: bool) -> ApiResult<Option<Listed>> {
         let lister = &self.state.lister;
         let Some(pod) = lister.get_fresh("", "pods", self.namespace(), self.name()).await? else { return Ok(None) };

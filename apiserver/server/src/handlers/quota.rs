@@ -1,5 +1,5 @@
-//! ResourceQuota: what a write adds is counted in the quotas of its namespace before it is made. A controller takes back
-//! what was counted for a write that then failed.
+//! ResourceQuota admission: what a write adds is charged to the quotas of its namespace before it is made.
+//! The quota controller takes back what was charged for a write that then failed.
 
 use async_trait::async_trait;
 use keelstone_access::{

@@ -9,7 +9,7 @@ use keelstone_env::Env;
 use serde_json::Value;
 
 use super::authorities;
-use crate::service::{self, port_of, Whose};
+use crate::service_endpoints::{self, port_of, Whose};
 
 const HTTP_PORT: u16 = 80;
 const HTTPS_PORT: u16 = 443;
@@ -124,10 +124,10 @@ impl Target {
         {
             return Ok(vec![(elsewhere.to_owned(), port)]);
         }
-        let port = service::port_name(&found, port.into())?;
-        let mut ready = service::endpoints(lister, namespace, name, &port, Whose::Anybody);
+        let port = service_endpoints::port_name(&found, port.into())?;
+        let mut ready = service_endpoints::endpoints(lister, namespace, name, &port, Whose::Anybody);
         if ready.is_empty() {
-            return Err(service::no_endpoints(name));
+            return Err(service_endpoints::no_endpoints(name));
         }
         let first = usize::try_from(env.random().below(ready.len() as u64)).unwrap_or(0);
         ready.rotate_left(first);

@@ -8,7 +8,7 @@ use http_body_util::{BodyExt, Full};
 use keelstone_access::User;
 use keelstone_apiserver::{
     audit::{AuditWebhookConfig, Batches, Mode, Policy},
-    constants::CONFIGURATION_LOOK,
+    constants::CONFIGURATION_POLL_INTERVAL,
     RunningApiServer, TokenWebhookConfig,
 };
 use keelstone_env::Env;
@@ -119,15 +119,15 @@ async fn a_webhook_decides_before_roles_do() {
 
     // The file is read again. A webhook that fails denies, if it is to.
     configure(&env, &file, &hook.kubeconfig(&env, folder.path(), "broken"), "Deny");
-    sleep(CONFIGURATION_LOOK * 2).await;
+    sleep(CONFIGURATION_POLL_INTERVAL * 2).await;
     assert_eq!((get(&server, "carl").await.0, get(&server, "eve").await.0), (500, 200));
     assert_eq!(send(&server, admin(), "GET", PODS, &Value::Null).await.0, 200, "administrators are never locked out");
     configure(&env, &file, &hook.kubeconfig(&env, folder.path(), "broken"), "NoOpinion");
-    sleep(CONFIGURATION_LOOK * 2).await;
+    sleep(CONFIGURATION_POLL_INTERVAL * 2).await;
     assert_eq!(get(&server, "carl").await.0, 200);
     // One with an error changes nothing.
     env.disk().write_atomically(&file, b"kind: Nothing").unwrap();
-    sleep(CONFIGURATION_LOOK * 2).await;
+    sleep(CONFIGURATION_POLL_INTERVAL * 2).await;
     assert_eq!(get(&server, "carl").await.0, 200);
     server.shutdown().await;
 }

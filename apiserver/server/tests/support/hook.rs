@@ -15,17 +15,17 @@ use super::net::read_head;
 pub type Answer = fn(&str, &Value) -> Option<Value>;
 
 /// The requests that the webhook got: the head of each, and its body.
-pub type Asked = Arc<Mutex<Vec<(String, Value)>>>;
+pub type ReceivedRequests = Arc<Mutex<Vec<(String, Value)>>>;
 
 pub struct Hook {
     port: u16,
-    pub asked: Asked,
+    pub asked: ReceivedRequests,
 }
 
 impl Hook {
     pub async fn start(env: &Env, answer: Answer) -> Self {
         let listener = env.net().bind("127.0.0.1:0").await.unwrap();
-        let (port, asked) = (listener.port(), Asked::default());
+        let (port, asked) = (listener.port(), ReceivedRequests::default());
         let told = asked.clone();
         tokio::spawn(async move {
             while let Ok((io, _)) = listener.accept().await {
@@ -63,7 +63,7 @@ pub async fn request(io: &mut BoxedIo) -> std::io::Result<(String, Value)> {
     Ok((head, serde_json::from_slice(&body).unwrap()))
 }
 
-async fn serve(mut io: BoxedIo, answer: Answer, asked: Asked) -> std::io::Result<()> {
+async fn serve(mut io: BoxedIo, answer: Answer, asked: ReceivedRequests) -> std::io::Result<()> {
     loop {
         let (head, body) = request(&mut io).await?;
         let path = head.split(' ').nth(1).and_then(|path| path.split('?').next()).unwrap().to_owned();

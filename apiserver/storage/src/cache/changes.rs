@@ -2,12 +2,12 @@ use std::collections::VecDeque;
 
 use crate::change::Change;
 
-/// The newest changes of one resource, in revision order. Watchers remember the sequence number of the next one that
-/// they look at, so that what a slow one has not read is kept here and nowhere else.
+/// The event history of one resource, in revision order. Each watcher only keeps the sequence number of its
+/// next change, so that what a slow one has not read is kept here and nowhere else.
 #[derive(Default)]
 pub struct Changes {
     kept: VecDeque<Change>,
-    /// The sequence number of the first one that is kept.
+    /// The sequence number of the oldest change that is kept.
     first: u64,
     /// Changes up to this revision may be gone.
     base: i64,
@@ -49,7 +49,7 @@ impl Changes {
         self.kept.push_back(change);
     }
 
-    /// False if there is none.
+    /// Drops the oldest change; false if there is none.
     pub fn drop_oldest(&mut self) -> bool {
         let Some(oldest) = self.kept.pop_front() else { return false };
         self.bytes -= oldest.bytes();
@@ -58,8 +58,8 @@ impl Changes {
         true
     }
 
-    /// Begins anew after `revision`. Ends every watcher, also watchers that had read everything: what they would have
-    /// to be told is no longer known.
+    /// Clears the history, which restarts after `revision`. Ends every watcher, also those that had read
+    /// everything: the changes that they would need are no longer known.
     pub fn forget(&mut self, revision: i64) {
         *self = Self { first: self.next() + 1, base: revision, ..Self::default() };
     }

@@ -32,7 +32,7 @@ use crate::{
     Encryption, StorageConfig,
 };
 
-/// All watch caches and the one watch of the store that feeds them.
+/// All watch caches, and the feed: the one watch of the store that keeps them up to date.
 pub struct Cacher {
     shared: Arc<Shared>,
     encryption: Encryption,
@@ -48,7 +48,7 @@ pub(crate) struct Shared {
     pub revision: watch::Sender<i64>,
     /// The revision after which the feed sees everything; `None` while it is not open.
     open: watch::Sender<Option<i64>>,
-    /// Places for pieces of states that watchers have taken out of a cache.
+    /// Permits for the chunks of initial events that watchers have taken out of a cache.
     pub pieces: Arc<Semaphore>,
 }
 
@@ -63,7 +63,7 @@ pub struct CacheHealth {
 
 /// Why a feed ended.
 enum FeedEnd {
-    /// Go on after the last revision.
+    /// The watch broke, and resumes after the last revision.
     Broken,
     /// The caches cannot go on from their state: revisions that the feed still needed were compacted, or its events
     /// came from a damaged state.
@@ -144,8 +144,8 @@ impl Cacher {
         }
     }
 
-    /// Has `observe` told of every object of a resource and of every change to it; does nothing for a resource without a
-    /// cache.
+    /// Registers a callback for every object of a resource and every change to it; does nothing for a
+    /// resource without a cache.
     pub fn observe(&self, resource: &GroupResource, observe: Observe) {
         let root = StorageConfig::new(resource.clone()).root();
         if let Some(cache) = self.shared.resources().get(&root) {
@@ -215,7 +215,7 @@ impl Shared {
         self.resources.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Passes a batch of events on, then says that everything up to its last revision is known.
+    /// Hands a batch of events to the caches, then publishes its last revision.
     fn distribute(&self, events: &[mvccpb::Event]) {
         let mut written: BTreeMap<&str, Vec<Written>> = BTreeMap::new();
         let mut revision = 0;
@@ -262,7 +262,7 @@ fn root_of(key: &[u8]) -> Option<&str> {
     key.get(..ROOT.len() + second + 1)
 }
 
-/// Keeps the feed open for ever.
+/// Keeps the feed open, and reopens it whenever it ends.
 async fn run(shared: Arc<Shared>) {
     let mut pause = FEED_RETRY_PAUSE_MIN;
     let mut resume: Option<i64> = None;

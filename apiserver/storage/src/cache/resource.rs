@@ -17,7 +17,7 @@ use crate::{
     unreadable, StorageConfig, StoredObject, Unreadable,
 };
 
-/// The cache of one resource: its objects and the newest changes.
+/// The watch cache of one resource: its objects and their recent changes.
 pub struct ResourceCache {
     pub config: StorageConfig,
     pub root: String,
@@ -42,7 +42,7 @@ pub struct State {
     /// The keys whose newest state cannot be read. `objects` keeps the state before, if there was one: watchers must not
     /// take the object for deleted.
     unreadable: BTreeMap<Box<str>, Unreadable>,
-    /// Too many of them cannot be decrypted.
+    /// Too many objects cannot be decrypted.
     lacks_key: bool,
     changes: Changes,
     pub watchers: Watchers,
@@ -84,7 +84,7 @@ impl Written {
         Self { key, revision: kv.mod_revision, object }
     }
 
-    /// The same as it is kept.
+    /// The same write with its object in the encoded form that the cache keeps.
     fn encoded(self) -> Self {
         Self { object: self.object.map(|object| object.as_ref().map(StoredObject::encoded)), ..self }
     }
@@ -102,7 +102,7 @@ impl State {
         from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, object)| object)
     }
 
-    /// The same as they were before the change `sequence`; `None` if changes since then are gone.
+    /// [`Self::objects_under`] as of before the change `sequence`; `None` if changes since then are gone.
     pub fn objects_before<'a>(
         &'a self,
         sequence: u64,
@@ -152,7 +152,7 @@ impl State {
         from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, unreadable)| unreadable)
     }
 
-    /// So many objects cannot be decrypted that the others must not be shown as all there are.
+    /// Whether so many objects cannot be decrypted that a list of the others would mislead.
     pub fn lacks_key(&self) -> bool {
         self.lacks_key
     }
@@ -163,30 +163,31 @@ impl State {
         unreadable::check(self.unreadable.values().take_while(|_| self.lacks_key), UNDECRYPTABLE_OBJECTS_MAX)
     }
 
-    /// Lists are answered from this cache.
+    /// Whether lists are served from this cache.
     pub fn is_usable(&self) -> bool {
         self.filled && !self.lacks_key
     }
 
-    /// Follows a change of `unreadable`. Watchers end when a key is lacking, and try another server.
-    fn judge_keys(&mut self) {
+    /// Updates `lacks_key` after a change of `unreadable`. Watchers end when a key is missing, and retry on
+    /// another server.
+    fn update_lacks_key(&mut self) {
         self.lacks_key = unreadable::check(self.unreadable.values(), UNDECRYPTABLE_OBJECTS_MAX).is_err();
         if self.lacks_key {
             self.watchers.wake_all_at(self.changes.next());
         }
     }
 
-    /// No more changes will come.
+    /// Whether the cache is closed, so that no more changes will come.
     pub fn closed(&self) -> bool {
         self.closed
     }
 
-    /// The objects follow the feed, so that they are as fresh as it is.
+    /// Whether the objects are as fresh as the feed, and not being refilled.
     pub fn current(&self) -> bool {
         self.filled && self.pending.is_none()
     }
 
-    /// The revision of which the objects are the state, if `feed` was passed on before they were looked at.
+    /// The revision of the cached objects, given the feed's revision as read before them.
     pub fn revision(&self, feed: i64) -> i64 {
         if self.current() {
             feed.max(self.revision)
@@ -205,7 +206,7 @@ impl State {
         self.changes.after(revision)
     }
 
-    /// Goes on to answer a list at `revision`, which is the newest one.
+    /// Notes a paginated list at `revision`, the newest one, whose later pages are served here.
     pub fn begin_pages(&mut self, revision: i64, now: Instant) {
         self.paged.entry(revision).or_insert(now);
         while self.paged.len() > PAGED_LISTS_MAX {
@@ -222,11 +223,11 @@ impl State {
             Ok(object) => object,
             Err(unreadable) => {
                 self.unreadable.insert(written.key, unreadable);
-                return self.judge_keys();
+                return self.update_lacks_key();
             }
         };
         if self.unreadable.remove(&written.key).is_some() {
-            self.judge_keys();
+            self.update_lacks_key();
         }
         // Its tree is still there, unless it waited for the end of a fill.
         self.tell(&written.key, object.as_ref());
@@ -330,7 +331,7 @@ impl ResourceCache {
         self.read().closed
     }
 
-    /// Takes what one batch of the feed says.
+    /// Applies one batch of the feed.
     pub fn apply(&self, written: Vec<Written>) {
         let mut guard = self.write();
         let state = &mut *guard;
@@ -344,12 +345,12 @@ impl ResourceCache {
         }
     }
 
-    /// Memory of what is kept beside the newest objects.
+    /// The bytes of history that are kept beside the newest objects.
     pub fn kept_bytes(&self) -> usize {
         self.read().kept_bytes()
     }
 
-    /// Gives up the oldest change, or what waits for the end of a fill. Returns what is kept then.
+    /// Evicts the oldest change, or the writes that wait for the end of a fill. Returns the bytes that are kept then.
     pub fn give_way(&self) -> usize {
         let mut state = self.write();
         if !state.changes.drop_oldest() && state.pending.is_some() {
@@ -397,7 +398,7 @@ impl ResourceCache {
         state.forget_changes(revision);
         state.replace(objects);
         state.unreadable = unreadable.into_iter().map(|object| (object.key.as_str().into(), object)).collect();
-        state.judge_keys();
+        state.update_lacks_key();
         state.revision = revision;
         state.fill_revision = revision;
         state.filled = true;

@@ -114,10 +114,10 @@ impl CachedStorage {
     }
 }
 
-/// Objects in key order from which a page is made: no more than it needs, where that is known before selecting.
+/// The objects for one page, in key order: no more than it needs, where that is known before selecting.
 struct Cut {
     objects: Vec<StoredObject>,
-    /// How many there are beside them.
+    /// The number of objects after these.
     rest: usize,
 }
 
@@ -212,7 +212,7 @@ impl Storage for CachedStorage {
 }
 
 impl CachedStorage {
-    /// Several calls of the store together take no longer than one may.
+    /// Applies one time-out to all calls of the store that `work` makes.
     async fn bounded<T>(&self, work: impl std::future::Future<Output = ApiResult<T>> + Send) -> ApiResult<T> {
         match timeout(OPERATION_TIMEOUT, work).await {
             Ok(result) => result,

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use super::resource::ResourceCache;
 
-/// Has the caches keep no more than `bytes_max` together beside their newest objects: the one that keeps most gives up its
-/// oldest change, as often as it takes.
+/// Evicts history until all caches together keep at most `bytes_max` beside their newest objects: each time
+/// the oldest change of the cache that keeps most.
 pub fn trim<'a>(caches: impl Iterator<Item = &'a Arc<ResourceCache>>, bytes_max: usize) {
     let mut kept: Vec<(usize, &Arc<ResourceCache>)> = caches.map(|cache| (cache.kept_bytes(), cache)).collect();
     let mut all: usize = kept.iter().map(|(bytes, _)| bytes).sum();

@@ -14,13 +14,13 @@ use crate::{
 /// A century: the timeout of a watch without an end.
 const FOR_EVER: Duration = Duration::from_secs(3_155_760_000);
 
-/// One watcher's place in a cache.
+/// One watcher's position in a cache's history.
 struct Cursor {
     shared: Arc<Shared>,
     cache: Arc<ResourceCache>,
     prefix: String,
     predicate: Predicate,
-    /// The sequence number of the next change to look at.
+    /// The sequence number of the next change to scan.
     sequence: u64,
     /// Changes up to this revision are not passed on: a watch may begin in the future.
     after: i64,
@@ -36,7 +36,7 @@ impl Drop for Cursor {
 /// The result of a cursor's step through the changes.
 enum Step {
     Event(WatchEvent),
-    /// Nothing yet, but there is more to look at.
+    /// No event yet, but there are more changes to scan.
     Nothing,
     /// Everything up to this revision was passed on.
     CaughtUp(i64),
@@ -46,12 +46,12 @@ enum Step {
     Lost,
 }
 
-/// A piece of the state that a watch begins with.
+/// A chunk of a watch's initial events.
 struct Piece {
     objects: Vec<StoredObject>,
-    /// Where the next one begins; `None`: this is the last one.
+    /// The key at which the next chunk begins; `None` for the last one.
     next: Option<String>,
-    /// Given back when the client has read this one.
+    /// Released when the client has read this chunk.
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -70,7 +70,7 @@ impl Cursor {
         }
     }
 
-    /// Looks for the next event. One at a time: what the client has not read stays in the cache.
+    /// Scans for the next event. One at a time: what the client has not read stays in the cache.
     fn step(&mut self) -> Step {
         // The feed's revision is read first: the changes read after it are all that there are up to it.
         let feed = *self.shared.revision.borrow();
@@ -108,8 +108,8 @@ impl Cursor {
         let objects = state.objects_before(self.sequence, &self.prefix, start)?;
         // The state of a watch of one key begins with it.
         let objects = objects.take_while(|object| self.predicate.key().is_none_or(|key| key == object.key()));
-        for (looked_at, object) in objects.enumerate() {
-            if looked_at == WATCH_STEP_CHANGES_MAX || (bytes >= bytes_max && !piece.objects.is_empty()) {
+        for (scanned, object) in objects.enumerate() {
+            if scanned == WATCH_STEP_CHANGES_MAX || (bytes >= bytes_max && !piece.objects.is_empty()) {
                 piece.next = Some(object.key().to_owned());
                 break;
             }
@@ -126,7 +126,7 @@ impl Cursor {
 pub fn after(storage: &CachedStorage, prefix: &str, options: WatchOptions, revision: i64) -> ApiResult<WatchEvents> {
     let sequence = {
         let state = storage.cache.read();
-        // The cache may have moved on since the caller looked.
+        // The cache may have moved on since the caller checked.
         let sequence = state.changes().after(revision);
         sequence.ok_or_else(|| too_old_resource_version(revision, state.changes().base()))?
     };
@@ -159,7 +159,7 @@ fn events(
     let env = env.clone();
     let end = env.now() + options.timeout.unwrap_or(FOR_EVER);
     let bookmarks = options.bookmarks;
-    // The last one comes shortly before the end, so that the next watch has little to catch up with.
+    // The last bookmark comes shortly before the end, so that the next watch has little to catch up with.
     let last_bookmark = options.timeout.map_or(end, |_| end - BOOKMARK_BEFORE_END.min(end - env.now()));
     let mut bookmark_at = env.now() + if bookmarks { BOOKMARK_INTERVAL } else { FOR_EVER };
     if bookmarks && last_bookmark > env.now() {

@@ -113,17 +113,17 @@ async fn answer_alike(cached: &dyn Storage, direct: &dyn Storage, revisions: &[i
     }
 }
 
-type Seen = Arc<std::sync::Mutex<BTreeMap<String, i64>>>;
+type InformerCache = Arc<std::sync::Mutex<BTreeMap<String, i64>>>;
 
 /// Follows the resource as an informer does.
-async fn inform(pods: Arc<CachedStorage>, seen: Seen) {
+async fn inform(pods: Arc<CachedStorage>, cache: InformerCache) {
     let mut from: Option<i64> = None;
     loop {
         let revision = match from {
             Some(revision) => revision,
             None => {
                 let Ok(page) = pods.list("", ListOptions::default()).await else { continue };
-                *seen.lock().unwrap() = page.objects.iter().map(|o| (o.key().to_owned(), o.revision())).collect();
+                *cache.lock().unwrap() = page.objects.iter().map(|o| (o.key().to_owned(), o.revision())).collect();
                 page.revision
             }
         };
@@ -140,17 +140,17 @@ async fn inform(pods: Arc<CachedStorage>, seen: Seen) {
             }
         };
         while let Some(event) = events.next().await {
-            let mut seen = seen.lock().unwrap();
+            let mut cache = cache.lock().unwrap();
             match event {
                 WatchEvent::Added(o) | WatchEvent::Modified(o) => {
                     assert!(Some(o.revision()) >= from, "the watch went back");
                     from = Some(o.revision());
-                    seen.insert(o.key().to_owned(), o.revision());
+                    cache.insert(o.key().to_owned(), o.revision());
                 }
                 WatchEvent::Deleted(o) => {
                     assert!(Some(o.revision()) >= from, "the watch went back");
                     from = Some(o.revision());
-                    assert!(seen.remove(o.key()).is_some(), "deleted what was not there");
+                    assert!(cache.remove(o.key()).is_some(), "deleted what was not there");
                 }
                 WatchEvent::Bookmark { revision, .. } => {
                     assert!(Some(revision) >= from, "the bookmark went back");
@@ -170,8 +170,8 @@ async fn check(steps: Vec<Step>) {
     let cacher = Cacher::start(Env::os(), kv.clone());
     let pods_storage = cacher.storage(pods());
     let direct = cacher.direct(pods());
-    let seen = Seen::default();
-    let informer = tokio::spawn(inform(pods_storage.clone(), seen.clone()));
+    let cache = InformerCache::default();
+    let informer = tokio::spawn(inform(pods_storage.clone(), cache.clone()));
     let mut newest = 0;
     let mut revisions = Vec::new();
     for step in &steps {
@@ -197,7 +197,7 @@ async fn check(steps: Vec<Step>) {
     let past = &revisions[revisions.len().saturating_sub(PAST_REVISIONS)..];
     answer_alike(&*pods_storage, &direct, past).await;
     assert!(!informer.is_finished(), "the informer failed");
-    assert_eq!(*seen.lock().unwrap(), truth, "the watcher");
+    assert_eq!(*cache.lock().unwrap(), truth, "the watcher");
     informer.abort();
 }
 

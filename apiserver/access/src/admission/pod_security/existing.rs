@@ -21,7 +21,7 @@ struct Alike {
     count: usize,
 }
 
-/// Warnings of the pods of a namespace that would be refused from now on. Each pod is given up once it was looked at.
+/// Warnings for the pods of a namespace that would be refused from now on. Each pod is dropped once it is checked.
 pub(super) async fn warnings(
     namespace: &str,
     enforce: Standard,

@@ -59,7 +59,7 @@ pub(super) struct PodSecurity<'a> {
 }
 
 impl PodSecurity<'_> {
-    /// Looks at pods, at templates of pods, and at the labels of namespaces.
+    /// Checks pods, templates of pods, and the labels of namespaces.
     ///
     /// # Errors
     /// 403 for pods that the namespace does not allow, 422 for labels that say nothing.

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use keelstone_cel::policy::{Judgement, Subject};
+use keelstone_cel::policy::{Subject, ValidationResult};
 use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus, Cause},
@@ -78,11 +78,11 @@ impl Verdict {
             Ok(judgements) => {
                 for (index, judgement) in judgements.into_iter().enumerate() {
                     match judgement {
-                        Judgement::Fine => {}
-                        Judgement::Refused { message, reason } => {
+                        ValidationResult::Fine => {}
+                        ValidationResult::Refused { message, reason } => {
                             self.act(invocation, index, message, reason, true, notes)
                         }
-                        Judgement::Failed(error) => self.act(invocation, index, error, None, fails, notes),
+                        ValidationResult::Failed(error) => self.act(invocation, index, error, None, fails, notes),
                     }
                 }
             }

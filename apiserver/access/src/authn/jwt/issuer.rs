@@ -37,13 +37,13 @@ struct Trusted {
 
 struct Issuer {
     config: IssuerConfig,
-    known: Mutex<Known>,
+    cache: Mutex<KeyCache>,
     /// Held by the task that fetches the keys.
     fetching: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct KeyCache {
     keys: Option<Arc<Keys>>,
     /// Of the last fetch, also one that failed.
     asked_unix_s: i64,
@@ -58,7 +58,7 @@ impl Issuers {
 
     /// Trusts these issuers and no others from now on.
     pub fn replace(&self, config: AuthenticationConfig) {
-        let issuer = |config: IssuerConfig| Issuer { config, known: Mutex::default(), fetching: Default::default() };
+        let issuer = |config: IssuerConfig| Issuer { config, cache: Mutex::default(), fetching: Default::default() };
         let issuers = config.issuers.into_iter().map(|config| (config.url.clone(), issuer(config))).collect();
         let trusted = Arc::new(Trusted { anonymous: config.anonymous, issuers });
         *self.now.write().unwrap_or_else(PoisonError::into_inner) = trusted;
@@ -83,12 +83,12 @@ impl Issuers {
 
 impl Issuer {
     async fn authenticate(&self, token: &str, now_unix_s: i64, publisher: &dyn Publisher) -> Result<User, String> {
-        let mut known = self.known();
-        if known.keys.is_none() || now_unix_s - known.asked_unix_s >= JWT_KEYS_S_MAX {
-            known = self.fetched(now_unix_s, publisher).await?;
+        let mut cache = self.cache();
+        if cache.keys.is_none() || now_unix_s - cache.asked_unix_s >= JWT_KEYS_S_MAX {
+            cache = self.fetched(now_unix_s, publisher).await?;
         }
-        let claims = |known: &Known| known.keys.as_ref().ok_or("no keys are known")?.claims(token);
-        let claims = match claims(&known) {
+        let claims = |cache: &KeyCache| cache.keys.as_ref().ok_or("no keys are known")?.claims(token);
+        let claims = match claims(&cache) {
             Ok(found) => found,
             // The issuer may have new keys.
             Err(_) => claims(&self.fetched(now_unix_s, publisher).await?)?,
@@ -117,36 +117,36 @@ impl Issuer {
         is_ours.then_some(()).ok_or_else(|| format!("expected audience in {:?}", self.config.audiences))
     }
 
-    fn known(&self) -> Known {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn cache(&self) -> KeyCache {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Fetches the keys, unless that was just tried: a client that sends wrong tokens must not make the server call the
     /// issuer each time. Keys that are known stay if the issuer does not answer.
-    async fn fetched(&self, now_unix_s: i64, publisher: &dyn Publisher) -> Result<Known, String> {
-        let fetching = match (self.fetching.try_lock(), self.known()) {
+    async fn fetched(&self, now_unix_s: i64, publisher: &dyn Publisher) -> Result<KeyCache, String> {
+        let fetching = match (self.fetching.try_lock(), self.cache()) {
             (Ok(fetching), _) => fetching,
-            (Err(_), known) if known.keys.is_some() => return Ok(known),
+            (Err(_), cache) if cache.keys.is_some() => return Ok(cache),
             (Err(_), _) => self.fetching.lock().await,
         };
-        let before = self.known();
+        let before = self.cache();
         if before.asked_unix_s != 0 && now_unix_s - before.asked_unix_s < JWT_KEYS_S_MIN {
             return Ok(before);
         }
         let published = self.published(publisher).await;
         drop(fetching);
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.asked_unix_s = now_unix_s;
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.asked_unix_s = now_unix_s;
         match published {
-            Ok(keys) => known.keys = Some(Arc::new(keys)),
+            Ok(keys) => cache.keys = Some(Arc::new(keys)),
             Err(why) => {
                 tracing::warn!(issuer = self.config.url, %why, "the issuer's keys cannot be fetched");
-                if known.keys.is_none() {
+                if cache.keys.is_none() {
                     return Err(format!("the keys of {} cannot be fetched: {why}", self.config.url));
                 }
             }
         }
-        Ok(known.clone())
+        Ok(cache.clone())
     }
 
     async fn published(&self, publisher: &dyn Publisher) -> Result<Keys, String> {

@@ -13,7 +13,7 @@ use crate::{
     backend::Backend,
     handlers::Call,
     node_client::agent_of,
-    service::{self, is_proxyable, port_of, Whose},
+    service_endpoints::{self, is_proxyable, port_of, Whose},
 };
 
 pub struct Target {
@@ -99,11 +99,11 @@ async fn service(call: &Call<'_>, named: Named<'_>) -> ApiResult<Backend> {
     let mut port = named.port.to_owned();
     if let Ok(number) = port.parse::<u64>() {
         let service = call.store.get(call.namespace(), named.name, "").await?;
-        port = service::port_name(service.value(), number).map_err(ApiStatus::service_unavailable)?;
+        port = service_endpoints::port_name(service.value(), number).map_err(ApiStatus::service_unavailable)?;
     }
-    let ready = service::endpoints(&call.state.lister, call.namespace(), named.name, &port, Whose::Pods);
+    let ready = service_endpoints::endpoints(&call.state.lister, call.namespace(), named.name, &port, Whose::Pods);
     if ready.is_empty() {
-        return Err(ApiStatus::service_unavailable(service::no_endpoints(named.name)));
+        return Err(ApiStatus::service_unavailable(service_endpoints::no_endpoints(named.name)));
     }
     let chosen = call.state.env.random().below(ready.len() as u64);
     let (address, port) = &ready[usize::try_from(chosen).unwrap_or(0)];

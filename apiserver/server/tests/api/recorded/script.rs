@@ -29,7 +29,7 @@ pub struct Case {
 
 /// A request without what is for the test.
 #[derive(Default)]
-pub struct Asked {
+pub struct ScriptedRequest {
     pub method: String,
     pub url: String,
     pub headers: Vec<(String, String)>,
@@ -78,14 +78,15 @@ impl Case {
         self.headers().filter(|(name, _)| *name == "Differs").map(|(_, pointer)| pointer).collect()
     }
 
-    pub fn asked(&self, saved: &BTreeMap<String, String>) -> Asked {
+    pub fn asked(&self, saved: &BTreeMap<String, String>) -> ScriptedRequest {
         let expand = |line: &String| {
             saved.iter().fold(line.clone(), |text, (name, value)| text.replace(&format!("${{{name}}}"), value))
         };
         let mut lines = self.request.iter().skip_while(|line| line.starts_with('#')).map(expand);
         let first = lines.next().unwrap_or_else(|| panic!("{}: no request", self.title));
         let (method, url) = first.split_once(' ').unwrap_or_else(|| panic!("{}: {first}", self.title));
-        let mut asked = Asked { method: method.to_owned(), url: url.to_owned(), ..Asked::default() };
+        let mut asked =
+            ScriptedRequest { method: method.to_owned(), url: url.to_owned(), ..ScriptedRequest::default() };
         for line in lines.by_ref().take_while(|line| !line.is_empty()) {
             let (name, value) = line.split_once(": ").unwrap_or_else(|| panic!("{}: {line}", self.title));
             match name {

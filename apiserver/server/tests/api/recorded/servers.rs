@@ -7,7 +7,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use keelstone_env::Env;
 
-use super::script::Asked;
+use super::script::ScriptedRequest;
 use crate::support::{admin, TestServer};
 
 pub enum Server {
@@ -24,7 +24,7 @@ pub struct KubeApiserver {
 }
 
 impl Server {
-    pub async fn send(&self, asked: &Asked) -> (u16, HeaderMap, Bytes) {
+    pub async fn send(&self, asked: &ScriptedRequest) -> (u16, HeaderMap, Bytes) {
         let mut request = Request::builder().method(&*asked.method).uri(&asked.url);
         for (name, value) in &asked.headers {
             request = request.header(name, HeaderValue::from_bytes(value.as_bytes()).unwrap());

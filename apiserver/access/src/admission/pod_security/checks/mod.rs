@@ -24,7 +24,7 @@ pub struct Violation {
     pub detail: String,
 }
 
-/// Looks at one rule.
+/// One check of the Pod Security Standards.
 type CheckFn = fn(Pod<'_>) -> Option<Violation>;
 
 fn violation(reason: &'static str, detail: String) -> Option<Violation> {

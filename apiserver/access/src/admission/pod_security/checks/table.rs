@@ -81,7 +81,7 @@ pub fn violations(standard: Standard, pod: Pod<'_>) -> Vec<Violation> {
     }
     let held: Vec<(&Check, CheckFn)> = TABLE.iter().filter_map(|c| Some((c, c.at(standard)?))).collect();
     let replaced = |check: &Check| held.iter().any(|(other, _)| other.replaces == check.name);
-    held.iter().filter(|(check, _)| !replaced(check)).filter_map(|(_, look)| look(pod)).collect()
+    held.iter().filter(|(check, _)| !replaced(check)).filter_map(|(_, run)| run(pod)).collect()
 }
 
 #[cfg(test)]

@@ -36,12 +36,12 @@ use crate::{
     unread,
 };
 
-/// The client at the other end.
+/// Where a request comes from, with what is known of its sender before authentication.
 #[derive(Clone, Debug)]
 pub enum Caller {
-    /// A part of this process, whose identity is known.
-    Known(User),
-    /// A connection, with the certificate that it showed.
+    /// A component in this process, which needs no authentication.
+    InProcess(User),
+    /// A network client, with its client certificate.
     Connection { certificate: Option<Identity> },
 }
 
@@ -98,7 +98,7 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
     let path = context.info.path.clone();
     let is_head = context.method == Method::HEAD;
     let style = context.error_style();
-    let answered = AssertUnwindSafe(filtered(&state, caller, context, body, long_running)).catch_unwind().await;
+    let answered = AssertUnwindSafe(run_filters(&state, caller, context, body, long_running)).catch_unwind().await;
     let response = match (answered, trail) {
         (Ok(answer), None) => answer,
         (Ok(answer), Some(trail)) => trail.answer(answer, long_running).await,
@@ -119,7 +119,7 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
     response
 }
 
-async fn filtered(
+async fn run_filters(
     state: &Arc<State>,
     caller: Caller,
     mut context: Context,
@@ -127,7 +127,7 @@ async fn filtered(
     long_running: bool,
 ) -> Response<Body> {
     let style = context.error_style();
-    match admit(state, &caller, &context).await {
+    match authenticate_and_impersonate(state, &caller, &context).await {
         Ok(user) => context.user = user,
         Err(error) => return respond::status(&error, style),
     }
@@ -135,7 +135,7 @@ async fn filtered(
     let class = state.flow.classify(&attributes, context.info.is_read());
     // A request that lasts for as long as its client wants takes no seat; a watch takes one until it is open.
     let takes_seat = !long_running || context.info.verb == "watch";
-    let work = answer(state, context, &attributes, &class, body, takes_seat);
+    let work = authorize_and_handle(state, context, &attributes, &class, body, takes_seat);
     let result = if long_running {
         work.await
     } else {
@@ -154,42 +154,43 @@ async fn filtered(
     response
 }
 
-/// Authentication, then impersonation.
-async fn admit(state: &State, caller: &Caller, context: &Context) -> ApiResult<User> {
-    let known = authenticate(state, caller, context).await;
+/// Authenticates the request and applies impersonation; returns the user that it runs as.
+async fn authenticate_and_impersonate(state: &State, caller: &Caller, context: &Context) -> ApiResult<User> {
+    let authenticated = authenticate(state, caller, context).await;
     if let Some(trail) = &context.trail {
-        match &known {
+        match &authenticated {
             Ok(user) => trail.begin(context, user).await?,
             Err(_) => trail.refuse(context),
         }
     }
-    let user = known?;
+    let user = authenticated?;
     let headers = context.headers.iter().map(|(name, value)| (name.as_str(), value));
-    let Some(wanted) = impersonated_user(headers)? else {
+    let Some(impersonated) = impersonated_user(headers)? else {
         return Ok(user);
     };
-    for check in impersonation_checks(&user, &wanted) {
+    for check in impersonation_checks(&user, &impersonated) {
         state.authorizer.decide(&check).await.check(&check)?;
     }
-    let wanted = wanted.with_implied_groups();
+    let impersonated = impersonated.with_implied_groups();
     if let Some(trail) = &context.trail {
-        trail.impersonate(&wanted);
+        trail.impersonate(&impersonated);
     }
-    Ok(wanted)
+    Ok(impersonated)
 }
 
 async fn authenticate(state: &State, caller: &Caller, context: &Context) -> ApiResult<User> {
     match caller {
-        Caller::Known(user) => Ok(user.clone()),
+        Caller::InProcess(user) => Ok(user.clone()),
         Caller::Connection { certificate } => {
             let authorization = authorization(&context.headers)?;
             let authenticator = &state.authenticator;
             let user = authenticator.authenticate(certificate.as_ref(), authorization, context.now_unix_s).await?;
             authenticator.check_anonymous(&user, &context.info.path)?;
-            let has_place = |connection: &Arc<Connection>| connection.settle(certificate.as_ref());
-            let is_admitted = user.in_group(ALL_UNAUTHENTICATED) || context.connection.as_ref().is_none_or(has_place);
-            // A question for this server's health is always answered, or a balancer would take it for dead.
-            if !is_admitted && !health::is_probe(&context.info.path) {
+            let has_slot = |connection: &Arc<Connection>| connection.settle(certificate.as_ref());
+            let is_within_limit =
+                user.in_group(ALL_UNAUTHENTICATED) || context.connection.as_ref().is_none_or(has_slot);
+            // A health probe is always answered, or a load balancer would take this server for dead.
+            if !is_within_limit && !health::is_probe(&context.info.path) {
                 return Err(ApiStatus::too_many_requests(
                     "Too many connections, please try again later.",
                     RETRY_AFTER_S,
@@ -210,8 +211,8 @@ fn authorization(headers: &HeaderMap) -> ApiResult<Option<&str>> {
     text.map_err(|_| ApiStatus::unauthorized(""))
 }
 
-/// Authorization, the body, the seats, then the handler.
-async fn answer(
+/// Authorization, reading the body, priority and fairness, then the handler.
+async fn authorize_and_handle(
     state: &Arc<State>,
     context: Context,
     attributes: &Attributes,
@@ -268,14 +269,14 @@ async fn answer(
     if let Some(watching) = watching {
         return Ok(unread::holding(answer, watching));
     }
-    // The answer to a write is sent in any case.
+    // The response to a write is sent in any case.
     let Some(bytes) = unread::large(&answer).filter(|_| class.reads()) else { return Ok(answer) };
     let mut room = state.answers.room(class.level(), &attributes.user.name);
     room.grow(bytes)?;
     Ok(unread::holding(answer, room))
 }
 
-/// The handler, between the troubles that a plan of perturbation makes.
+/// Runs the handler, with the faults that a perturbation plan injects before and after it.
 async fn handle(state: &Arc<State>, mut context: Context, body: Body) -> ApiResult<Response<Body>> {
     if !context.info.is_resource {
         return Box::pin(paths::answer(state, &context)).await;

@@ -1,4 +1,4 @@
-//! Where a Service leads: to its ready endpoints.
+//! Resolves a Service to its ready endpoints, for proxies, webhooks and aggregated APIs.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -50,7 +50,7 @@ pub fn no_endpoints(service: &str) -> String {
     format!("no endpoints available for service {}", quoted(service))
 }
 
-/// True if somebody keeps the Service's endpoints.
+/// Whether the Service has EndpointSlices.
 pub fn has_slices(lister: &Arc<dyn Lister>, namespace: &str, service: &str) -> bool {
     let slices = lister.list("discovery.k8s.io", "endpointslices", Some(namespace));
     slices.iter().any(|slice| slice["metadata"]["labels"][SERVICE_LABEL] == service)

@@ -1,5 +1,5 @@
-//! The served API, as one snapshot: discovery and the OpenAPI documents. It is made anew when kinds come or go, and
-//! taken over where nothing has changed.
+//! The served API, as one snapshot: discovery and the OpenAPI documents. It is rebuilt when kinds come or go,
+//! reusing the documents that have not changed.
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
@@ -16,7 +16,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Shown {
     pub info: &'static ResourceInfo,
-    /// `None` for what is asked but not stored.
+    /// `None` for a virtual resource, such as a review, which is not stored.
     pub resource: Option<SharedResource>,
 }
 
@@ -56,13 +56,13 @@ impl Served {
         self.newest.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Shows what the registry has now.
+    /// Rebuilds the documents from the registry.
     pub fn renew(&self, registry: &Registry) {
         let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
         self.make(registry, &others);
     }
 
-    /// Shows also what other API servers serve.
+    /// Rebuilds the documents if the aggregated APIs have changed.
     pub fn join(&self, registry: &Registry, others: Vec<Other>) {
         let mut known = self.others.lock().unwrap_or_else(PoisonError::into_inner);
         if *known != others {
