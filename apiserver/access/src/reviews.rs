@@ -196,7 +196,7 @@ fn field_selector(of: &Value) -> FieldSelector {
     selector
 }
 
-/// The same of labels.
+/// The label selector of a review.
 fn label_selector(of: &Value) -> LabelSelector {
     let raw = text(of, "rawSelector");
     if !raw.is_empty() {

@@ -51,9 +51,10 @@ pub const VALUE_DEPTH_MAX: u32 = 250;
 pub const WEIGHT_MAX: u64 = 10_000_000;
 /// A text within such a value weighs one more for so many bytes.
 pub const TEXT_BYTES_PER_WEIGHT: usize = 32;
-/// The same for a text that a function makes: 40 MB in all, the most that Kubernetes' costs allow where types are known.
+/// The bytes per unit of weight of a text that a function makes: 40 MB in all, the most that Kubernetes'
+/// costs allow where types are known.
 pub const MADE_BYTES_PER_WEIGHT: usize = 4;
-/// The same for a text that is passed to a function.
+/// The bytes per unit of weight of a text that is passed to a function.
 pub const PASSED_BYTES_PER_WEIGHT: usize = 1024;
 /// What a value that is written as text weighs, against one that is compared.
 pub const WRITING_WEIGHT: u64 = 32;

@@ -23,7 +23,7 @@ const FOREGROUND: &str = "foregroundDeletion";
 pub struct Deleted {
     /// The object as it was last, or as it is now if its deletion has only begun.
     pub object: StoredObject,
-    /// It is gone; else it waits for its grace period or its finalizers.
+    /// The object is gone; else it waits for its grace period or its finalizers.
     pub gone: bool,
 }
 

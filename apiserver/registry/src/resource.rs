@@ -199,7 +199,7 @@ pub trait Resource: Send + Sync + 'static {
     /// Columns of the Table form.
     fn columns(&self) -> &'static [Column];
 
-    /// The same as a Table says them: name, type, format, description and priority.
+    /// The columns as a Table defines them: name, type, format, description and priority.
     fn column_definitions(&self) -> Vec<Value> {
         let column = |c: &Column| {
             json!({

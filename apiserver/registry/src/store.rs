@@ -37,7 +37,7 @@ impl ResourceStore {
         Self { env, group_resource: resource.info().group_resource(), resource, storage, convert: None }
     }
 
-    /// The same for a resource with several versions.
+    /// Adds the conversion for a resource with several versions.
     #[must_use]
     pub fn with_versions(self, convert: Arc<dyn Convert>) -> Self {
         Self { convert: Some(convert), ..self }

@@ -8,7 +8,7 @@ pub const DEFINITIONS_WAIT: Duration = Duration::from_millis(500);
 pub const DEFINITIONS_PAUSE: Duration = Duration::from_secs(10);
 /// The resync interval of the names of CustomResourceDefinitions.
 pub const DEFINITIONS_INTERVAL: Duration = Duration::from_secs(60);
-/// The same while one waits for its objects to go, or the store does not answer.
+/// The retry interval while a definition waits for its objects to go, or the store does not answer.
 pub const DEFINITIONS_RETRY: Duration = Duration::from_secs(1);
 
 /// The largest request body.

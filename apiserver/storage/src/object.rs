@@ -24,7 +24,7 @@ pub struct StoredObject {
 struct Shared {
     key: Box<str>,
     revision: i64,
-    /// It is encrypted otherwise in the store than it would be now.
+    /// The store has the object encrypted otherwise than it would be now.
     is_stale: bool,
     selectable: Selectable,
     json: OnceLock<Bytes>,

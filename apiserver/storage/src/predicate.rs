@@ -44,7 +44,7 @@ impl Predicate {
         self.fields.requirements.iter().any(|requirement| own(&requirement.field))
     }
 
-    /// The same without what it asks of fields.
+    /// The predicate without its field selector.
     #[must_use]
     pub fn without_fields(&self) -> Self {
         Self { fields: FieldSelector::default(), ..self.clone() }

@@ -98,7 +98,7 @@ impl ListPage {
         self.json_parts(api_version, list_kind).concat().into()
     }
 
-    /// The same in parts, which share the bytes of the objects.
+    /// [`Self::to_json`] in parts, which share the bytes of the objects.
     pub fn json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());

@@ -83,7 +83,7 @@ enum Health {
     /// Of another cluster.
     Foreign,
     Dead,
-    /// It answers, but not that it is ready.
+    /// The master answers, but is not ready.
     Unready,
     Ready,
 }

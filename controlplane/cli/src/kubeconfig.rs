@@ -66,8 +66,9 @@ impl Credentials {
         Client::tcp(env, self.options())
     }
 
-    /// The same for an agent that renews its lease with this period. Its node's grace period is several times as long, so it has no
-    /// need to leave a failed master within seconds; and at rest the pings and probes of all agents are most of a master's work.
+    /// A client for an agent that renews its lease with this period. Its node's grace period is several times
+    /// as long, so it has no need to fail over within seconds; and at rest the pings and probes of all agents
+    /// are most of a master's work.
     ///
     /// # Errors
     /// As [`Credentials::client`].

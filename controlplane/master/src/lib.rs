@@ -80,7 +80,7 @@ impl Master {
         Self::start_on(env, config, store).await
     }
 
-    /// The same on a member that the caller has started with `config.store`, for example on threads of its own.
+    /// Starts a master on a member that the caller has started with `config.store`, for example on threads of its own.
     ///
     /// # Errors
     /// An address or key that cannot be used.

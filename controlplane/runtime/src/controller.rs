@@ -149,7 +149,7 @@ impl Controller {
         self.source(store, |object: &T| vec![object.key()], true, Duration::ZERO)
     }
 
-    /// The same, for those objects alone that concern the controller.
+    /// Watches only those objects of the store that concern the controller.
     pub fn watch_some<T: Object>(
         self,
         store: &Store<T>,
@@ -169,7 +169,8 @@ impl Controller {
         self.source(store, keys, false, Duration::ZERO)
     }
 
-    /// The same a moment later: what many objects become at almost the same time is looked at, and written, once.
+    /// [`Self::watch_mapped`] with a short delay, so that changes of many objects at almost the same time are
+    /// reconciled once.
     pub fn watch_gathered<T: Object>(
         self,
         store: &Store<T>,
@@ -234,12 +235,12 @@ impl Controller {
                 let controller = self.reconciler.name();
                 match &error {
                     ReconcileError::Client(e) if e.is_conflict() || e.is_not_leader() => {
-                        tracing::debug!(controller, key, %error, "a key's reconciliation failed and will be repeated");
+                        tracing::debug!(controller, key, %error, "a key's reconciliation failed and will be retried");
                     }
                     ReconcileError::Panicked(_) => {
-                        tracing::error!(controller, key, %error, "a key's reconciliation failed and will be repeated")
+                        tracing::error!(controller, key, %error, "a key's reconciliation failed and will be retried")
                     }
-                    _ => tracing::info!(controller, key, %error, "a key's reconciliation failed and will be repeated"),
+                    _ => tracing::info!(controller, key, %error, "a key's reconciliation failed and will be retried"),
                 }
                 self.queue.add_rate_limited(key);
             }

@@ -55,7 +55,7 @@ impl SharedInformers {
         self.follow(self.client.resource(), None)
     }
 
-    /// The same with the objects of one name alone, so that the others take no memory.
+    /// An informer's store with the objects of one name alone, so that the others take no memory.
     pub fn store_named<T: Object + Resource>(&self, name: &'static str) -> Store<T> {
         self.follow(self.client.resource(), Some(name))
     }
@@ -75,7 +75,7 @@ impl SharedInformers {
         self.stop::<DynamicObject>(resource);
     }
 
-    /// The same for an informer of [`SharedInformers::store_as`].
+    /// Stops an informer of [`SharedInformers::store_as`].
     pub fn stop<T: Object>(&self, resource: &GroupVersionResource) {
         let key = Key { resource: resource.clone(), kind: TypeId::of::<T>(), name: None };
         self.informers.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);

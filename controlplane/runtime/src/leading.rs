@@ -116,7 +116,7 @@ where
         if client.env().now() - began >= Duration::from_secs(RESTART_CALM_S) {
             pause = pause_min;
         }
-        tracing::error!(part = name, why, pause_ms = pause.as_millis(), "a leading part has failed and begins anew");
+        tracing::error!(part = name, why, pause_ms = pause.as_millis(), "a leading part has failed and is restarted");
         parts.failed(&name, why);
         tokio::select! {
             biased;

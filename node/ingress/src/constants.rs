@@ -36,12 +36,12 @@ pub const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// Secrets with certificates that a proxy follows. Each takes one of the 3,200 streams that a client may have to a master.
 pub const SECRETS_MAX: usize = 2_000;
-/// Those of one namespace among them.
+/// The most Secrets that are watched in one namespace.
 pub const NAMESPACE_SECRETS_MAX: usize = 250;
 /// A proxy that starts waits at most so long for the certificates: one that cannot be read must not stop all hosts.
 pub const SECRETS_WAIT: Duration = Duration::from_secs(10);
 
-/// So often it is seen to that the API says where this proxy is.
+/// The interval at which the proxy's address is published in the API.
 pub const PUBLISH_EVERY: Duration = Duration::from_secs(30);
 pub const PUBLISH_RETRY: Duration = Duration::from_secs(2);
 /// A proxy that stops accepts connections for so long, until they go to another node ...

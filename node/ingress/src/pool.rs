@@ -35,7 +35,7 @@ pub struct Pool {
 struct Pod {
     /// Connections without a request, with the time since when.
     idle: Vec<(SendRequest<Body>, Instant)>,
-    /// It did not accept a connection, and is left alone until then.
+    /// The back-off of an endpoint that did not accept a connection: it is skipped until then.
     rests_until: Option<Instant>,
 }
 

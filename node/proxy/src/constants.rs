@@ -22,7 +22,7 @@ pub const CONNECTIONS_MAX: usize = 64;
 pub const LISTEN_RETRY_MS: u64 = 1_000;
 /// The number of bytes that are kept of an error of `nft`.
 pub const ERROR_BYTES_MAX: usize = 2_000;
-/// So often the proxy checks that it can read NetworkPolicies, also at an API server that does not serve them yet ...
+/// How often the proxy checks that it can read NetworkPolicies, also at an API server that does not serve them yet ...
 pub const UNSERVED_MS: u64 = 60_000;
 /// ... and so often while it cannot.
 pub const UNREADABLE_RETRY_MS: u64 = 5_000;

@@ -12,7 +12,7 @@ pub enum Verdict {
     Final,
     /// Certainly not carried out, and another member may do better.
     NotSent,
-    /// It may have been carried out. Only a read may be sent again.
+    /// The call may have been carried out. Only a read may be retried.
     Unknown,
 }
 

@@ -86,9 +86,9 @@ pub struct StoreConfig {
     pub non_member_names: Vec<String>,
     /// Where `client_tls` comes from, if from files: they are read again when they change.
     pub client_tls_files: Option<TlsFiles>,
-    /// The same for both sides of `peer_tls`.
+    /// The files that both sides of `peer_tls` come from, which are reloaded when they change.
     pub peer_tls_files: Option<TlsFiles>,
-    /// The same for the calling side of `peer_tls` alone, if it shows another certificate.
+    /// The files for the client side of `peer_tls` alone, if it shows another certificate.
     pub peer_client_tls_files: Option<TlsFiles>,
     /// Learners that have caught up become voters by themselves.
     pub promote_learners: bool,

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 /// How the disk under the log does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WalHealth {
-    /// It has no space: writes wait until it has. Nothing that was durable is touched.
+    /// The disk has no space: writes wait until it has. Nothing that was durable is touched.
     pub full: bool,
     /// When the write that is under way began; absent if no write is.
     pub busy_since: Option<Instant>,

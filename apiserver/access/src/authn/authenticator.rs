@@ -126,7 +126,7 @@ impl Authenticator {
         }
     }
 
-    /// The same, of tokens that can be judged here.
+    /// Authenticates by the tokens that this server can verify itself.
     async fn authenticate_known(
         &self,
         token: &str,

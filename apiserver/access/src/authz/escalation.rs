@@ -21,7 +21,7 @@ impl Rbac {
         self.check_role(self, user, resource, namespace, role, old)
     }
 
-    /// The same, where others than RBAC may give the right to `escalate`.
+    /// The escalation check for a role, where other authorizers than RBAC may grant `escalate`.
     pub(crate) fn check_role(
         &self,
         rights: &dyn Authorize,
@@ -58,7 +58,7 @@ impl Rbac {
         self.check_binding(self, user, resource, namespace, binding, old)
     }
 
-    /// The same, where others than RBAC may give the right to `bind`.
+    /// The escalation check for a binding, where other authorizers than RBAC may grant `bind`.
     pub(crate) fn check_binding(
         &self,
         rights: &dyn Authorize,

@@ -43,7 +43,7 @@ struct RuleTree {
 
 #[derive(Debug)]
 struct Rule {
-    /// Or why it cannot be evaluated.
+    /// The compiled rule, or why it cannot be evaluated.
     program: Result<Program, String>,
     /// Compares with the value before the update.
     is_transition: bool,

@@ -52,7 +52,7 @@ pub(crate) struct Decoder(Arc<Mutex<Odd>>);
 
 #[derive(Default)]
 struct Odd {
-    /// Uids.
+    /// The uids of the objects that were mended.
     mended: BTreeSet<String>,
     /// More were mended than are remembered: any object may have been.
     overflowed: bool,

@@ -221,7 +221,7 @@ pub fn changed(new: &Value, old: Option<&Value>, path: &str) -> Vec<String> {
     }
 }
 
-/// The same of a kind whose pods bear its name.
+/// The warnings for a workload whose pods bear its name.
 pub fn workload(new: &Value, old: Option<&Value>, path: &str) -> Vec<String> {
     let name = if old.is_none() { name(new, "Pod names and hostnames") } else { None };
     name.into_iter().chain(changed(new, old, path)).collect()

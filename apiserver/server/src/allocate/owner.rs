@@ -33,7 +33,7 @@ impl Owner {
         })
     }
 
-    /// The same Service, whenever it took what it has.
+    /// Whether both are the same Service, whenever it took what it has.
     pub fn is_same(&self, other: &Self) -> bool {
         self.namespace == other.namespace && self.name == other.name
     }

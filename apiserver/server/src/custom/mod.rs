@@ -146,7 +146,7 @@ impl Definitions {
         is_fresh
     }
 
-    /// The same for a while: discovery is also answered without a quorum.
+    /// Catches up with the definitions, but with a time-out: discovery is also answered without a quorum.
     pub async fn try_catch_up(&self, state: &Arc<State>) {
         let until = || self.unreachable_until.lock().unwrap_or_else(PoisonError::into_inner);
         if until().is_some_and(|until| state.env.now() < until) {

@@ -44,7 +44,7 @@ pub struct Knowledge {
 #[derive(Clone, Copy, Debug)]
 struct Frontier {
     revision: i64,
-    /// It was watched, so its client means to keep it up to date. One list is only a question.
+    /// The client has watched, so it means to keep its copy up to date. One list is only a question.
     watched: bool,
 }
 

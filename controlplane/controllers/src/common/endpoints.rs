@@ -37,7 +37,7 @@ pub fn is_headless(service: &Service) -> bool {
     address == Some("None")
 }
 
-/// Not ready pods count as ready.
+/// Whether the Service counts pods that are not ready as ready (`publishNotReadyAddresses`).
 pub fn publishes_not_ready(service: &Service) -> bool {
     service.spec.as_ref().and_then(|spec| spec.publish_not_ready_addresses) == Some(true)
 }

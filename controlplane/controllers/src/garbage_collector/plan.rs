@@ -28,7 +28,7 @@ pub enum OwnerState {
     Solid,
     /// No object with that uid is there.
     Gone,
-    /// It is being deleted in the foreground, and waits for its dependents.
+    /// The owner is being deleted in the foreground, and waits for its dependents.
     Waiting,
 }
 

@@ -88,7 +88,7 @@ pub fn eviction_taint(node: &Node) -> Option<&'static str> {
 /// Whether taints with effect NoExecute may be added, or may stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
-    /// Not now: the rate is used up. Taints that are there follow the condition.
+    /// No new taint for now: the eviction rate limit is used up. Taints that are there follow the condition.
     Hold,
     /// A taint may be added.
     Allowed,

@@ -42,7 +42,7 @@ pub struct NodeLifecycleConfig {
     pub monitor_period: Duration,
     /// A node without a sign of life for this long is unreachable.
     pub grace_period: Duration,
-    /// The same, for a node that has never reported.
+    /// The grace period of a node that has never reported.
     pub startup_grace_period: Duration,
     pub rates: Rates,
 }

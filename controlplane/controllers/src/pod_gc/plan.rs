@@ -18,7 +18,7 @@ pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 pub struct Plan {
     /// Finished, the oldest first.
     pub finished: Vec<Arc<Pod>>,
-    /// Their node does not exist.
+    /// The pods whose node does not exist.
     pub orphaned: Vec<Arc<Pod>>,
     /// Being deleted, and no agent knows them.
     pub unscheduled: Vec<Arc<Pod>>,

@@ -53,7 +53,7 @@ impl Devices {
         self.pending.insert(claim.uid().to_owned(), Pending { claim: claim.key(), allocation, until: None });
     }
 
-    /// It is known what became of that: the cache shows it from this version on.
+    /// Notes that the outcome of a claim's allocation is known: the cache shows it from this version on.
     pub fn decided(&mut self, uid: &str, version: u64) {
         if let Some(pending) = self.pending.get_mut(uid) {
             pending.until = Some(version);

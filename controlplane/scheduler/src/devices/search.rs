@@ -23,7 +23,7 @@ use crate::{
 enum Stop {
     /// The claim would have more devices than it can list. Another alternative may need fewer.
     TooMany,
-    /// Nothing helps.
+    /// An error that no other choice of devices avoids.
     Fault(String),
 }
 

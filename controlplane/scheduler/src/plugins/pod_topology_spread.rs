@@ -62,7 +62,7 @@ struct TopologySpreadState {
     preferred: Vec<Constraint>,
     /// The topology keys that a node needs to count.
     required_keys: BTreeSet<String>,
-    /// The same for preferred constraints that the pod has itself; a node without one of them is the worst.
+    /// The topology keys of the pod's own preferred constraints; a node without one of them is the worst.
     preferred_keys: BTreeSet<String>,
 }
 

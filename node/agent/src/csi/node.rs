@@ -69,7 +69,7 @@ impl Csi {
         Ok(())
     }
 
-    /// It has left. What it has mounted stays, until it comes back to take it away.
+    /// Unregisters a driver that has left. What it has mounted stays, until it comes back to unmount it.
     pub async fn uninstall(&self, name: &str) -> ClientResult<()> {
         let _one = self.registering.lock().await;
         self.drivers.lock().expect("no panic under this lock").remove(name);

@@ -47,7 +47,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Blocks.
+    /// Writes the record into `folder`. Blocks.
     pub fn write(&self, env: &Env, folder: &Path) -> io::Result<()> {
         let file = self.id.file(folder);
         match self.found.is_empty() {

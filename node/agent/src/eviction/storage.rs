@@ -12,7 +12,7 @@ use crate::cgroups::amounts::{self, Side};
 
 const RESOURCE: &str = "ephemeral-storage";
 
-/// In bytes.
+/// The disk usage of a pod, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// emptyDir volumes on disk, by name.

@@ -27,7 +27,7 @@ pub enum Outcome {
     Unknown(String),
 }
 
-/// Asks once.
+/// Runs a probe once.
 pub async fn check(env: &Env, runtime: &dyn Runtime, target: &Target, probe: &Probe, limit: Duration) -> Outcome {
     let Target { container, container_id, address, .. } = target;
     if let Some(exec) = &probe.exec {

@@ -17,7 +17,7 @@ pub struct Call {
     pub headers: HeaderMap,
     /// The connection itself, for an authorized client that wants to speak another protocol on it.
     pub upgrade: Option<Upgrade>,
-    /// The same until the client is authorized.
+    /// The requested upgrade, held here until the client is authorized.
     asked_upgrade: Option<OnUpgrade>,
 }
 

@@ -141,7 +141,7 @@ pub enum Turn {
     Born {
         key: Bytes,
     },
-    /// It had existed since `create`.
+    /// The key was deleted; it had existed since `create`.
     Gone {
         key: Bytes,
         create: i64,

@@ -96,7 +96,7 @@ impl DataOwner {
         self.predecessors.drain(..self.predecessors.len().saturating_sub(PREDECESSORS_MAX));
     }
 
-    /// The same, with the others of `members`.
+    /// The same owner, with the other members of `members` noted.
     pub(crate) fn among(self, members: &BTreeMap<u64, MemberInfo>) -> Self {
         Self { others: Some(Others { peer_addresses: addresses_but(self.member_id, members) }), ..self }
     }

@@ -87,7 +87,7 @@ impl Core {
         futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The same for all other members that the flags or the log name.
+    /// Sends `Describe` to all other members that the flags or the log name.
     pub(crate) async fn describe_others(&self) -> BTreeMap<u64, Description> {
         let mut members = self.config.members.clone();
         members.extend(self.logged_membership().nodes().map(|(id, info)| (*id, info.clone())));

@@ -33,8 +33,9 @@ pub(crate) fn of_command(op: &Op) -> u32 {
     }
 }
 
-/// The same for a change of the membership. That a member says what it can do is understood by all, and so is that one
-/// goes: or one that is lost for good in the middle of an upgrade could never be replaced.
+/// The feature level that a change of the membership needs. That a member says what it can do is understood
+/// by all, and so is that one goes: or one that is lost for good in the middle of an upgrade could never be
+/// replaced.
 pub(crate) fn of_change(change: &MemberChange) -> u32 {
     match change {
         MemberChange::Publish { .. } | MemberChange::Remove { .. } => LEVEL_FIRST,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub cluster_id: u64,
-    /// It has no log, or nothing but the first entry in it.
+    /// The member has no log, or nothing but the first entry in it.
     pub young: bool,
     /// This member is in its membership.
     pub lists_us: bool,

@@ -41,7 +41,7 @@ pub enum MemberChange {
 /// The effect of an allowed change on the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// It is so already.
+    /// The membership is as requested already.
     Nothing,
     AddLearner(MemberInfo),
     RemoveLearner(u64),

@@ -12,7 +12,7 @@ pub struct DamageNote<'a> {
 }
 
 impl<'a> DamageNote<'a> {
-    /// That of the member whose log lies in `data_dir`. Its methods block.
+    /// The note of the member whose log lies in `data_dir`. Its methods block.
     pub fn new(env: &'a Env, data_dir: &Path) -> Self {
         Self { env, path: data_dir.join(FILE) }
     }

@@ -155,7 +155,7 @@ pub(crate) fn applied_in(applied: Applied) -> io::Result<(Option<LogId>, StoredM
     Ok((log_id, membership_in(applied.membership)?))
 }
 
-/// The same the other way, for a state whose last entry is `log_id`.
+/// The inverse of [`applied_in`], for a state whose last entry is `log_id`.
 pub(crate) fn applied_out(log_id: &LogId, membership: &StoredMembership) -> Applied {
     let membership = convert::stored_membership_out(membership).encode_to_vec().into();
     Applied { index: log_id.index(), log_id: encode_log_id(log_id), membership }

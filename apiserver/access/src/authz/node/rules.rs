@@ -77,7 +77,7 @@ static TABLE: &[Row] = &[
     row("storage.k8s.io", &["csidrivers"], READ, When::Always),
 ];
 
-/// The same as rules of a role, which cannot say on what a row depends.
+/// The Node authorizer's table as the rules of a role, which cannot say on what a row depends.
 pub(in crate::authz) fn role_rules() -> Vec<Value> {
     let rule = |row: &Row| json!({"verbs": row.verbs, "apiGroups": [row.group], "resources": row.resources});
     TABLE.iter().map(rule).collect()
