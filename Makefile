@@ -30,7 +30,8 @@ WITH_ETCD := ETCD_FOLDER="$$($(SCRIPTS)/etcd etcd)"
 IS_ROOT := $(filter 0,$(shell id -u))
 # Only root can use what containers need.
 DEPS_UP := deps-build $(if $(IS_ROOT),deps-run)
-SUBMAKE := $(MAKE) --no-print-directory
+# Each chooses its own number of jobs, so it does not join its parent's job server. Variables reach it by the environment.
+SUBMAKE := MAKEFLAGS= $(MAKE) --no-print-directory BUILT=$(BUILT)
 
 # A target builds the programs that it runs and no more; `--workspace` keeps the features, so that nothing is built twice.
 programs = $(if $(BUILT),true,$(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1)))
@@ -38,7 +39,8 @@ release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addpr
 
 # Makes the targets $1, then counts and names what they skipped, also after a failure.
 with-summary = export KEELSTONE_SKIPS=$(abspath $(CARGO_TARGET_DIR))/skips.txt && : >"$$KEELSTONE_SKIPS" && $(SUBMAKE) $(1); \
-	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "all that ran has passed"
+	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "all that ran has passed" || \
+	{ echo 'FAILED: the cause stands above, before the first line with "***"'; false; }
 
 # No target is a file.
 .PHONY: $(shell sed -nE 's/^([a-z][a-z0-9-]*):.*/\1/p' $(MAKEFILE_LIST))
@@ -141,7 +143,7 @@ suites:
 	@$(SUBMAKE) --jobs=2 --output-sync=recurse sim-short real-short
 
 real-short: build-chaos
-	@$(if $(IS_ROOT),$(SUBMAKE) --jobs=1 e2e-short chaos-short,$(BIN)/keelstone-skip check "e2e-short and chaos-short" "not root")
+	@$(if $(IS_ROOT),$(SUBMAKE) e2e-short chaos-short,$(BIN)/keelstone-skip check "e2e-short and chaos-short" "not root")
 
 ##@ Longer checks
 
