@@ -113,22 +113,15 @@ async fn call(address: &str, (path, body, lines): Call) -> Answer {
     request(address, "POST", path, &[], body, lines).await
 }
 
-/// True for a method that this store does not serve yet; the contract test lists those.
-fn unserved(answer: &Answer) -> bool {
-    answer.status == 501
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_are_answered_as_by_etcds_gateway() {
     let Some(real) = etcd::Etcd::start_newest(1).await else { return };
     let ours = Cluster::start(1).await;
     let (theirs, own) = (&real.endpoints[0], &ours.endpoints()[0]);
-    let (mut differences, mut missing) = (Vec::new(), 0);
+    let mut differences = Vec::new();
     for request in CALLS {
         let (expected, found) = (call(theirs, *request).await, call(own, *request).await);
-        if unserved(&found) {
-            missing += 1;
-        } else if text(&expected) != text(&found) {
+        if text(&expected) != text(&found) {
             differences.push(format!("{request:?}\n  etcd: {}\n  ours: {}", text(&expected), text(&found)));
         }
     }
@@ -147,7 +140,6 @@ async fn requests_are_answered_as_by_etcds_gateway() {
         }
     }
     ours.stop_all().await;
-    println!("gateway: {} calls compared, {missing} of them not served yet", CALLS.len() + UNREADABLE.len());
     assert!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
 }
 

@@ -13,9 +13,9 @@ use keelstone_etcd_api::{
     ApiError,
 };
 use tokio::sync::mpsc;
-use tonic::{transport::Channel, Code, Response, Status, Streaming};
+use tonic::{transport::Channel, Response, Status, Streaming};
 
-use super::{provoked, MISSING};
+use super::provoked;
 use crate::common::Cluster;
 
 /// A raw client of one member.
@@ -102,11 +102,10 @@ impl Client {
 
 pub use crate::common::{get, put};
 
-/// The answer, or why the row is broken or missing.
+/// The answer, or why the row is broken.
 pub fn said<T>(result: Result<Response<T>, Status>) -> Result<T, String> {
     match result {
         Ok(response) => Ok(response.into_inner()),
-        Err(status) if status.code() == Code::Unimplemented => Err(format!("{MISSING}{}", status.message())),
         Err(status) => Err(format!("{:?}: {}", status.code(), status.message())),
     }
 }
@@ -115,7 +114,6 @@ pub fn said<T>(result: Result<Response<T>, Status>) -> Result<T, String> {
 pub fn fails<T>(result: Result<Response<T>, Status>, error: ApiError) -> Result<(), String> {
     match result {
         Ok(_) => Err(format!("succeeded; should be {error:?}")),
-        Err(status) if status.code() == Code::Unimplemented => Err(format!("{MISSING}{}", status.message())),
         Err(status) if (status.code(), status.message()) == (error.code(), error.text()) => {
             provoked::note(error);
             Ok(())

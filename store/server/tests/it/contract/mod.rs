@@ -1,5 +1,4 @@
-//! Every row of the contract, with a raw client, on one member and on three. A row that the store does not serve yet
-//! is listed as missing; a row that is served wrongly fails the test.
+//! Every row of the contract, with a raw client, on one member and on three.
 
 mod auth;
 mod client;
@@ -25,9 +24,6 @@ pub struct Row {
     name: &'static str,
     check: fn(Client) -> BoxFuture<'static, Checked>,
 }
-
-/// Begins the text of a row that the store does not serve.
-const MISSING: &str = "missing: ";
 
 /// Declares rows: `rows! { "what holds" => |client| { body that ends in a Checked } ... }`.
 macro_rules! rows {
@@ -78,25 +74,19 @@ fn all() -> Vec<(&'static str, Vec<Row>)> {
 
 async fn walk(members: usize) {
     let cluster = Cluster::start(members).await;
-    let (mut kept, mut missing, mut broken) = (0, Vec::new(), Vec::new());
+    let mut broken = Vec::new();
     let mut errors = Vec::new();
     for (service, rows) in all() {
         for row in rows {
             let client = Client::new(&cluster).await;
             let time = std::time::Duration::from_secs(30);
             let checked = provoked::gather(&mut errors, tokio::time::timeout(time, (row.check)(client))).await;
-            match checked.unwrap_or_else(|_| Err("no answer in time".into())) {
-                Ok(()) => kept += 1,
-                Err(said) if said.starts_with(MISSING) => missing.push(format!("{service}: {}", row.name)),
-                Err(said) => broken.push(format!("{service}: {}: {said}", row.name)),
+            if let Err(said) = checked.unwrap_or_else(|_| Err("no answer in time".into())) {
+                broken.push(format!("{service}: {}: {said}", row.name));
             }
         }
     }
     cluster.stop_all().await;
-    println!("contract on {members} member(s): {kept} rows hold, {} are missing", missing.len());
-    for row in &missing {
-        println!("  missing: {row}");
-    }
     assert!(broken.is_empty(), "{} rows are broken on {members} member(s):\n{}", broken.len(), broken.join("\n"));
     // A single member has no follower that could refuse what is the leader's.
     if members > 1 {
