@@ -44,7 +44,7 @@ impl Webhook {
         self.answers.lock().unwrap_or_else(PoisonError::into_inner).get(&question, self.env.now())
     }
 
-    /// Asks.
+    /// Asks the webhook for its decision.
     pub(super) async fn ask(&self, asked: &Attributes) -> Decision {
         let question = self.question(asked);
         let kept = question.to_string();
