@@ -1,3 +1,5 @@
+#![allow(deprecated, reason = "two released variants of `Plant` forward to bugs")]
+
 use std::path::PathBuf;
 
 use keelstone_env::bug::Bug;
@@ -48,14 +50,11 @@ pub enum Plant {
     /// The product runs with this bug.
     Known(Bug),
     #[deprecated(since = "0.2.0", note = "use `Plant::Known`")]
-    #[allow(deprecated, reason = "released")]
     Overlooked(keelstone_mvcc::Defect),
     #[deprecated(since = "0.2.0", note = "use `Plant::Known`")]
-    #[allow(deprecated, reason = "released")]
     OfControllers(keelstone_runtime::Defect),
 }
 
-#[allow(deprecated, reason = "the released variants forward to bugs")]
 impl Plant {
     /// The planted defects that the general workloads and faults have to find.
     pub fn hunted() -> impl Iterator<Item = Self> {
