@@ -1,5 +1,7 @@
 use std::fs;
 
+use nix::unistd::{sysconf, SysconfVar};
+
 /// The kernel's statistics of this process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ProcessStats {
@@ -14,7 +16,6 @@ pub struct ProcessStats {
 
 /// The kernel's clock ticks in a second, the same on every Linux that user space sees.
 const TICKS_PER_S: f64 = 100.0;
-const PAGE_BYTES: u64 = 4096;
 
 /// Reads `/proc/self`; `None` where there is no such thing.
 pub fn process_stats() -> Option<ProcessStats> {
@@ -27,10 +28,11 @@ pub fn process_stats() -> Option<ProcessStats> {
     let open_files = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
     let boot = fs::read_to_string("/proc/stat").ok()?;
     let boot_s: u64 = boot.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()?;
+    let page_bytes = u64::try_from(sysconf(SysconfVar::PAGE_SIZE).ok()??).ok()?;
     Some(ProcessStats {
         cpu_s: (user + system) as f64 / TICKS_PER_S,
         start_time_s: boot_s as f64 + started as f64 / TICKS_PER_S,
-        resident_bytes: number(21)? * PAGE_BYTES,
+        resident_bytes: number(21)? * page_bytes,
         virtual_bytes: number(20)?,
         open_files: fs::read_dir("/proc/self/fd").ok()?.count() as u64,
         open_files_max: open_files.split_whitespace().next().and_then(|text| text.parse().ok()).unwrap_or(u64::MAX),
