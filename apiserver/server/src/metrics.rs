@@ -1,14 +1,13 @@
 use std::{
     collections::BTreeMap,
-    fmt::Write,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use keelstone_machinery::ResourceInfo;
-use keelstone_storage::CacheHealth;
+use keelstone_metrics::{Histogram, Scrape};
 
-use crate::{flow::Flow, request_info::RequestInfo};
+use crate::{request_info::RequestInfo, state::State};
 
 /// Upper bounds in seconds of the request duration histogram.
 const BUCKETS_S: [f64; 10] = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.8, 2.0, 5.0, 10.0];
@@ -42,13 +41,6 @@ pub struct Labels {
     subresource: &'static str,
 }
 
-#[derive(Clone, Debug, Default)]
-struct Histogram {
-    buckets: [u64; BUCKETS_S.len()],
-    count: u64,
-    sum_s: f64,
-}
-
 #[derive(Default)]
 struct Inner {
     requests: BTreeMap<(Labels, u16), u64>,
@@ -64,58 +56,42 @@ impl Metrics {
     pub fn record(&self, labels: Labels, code: u16, duration: Option<Duration>) {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(duration) = duration {
-            let seconds = duration.as_secs_f64();
-            let histogram = inner.durations.entry(labels).or_default();
-            histogram.count += 1;
-            histogram.sum_s += seconds;
-            for (bucket, bound) in histogram.buckets.iter_mut().zip(BUCKETS_S) {
-                *bucket += u64::from(seconds <= bound);
-            }
+            inner.durations.entry(labels).or_insert_with(|| Histogram::new(&BUCKETS_S)).observe(duration);
         }
         *inner.requests.entry((labels, code)).or_default() += 1;
     }
 
-    /// The Prometheus text form, with the metrics of `flow`.
-    pub fn render(&self, flow: &Flow) -> String {
+    fn collect(&self, scrape: &mut Scrape) {
         let inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut out = String::new();
-        // Writing to a String cannot fail.
-        let _ = writeln!(out, "# TYPE apiserver_request_total counter");
+        let requests = scrape.counter("apiserver_request_total", "Requests by their status code.");
         for ((labels, code), count) in &inner.requests {
-            let _ = writeln!(out, "apiserver_request_total{{{},code=\"{code}\"}} {count}", labels.render());
+            requests.sample(&[&labels.pairs()[..], &[("code", &code.to_string())]].concat(), *count);
         }
-        let name = "apiserver_request_duration_seconds";
-        let _ = writeln!(out, "# TYPE {name} histogram");
-        for (labels, histogram) in &inner.durations {
-            let labels = labels.render();
-            for (count, bound) in histogram.buckets.iter().zip(BUCKETS_S) {
-                let _ = writeln!(out, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}");
-            }
-            let _ = writeln!(out, "{name}_bucket{{{labels},le=\"+Inf\"}} {}", histogram.count);
-            let _ = writeln!(out, "{name}_sum{{{labels}}} {}", histogram.sum_s);
-            let _ = writeln!(out, "{name}_count{{{labels}}} {}", histogram.count);
-        }
-        let name = "apiserver_current_inflight_requests";
-        let _ = writeln!(out, "# TYPE {name} gauge");
-        let (reading, mutating) = flow.in_flight();
-        let _ = writeln!(out, "{name}{{request_kind=\"readOnly\"}} {reading}");
-        let _ = writeln!(out, "{name}{{request_kind=\"mutating\"}} {mutating}");
-        flow.render(&mut out);
-        out
+        let durations =
+            scrape.histogram("apiserver_request_duration_seconds", "How long requests took, without watches.");
+        inner.durations.iter().for_each(|(labels, histogram)| durations.sample(&labels.pairs(), histogram));
     }
 }
 
-/// Writes the gauges of stored objects that need an operator.
-pub fn render_stored(caches: &[CacheHealth], out: &mut String) {
-    let mut gauge = |name: &str, value: fn(&CacheHealth) -> Option<usize>| {
-        // Writing to a String cannot fail.
-        let _ = writeln!(out, "# TYPE {name} gauge");
-        for (resource, count) in caches.iter().filter_map(|cache| Some((&cache.resource, value(cache)?))) {
-            let _ = writeln!(out, "{name}{{group={:?},resource={:?}}} {count}", resource.group, resource.resource);
-        }
-    };
-    gauge("keelstone_storage_unreadable_objects", |cache| Some(cache.unreadable_objects));
-    gauge("keelstone_storage_objects_to_encrypt", |cache| cache.objects_to_encrypt);
+/// The text of `/metrics`.
+pub fn render(state: &State) -> String {
+    let mut scrape = Scrape::default();
+    let build = state.config.build.labels();
+    let build: Vec<_> = build.iter().map(|(name, value)| (*name, value.as_str())).collect();
+    scrape.gauge("kubernetes_build_info", "The version and the commit, in the labels.").sample(&build, 1.0);
+    state.metrics.collect(&mut scrape);
+    state.flow.collect(&mut scrape);
+    state.webhooks.collect(&mut scrape);
+    state.audit.iter().for_each(|audit| audit.collect(&mut scrape));
+    for cache in state.cacher.health() {
+        let labels = [("group", cache.resource.group.as_str()), ("resource", &cache.resource.resource)];
+        let unreadable = scrape.gauge("keelstone_storage_unreadable_objects", "Stored objects that cannot be decoded.");
+        unreadable.sample(&labels, cache.unreadable_objects);
+        let to_encrypt = scrape
+            .gauge("keelstone_storage_objects_to_encrypt", "Stored objects that are not encrypted with the first key.");
+        cache.objects_to_encrypt.into_iter().for_each(|count| to_encrypt.sample(&labels, count));
+    }
+    scrape.finish() + &state.companions.get().map(|companions| companions.metrics()).unwrap_or_default()
 }
 
 impl Labels {
@@ -135,10 +111,8 @@ impl Labels {
         }
     }
 
-    fn render(&self) -> String {
-        format!(
-            "verb={:?},group={:?},version={:?},resource={:?},subresource={:?}",
-            self.verb, self.group, self.version, self.resource, self.subresource
-        )
+    fn pairs(&self) -> [(&str, &str); 5] {
+        let Self { verb, group, version, resource, subresource } = *self;
+        [("verb", verb), ("group", group), ("version", version), ("resource", resource), ("subresource", subresource)]
     }
 }

@@ -6,7 +6,7 @@ use http::{header, Method, Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde_json::{json, Value};
 
-use crate::{body::Body, context::Context, health, respond, state::State};
+use crate::{body::Body, context::Context, health, metrics, respond, state::State};
 
 const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 /// The writes of the users that a plan of perturbation names.
@@ -41,14 +41,7 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
     match path.strip_suffix('/').unwrap_or(path) {
         "" => Ok(respond::json(&root(state), true)),
         "/version" => Ok(respond::json(&state.config.build.to_json(), true)),
-        "/metrics" => {
-            let companions = state.companions.get().map(|companions| companions.metrics());
-            let mut text = state.metrics.render(&state.flow) + &companions.unwrap_or_default();
-            crate::metrics::render_stored(&state.cacher.health(), &mut text);
-            state.webhooks.render(&mut text);
-            state.audit.iter().for_each(|audit| audit.render(&mut text));
-            Ok(respond::text(StatusCode::OK, text))
-        }
+        "/metrics" => Ok(respond::text(StatusCode::OK, metrics::render(state))),
         PERTURBATION => {
             let perturber = state.perturber.as_ref().ok_or_else(ApiStatus::no_such_path)?;
             let report = serde_json::to_value(perturber.report());

@@ -10,6 +10,7 @@ use prometheus::{
 pub struct Metrics {
     registry: Registry,
     pub(crate) leading: IntGaugeVec,
+    pub(crate) restarts: IntCounterVec,
     depth: IntGaugeVec,
     adds: IntCounterVec,
     retries: IntCounterVec,
@@ -65,6 +66,7 @@ impl Default for Metrics {
         let decades = (1e-8, 10.0, 10);
         Self {
             leading: gauges("leader_election_master_status", "1 while this process holds the lease.", name),
+            restarts: counters("keelstone_part_restarts_total", "Restarts after a failure.", &["part"]),
             depth: gauges("workqueue_depth", "Keys that wait.", name),
             adds: counters("workqueue_adds_total", "Keys that were queued.", name),
             retries: counters("workqueue_retries_total", "Keys that were queued again after a failure.", name),

@@ -5,6 +5,7 @@ use std::{
 };
 
 use keelstone_env::Env;
+use prometheus::IntCounter;
 use tokio::time::Instant;
 
 use crate::{constants::RESTART_CALM_S, Metrics};
@@ -17,9 +18,8 @@ pub struct Parts {
     metrics: Metrics,
 }
 
-#[derive(Clone, Default)]
 struct Part {
-    restarts: u64,
+    restarts: IntCounter,
     failed: Option<(Instant, String)>,
 }
 
@@ -36,29 +36,31 @@ impl Parts {
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn part(&self, name: &str) -> Part {
+        Part { restarts: self.metrics.restarts.with_label_values(&[name]), failed: None }
+    }
+
     /// The part is there, and has not failed yet.
     pub(crate) fn begun(&self, name: &str) {
         self.metrics.leading.with_label_values(&[name]).set(0);
-        self.lock().entry(name.to_owned()).or_default();
+        self.lock().entry(name.to_owned()).or_insert_with(|| self.part(name));
     }
 
     pub(crate) fn failed(&self, name: &str, why: String) {
         let mut parts = self.lock();
-        let part = parts.entry(name.to_owned()).or_default();
-        part.restarts = part.restarts.saturating_add(1);
+        let part = parts.entry(name.to_owned()).or_insert_with(|| self.part(name));
+        part.restarts.inc();
         part.failed = Some((self.env.now(), why));
     }
 
     /// How often each part has begun anew because it had failed.
     pub fn restarts(&self) -> Vec<(String, u64)> {
-        self.lock().iter().map(|(name, part)| (name.clone(), part.restarts)).collect()
+        self.lock().iter().map(|(name, part)| (name.clone(), part.restarts.get())).collect()
     }
 
     /// The restarts and the metrics of the parts, in Prometheus' text format.
     pub fn render(&self) -> String {
-        let name = "keelstone_part_restarts_total";
-        let lines = self.restarts().into_iter().map(|(part, restarts)| format!("{name}{{part={part:?}}} {restarts}\n"));
-        format!("# TYPE {name} counter\n{}{}", lines.collect::<String>(), self.metrics.render())
+        self.metrics.render()
     }
 
     /// Why a part failed last, if that was in the last [`RESTART_CALM_S`].

@@ -5,6 +5,7 @@ use std::{
 
 use http::StatusCode;
 use keelstone_env::Env;
+use keelstone_metrics::Scrape;
 
 use crate::{backends::Backends, certificates::Certificates, pool::Pool, routes::Routes};
 
@@ -52,12 +53,11 @@ impl State {
     }
 
     pub fn metrics(&self) -> String {
-        let name = "keelstone_ingress_requests_total";
-        let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        let lines = answers.iter().map(|(code, count)| format!("{name}{{code=\"{code}\"}} {count}\n"));
-        format!(
-            "# HELP {name} Requests by the code of their answer.\n# TYPE {name} counter\n{}",
-            lines.collect::<String>()
-        )
+        let mut scrape = Scrape::default();
+        let requests = scrape.counter("keelstone_ingress_requests_total", "Requests by the code of their answer.");
+        for (code, count) in &*self.answers.lock().unwrap_or_else(PoisonError::into_inner) {
+            requests.sample(&[("code", &code.to_string())], *count);
+        }
+        scrape.finish()
     }
 }

@@ -1,6 +1,8 @@
 //! The metrics of `/metrics`, under the names that kube-proxy's dashboards ask for.
 
-use std::{collections::BTreeMap, fmt::Write, time::Duration};
+use std::collections::BTreeMap;
+
+use keelstone_metrics::{Histogram, Scrape};
 
 use crate::family::Family;
 
@@ -9,35 +11,6 @@ const WRITES_S: &[f64] =
     &[0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024, 2.048, 4.096, 8.192, 16.384];
 const PROGRAMMING_S: &[f64] =
     &[0.25, 0.5, 1.0, 2.0, 3.0, 4.0, 5.0, 7.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0];
-
-pub struct Histogram {
-    bounds_s: &'static [f64],
-    /// One more than bounds: what is longer than the last.
-    counts: Vec<u64>,
-    sum_s: f64,
-}
-
-impl Histogram {
-    fn new(bounds_s: &'static [f64]) -> Self {
-        Self { bounds_s, counts: vec![0; bounds_s.len() + 1], sum_s: 0.0 }
-    }
-
-    pub fn note(&mut self, duration: Duration) {
-        let seconds = duration.as_secs_f64();
-        self.counts[self.bounds_s.partition_point(|bound| *bound < seconds)] += 1;
-        self.sum_s += seconds;
-    }
-
-    fn write(&self, text: &mut String, name: &str, labels: &str) {
-        let mut total = 0;
-        let bounds = self.bounds_s.iter().map(ToString::to_string).chain(["+Inf".to_owned()]);
-        for (count, bound) in self.counts.iter().zip(bounds) {
-            total += count;
-            let _ = writeln!(text, "{name}_bucket{{{labels},le=\"{bound}\"}} {total}");
-        }
-        let _ = writeln!(text, "{name}_sum{{{labels}}} {}\n{name}_count{{{labels}}} {total}", self.sum_s);
-    }
-}
 
 /// The measurements of one family.
 pub struct Measured {
@@ -80,105 +53,62 @@ pub struct Metrics {
     pub livez: BTreeMap<u16, u64>,
 }
 
-type Read<T> = fn(&Measured) -> &T;
+impl Measured {
+    fn collect(&self, scrape: &mut Scrape, labels: &[(&str, &str)]) {
+        for (name, help, histogram) in [
+            ("kubeproxy_sync_proxy_rules_duration_seconds", "Writes of rules.", &self.writes),
+            ("kubeproxy_sync_full_proxy_rules_duration_seconds", "Writes of all rules.", &self.whole_writes),
+            ("kubeproxy_sync_partial_proxy_rules_duration_seconds", "Writes of changed rules.", &self.partial_writes),
+            (
+                "kubeproxy_network_programming_duration_seconds",
+                "From a change of pods to its rules.",
+                &self.programming,
+            ),
+        ] {
+            scrape.histogram(name, help).sample(labels, histogram);
+        }
+        let written =
+            scrape.gauge("kubeproxy_sync_proxy_rules_last_timestamp_seconds", "When rules were last written.");
+        written.sample(labels, self.written_unix_s);
+        for (name, help, count) in [
+            ("kubeproxy_sync_proxy_rules_nftables_sync_failures_total", "Writes that failed.", self.failures),
+            ("kubeproxy_sync_proxy_rules_nftables_cleanup_failures_total", "Failed clean-ups.", self.tidy_failures),
+            ("kubeproxy_conntrack_reconciler_deleted_entries_total", "Deleted UDP flows.", self.flows_deleted),
+        ] {
+            scrape.counter(name, help).sample(labels, count);
+        }
+    }
+}
 
 impl Metrics {
     /// All metrics in Prometheus' text form.
     pub fn text(&self) -> String {
-        let mut text = String::new();
-        let histograms: [(&str, &str, Read<Histogram>); 4] = [
-            ("sync_proxy_rules_duration_seconds", "Writes of rules.", |m| &m.writes),
-            ("sync_full_proxy_rules_duration_seconds", "Writes of all rules.", |m| &m.whole_writes),
-            ("sync_partial_proxy_rules_duration_seconds", "Writes of changed rules.", |m| &m.partial_writes),
-            ("network_programming_duration_seconds", "From a change of pods to its rules.", |m| &m.programming),
-        ];
-        for (name, help, read) in histograms {
-            let name = head(&mut text, name, "histogram", help);
-            for (family, measured) in &self.families {
-                read(measured).write(&mut text, &name, &label(*family));
-            }
-        }
-        let name = head(&mut text, "sync_proxy_rules_last_timestamp_seconds", "gauge", "When rules were last written.");
+        let mut scrape = Scrape::default();
         for (family, measured) in &self.families {
-            let _ = writeln!(text, "{name}{{{}}} {}", label(*family), measured.written_unix_s);
+            let labels = [("ip_family", family.label())];
+            measured.collect(&mut scrape, &labels);
+            let name = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
+            scrape.gauge(name, "When a change last came.").sample(&labels, self.queued_unix_s);
         }
-        let name =
-            head(&mut text, "sync_proxy_rules_last_queued_timestamp_seconds", "gauge", "When a change last came.");
-        for family in self.families.keys() {
-            let _ = writeln!(text, "{name}{{{}}} {}", label(*family), self.queued_unix_s);
-        }
-        let counters: [(&str, &str, Read<u64>); 3] = [
-            ("sync_proxy_rules_nftables_sync_failures_total", "Writes that failed.", |m| &m.failures),
-            ("sync_proxy_rules_nftables_cleanup_failures_total", "Clean-ups that failed.", |m| &m.tidy_failures),
-            ("conntrack_reconciler_deleted_entries_total", "UDP flows to endpoints that are gone.", |m| {
-                &m.flows_deleted
-            }),
-        ];
-        for (name, help, read) in counters {
-            let name = head(&mut text, name, "counter", help);
-            for (family, measured) in &self.families {
-                let _ = writeln!(text, "{name}{{{}}} {}", label(*family), read(measured));
-            }
-        }
-        for (name, kind, help, value) in [
-            ("service_changes_total", "counter", "Changes of Services.", self.service_changes),
-            ("service_changes_pending", "gauge", "Changes of Services that wait.", self.service_changes_pending),
-            ("endpoint_changes_total", "counter", "Changes of endpoints.", self.endpoint_changes),
-            ("endpoint_changes_pending", "gauge", "Changes of endpoints that wait.", self.endpoint_changes_pending),
+        for (name, count) in [
+            ("kubeproxy_sync_proxy_rules_service_changes_total", self.service_changes),
+            ("kubeproxy_sync_proxy_rules_endpoint_changes_total", self.endpoint_changes),
         ] {
-            let name = head(&mut text, &format!("sync_proxy_rules_{name}"), kind, help);
-            let _ = writeln!(text, "{name} {value}");
+            scrape.counter(name, "Changes that came.").value(count);
         }
-        for (name, answers) in [("proxy_healthz_total", &self.healthz), ("proxy_livez_total", &self.livez)] {
-            let name = head(&mut text, name, "counter", "Answers by status.");
-            for (status, count) in answers {
-                let _ = writeln!(text, "{name}{{code=\"{status}\"}} {count}");
-            }
+        for (name, count) in [
+            ("kubeproxy_sync_proxy_rules_service_changes_pending", self.service_changes_pending),
+            ("kubeproxy_sync_proxy_rules_endpoint_changes_pending", self.endpoint_changes_pending),
+        ] {
+            scrape.gauge(name, "Changes that wait.").value(count);
         }
-        process(&mut text);
-        text
-    }
-}
-
-fn head(text: &mut String, name: &str, kind: &str, help: &str) -> String {
-    let name = format!("kubeproxy_{name}");
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    name
-}
-
-fn label(family: Family) -> String {
-    format!("ip_family=\"{}\"", family.label())
-}
-
-fn process(text: &mut String) {
-    let Some(stats) = keelstone_env::process_stats() else { return };
-    let _ = writeln!(text, "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total {}", stats.cpu_s);
-    let resident = stats.resident_bytes;
-    let _ = writeln!(text, "# TYPE process_resident_memory_bytes gauge\nprocess_resident_memory_bytes {resident}");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn histograms_count_up_to_each_bound() {
-        let mut histogram = Histogram::new(&[0.25, 0.5]);
-        for ms in [125, 250, 375, 750] {
-            histogram.note(Duration::from_millis(ms));
+        for (name, answers) in
+            [("kubeproxy_proxy_healthz_total", &self.healthz), ("kubeproxy_proxy_livez_total", &self.livez)]
+        {
+            let family = scrape.counter(name, "Answers by status.");
+            answers.iter().for_each(|(status, count)| family.sample(&[("code", &status.to_string())], *count));
         }
-        let mut text = String::new();
-        histogram.write(&mut text, "h", "a=\"b\"");
-        let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(
-            lines,
-            [
-                "h_bucket{a=\"b\",le=\"0.25\"} 2",
-                "h_bucket{a=\"b\",le=\"0.5\"} 3",
-                "h_bucket{a=\"b\",le=\"+Inf\"} 4",
-                "h_sum{a=\"b\"} 1.5",
-                "h_count{a=\"b\"} 4",
-            ]
-        );
+        scrape.process();
+        scrape.finish()
     }
 }

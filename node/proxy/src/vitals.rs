@@ -79,9 +79,9 @@ impl Vitals {
         let (duration, unix_s) = (self.env.now() - written.begun, self.unix_s());
         let mut state = self.state();
         let measured = state.metrics.families.entry(written.family).or_default();
-        measured.writes.note(duration);
-        let kind = if written.whole { &mut measured.whole_writes } else { &mut measured.partial_writes };
-        kind.note(duration);
+        measured.writes.observe(duration);
+        let kind = if written.whole { &measured.whole_writes } else { &measured.partial_writes };
+        kind.observe(duration);
         match written.is_written {
             true => measured.written_unix_s = unix_s,
             false => measured.failures += 1,
@@ -95,11 +95,11 @@ impl Vitals {
         state.waiting_since = None;
         state.metrics.service_changes_pending = 0;
         state.metrics.endpoint_changes_pending = 0;
-        for measured in state.metrics.families.values_mut() {
+        for measured in state.metrics.families.values() {
             for triggered_unix_ms in triggered_unix_ms {
                 // The other clock may be ahead.
                 let since_ms = (now_unix_ms - *triggered_unix_ms as f64).max(0.0);
-                measured.programming.note(Duration::from_secs_f64(since_ms / 1000.0));
+                measured.programming.observe(Duration::from_secs_f64(since_ms / 1000.0));
             }
         }
     }

@@ -5,14 +5,14 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use crate::metrics::{family, sample};
+use keelstone_metrics::Scrape;
 
 /// By probe and name of the check; there are only a few.
 #[derive(Debug, Default)]
-pub(crate) struct HealthChecks(Mutex<BTreeMap<(&'static str, &'static str), Said>>);
+pub(crate) struct HealthChecks(Mutex<BTreeMap<(&'static str, &'static str), Results>>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Said {
+struct Results {
     last: bool,
     successes: u64,
     errors: u64,
@@ -21,24 +21,21 @@ struct Said {
 impl HealthChecks {
     pub fn note(&self, probe: &'static str, check: &'static str, success: bool) {
         let mut checks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let said = checks.entry((probe, check)).or_default();
-        said.last = success;
-        *(if success { &mut said.successes } else { &mut said.errors }) += 1;
+        let results = checks.entry((probe, check)).or_default();
+        results.last = success;
+        *(if success { &mut results.successes } else { &mut results.errors }) += 1;
     }
 
-    /// In Prometheus' text form.
-    pub fn write(&self, text: &mut String) {
-        let checks = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let name = "etcd_server_healthcheck";
-        family(text, name, "gauge", "Whether each health check succeeded last.");
-        for ((probe, check), said) in &checks {
-            sample(text, name, &format!("name=\"{check}\",type=\"{probe}\""), u8::from(said.last));
+    pub fn collect(&self, scrape: &mut Scrape) {
+        let checks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = scrape.gauge("etcd_server_healthcheck", "Whether each health check succeeded last.");
+        for ((probe, check), results) in &*checks {
+            last.sample(&[("name", check), ("type", probe)], results.last);
         }
-        let name = "etcd_server_healthchecks_total";
-        family(text, name, "counter", "Health checks, by result.");
-        for ((probe, check), said) in &checks {
-            for (status, count) in [("success", said.successes), ("error", said.errors)] {
-                sample(text, name, &format!("name=\"{check}\",status=\"{status}\",type=\"{probe}\""), count);
+        let total = scrape.counter("etcd_server_healthchecks_total", "Health checks, by result.");
+        for ((probe, check), results) in &*checks {
+            for (status, count) in [("success", results.successes), ("error", results.errors)] {
+                total.sample(&[("name", check), ("status", status), ("type", probe)], count);
             }
         }
     }

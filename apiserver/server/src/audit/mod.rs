@@ -26,6 +26,7 @@ use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
 };
+use keelstone_metrics::Scrape;
 use serde_json::value::RawValue;
 
 pub use self::{
@@ -165,17 +166,13 @@ impl Audit {
         meta::now_micro_time(self.env.wall_now())
     }
 
-    /// Counters under upstream's names.
-    pub fn render(&self, out: &mut String) {
-        let (events, rejected) = (self.events.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed));
-        out.push_str(&format!(
-            "# TYPE apiserver_audit_event_total counter\napiserver_audit_event_total {events}\n\
-             # TYPE apiserver_audit_requests_rejected_total counter\napiserver_audit_requests_rejected_total {rejected}\n\
-             # TYPE apiserver_audit_error_total counter\n"
-        ));
-        for sink in &self.sinks {
-            out.push_str(&format!("apiserver_audit_error_total{{plugin={:?}}} {}\n", sink.plugin, sink.log.lost()));
-        }
+    /// Adds the counters, under upstream's names.
+    pub fn collect(&self, scrape: &mut Scrape) {
+        scrape.counter("apiserver_audit_event_total", "Audit events.").value(&self.events);
+        let help = "Requests that were refused because their audit event could not be written.";
+        scrape.counter("apiserver_audit_requests_rejected_total", help).value(&self.rejected);
+        let errors = scrape.counter("apiserver_audit_error_total", "Audit events that were lost.");
+        self.sinks.iter().for_each(|sink| errors.sample(&[("plugin", sink.plugin)], sink.log.lost()));
     }
 
     /// The lines of a stage, and where they go; none if it is left out.

@@ -1,11 +1,10 @@
 //! The outcomes of the requests of each schema, under the names of Kubernetes' metrics.
 
-use std::{
-    fmt::Write,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use super::schemas::Schema;
+use keelstone_metrics::Scrape;
+
+use super::Flow;
 
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug)]
@@ -76,32 +75,41 @@ impl InFlight {
     pub fn end(&self, reads: bool) {
         self.kind(reads).fetch_sub(1, Relaxed);
     }
-
-    /// Reading, mutating.
-    pub fn now(&self) -> (u64, u64) {
-        (self.reading.load(Relaxed), self.mutating.load(Relaxed))
-    }
 }
 
-/// Adds the metrics of these schemas, in Prometheus' text form.
-pub fn render<'s>(schemas: impl Iterator<Item = &'s Schema> + Clone, out: &mut String) {
-    let mut family = |name: &str, kind: &str, value: fn(&Counter) -> &AtomicU64| {
-        // Writing to a String cannot fail.
-        let _ = writeln!(out, "# TYPE apiserver_flowcontrol_{name} {kind}");
-        for schema in schemas.clone() {
-            let value = value(&schema.counter).load(Relaxed);
-            let _ = writeln!(out, "apiserver_flowcontrol_{name}{{{}}} {value}", schema.labels());
+impl Flow {
+    /// Adds the metrics of the levels and schemas.
+    pub fn collect(&self, scrape: &mut Scrape) {
+        let in_flight = scrape.gauge("apiserver_current_inflight_requests", "Requests that are worked on.");
+        in_flight.sample(&[("request_kind", "readOnly")], &self.in_flight.reading);
+        in_flight.sample(&[("request_kind", "mutating")], &self.in_flight.mutating);
+        let table = self.table();
+        for schema in &table.schemas {
+            let counter = &schema.counter;
+            let labels = [("flow_schema", schema.name.as_str()), ("priority_level", &schema.level.name)];
+            let dispatched =
+                scrape.counter("apiserver_flowcontrol_dispatched_requests_total", "Requests that got seats.");
+            dispatched.sample(&labels, &counter.dispatched);
+            for (name, help, count) in [
+                ("apiserver_flowcontrol_current_inqueue_requests", "Requests that wait for seats.", &counter.waiting),
+                ("apiserver_flowcontrol_current_executing_requests", "Requests that hold seats.", &counter.executing),
+                ("apiserver_flowcontrol_current_executing_seats", "Seats that are held.", &counter.seats),
+            ] {
+                scrape.gauge(name, help).sample(&labels, count);
+            }
+            let rejected =
+                scrape.counter("apiserver_flowcontrol_rejected_requests_total", "Requests that got no seats.");
+            for (reason, count) in REASONS.into_iter().zip(&counter.refused) {
+                rejected.sample(&[labels[0], labels[1], ("reason", reason)], count);
+            }
         }
-    };
-    family("dispatched_requests_total", "counter", |counter| &counter.dispatched);
-    family("current_inqueue_requests", "gauge", |counter| &counter.waiting);
-    family("current_executing_requests", "gauge", |counter| &counter.executing);
-    family("current_executing_seats", "gauge", |counter| &counter.seats);
-    let name = "apiserver_flowcontrol_rejected_requests_total";
-    let _ = writeln!(out, "# TYPE {name} counter");
-    for schema in schemas {
-        for (reason, count) in REASONS.iter().zip(&schema.counter.refused) {
-            let _ = writeln!(out, "{name}{{{},reason={reason:?}}} {}", schema.labels(), count.load(Relaxed));
+        for level in &table.levels {
+            for (name, help, seats) in [
+                ("apiserver_flowcontrol_nominal_limit_seats", "The level's share of the seats.", level.own),
+                ("apiserver_flowcontrol_lower_limit_seats", "The seats that the level does not lend.", level.kept),
+            ] {
+                scrape.gauge(name, help).sample(&[("priority_level", &level.name)], seats);
+            }
         }
     }
 }

@@ -20,7 +20,6 @@ mod table;
 
 use std::{
     collections::BTreeMap,
-    fmt::Write,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
 };
 
@@ -35,7 +34,6 @@ use tokio::{
 
 use self::{
     cost::{Cost, Watches, Watching},
-    levels::Level,
     metrics::{InFlight, Refusal},
     schemas::Schema,
     seats::{Arrival, Seats, Ticket},
@@ -150,27 +148,6 @@ impl Flow {
     pub fn watch(&self, request: &Context) -> Option<Watching> {
         let store = request.store.as_ref().filter(|_| request.info.verb == "watch")?;
         self.watches.open(&request.query, store.info())
-    }
-
-    /// Requests that are worked on: reading, mutating.
-    pub fn in_flight(&self) -> (u64, u64) {
-        self.in_flight.now()
-    }
-
-    /// Adds the metrics of the levels and schemas, in Prometheus' text form.
-    pub fn render(&self, out: &mut String) {
-        let table = self.table();
-        metrics::render(table.schemas.iter().map(|schema| &**schema), out);
-        let mut gauge = |name: &str, limit: fn(&Level) -> usize| {
-            // Writing to a String cannot fail.
-            let _ = writeln!(out, "# TYPE apiserver_flowcontrol_{name} gauge");
-            for level in &table.levels {
-                let (named, seats) = (&level.name, limit(level));
-                let _ = writeln!(out, "apiserver_flowcontrol_{name}{{priority_level={named:?}}} {seats}");
-            }
-        };
-        gauge("nominal_limit_seats", |level| level.own);
-        gauge("lower_limit_seats", |level| level.kept);
     }
 }
 

@@ -107,11 +107,6 @@ impl Schema {
         }
         hasher.finish()
     }
-
-    /// The labels of metrics, without braces.
-    pub fn labels(&self) -> String {
-        format!("flow_schema={:?},priority_level={:?}", self.name, self.level.name)
-    }
 }
 
 impl Rule {

@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Write,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
+
+use keelstone_metrics::{Histogram, Scrape};
 
 use crate::constants::WEBHOOK_ROWS_MAX;
 
@@ -34,11 +35,14 @@ pub enum Outcome {
     FailedOpen,
 }
 
+type Labels = Vec<(&'static str, String)>;
+
 #[derive(Default)]
 struct Inner {
-    /// Counters by their names and labels, as they are shown.
-    counts: BTreeMap<(&'static str, String), u64>,
-    durations: BTreeMap<String, ([u64; BUCKETS_S.len()], u64, f64)>,
+    requests: BTreeMap<Labels, u64>,
+    rejections: BTreeMap<Labels, u64>,
+    failed_open: BTreeMap<Labels, u64>,
+    durations: BTreeMap<Labels, Histogram>,
 }
 
 #[derive(Default)]
@@ -57,52 +61,45 @@ impl Metrics {
             Outcome::Failed => (500, Some("calling_webhook_error")),
             Outcome::FailedOpen => (500, None),
         };
-        let own = format!("name={name:?},type=\"{step}\"");
-        let (own, rejected) = (format!("{own},operation=\"{operation}\""), error.is_some());
-        let of_durations = format!("{own},rejected=\"{rejected}\"");
+        let (code, rejected) = (code.to_string(), error.is_some().to_string());
+        let own = [("name", *name), ("type", step), ("operation", *operation)];
+        let of_durations = labels(&own, &[("rejected", &rejected)]);
         if inner.durations.len() >= WEBHOOK_ROWS_MAX && !inner.durations.contains_key(&of_durations) {
             return;
         }
-        let mut count = |name, labels: String| *inner.counts.entry((name, labels)).or_default() += 1;
-        count("webhook_request_total", format!("{own},code=\"{code}\",rejected=\"{rejected}\""));
+        inner.durations.entry(of_durations).or_insert_with(|| Histogram::new(&BUCKETS_S)).observe(call.took);
+        *inner.requests.entry(labels(&own, &[("code", &code), ("rejected", &rejected)])).or_default() += 1;
         if let Some(error) = error {
-            let labels = format!("{own},error_type=\"{error}\",rejection_code=\"{code}\"");
-            count("webhook_rejection_count", labels);
+            *inner.rejections.entry(labels(&own, &[("error_type", error), ("rejection_code", &code)])).or_default() +=
+                1;
         }
         if *outcome == Outcome::FailedOpen {
-            count("webhook_fail_open_count", format!("name={name:?},type=\"{step}\""));
+            *inner.failed_open.entry(labels(&own[..2], &[])).or_default() += 1;
         }
-        let seconds = call.took.as_secs_f64();
-        let (buckets, number, sum) = inner.durations.entry(of_durations).or_default();
-        for (bucket, bound) in buckets.iter_mut().zip(BUCKETS_S) {
-            *bucket += u64::from(seconds <= bound);
-        }
-        (*number, *sum) = (*number + 1, *sum + seconds);
     }
 
-    pub fn render(&self, out: &mut String) {
+    pub fn collect(&self, scrape: &mut Scrape) {
         let inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Writing to a String cannot fail.
-        let mut last = "";
-        for ((name, labels), count) in &inner.counts {
-            if *name != last {
-                let _ = writeln!(out, "# TYPE apiserver_admission_{name} counter");
-                last = name;
-            }
-            let _ = writeln!(out, "apiserver_admission_{name}{{{labels}}} {count}");
+        for (name, help, counts) in [
+            ("apiserver_admission_webhook_request_total", "Calls of webhooks.", &inner.requests),
+            ("apiserver_admission_webhook_rejection_count", "Calls that refused a request.", &inner.rejections),
+            ("apiserver_admission_webhook_fail_open_count", "Failed calls that were ignored.", &inner.failed_open),
+        ] {
+            counts.iter().for_each(|(labels, count)| scrape.counter(name, help).sample(&pairs(labels), *count));
         }
-        let name = "apiserver_admission_webhook_admission_duration_seconds";
-        if !inner.durations.is_empty() {
-            let _ = writeln!(out, "# TYPE {name} histogram");
-        }
-        for (labels, (buckets, number, sum)) in &inner.durations {
-            for (count, bound) in buckets.iter().zip(BUCKETS_S) {
-                let _ = writeln!(out, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}");
-            }
-            let _ = writeln!(out, "{name}_bucket{{{labels},le=\"+Inf\"}} {number}");
-            let _ = writeln!(out, "{name}_sum{{{labels}}} {sum}\n{name}_count{{{labels}}} {number}");
+        for (labels, histogram) in &inner.durations {
+            let name = "apiserver_admission_webhook_admission_duration_seconds";
+            scrape.histogram(name, "How long calls of webhooks took.").sample(&pairs(labels), histogram);
         }
     }
+}
+
+fn labels(own: &[(&'static str, &str)], more: &[(&'static str, &str)]) -> Labels {
+    own.iter().chain(more).map(|&(name, value)| (name, value.to_owned())).collect()
+}
+
+fn pairs(labels: &Labels) -> Vec<(&str, &str)> {
+    labels.iter().map(|(name, value)| (*name, value.as_str())).collect()
 }
 
 #[cfg(test)]
@@ -119,8 +116,9 @@ mod tests {
         for outcome in [Outcome::Allowed, Outcome::Refused(403), Outcome::Failed, Outcome::FailedOpen] {
             metrics.record(&call("w.example.com", outcome));
         }
-        let mut text = String::new();
-        metrics.render(&mut text);
+        let mut scrape = Scrape::default();
+        metrics.collect(&mut scrape);
+        let text = scrape.finish();
         let own = "name=\"w.example.com\",type=\"validating\",operation=\"CREATE\"";
         for wanted in [
             format!("webhook_request_total{{{own},code=\"200\",rejected=\"false\"}} 1"),

@@ -15,7 +15,7 @@ mod versions;
 
 use std::sync::Arc;
 
-pub use admission::Asked;
+pub use admission::AdmissionInput;
 pub use asker::Asker;
 pub use client::Client;
 use configurations::Configurations;
@@ -23,6 +23,7 @@ pub use keelstone_access::admission::Rounds;
 use keelstone_access::Lister;
 use keelstone_env::Env;
 use keelstone_machinery::gvk::GroupResource;
+use keelstone_metrics::Scrape;
 use keelstone_storage::Cacher;
 use metrics::Metrics;
 pub use target::Target;
@@ -55,9 +56,9 @@ impl Webhooks {
         }
     }
 
-    /// Writes the metrics of the webhooks' calls, for `/metrics`.
-    pub fn render(&self, out: &mut String) {
-        self.metrics.render(out);
+    /// Adds the metrics of the webhooks' calls, for `/metrics`.
+    pub fn collect(&self, scrape: &mut Scrape) {
+        self.metrics.collect(scrape);
     }
 }
 

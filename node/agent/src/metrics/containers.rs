@@ -1,9 +1,8 @@
 //! `/metrics/cadvisor`: under the names and labels that cAdvisor has given them. A pod as a whole has `container=""`.
 
-use super::{
-    text::{At, Text},
-    usage::{Interface, NodeUsage},
-};
+use keelstone_metrics::Scrape;
+
+use super::usage::{Interface, NodeUsage};
 use crate::cgroups::usage::Usage;
 
 /// Name, help, value.
@@ -42,31 +41,31 @@ const NETWORK: [Count<Interface>; 8] = [
     ("container_network_transmit_packets_dropped_total", "Packets dropped while sending.", |i| i.sent_drops as f64),
 ];
 
-fn add(text: &mut Text, labels: &[(&str, &str)], usage: &Usage, at: At) {
+fn add(scrape: &mut Scrape, labels: &[(&str, &str)], usage: &Usage, unix_ms: i64) {
     for (name, help, value) in COUNTERS {
-        text.counter(name, help, labels, value(usage), at);
+        scrape.counter(name, help).sample_at(labels, value(usage), unix_ms);
     }
     for (name, help, value) in GAUGES {
-        text.gauge(name, help, labels, value(usage), at);
+        scrape.gauge(name, help).sample_at(labels, value(usage), unix_ms);
     }
 }
 
-pub fn text(node: &NodeUsage) -> Text {
-    let (mut text, at) = (Text::default(), At(Some(node.time_unix_ns / 1_000_000)));
-    text.gauge("machine_cpu_cores", "Processor cores of the machine.", &[], node.cores as f64, At::default());
+pub fn scrape(node: &NodeUsage) -> Scrape {
+    let (mut scrape, unix_ms) = (Scrape::default(), node.time_unix_ns / 1_000_000);
+    scrape.gauge("machine_cpu_cores", "Processor cores of the machine.").value(node.cores);
     let total = node.memory_total_bytes as f64;
-    text.gauge("machine_memory_bytes", "Memory of the machine.", &[], total, At::default());
+    scrape.gauge("machine_memory_bytes", "Memory of the machine.").value(total);
     let none = [("container", ""), ("id", "/"), ("image", ""), ("name", ""), ("namespace", ""), ("pod", "")];
-    add(&mut text, &none, &node.usage, at);
+    add(&mut scrape, &none, &node.usage, unix_ms);
     for pod in &node.pods {
         let (namespace, name) = (("namespace", pod.pod.namespace.as_str()), ("pod", pod.pod.name.as_str()));
         let id = ("id", pod.cgroup.as_str());
         let whole = [("container", ""), id, ("image", ""), ("name", ""), namespace, name];
-        add(&mut text, &whole, &pod.usage, at);
+        add(&mut scrape, &whole, &pod.usage, unix_ms);
         for interface in &pod.interfaces {
             let labels = [&whole[..], &[("interface", interface.name.as_str())]].concat();
             for (name, help, value) in NETWORK {
-                text.counter(name, help, &labels, value(interface), at);
+                scrape.counter(name, help).sample_at(&labels, value(interface), unix_ms);
             }
         }
         for container in &pod.containers {
@@ -78,13 +77,13 @@ pub fn text(node: &NodeUsage) -> Text {
                 namespace,
                 name,
             ];
-            add(&mut text, &labels, &container.usage, at);
+            add(&mut scrape, &labels, &container.usage, unix_ms);
             let help = "Bytes that it has written in its own layer.";
-            text.gauge("container_fs_usage_bytes", help, &labels, container.layer_bytes as f64, at);
+            scrape.gauge("container_fs_usage_bytes", help).sample_at(&labels, container.layer_bytes, unix_ms);
             let help = "When it started, in seconds since 1970.";
             let started = container.started_unix_ns as f64 / 1e9;
-            text.gauge("container_start_time_seconds", help, &labels, started, At::default());
+            scrape.gauge("container_start_time_seconds", help).sample(&labels, started);
         }
     }
-    text
+    scrape
 }

@@ -14,7 +14,6 @@ mod containers;
 pub mod machine;
 mod resource;
 mod summary;
-mod text;
 pub mod usage;
 
 use std::{
@@ -23,12 +22,12 @@ use std::{
 };
 
 use http::{header, HeaderValue, Response, StatusCode};
-use text::Text;
+use keelstone_metrics::Scrape;
 use usage::NodeUsage;
 
 use crate::{
     agent::Shared,
-    constants::USAGE_LOOK_S,
+    constants::USAGE_POLL_S,
     server::{self, Body, Call},
 };
 
@@ -47,31 +46,31 @@ impl Latest {
 /// Measures for as long as the agent runs.
 pub async fn measure_forever(shared: Arc<Shared>) {
     loop {
-        let mut now = usage::look(&shared).await;
+        let mut now = usage::measure(&shared).await;
         if let Some(before) = shared.usage.get() {
             now.compare(&before);
         }
         *shared.usage.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(now));
-        tokio::time::sleep(Duration::from_secs(USAGE_LOOK_S)).await;
+        tokio::time::sleep(Duration::from_secs(USAGE_POLL_S)).await;
     }
 }
 
-fn answer(text: Text) -> Response<Body> {
-    let mut response = server::text(StatusCode::OK, text.finish());
+fn answer(scrape: Scrape) -> Response<Body> {
+    let mut response = server::text(StatusCode::OK, scrape.finish());
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(TEXT));
     response
 }
 
 pub async fn of_agent(call: Call) -> Response<Body> {
-    answer(agent::text(&call.shared))
+    answer(agent::scrape(&call.shared))
 }
 
 pub async fn of_resources(call: Call) -> Response<Body> {
-    answer(resource::text(call.shared.usage.get().as_deref()))
+    answer(resource::scrape(call.shared.usage.get().as_deref()))
 }
 
 pub async fn of_containers(call: Call) -> Response<Body> {
-    answer(call.shared.usage.get().map(|usage| containers::text(&usage)).unwrap_or_default())
+    answer(call.shared.usage.get().map(|usage| containers::scrape(&usage)).unwrap_or_default())
 }
 
 pub async fn summary(call: Call) -> Response<Body> {

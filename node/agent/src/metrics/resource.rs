@@ -1,9 +1,8 @@
 //! `/metrics/resource`. Samples carry the time of their measurement: a rate is the difference of two.
 
-use super::{
-    text::{At, Text},
-    usage::NodeUsage,
-};
+use keelstone_metrics::Scrape;
+
+use super::usage::NodeUsage;
 use crate::cgroups::usage::Usage;
 
 fn seconds(ns: u64) -> f64 {
@@ -29,35 +28,35 @@ const CONTAINER: Names = [
     ("container_swap_usage_bytes", "Swap that the container uses."),
 ];
 
-fn add(text: &mut Text, [cpu, memory, swap]: Names, labels: &[(&str, &str)], usage: &Usage, at: At) {
-    text.counter(cpu.0, cpu.1, labels, seconds(usage.cpu_ns), at);
-    text.gauge(memory.0, memory.1, labels, usage.working_set_bytes as f64, at);
-    text.gauge(swap.0, swap.1, labels, usage.swap_bytes as f64, at);
+fn add(scrape: &mut Scrape, [cpu, memory, swap]: Names, labels: &[(&str, &str)], usage: &Usage, unix_ms: i64) {
+    scrape.counter(cpu.0, cpu.1).sample_at(labels, seconds(usage.cpu_ns), unix_ms);
+    scrape.gauge(memory.0, memory.1).sample_at(labels, usage.working_set_bytes, unix_ms);
+    scrape.gauge(swap.0, swap.1).sample_at(labels, usage.swap_bytes, unix_ms);
 }
 
 /// `None`: nothing has been measured.
-pub fn text(node: Option<&NodeUsage>) -> Text {
-    let mut text = Text::default();
+pub fn scrape(node: Option<&NodeUsage>) -> Scrape {
+    let mut scrape = Scrape::default();
     if let Some(node) = node {
-        add_node(&mut text, node);
+        add_node(&mut scrape, node);
     }
     let missing = f64::from(u8::from(node.is_none()));
-    text.gauge("resource_scrape_error", "1 if something could not be measured.", &[], missing, At::default());
-    text
+    scrape.gauge("resource_scrape_error", "1 if something could not be measured.").value(missing);
+    scrape
 }
 
-fn add_node(text: &mut Text, node: &NodeUsage) {
-    let at = At(Some(node.time_unix_ns / 1_000_000));
-    add(text, NODE, &[], &node.usage, at);
+fn add_node(scrape: &mut Scrape, node: &NodeUsage) {
+    let unix_ms = node.time_unix_ns / 1_000_000;
+    add(scrape, NODE, &[], &node.usage, unix_ms);
     for pod in &node.pods {
         let of_pod = [("namespace", pod.pod.namespace.as_str()), ("pod", pod.pod.name.as_str())];
-        add(text, POD, &of_pod, &pod.usage, at);
+        add(scrape, POD, &of_pod, &pod.usage, unix_ms);
         for container in &pod.containers {
             let labels = [("container", container.name.as_str()), of_pod[0], of_pod[1]];
-            add(text, CONTAINER, &labels, &container.usage, at);
+            add(scrape, CONTAINER, &labels, &container.usage, unix_ms);
             let help = "When the container started, in seconds since 1970.";
             let started = container.started_unix_ns as f64 / 1e9;
-            text.gauge("container_start_time_seconds", help, &labels, started, At::default());
+            scrape.gauge("container_start_time_seconds", help).sample(&labels, started);
         }
     }
 }
@@ -86,9 +85,9 @@ mod tests {
             ..PodUsage::default()
         };
         let node = NodeUsage { time_unix_ns: 7_000_000, usage, pods: vec![pod], ..NodeUsage::default() };
-        let none = text(None).finish();
+        let none = scrape(None).finish();
         assert!(none.ends_with("resource_scrape_error 1\n"), "{none}");
-        let text = text(Some(&node)).finish();
+        let text = scrape(Some(&node)).finish();
         for line in [
             "node_cpu_usage_seconds_total 1.5 7",
             "node_memory_working_set_bytes 42 7",

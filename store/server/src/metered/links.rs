@@ -4,11 +4,12 @@ use std::{
     time::Duration,
 };
 
-use super::Histogram;
-use crate::metrics::{family, sample};
+use keelstone_metrics::{Histogram, Scrape};
+
+use super::etcd_histogram;
 
 /// How another member is reached.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Link {
     round_trips: Histogram,
     failures: u64,
@@ -26,27 +27,23 @@ impl Links {
     /// Notes how long `member` took to answer; `None` if it did not.
     pub fn note(&self, member: u64, took: Option<Duration>) {
         let mut links = self.lock();
-        let link = links.entry(member).or_default();
+        let link = links.entry(member).or_insert_with(|| Link { round_trips: etcd_histogram(), failures: 0 });
         match took {
             Some(took) => link.round_trips.observe(took),
             None => link.failures += 1,
         }
     }
 
-    /// In Prometheus' text form, under etcd's names. Former members are forgotten.
-    pub fn write(&self, text: &mut String, is_member: impl Fn(u64) -> bool) {
+    /// Adds the metrics of the links, under etcd's names. Former members are forgotten.
+    pub fn collect(&self, scrape: &mut Scrape, is_member: impl Fn(u64) -> bool) {
         let mut links = self.lock();
         links.retain(|id, _| is_member(*id));
-        let name = "etcd_network_peer_sent_failures_total";
-        family(text, name, "counter", "Probes that another member did not answer.");
-        for (id, link) in &*links {
-            sample(text, name, &format!("To=\"{id:x}\""), link.failures);
-        }
-        let name = "etcd_network_peer_round_trip_time_seconds";
-        family(text, name, "histogram", "How long another member takes to answer a probe.");
-        for (id, link) in &*links {
-            link.round_trips.write(text, name, &format!("To=\"{id:x}\""));
-        }
+        let failures =
+            scrape.counter("etcd_network_peer_sent_failures_total", "Probes that another member did not answer.");
+        links.iter().for_each(|(id, link)| failures.sample(&[("To", &format!("{id:x}"))], link.failures));
+        let round_trips = scrape
+            .histogram("etcd_network_peer_round_trip_time_seconds", "How long another member takes to answer a probe.");
+        links.iter().for_each(|(id, link)| round_trips.sample(&[("To", &format!("{id:x}"))], &link.round_trips));
     }
 }
 
@@ -59,8 +56,12 @@ mod tests {
         let links = Links::default();
         links.note(10, Some(Duration::from_millis(3)));
         links.note(11, None);
-        let mut text = String::new();
-        links.write(&mut text, |_| true);
+        let text = |is_member: fn(u64) -> bool| {
+            let mut scrape = Scrape::default();
+            links.collect(&mut scrape, is_member);
+            scrape.finish()
+        };
+        let (text, later) = (text(|_| true), text(|id| id == 10));
         for line in [
             "etcd_network_peer_sent_failures_total{To=\"a\"} 0",
             "etcd_network_peer_sent_failures_total{To=\"b\"} 1",
@@ -70,8 +71,6 @@ mod tests {
         ] {
             assert!(text.contains(&format!("{line}\n")), "{line}: {text}");
         }
-        text.clear();
-        links.write(&mut text, |id| id == 10);
-        assert!(text.contains("To=\"a\"") && !text.contains("To=\"b\""), "{text}");
+        assert!(later.contains("To=\"a\"") && !later.contains("To=\"b\""), "{later}");
     }
 }

@@ -3,15 +3,15 @@
 
 mod disk;
 mod engine;
-mod histogram;
 mod links;
 mod net;
 
 use std::sync::{atomic::AtomicU64, Arc};
 
+use keelstone_metrics::Histogram;
+
 pub(crate) use disk::MeteredDisk;
 pub(crate) use engine::MeteredEngine;
-pub(crate) use histogram::Histogram;
 pub(crate) use links::Links;
 pub(crate) use net::{MeteredListener, MeteredNet};
 
@@ -23,7 +23,7 @@ pub(crate) struct Traffic {
 }
 
 /// The measurements.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Meters {
     /// Syncs of the log's files, and of snapshots that are being received.
     pub log_sync: Histogram,
@@ -36,4 +36,24 @@ pub(crate) struct Meters {
     pub clients: Arc<Traffic>,
     pub peers: Arc<Traffic>,
     pub links: Links,
+}
+
+impl Default for Meters {
+    fn default() -> Self {
+        Self {
+            log_sync: etcd_histogram(),
+            log_written_bytes: AtomicU64::default(),
+            engine_write: etcd_histogram(),
+            slow_applies: AtomicU64::default(),
+            engine_flush: etcd_histogram(),
+            clients: Arc::default(),
+            peers: Arc::default(),
+            links: Links::default(),
+        }
+    }
+}
+
+/// A histogram with the buckets that etcd has for its disk.
+fn etcd_histogram() -> Histogram {
+    Histogram::doubling(0.001, 14)
 }

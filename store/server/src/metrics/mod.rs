@@ -1,7 +1,8 @@
+//! The metrics of a member, under the names that etcd's dashboards and alerts ask for.
+
 pub(crate) mod scrape;
 
 use std::{
-    fmt::Write,
     sync::{
         atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
         Arc,
@@ -9,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use keelstone_metrics::{Histogram, Scrape};
 use tonic::Code;
 
 use crate::{constants::DURATION_BUCKETS_S, health_checks::HealthChecks, listeners::method::Method, metered::Meters};
@@ -17,41 +19,23 @@ use crate::{constants::DURATION_BUCKETS_S, health_checks::HealthChecks, listener
 const CODES: usize = 17;
 
 /// Counters of one gRPC method.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct MethodMetrics {
     started: AtomicU64,
     handled: [AtomicU64; CODES],
-    succeeded: Durations,
-    failed: Durations,
+    succeeded: Histogram,
+    failed: Histogram,
 }
 
-/// How long calls took.
-#[derive(Debug, Default)]
-struct Durations {
-    /// Calls per bucket of [`DURATION_BUCKETS_S`], not cumulated; the last one holds the slower ones.
-    counts: [AtomicU64; DURATION_BUCKETS_S.len() + 1],
-    sum_us: AtomicU64,
-}
-
-impl Durations {
-    fn observe(&self, took: Duration) {
-        let took_s = took.as_secs_f64();
-        let bucket = DURATION_BUCKETS_S.iter().position(|bound| took_s <= *bound).unwrap_or(DURATION_BUCKETS_S.len());
-        self.counts[bucket].fetch_add(1, Relaxed);
-        self.sum_us.fetch_add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), Relaxed);
+impl MethodMetrics {
+    fn new() -> Self {
+        let (succeeded, failed) = (Histogram::new(&DURATION_BUCKETS_S), Histogram::new(&DURATION_BUCKETS_S));
+        Self { started: AtomicU64::new(0), handled: Default::default(), succeeded, failed }
     }
 
-    /// All of `parts` as one histogram.
-    fn write(parts: &[&Self], text: &mut String, name: &str, labels: &str) {
-        let (mut total, mut sum_us) = (0, 0);
-        for index in 0..=DURATION_BUCKETS_S.len() {
-            total += parts.iter().map(|part| part.counts[index].load(Relaxed)).sum::<u64>();
-            let bound = DURATION_BUCKETS_S.get(index).map_or("+Inf".to_owned(), f64::to_string);
-            sample(text, &format!("{name}_bucket"), &format!("{labels},le=\"{bound}\""), total);
-        }
-        parts.iter().for_each(|part| sum_us += part.sum_us.load(Relaxed));
-        sample(text, &format!("{name}_sum"), labels, Duration::from_micros(sum_us).as_secs_f64());
-        sample(text, &format!("{name}_count"), labels, total);
+    /// The durations by the value of the label `success`.
+    fn by_success(&self) -> [(&'static str, &Histogram); 2] {
+        [("true", &self.succeeded), ("false", &self.failed)]
     }
 }
 
@@ -77,7 +61,7 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub fn new(meters: Arc<Meters>) -> Self {
         Self {
-            methods: Method::ALL.iter().map(|_| MethodMetrics::default()).collect(),
+            methods: Method::ALL.iter().map(|_| MethodMetrics::new()).collect(),
             proposals_pending: AtomicI64::new(0),
             proposals_failed: AtomicU64::new(0),
             leader_changes_seen: AtomicU64::new(0),
@@ -104,32 +88,30 @@ impl Metrics {
         if code == Code::Ok { &counters.succeeded } else { &counters.failed }.observe(took);
     }
 
-    /// The per-method counters in Prometheus' text form, under the names of the usual gRPC interceptors.
-    pub fn write_methods(&self, text: &mut String) {
-        family(text, "grpc_server_started_total", "counter", "Total number of RPCs started on the server.");
-        for (method, counters) in self.each() {
-            sample(text, "grpc_server_started_total", &method.labels(), counters.started.load(Relaxed));
-        }
-        family(text, "grpc_server_handled_total", "counter", "Total number of RPCs completed, by code.");
-        for (method, counters) in self.each() {
-            for (code, count) in counters.handled.iter().enumerate() {
-                let (code, count) = (Code::from(i32::try_from(code).unwrap_or(2)), count.load(Relaxed));
-                if count > 0 || code == Code::Ok {
-                    let labels = format!("grpc_code=\"{}\",{}", code_name(code), method.labels());
-                    sample(text, "grpc_server_handled_total", &labels, count);
+    /// Adds the metrics of each method, under the names of the usual gRPC interceptors and of etcd.
+    fn collect_methods(&self, scrape: &mut Scrape) {
+        for (method, counters) in Method::ALL.iter().zip(&self.methods) {
+            let labels = method.labels();
+            scrape
+                .counter("grpc_server_started_total", "Total number of RPCs started on the server.")
+                .sample(&labels, &counters.started);
+            let handled = scrape.counter("grpc_server_handled_total", "Total number of RPCs completed, by code.");
+            for (code, count) in (0..).map(Code::from_i32).zip(&counters.handled) {
+                if count.load(Relaxed) > 0 || code == Code::Ok {
+                    handled.sample(&[&[("grpc_code", code_name(code))], &labels[..]].concat(), count);
                 }
             }
+            if method.is_unary() {
+                let durations = scrape
+                    .histogram("grpc_server_handling_seconds", "Response latency of RPCs that the server handled.");
+                durations.sample(&labels, (&counters.succeeded, &counters.failed));
+            }
         }
-        let name = "grpc_server_handling_seconds";
-        family(text, name, "histogram", "Response latency of RPCs that the server handled.");
-        for (method, counters) in self.each().filter(|(method, _)| method.is_unary()) {
-            Durations::write(&[&counters.succeeded, &counters.failed], text, name, &method.labels());
+        let ranges = scrape.histogram("etcd_server_range_duration_seconds", "How long ranges took.");
+        for (success, durations) in self.methods[Method::Range as usize].by_success() {
+            ranges.sample(&[("success", success)], durations);
         }
-        let name = "etcd_server_range_duration_seconds";
-        family(text, name, "histogram", "How long ranges took.");
-        self.write_by_success(text, name, Method::Range, "");
-        let name = "etcd_server_request_duration_seconds";
-        family(text, name, "histogram", "How long requests took.");
+        let requests = scrape.histogram("etcd_server_request_duration_seconds", "How long requests took.");
         for method in [
             Method::Range,
             Method::Put,
@@ -139,14 +121,9 @@ impl Metrics {
             Method::LeaseGrant,
             Method::LeaseRevoke,
         ] {
-            self.write_by_success(text, name, method, &format!(",type=\"{}\"", method.request_type()));
-        }
-    }
-
-    fn write_by_success(&self, text: &mut String, name: &str, method: Method, more_labels: &str) {
-        let counters = &self.methods[method as usize];
-        for (success, durations) in [(true, &counters.succeeded), (false, &counters.failed)] {
-            Durations::write(&[durations], text, name, &format!("success=\"{success}\"{more_labels}"));
+            for (success, durations) in self.methods[method as usize].by_success() {
+                requests.sample(&[("success", success), ("type", method.request_type())], durations);
+            }
         }
     }
 
@@ -159,24 +136,6 @@ impl Metrics {
     pub fn succeeded_total(&self, method: Method) -> u64 {
         self.methods[method as usize].handled[Code::Ok as usize].load(Relaxed)
     }
-
-    fn each(&self) -> impl Iterator<Item = (Method, &MethodMetrics)> {
-        Method::ALL.iter().copied().zip(&self.methods)
-    }
-}
-
-/// Writes the two lines that introduce a metric.
-pub(crate) fn family(text: &mut String, name: &str, kind: &str, help: &str) {
-    // Writing to a String cannot fail.
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-}
-
-/// Writes one sample; `labels` without braces.
-pub(crate) fn sample(text: &mut String, name: &str, labels: &str, value: impl std::fmt::Display) {
-    let _ = match labels {
-        "" => writeln!(text, "{name} {value}"),
-        labels => writeln!(text, "{name}{{{labels}}} {value}"),
-    };
 }
 
 fn code_name(code: Code) -> &'static str {
@@ -210,8 +169,9 @@ mod tests {
         let metrics = Metrics::new(Arc::default());
         metrics.started(Method::Put);
         metrics.handled(Method::Put, Code::InvalidArgument, Duration::from_millis(3));
-        let mut text = String::new();
-        metrics.write_methods(&mut text);
+        let mut scrape = Scrape::default();
+        metrics.collect_methods(&mut scrape);
+        let text = scrape.finish();
         let labels = "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"";
         assert!(text.contains(&format!("grpc_server_started_total{{{labels}}} 1\n")), "{text}");
         assert!(text.contains(&format!("grpc_server_handled_total{{grpc_code=\"InvalidArgument\",{labels}}} 1\n")));
