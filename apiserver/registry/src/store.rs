@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::{query, ListParams, SharedResource, WriteContext, WriteRequest};
 
-/// The objects of one resource: the generic create, read, update and delete, given its kind by a [`Resource`].
+/// The objects of one resource: the generic create, read, update and delete, given its kind by a [`crate::Resource`].
 pub struct ResourceStore {
     pub(crate) env: Env,
     pub(crate) resource: SharedResource,

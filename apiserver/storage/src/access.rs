@@ -115,7 +115,7 @@ impl StoreAccess {
     /// Writes `change` under `key` if its modification revision is `expected` (0: if there is no such key).
     ///
     /// An unknown outcome is resolved by a retry: either the first attempt took effect, then the comparison
-    /// fails and the key's history shows our own value ([`Self::settle`]); or it did not, then it never can
+    /// fails and the key's history shows our own value (`settle`); or it did not, then it never can
     /// once the key has another revision. A creation is the exception: the key may be absent again when a
     /// late first attempt arrives, so it is not retried, only searched for in the history.
     pub async fn compare_and_set(

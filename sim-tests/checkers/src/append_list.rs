@@ -2,8 +2,8 @@
 //! elements to lists and read whole lists, so that a list tells the order of its writers. Which must come before which
 //! makes a graph; a cycle in it is an anomaly, named after Adya (2000).
 //!
-//! Worked example. T1 appends 1 to x; T2 appends 2 to x; a reader saw x = [1, 2]: T1 comes before T2 (ww), T2 before
-//! the reader (wr). Another saw x = [1]: it comes before T2 (rw), because it did not see 2. If that reader began after
+//! Worked example. T1 appends 1 to x; T2 appends 2 to x; a reader saw `x = [1, 2]`: T1 comes before T2 (ww), T2 before
+//! the reader (wr). Another saw `x = [1]`: it comes before T2 (rw), because it did not see 2. If that reader began after
 //! T2 had ended (rt), it is on a cycle of one rw edge: a stale read, `G-single-realtime`.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,9 +6,9 @@ use crate::{constants, engine::error};
 /// The settings that the engine's owner may choose.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
-    /// See [`constants::CACHE_BYTES_DEFAULT`].
+    /// See `constants::CACHE_BYTES_DEFAULT`.
     pub cache_bytes: usize,
-    /// See [`constants::WRITE_BUFFER_BYTES_DEFAULT`].
+    /// See `constants::WRITE_BUFFER_BYTES_DEFAULT`.
     pub write_buffer_bytes: usize,
     /// All columns are flushed together, so that a crash leaves the end of one batch. Only a test turns this off, to see that
     /// others would notice.

@@ -186,7 +186,7 @@ pub fn rare(point: Point) -> bool {
     ask(|points| points.rare(point)).unwrap_or(false)
 }
 
-/// The payload that [`panic`] throws.
+/// The payload that [`panic()`] throws.
 pub struct PlantedPanic;
 
 /// Panics now and then; never outside of the simulation.

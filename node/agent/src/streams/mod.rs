@@ -3,8 +3,8 @@
 //!
 //! | client speaks | runtime is spoken to in | what is done |
 //! |---|---|---|
-//! | WebSocket `v5.channel.k8s.io` | SPDY | [`remote`]: runtimes know no WebSocket protocol that can close input alone |
-//! | WebSocket `SPDY/3.1+portforward.k8s.io` | SPDY | [`tunnel`]: messages become bytes |
+//! | WebSocket `v5.channel.k8s.io` | SPDY | `remote`: runtimes know no WebSocket protocol that can close input alone |
+//! | WebSocket `SPDY/3.1+portforward.k8s.io` | SPDY | `tunnel`: messages become bytes |
 //! | SPDY, WebSocket `v4.channel.k8s.io` and older | the same | bytes are passed on |
 
 pub mod channels;

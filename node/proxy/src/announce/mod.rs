@@ -1,7 +1,7 @@
 //! Announces addresses of load balancers on the node's network.
 //!
 //! The node takes the addresses on its own interface, and the kernel answers neighbours that ask for them. They are
-//! lent for [`ADDRESS_S`](crate::constants::ADDRESS_S) and renewed: the addresses of a node whose proxy is gone end by
+//! lent for [`ADDRESS_S`] and renewed: the addresses of a node whose proxy is gone end by
 //! themselves, long after another node has taken over, but not while the proxy only restarts.
 
 mod held;

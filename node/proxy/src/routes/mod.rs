@@ -1,7 +1,7 @@
 //! Joins the pods of all nodes by plain routes, for machines of one network: a packet for a pod goes to the pod's node.
 //! Packets that pods send out of the cluster get their node's address.
 //!
-//! [`plan`] says what the kernel should have, and which changes lead there. A CNI plug-in that joins the nodes makes this
+//! `plan` says what the kernel should have, and which changes lead there. A CNI plug-in that joins the nodes makes this
 //! unnecessary.
 
 mod ip;

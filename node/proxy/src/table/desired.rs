@@ -23,7 +23,7 @@ struct Claim {
 }
 
 impl DesiredItems {
-    /// Nothing is wanted yet, and the kernel has these items ([`Item::trace`] of each value).
+    /// Nothing is wanted yet, and the kernel has these items (`Item::trace` of each value).
     pub fn beside(found: BTreeMap<Item, Box<str>>) -> Self {
         let known = |(item, trace)| (Arc::new(item), Change { before: Some(trace), after: None });
         Self { changes: found.into_iter().map(known).collect(), ..Self::default() }
