@@ -1,5 +1,5 @@
 //! Checks that the things that the docs name exist: files in backquotes, the pages and headings that links lead to,
-//! and the conformance tests that a `FOCUS` chooses.
+//! and the conformance tests that a `FOCUS` chooses. Also checks that the book's table of contents has every page.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,6 +11,8 @@ use std::{
 const ROOTS: [&str; 8] = ["store/", "apiserver/", "node/", "controlplane/", "sim-tests/", "chaos/", "docs/", ".ci/"];
 /// Has the name of every conformance test.
 const CONFORMANCE_RESULTS: &str = "chaos/e2e/conformance/results.tsv";
+/// The book's table of contents; mdBook leaves out a page that is not in it.
+const SUMMARY: &str = "docs/SUMMARY.md";
 /// Stands for any focus where a page explains the option.
 const ANY_FOCUS: &str = "part of a name";
 
@@ -18,14 +20,22 @@ const ANY_FOCUS: &str = "part of a name";
 pub fn check(root: &Path, faults: &mut Vec<String>) {
     let mut pages = vec![PathBuf::from("README.md")];
     files(root, Path::new("docs"), "md", &mut pages);
+    pages
+        .extend(ROOTS.iter().map(|folder| Path::new(folder).join("README.md")).filter(|page| root.join(page).exists()));
     let texts: BTreeMap<PathBuf, String> =
         pages.into_iter().map(|page| (page.clone(), fs::read_to_string(root.join(page)).unwrap_or_default())).collect();
     let mut sources = Vec::new();
     ROOTS.iter().for_each(|folder| files(root, Path::new(folder), "rs", &mut sources));
     let sources: BTreeSet<&str> = sources.iter().filter_map(|path| path.file_name()?.to_str()).collect();
     let tests = fs::read_to_string(root.join(CONFORMANCE_RESULTS)).unwrap_or_default();
+    let summary = Path::new(SUMMARY);
+    let contents = texts.get(summary).map_or("", String::as_str);
+    let listed: BTreeSet<PathBuf> = links(contents).map(|link| beside(summary, link)).collect();
     for (page, text) in &texts {
         let mut fault = |what: String| faults.push(format!("{}: {what}", page.display()));
+        if page.starts_with("docs") && page != summary && !listed.contains(page) {
+            fault(format!("{SUMMARY} does not list this page"));
+        }
         for name in quoted(text) {
             for path in alternatives(name) {
                 // The part after a star is for the reader and is not checked.
@@ -140,6 +150,9 @@ mod tests {
         for (path, text) in [
             ("store/a/lib.rs", ""),
             ("docs/b.md", "# It's `here`, now\n"),
+            ("docs/unlisted.md", ""),
+            (SUMMARY, "- [B](b.md)\n"),
+            ("store/README.md", "[1](../docs/b.md) [2](docs/b.md)\n"),
             (CONFORMANCE_RESULTS, "passed\tPods should run\n"),
             (
                 "README.md",
@@ -154,7 +167,7 @@ mod tests {
         let mut faults = Vec::new();
         check(&root, &mut faults);
         fs::remove_dir_all(&root).unwrap();
-        let wanted = [
+        let in_readme = [
             "there is no store/a/gone.rs",
             "there is no mod.rs",
             "no conformance test has \"should fly\" in its name",
@@ -162,6 +175,9 @@ mod tests {
             "the link docs/c.md leads nowhere",
             "the link #none leads nowhere",
         ];
-        assert_eq!(faults, wanted.map(|fault| format!("README.md: {fault}")));
+        let mut expected = in_readme.map(|fault| format!("README.md: {fault}")).to_vec();
+        expected.push("docs/unlisted.md: docs/SUMMARY.md does not list this page".into());
+        expected.push("store/README.md: the link docs/b.md leads nowhere".into());
+        assert_eq!(faults, expected);
     }
 }
