@@ -1,9 +1,9 @@
-//! Priority and fairness: how many requests are worked on at once, and whose.
+//! API Priority and Fairness (APF): how many requests are worked on at once, and whose.
 //!
-//! A request belongs to a schema, and a schema to a level. Each level has seats of its own, so that no flood of one
-//! keeps another from its work: nodes go on to renew their leases whatever users do. Within a level a request is part of
-//! a flow, and flows get equal numbers of seats. Schemas and levels are objects of the API, and changes of them count for
-//! the requests that wait, too.
+//! A request belongs to a FlowSchema, and a schema to a priority level. Each level has seats of its own, so
+//! that no flood of one keeps another from its work: nodes go on to renew their leases whatever users do.
+//! Within a level a request is part of a flow, and flows get equal numbers of seats. Schemas and levels are
+//! objects of the API, and changes of them count for the requests that wait, too.
 //!
 //! A request takes its seats once it is authorized and its body is there, and gives them back when its answer is ready:
 //! a client that sends or reads slowly holds none.
@@ -70,7 +70,7 @@ struct Waiter {
     seated: oneshot::Sender<()>,
 }
 
-/// Where a request belongs.
+/// A request's FlowSchema, priority level and flow.
 #[derive(Clone)]
 pub struct Class {
     schema: Arc<Schema>,
@@ -110,7 +110,7 @@ impl Flow {
         self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Goes by these objects from now on.
+    /// Uses these FlowSchemas and PriorityLevelConfigurations from now on.
     fn adopt(&self, schemas: &Objects, levels: &Objects) {
         let table = Arc::new(Table::new(self.seats, schemas, levels, Some(&self.table())));
         *self.table.write().unwrap_or_else(PoisonError::into_inner) = table.clone();
@@ -119,7 +119,7 @@ impl Flow {
         inner.seated(&seated, &self.in_flight);
     }
 
-    /// Finds out where a request belongs. `reads`: it only reads.
+    /// Matches a request to its FlowSchema. `reads` says that the request only reads.
     pub fn classify(&self, request: &Attributes, reads: bool) -> Class {
         let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
         let schema = table.find(request).clone();
@@ -127,7 +127,7 @@ impl Flow {
         Class { flow: schema.flow(request), schema, reads }
     }
 
-    /// Waits until a request may be worked on.
+    /// Queues a request until it gets its seats.
     ///
     /// # Errors
     /// 429: its queue is full, its level has none, or its turn does not come in time.
@@ -197,7 +197,7 @@ impl Class {
         self.reads
     }
 
-    /// Says in the head of an answer which objects the request belongs to, as far as the API has them.
+    /// Adds the response headers that name the request's schema and level, as far as the API has these objects.
     pub fn show(&self, head: &mut HeaderMap) {
         for (name, uid) in [(SCHEMA_HEADER, &self.schema.uid), (LEVEL_HEADER, &self.schema.level.uid)] {
             if !uid.is_empty() {

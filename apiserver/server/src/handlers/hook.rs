@@ -20,22 +20,22 @@ use serde_json::{json, Value};
 use super::Call;
 use crate::{
     allocate::ServiceAllocation,
-    webhook::{Asked, Rounds, Versions},
+    webhook::{AdmissionInput, Rounds, Versions},
 };
 
 /// Length of the random end of a generated name, in characters.
 const SUFFIX_CHARS: u64 = 5;
 const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 
-/// Admission and allocation for one request.
+/// The admission chain, and the allocation of a Service's addresses, for one request.
 pub(super) struct Hook<'a> {
     call: &'a Call<'a>,
     request: Request,
-    /// Of a deletion.
+    /// The `DeleteOptions` of a deletion; null otherwise.
     delete_options: Value,
     dry_run: bool,
     services: Option<ServiceAllocation>,
-    /// A write that is tried again is counted once.
+    /// Whether quota has been charged, so that a retried write is charged once.
     charged: AtomicBool,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Hook<'a> {
         Self { delete_options: options.to_value(), ..self }
     }
 
-    /// Lets admission change and refuse what a client wants of a pod, service or node that it is joined with.
+    /// Runs admission on the options of a CONNECT (exec, attach, portforward, proxy).
     pub(super) async fn connect(&self, options: &mut Value) -> ApiResult<()> {
         self.mutate(Operation::Connect, options, None).await?;
         self.validate(Operation::Connect, Some(options), None).await
@@ -106,8 +106,8 @@ impl<'a> Hook<'a> {
         self.request.subresource == "scale"
     }
 
-    /// An object as the client sees it: of the subresource `scale` it knows no more than the Scale.
-    fn seen<'o>(&self, object: &'o Value) -> Cow<'o, Value> {
+    /// An object as admission sees it: for the subresource `scale`, only the Scale.
+    fn as_admitted<'o>(&self, object: &'o Value) -> Cow<'o, Value> {
         if self.is_scale() {
             Cow::Owned(self.call.store.scale_of(object))
         } else {
@@ -129,7 +129,7 @@ impl<'a> Hook<'a> {
         options
     }
 
-    /// The request's object is of the resource's own kind.
+    /// Whether the request's object is of the resource's own kind.
     fn is_own_kind(&self) -> bool {
         self.request.kind == self.call.store.info().gvk()
     }
@@ -142,7 +142,7 @@ impl<'a> Hook<'a> {
         }
     }
 
-    /// Puts an object that a webhook or a policy changed into the form of its kind, as if a client had sent it.
+    /// Prunes and defaults an object that a webhook or a policy has changed, as if a client had sent it.
     fn finish(&self, object: &mut Value) -> ApiResult<()> {
         self.schema().check_fields(object, &[], FieldValidation::Ignore)?;
         if self.is_own_kind() {
@@ -151,8 +151,8 @@ impl<'a> Hook<'a> {
         Ok(())
     }
 
-    /// After the write: gives back what was allocated and is not used. A write whose outcome is not known may
-    /// have taken effect: the repair loop looks after it.
+    /// Releases allocations that the write did not use. A write with an unknown outcome may have taken
+    /// effect, so its allocations are left to the repair loop.
     pub(super) async fn settle(&self, outcome: Result<&Value, u16>) {
         let Some(services) = &self.services else { return };
         match outcome {
@@ -162,13 +162,17 @@ impl<'a> Hook<'a> {
         }
     }
 
-    fn asked<'r>(&'r self, request: &'r Request) -> Asked<'r> {
+    fn input<'r>(&'r self, request: &'r Request) -> AdmissionInput<'r> {
         let (state, store) = (self.call.state, &self.call.store);
-        Asked { request, versions: Versions::of(request, store, &state.registry), authorizer: &state.authorizer }
+        AdmissionInput {
+            request,
+            versions: Versions::of(request, store, &state.registry),
+            authorizer: &state.authorizer,
+        }
     }
 
-    /// Lets webhooks change the object. True if one did.
-    async fn ask_to_mutate(
+    /// Calls the mutating admission webhooks. True if one changed the object.
+    async fn call_mutating_webhooks(
         &self,
         rounds: &mut Rounds,
         request: &Request,
@@ -177,19 +181,19 @@ impl<'a> Hook<'a> {
         notes: &mut Notes,
     ) -> ApiResult<bool> {
         let (webhooks, finish) = (&self.call.state.webhooks, |object: &mut Value| self.finish(object));
-        let asked = self.asked(request);
+        let input = self.input(request);
         if !self.is_scale() {
-            return webhooks.mutate(rounds, &asked, Some(object), old, &finish, notes).await;
+            return webhooks.mutate(rounds, &input, Some(object), old, &finish, notes).await;
         }
-        let (mut scale, old) = (self.seen(object).into_owned(), old.map(|old| self.seen(old)));
-        let changed = webhooks.mutate(rounds, &asked, Some(&mut scale), old.as_deref(), &finish, notes).await?;
+        let (mut scale, old) = (self.as_admitted(object).into_owned(), old.map(|old| self.as_admitted(old)));
+        let changed = webhooks.mutate(rounds, &input, Some(&mut scale), old.as_deref(), &finish, notes).await?;
         if changed {
             *object = self.call.store.with_scale(self.call.name(), object, &scale)?;
         }
         Ok(changed)
     }
 
-    /// Lets policies change the object. True if one did.
+    /// Applies the MutatingAdmissionPolicies. True if one changed the object.
     async fn apply_policies(
         &self,
         request: &Request,
@@ -202,7 +206,7 @@ impl<'a> Hook<'a> {
         if !self.is_scale() {
             return policies.mutate(request, object, old, rounds, &form).await;
         }
-        let (mut scale, old) = (self.seen(object).into_owned(), old.map(|old| self.seen(old)));
+        let (mut scale, old) = (self.as_admitted(object).into_owned(), old.map(|old| self.as_admitted(old)));
         let changed = policies.mutate(request, &mut scale, old.as_deref(), rounds, &form).await?;
         if changed {
             *object = self.call.store.with_scale(self.call.name(), object, &scale)?;
@@ -210,7 +214,7 @@ impl<'a> Hook<'a> {
         Ok(changed)
     }
 
-    async fn judge(
+    async fn run_validating(
         &self,
         request: &Request,
         object: Option<&Value>,
@@ -218,20 +222,20 @@ impl<'a> Hook<'a> {
         notes: &mut Notes,
     ) -> ApiResult<()> {
         let (admission, webhooks) = (&self.call.state.admission, &self.call.state.webhooks);
-        let (is_deletion, asked) = (request.operation == AccessOperation::Delete, self.asked(request));
-        // An eviction was asked about before it became a deletion.
-        let is_asked = !is_deletion || request.subresource.is_empty();
-        if is_deletion && is_asked {
+        let (is_deletion, input) = (request.operation == AccessOperation::Delete, self.input(request));
+        // An eviction has passed webhooks and policies before it became a deletion.
+        let calls_webhooks = !is_deletion || request.subresource.is_empty();
+        if is_deletion && calls_webhooks {
             let finish = |_: &mut Value| Ok(());
-            webhooks.mutate(&mut Rounds::default(), &asked, None, old, &finish, notes).await?;
+            webhooks.mutate(&mut Rounds::default(), &input, None, old, &finish, notes).await?;
         }
         if request.operation != AccessOperation::Connect {
             admission.validate(request, object, old, notes).await?;
         }
-        if is_asked {
-            let (object, old) = (object.map(|object| self.seen(object)), old.map(|old| self.seen(old)));
+        if calls_webhooks {
+            let (object, old) = (object.map(|object| self.as_admitted(object)), old.map(|old| self.as_admitted(old)));
             admission.policies().validate(request, object.as_deref(), old.as_deref(), notes).await?;
-            webhooks.validate(&asked, object.as_deref(), old.as_deref(), notes).await?;
+            webhooks.validate(&input, object.as_deref(), old.as_deref(), notes).await?;
         }
         Ok(())
     }
@@ -264,16 +268,16 @@ impl WriteHook for Hook<'_> {
         let (state, mut notes) = (self.call.state, Notes::default());
         state.required_caches.admit(&state.env, &request).await?;
         let (mut of_policies, mut of_webhooks) = (Rounds::default(), Rounds::default());
-        // A changed object may need the additions of other mutators, so there can be a second round.
+        // Reinvocation: a changed object may need the additions of other mutators, so there can be a second round.
         for _ in 0..2 {
             state.admission.mutate(&request, object, old).await?;
             let by_policies = self.apply_policies(&request, object, old, &mut of_policies).await?;
-            let by_webhooks = self.ask_to_mutate(&mut of_webhooks, &request, object, old, &mut notes).await?;
+            let by_webhooks = self.call_mutating_webhooks(&mut of_webhooks, &request, object, old, &mut notes).await?;
             if !by_policies && !by_webhooks {
                 break;
             }
         }
-        // An attempt that came too late has nothing to say any more.
+        // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
         if let Some(services) = &self.services {
             self.name_service(object);
@@ -292,7 +296,7 @@ impl WriteHook for Hook<'_> {
         self.call.state.required_caches.admit(&self.call.state.env, &request).await?;
         self.call.check_finalize(object)?;
         let mut notes = std::mem::take(&mut *self.call.notes());
-        let outcome = self.judge(&request, object, old, &mut notes).await;
+        let outcome = self.run_validating(&request, object, old, &mut notes).await;
         *self.call.notes() = notes;
         outcome?;
         let is_counted = operation != Operation::Connect && !self.charged.load(Ordering::Relaxed);

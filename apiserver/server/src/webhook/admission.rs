@@ -1,4 +1,4 @@
-//! Asks the configured webhooks about one request.
+//! Dynamic admission control: calls the mutating and validating webhooks for one request.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -24,34 +24,34 @@ const MUTATION: &str = "mutation.webhook.admission.k8s.io/";
 const VALIDATION: &str = "validating.webhook.admission.k8s.io/";
 const FAILED_OPEN: &str = "failed-open.";
 
-/// Puts an object that a patch changed into the form of its kind.
+/// Prunes and defaults an object that a webhook has patched.
 pub type Finish<'a> = &'a (dyn Fn(&mut Value) -> ApiResult<()> + Send + Sync);
 
-/// A request, and what it takes to show it to webhooks.
-pub struct Asked<'a> {
+/// An admission request, with what it takes to convert it for webhooks and to evaluate their match conditions.
+pub struct AdmissionInput<'a> {
     pub request: &'a Request,
     pub versions: Versions,
     pub authorizer: &'a Authorizer,
 }
 
 /// The version and objects of a request as one webhook sees them.
-struct Seen<'v, 'o> {
+struct WebhookView<'v, 'o> {
     version: &'v Version,
     object: Option<Cow<'o, Value>>,
     old: Option<Cow<'o, Value>>,
 }
 
-/// Why a webhook gave no answer that counts.
-enum Trouble {
-    /// It could not be asked, or talked nonsense. Its failurePolicy says what that means.
+/// Why a call of a webhook has no valid response.
+enum CallError {
+    /// The call failed, or its response is malformed. The webhook's failurePolicy says what that means.
     Failed(String),
     /// The request is refused in any case.
     Refused(ApiStatus),
 }
 
-/// The outcome of asking a webhook, and how long it took.
-struct Asking {
-    outcome: Result<Answer, Trouble>,
+/// The outcome of calling a webhook, and how long it took.
+struct TimedCall {
+    outcome: Result<Answer, CallError>,
     took: Duration,
 }
 
@@ -59,17 +59,17 @@ impl Webhooks {
     /// Lets the mutating webhooks change the object, one after the other. True if one did. A deletion has no object.
     ///
     /// # Errors
-    /// A webhook's refusal; 500 if one cannot be asked.
+    /// A webhook's denial; 500 if one cannot be called.
     pub async fn mutate(
         &self,
         rounds: &mut Rounds,
-        asked: &Asked<'_>,
+        input: &AdmissionInput<'_>,
         mut object: Option<&mut Value>,
         old: Option<&Value>,
         finish: Finish<'_>,
         notes: &mut Notes,
     ) -> ApiResult<bool> {
-        if matching::is_exempt(asked.request) {
+        if matching::is_exempt(input.request) {
             return Ok(false);
         }
         let all = self.mutating.all();
@@ -82,16 +82,16 @@ impl Webhooks {
             if !rounds.calls(&hook.id) {
                 continue;
             }
-            let Some(seen) = self.show(hook, asked, object.as_deref(), old).await? else { continue };
+            let Some(view) = self.view_for(hook, input, object.as_deref(), old).await? else { continue };
             let key = format!("{MUTATION}round_{}_index_{index}", rounds.number());
-            let answer = self.ask(hook, asked.request, &seen, true).await;
-            self.count(hook, asked.request, &answer, true);
+            let answer = self.call(hook, input.request, &view, true).await;
+            self.count(hook, input.request, &answer, true);
             let mut mutated = false;
             if let Some(answer) = self.settle(hook, answer.outcome, &key, notes)? {
-                let patched = patched(hook, &answer.patch, seen.object.as_deref())?;
-                let version = seen.version;
+                let patched = patched(hook, &answer.patch, view.object.as_deref())?;
+                let version = view.version;
                 if let (Some(patched), Some(object)) = (patched, object.as_deref_mut()) {
-                    let own = asked.versions.convert(Some(&patched), version, &asked.versions.own).await?;
+                    let own = input.versions.convert(Some(&patched), version, &input.versions.own).await?;
                     let mut patched = own.unwrap_or(patched);
                     finish(&mut patched).map_err(internal)?;
                     mutated = patched != *object;
@@ -112,48 +112,48 @@ impl Webhooks {
         Ok(changed)
     }
 
-    /// Asks the validating webhooks, all at once.
+    /// Calls the validating webhooks, in parallel.
     ///
     /// # Errors
     /// As [`Webhooks::mutate`]: the first in their order.
     pub async fn validate(
         &self,
-        asked: &Asked<'_>,
+        input: &AdmissionInput<'_>,
         object: Option<&Value>,
         old: Option<&Value>,
         notes: &mut Notes,
     ) -> ApiResult<()> {
-        if matching::is_exempt(asked.request) {
+        if matching::is_exempt(input.request) {
             return Ok(());
         }
         let mut shown = Vec::new();
         let all = self.validating.all();
         for hook in all.iter() {
-            if let Some(seen) = self.show(hook, asked, object, old).await? {
-                shown.push((hook, seen));
+            if let Some(view) = self.view_for(hook, input, object, old).await? {
+                shown.push((hook, view));
             }
         }
-        let answers = shown.iter().map(|(hook, seen)| self.ask(hook, asked.request, seen, false));
+        let answers = shown.iter().map(|(hook, view)| self.call(hook, input.request, view, false));
         let answers = join_all(answers).await;
         let mut outcome = Ok(());
         for (index, ((hook, _), answer)) in shown.iter().zip(answers).enumerate() {
             let key = format!("{VALIDATION}round_0_index_{index}");
-            self.count(hook, asked.request, &answer, false);
+            self.count(hook, input.request, &answer, false);
             let settled = self.settle(hook, answer.outcome, &key, notes).map(drop);
             outcome = outcome.and(settled);
         }
         outcome
     }
 
-    /// The webhook's view of the request; `None` if it does not want to see the request.
-    async fn show<'v, 'o>(
+    /// The webhook's view of the request; `None` if its rules, selectors or match conditions exclude the request.
+    async fn view_for<'v, 'o>(
         &self,
         hook: &Hook,
-        asked: &'v Asked<'_>,
+        input: &'v AdmissionInput<'_>,
         object: Option<&'o Value>,
         old: Option<&'o Value>,
-    ) -> ApiResult<Option<Seen<'v, 'o>>> {
-        let (request, versions) = (asked.request, &asked.versions);
+    ) -> ApiResult<Option<WebhookView<'v, 'o>>> {
+        let (request, versions) = (input.request, &input.versions);
         let Some(version) = hook.wants(request, versions, object, old, &self.lister).await? else { return Ok(None) };
         let mut shown = [object.map(Cow::Borrowed), old.map(Cow::Borrowed)];
         for object in &mut shown {
@@ -163,70 +163,70 @@ impl Webhooks {
         }
         let [object, old] = shown;
         let holds = |rights: &Rights<'_>| hook.holds(request, version, object.as_deref(), old.as_deref(), rights);
-        let holds = asked.authorizer.settle(holds).await?;
-        Ok(holds.then_some(Seen { version, object, old }))
+        let holds = input.authorizer.settle(holds).await?;
+        Ok(holds.then_some(WebhookView { version, object, old }))
     }
 
-    async fn ask(&self, hook: &Hook, request: &Request, seen: &Seen<'_, '_>, mutates: bool) -> Asking {
+    async fn call(&self, hook: &Hook, request: &Request, view: &WebhookView<'_, '_>, mutates: bool) -> TimedCall {
         let begun = self.env.now();
-        let outcome = self.answer(hook, request, seen, mutates).await;
-        Asking { outcome, took: self.env.now() - begun }
+        let outcome = self.answer(hook, request, view, mutates).await;
+        TimedCall { outcome, took: self.env.now() - begun }
     }
 
-    fn count(&self, hook: &Hook, request: &Request, asking: &Asking, mutates: bool) {
-        let outcome = match &asking.outcome {
+    fn count(&self, hook: &Hook, request: &Request, timed: &TimedCall, mutates: bool) {
+        let outcome = match &timed.outcome {
             Ok(answer) if answer.allowed => Outcome::Allowed,
             Ok(answer) => Outcome::Refused(review::refusal(&hook.name, &answer.status).code),
-            Err(Trouble::Refused(status)) => Outcome::Refused(status.code),
-            Err(Trouble::Failed(_)) if hook.fails_open => Outcome::FailedOpen,
-            Err(Trouble::Failed(_)) => Outcome::Failed,
+            Err(CallError::Refused(status)) => Outcome::Refused(status.code),
+            Err(CallError::Failed(_)) if hook.fails_open => Outcome::FailedOpen,
+            Err(CallError::Failed(_)) => Outcome::Failed,
         };
         let (name, operation) = (hook.name.as_str(), request.operation.as_str());
-        self.metrics.record(&Call { name, mutates, operation, took: asking.took, outcome });
+        self.metrics.record(&Call { name, mutates, operation, took: timed.took, outcome });
     }
 
     async fn answer(
         &self,
         hook: &Hook,
         request: &Request,
-        seen: &Seen<'_, '_>,
+        view: &WebhookView<'_, '_>,
         mutates: bool,
-    ) -> Result<Answer, Trouble> {
+    ) -> Result<Answer, CallError> {
         if request.dry_run && !hook.takes_dry_runs {
             let text = format!("admission webhook {:?} does not support dry run", hook.name);
-            return Err(Trouble::Refused(ApiStatus::bad_request(text)));
+            return Err(CallError::Refused(ApiStatus::bad_request(text)));
         }
         let unknown =
             "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, \
                        v1beta1)";
-        let version = hook.review_version.ok_or_else(|| Trouble::Failed(unknown.into()))?;
+        let version = hook.review_version.ok_or_else(|| CallError::Failed(unknown.into()))?;
         let target =
-            hook.target.as_ref().map_err(|why| Trouble::Failed(format!("could not get REST client: {why}")))?;
+            hook.target.as_ref().map_err(|why| CallError::Failed(format!("could not get REST client: {why}")))?;
         let uid = self.env.random().uuid();
-        let asked = review::ask(version, &uid, request, seen.version, seen.object.as_deref(), seen.old.as_deref());
-        let answer = self.client.post(target, &asked, hook.timeout).await;
-        let answer = answer.map_err(|why| Trouble::Failed(format!("failed to call webhook: {why}")))?;
-        review::read(version, &uid, mutates, &answer).map_err(Trouble::Failed)
+        let body = review::ask(version, &uid, request, view.version, view.object.as_deref(), view.old.as_deref());
+        let answer = self.client.post(target, &body, hook.timeout).await;
+        let answer = answer.map_err(|why| CallError::Failed(format!("failed to call webhook: {why}")))?;
+        review::read(version, &uid, mutates, &answer).map_err(CallError::Failed)
     }
 
-    /// Notes what the webhook has to say. `None` if it failed and requests go on without it.
+    /// Applies the failurePolicy, and records the webhook's warnings and annotations. `None` if it failed open.
     fn settle(
         &self,
         hook: &Hook,
-        answer: Result<Answer, Trouble>,
+        answer: Result<Answer, CallError>,
         key: &str,
         notes: &mut Notes,
     ) -> ApiResult<Option<Answer>> {
         let name = &hook.name;
         let answer = match answer {
             Ok(answer) => answer,
-            Err(Trouble::Refused(status)) => return Err(status),
-            Err(Trouble::Failed(why)) if hook.fails_open => {
+            Err(CallError::Refused(status)) => return Err(status),
+            Err(CallError::Failed(why)) if hook.fails_open => {
                 tracing::warn!(webhook = %name, configuration = %hook.configuration, %why, "a webhook failed; the request goes on");
                 notes.annotate(&format!("{FAILED_OPEN}{key}"), name.clone());
                 return Ok(None);
             }
-            Err(Trouble::Failed(why)) => {
+            Err(CallError::Failed(why)) => {
                 tracing::warn!(webhook = %name, configuration = %hook.configuration, %why, "a webhook failed; the request is refused");
                 return Err(ApiStatus::internal(format!("failed calling webhook {name:?}: {why}")));
             }

@@ -83,14 +83,14 @@ impl NodeUsage {
 }
 
 /// The facts about a pod that are known before the kernel is asked.
-struct Wanted {
+struct PodToMeasure {
     usage: PodUsage,
     on_host: bool,
 }
 
-pub async fn look(shared: &Shared) -> NodeUsage {
+pub async fn measure(shared: &Shared) -> NodeUsage {
     let layers = shared.runtime.layers().await.unwrap_or_default();
-    let mut wanted = Vec::new();
+    let mut to_measure = Vec::new();
     for pod in shared.pods() {
         let Some(sandbox) = shared.sandboxes_of(pod.uid()).into_iter().find(|s| s.ready) else { continue };
         let Ok(Some(cgroup)) = shared.runtime.cgroup(&pod).await else { continue };
@@ -111,13 +111,13 @@ pub async fn look(shared: &Shared) -> NodeUsage {
         let containers = containers.collect();
         let (pod_id, started_unix_ns) = (sandbox.pod.clone(), sandbox.created_unix_ns);
         let usage = PodUsage { pod: pod_id, cgroup, started_unix_ns, containers, ..PodUsage::default() };
-        wanted.push(Wanted { usage, on_host: pod.spec.as_ref().and_then(|s| s.host_network) == Some(true) });
+        to_measure.push(PodToMeasure { usage, on_host: pod.spec.as_ref().and_then(|s| s.host_network) == Some(true) });
     }
     let (env, own) = (shared.env.clone(), shared.runtime.node_cgroup().to_owned());
-    shared.env.offload(move || measured(&env, &own, wanted)).await
+    shared.env.offload(move || measured(&env, &own, to_measure)).await
 }
 
-fn measured(env: &keelstone_env::Env, own_cgroup: &str, wanted: Vec<Wanted>) -> NodeUsage {
+fn measured(env: &keelstone_env::Env, own_cgroup: &str, to_measure: Vec<PodToMeasure>) -> NodeUsage {
     let since = env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let memory = Memory::parse(&fs::read_to_string("/proc/meminfo").unwrap_or_default());
     let usage = match usage::of(own_cgroup).filter(|_| !own_cgroup.is_empty()) {
@@ -138,12 +138,12 @@ fn measured(env: &keelstone_env::Env, own_cgroup: &str, wanted: Vec<Wanted>) -> 
         usage,
         memory_total_bytes: memory.total_bytes,
         cores: std::thread::available_parallelism().map_or(1, |n| n.get() as u64),
-        pods: wanted.into_iter().map(measured_pod).collect(),
+        pods: to_measure.into_iter().map(measured_pod).collect(),
     }
 }
 
-fn measured_pod(wanted: Wanted) -> PodUsage {
-    let mut pod = wanted.usage;
+fn measured_pod(to_measure: PodToMeasure) -> PodUsage {
+    let mut pod = to_measure.usage;
     pod.usage = usage::of(&pod.cgroup).unwrap_or_default();
     let children = usage::children(&pod.cgroup);
     for container in &mut pod.containers {
@@ -153,7 +153,7 @@ fn measured_pod(wanted: Wanted) -> PodUsage {
             container.cgroup.clone_from(own);
         }
     }
-    let process = children.iter().find_map(|path| usage::process(path)).filter(|_| !wanted.on_host);
+    let process = children.iter().find_map(|path| usage::process(path)).filter(|_| !to_measure.on_host);
     let table = process.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/net/dev")).ok());
     pod.interfaces = table.map(|text| interfaces(&text)).unwrap_or_default();
     pod
