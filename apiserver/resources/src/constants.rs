@@ -38,3 +38,6 @@ pub const AUDIT_EXPRESSION_BYTES_MAX: usize = 5 * 1024;
 /// The greatest priorities of an APIService: of its group among groups, and of its version within the group.
 pub const GROUP_PRIORITY_MAX: i64 = 20_000;
 pub const VERSION_PRIORITY_MAX: i64 = 1_000;
+
+#[deprecated(since = "0.2.0", note = "use `EVENT_LABEL_BYTES_MAX`")]
+pub const EVENT_REASON_BYTES_MAX: usize = EVENT_LABEL_BYTES_MAX;

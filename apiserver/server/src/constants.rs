@@ -196,3 +196,8 @@ pub const OTHERS_DOCUMENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const RANGE_CHOSEN_BITS_MAX: u8 = 24;
 /// How often a starting master checks whether its API server knows the cluster's uid yet.
 pub const CLUSTER_UID_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+#[deprecated(since = "0.2.0", note = "use `BACKEND_CONNECT_TIMEOUT`")]
+pub const NODE_CONNECT_TIMEOUT: Duration = BACKEND_CONNECT_TIMEOUT;
+#[deprecated(since = "0.2.0", note = "the API server no longer reads this")]
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

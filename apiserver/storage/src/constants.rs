@@ -102,3 +102,12 @@ pub const FEED_CHECK_WAIT: Duration = Duration::from_secs(1);
 
 /// The pause before a cache that could not be filled is filled again.
 pub const FILL_RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+#[deprecated(since = "0.2.0", note = "use `WATCH_STEP_CHANGES_MAX`")]
+pub const WATCH_BATCH_EVENTS_MAX: usize = WATCH_STEP_CHANGES_MAX;
+#[deprecated(since = "0.2.0", note = "use `PAGED_LISTS_MAX`")]
+pub const LIST_SNAPSHOTS_MAX: usize = PAGED_LISTS_MAX;
+#[deprecated(since = "0.2.0", note = "use `PAGED_LIST_AGE_MAX`")]
+pub const LIST_SNAPSHOT_KEPT: Duration = PAGED_LIST_AGE_MAX;
+#[deprecated(since = "0.2.0", note = "watch caches are bounded by `CHANGES_BYTES_MAX`")]
+pub const WATCH_RING_EVENTS_MAX: usize = 8_192;

@@ -63,3 +63,6 @@ pub const SELECTORS_MAX: usize = 64;
 /// The time-out for a device to become ready for its pod, after which another one is allocated.
 pub const DEVICE_READY_S_MAX: i64 = 600;
 pub const DYNAMIC_RESOURCES_WEIGHT: i64 = 2;
+
+#[deprecated(since = "0.2.0", note = "the scheduler no longer reads this")]
+pub const PODS_PER_NODE: i64 = 110;

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Pod, PodAffinityTerm, PodSpec};
 use keelstone_client::Object;
 
 use crate::{
@@ -85,6 +85,18 @@ impl PodInfo {
 
     pub fn labels(&self) -> &BTreeMap<String, String> {
         self.pod.metadata.labels.as_ref().unwrap_or(&NO_LABELS)
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `affinity`")]
+    pub fn required_affinity(&self) -> &[PodAffinityTerm] {
+        let affinity = self.spec().affinity.as_ref().and_then(|a| a.pod_affinity.as_ref());
+        affinity.and_then(|a| a.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
+    }
+
+    #[deprecated(since = "0.2.0", note = "use `affinity`")]
+    pub fn required_anti_affinity(&self) -> &[PodAffinityTerm] {
+        let affinity = self.spec().affinity.as_ref().and_then(|a| a.pod_anti_affinity.as_ref());
+        affinity.and_then(|a| a.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
     }
 
     /// Whether the other state of the same pod makes no difference to decisions on other pods.

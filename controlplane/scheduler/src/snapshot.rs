@@ -79,6 +79,11 @@ impl Snapshot {
         self.namespaces.clone()
     }
 
+    #[deprecated(since = "0.2.0", note = "use `namespaces`")]
+    pub fn namespace_labels(&self, namespace: &str) -> Option<&BTreeMap<String, String>> {
+        self.namespaces.get(namespace)
+    }
+
     pub fn set_node(&mut self, node: Arc<Node>) {
         let name: Arc<str> = node.name().into();
         let info = self.nodes.entry(name.clone()).or_insert_with_key(|name| NodeInfo::new(name));

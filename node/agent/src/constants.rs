@@ -240,3 +240,9 @@ pub const STORAGE_LOOK_S: u64 = STORAGE_POLL_S;
 pub const LAST_WORDS_BYTES_MAX: usize = TERMINATION_MESSAGE_BYTES_MAX;
 #[deprecated(since = "0.2.0", note = "use `POD_TERMINATION_MESSAGES_BYTES_MAX`")]
 pub const POD_LAST_WORDS_BYTES_MAX: usize = POD_TERMINATION_MESSAGES_BYTES_MAX;
+#[deprecated(since = "0.2.0", note = "use `SOCKET_CONNECT_S_MAX`")]
+pub const CRI_CONNECT_S_MAX: u64 = SOCKET_CONNECT_S_MAX;
+#[deprecated(since = "0.2.0", note = "use `SANDBOX_BACKOFF_S_MIN`")]
+pub const SANDBOX_BACKOFF_S: i64 = SANDBOX_BACKOFF_S_MIN as i64;
+#[deprecated(since = "0.2.0", note = "the agent no longer reads this")]
+pub const IMAGE_PULL_S_MAX: u64 = 600;

@@ -21,6 +21,7 @@ pub mod leadership;
 pub mod lease;
 pub mod lineage;
 pub mod linearizability;
+mod list_client;
 pub mod lock;
 pub mod mirror;
 pub mod node_times;
@@ -31,6 +32,7 @@ pub mod quota;
 pub mod ran;
 pub mod reads;
 pub mod recording;
+mod register_client;
 pub mod replicas;
 pub mod rest;
 pub mod retention;
@@ -45,6 +47,8 @@ pub mod watch_prev_kv;
 
 pub use ending::{Ended, Ending};
 pub use history::{Call, Event, History, Operation, Outcome};
+pub use list_client::ListClient;
+pub use register_client::RegisterClient;
 
 /// A broken invariant, told so that a person can follow it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

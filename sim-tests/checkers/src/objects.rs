@@ -125,6 +125,11 @@ pub fn millis(quantity: &Value) -> i128 {
     read.unwrap_or(0.0) as i128
 }
 
+#[deprecated(since = "0.2.0", note = "use `millis`")]
+pub fn cpu_millis(quantity: &Value) -> i64 {
+    i64::try_from(millis(quantity)).unwrap_or(i64::MAX)
+}
+
 /// It is on its way out, or has run to its end.
 pub fn is_over(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null() || is_finished(object)

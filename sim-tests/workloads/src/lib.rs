@@ -4,10 +4,8 @@
 //! Pure: each test bed sends the requests, takes the time and keeps the history by itself.
 
 pub mod bank;
-mod lists;
 pub mod looks;
 pub mod registers;
 pub mod requests;
 
-pub use lists::ListClient;
-pub use registers::RegisterClient;
+pub use keelstone_checkers::{ListClient, RegisterClient};

@@ -175,6 +175,13 @@ impl Audit {
         self.sinks.iter().for_each(|sink| errors.sample(&[("plugin", sink.plugin)], sink.log.lost()));
     }
 
+    #[deprecated(since = "0.2.0", note = "use `collect`")]
+    pub fn render(&self, out: &mut String) {
+        let mut scrape = Scrape::default();
+        self.collect(&mut scrape);
+        out.push_str(&scrape.finish());
+    }
+
     /// The lines of a stage, and where they go; none if it is left out.
     fn lines(&self, inner: &Inner, stage: Stage) -> Vec<(&Sink, Vec<u8>)> {
         let ruling = inner.ruling.as_ref().filter(|ruling| !ruling.omitted.contains(&stage));

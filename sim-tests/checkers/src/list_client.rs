@@ -1,4 +1,4 @@
-use keelstone_checkers::append_list::Step;
+use crate::append_list::Step;
 
 /// The transactions of a client of lists: it reads some of the keys, and appends to half of the keys read.
 /// Draws and remembers, and does nothing else. A list is a key's value: its elements, each after a comma.
