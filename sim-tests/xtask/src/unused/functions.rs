@@ -1,7 +1,7 @@
 //! Finds unused public functions, of which the compiler does not warn.
 //!
 //! A function counts as unused if its name occurs once in all Rust files. The rule misses a function that shares its
-//! name with any other word, and it needs no build.
+//! name with any other word, and it needs no build. Deprecated functions stay for other programs.
 
 use std::{
     collections::BTreeMap,
@@ -45,7 +45,7 @@ pub fn check(root: &Path, files: &[PathBuf], faults: &mut Vec<String>) {
 fn unused(texts: &[String]) -> Vec<(usize, &str)> {
     let mut functions = Vec::new();
     for (index, text) in texts.iter().enumerate() {
-        functions.extend(text.lines().filter_map(public_function).map(|name| (index, name)));
+        functions.extend(public_functions(text).map(|name| (index, name)));
     }
     let mut counts: BTreeMap<&str, usize> = functions.iter().map(|(_, name)| (*name, 0)).collect();
     for word in texts.iter().flat_map(|text| words(text)) {
@@ -57,6 +57,16 @@ fn unused(texts: &[String]) -> Vec<(usize, &str)> {
         counts.get(name) == Some(&1) && !RELEASED.contains(name) && !CALLED_BY_GENERATED_CODE.contains(name)
     });
     functions
+}
+
+/// The names of the public functions that are not deprecated.
+fn public_functions(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_deprecated = false;
+    text.lines().map(str::trim_start).filter_map(move |line| {
+        is_deprecated |= line.starts_with("#[deprecated");
+        let was_deprecated = line.starts_with("pub ") && std::mem::take(&mut is_deprecated);
+        public_function(line).filter(|_| !was_deprecated)
+    })
 }
 
 /// The name of the public function that a line declares. `extern` functions are left out: the linker finds their callers.
@@ -83,7 +93,8 @@ mod tests {
             "pub fn called() {}\npub fn lonely<T>() {}\nfn private() {}\npub(crate) fn inner() {}\npub const N: u8 = 1;",
             "    pub async fn waits() { called(); lonely_too() }\npub const fn fixed() {}",
             "pub fn has_synced() {}\npub fn serialize() {}\npub unsafe extern \"C\" fn linked() {}",
+            "#[deprecated(note = \"use new\")]\n#[must_use]\npub fn old() {}\npub fn after() {}",
         ];
-        assert_eq!(unused(&texts.map(str::to_owned)), [(0, "lonely"), (1, "waits"), (1, "fixed")]);
+        assert_eq!(unused(&texts.map(str::to_owned)), [(0, "lonely"), (1, "waits"), (1, "fixed"), (3, "after")]);
     }
 }
