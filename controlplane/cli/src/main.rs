@@ -6,15 +6,15 @@
 
 mod balancer;
 mod commands;
-#[cfg(test)]
-mod documented;
 mod etcd;
 mod kubeconfig;
 mod machines;
+mod manual;
 mod pki;
 mod private;
 mod probe;
 mod up;
+mod version;
 
 use std::future::Future;
 
@@ -22,7 +22,7 @@ use clap::{Parser, Subcommand};
 
 /// A Kubernetes-compatible control plane with a store of its own.
 #[derive(Parser)]
-#[command(name = "keelstone", version)]
+#[command(name = "keelstone", version = version::TEXT.as_str())]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -65,6 +65,18 @@ enum Command {
     Ingress(commands::ingress::IngressArguments),
     /// Runs the TCP balancer of a one-machine cluster.
     Balancer(commands::balancer::BalancerArguments),
+    /// Prints the versions of Keelstone and of its Kubernetes API, and the git commit.
+    Version,
+    /// Prints a shell completion script, for example for ~/.local/share/bash-completion/completions/keelstone.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Writes a manual page for each command.
+    Man {
+        /// The directory for the pages, such as /usr/local/share/man/man1.
+        dir: std::path::PathBuf,
+    },
     /// Supervises one container of the `process` runtime; started by the agent.
     #[command(hide = true)]
     ContainerShim { dir: std::path::PathBuf },
@@ -145,6 +157,9 @@ fn dispatch() -> u8 {
         Command::Dns(arguments) => serve(commands::dns::run(*arguments)),
         Command::Ingress(arguments) => serve(commands::ingress::run(arguments)),
         Command::Balancer(arguments) => serve(commands::balancer::run(arguments)),
+        Command::Version => version::print(),
+        Command::Completion { shell } => manual::completion(shell),
+        Command::Man { dir } => manual::write_pages(&dir),
         Command::ContainerShim { .. } => Ok(()),
     };
     match ended {

@@ -61,6 +61,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     let mut config = ApiServerConfig::new(&arguments.name, &pki.text("sa.key")?);
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
+    config.build = crate::version::build();
     config.listen = Some(arguments.listen.clone());
     config.tls = Some(pki.server(&arguments.name, "ca", false)?);
     config.node_client = Some(pki.client("kubelet-client", "ca")?);

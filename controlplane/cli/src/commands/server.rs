@@ -166,6 +166,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     let mut api = ApiServerConfig::new(&arguments.name, &pki.text("sa.key")?);
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
+    api.build = crate::version::build();
     api.listen = Some(arguments.listen.clone());
     api.tls = Some(pki.server(&arguments.name, "ca", false)?);
     api.node_client = Some(pki.client("kubelet-client", "ca")?);

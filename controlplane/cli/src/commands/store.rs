@@ -3,11 +3,14 @@ use std::{
     sync::Arc,
 };
 
-use clap::{Args, Parser};
+use clap::{Arg, Args, Command, Parser, Subcommand};
 use keelstone_engine::Engine;
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
 use keelstone_env::Env;
-use keelstone_store_server::{InitialMember, StateFolder, StoreConfig};
+use keelstone_store_server::{
+    flags::table::{Flag, Kind, GROUPS},
+    InitialMember, StateFolder, StoreConfig,
+};
 
 use super::store_tools::{self, StoreTool};
 use crate::{private, Failure};
@@ -31,6 +34,24 @@ impl StoreArguments {
     /// A member has flags alone; what is no flag names a tool.
     pub fn names_a_tool(&self) -> bool {
         self.arguments.first().is_some_and(|first| !first.starts_with('-'))
+    }
+}
+
+/// The tools and etcd's flags as one command, for completion and the manual. Nothing is parsed with it.
+pub fn describe() -> Command {
+    let flags = GROUPS.iter().flat_map(|(group, flags)| flags.iter().map(|flag| argument(flag).help_heading(*group)));
+    StoreTool::augment_subcommands(Command::new("store"))
+        .after_help("Each flag may also be set by an environment variable: ETCD_DATA_DIR for --data-dir.")
+        .args(flags)
+}
+
+fn argument(flag: &Flag) -> Arg {
+    let default = Some(flag.default).filter(|default| !default.is_empty());
+    let argument = Arg::new(flag.name).long(flag.name).help(flag.description()).default_values(default);
+    match flag.kind {
+        Kind::Bool => argument.num_args(0..=1).require_equals(true),
+        Kind::OneOf(values) => argument.value_parser(values.to_vec()),
+        _ => argument,
     }
 }
 

@@ -216,6 +216,21 @@ fn page(address: &str, path: &str) -> String {
 }
 
 #[test]
+fn a_master_reports_the_build_of_its_program() {
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let (version, metrics) = (cluster.get(0, "/version").unwrap(), cluster.ask(0, "GET", "/metrics", ""));
+    let metric = metrics.lines().find(|line| line.starts_with("kubernetes_build_info{")).unwrap();
+    for (field, label, value) in [
+        ("gitVersion", "git_version", concat!("v1.37.0+keelstone.", env!("CARGO_PKG_VERSION"))),
+        ("gitCommit", "git_commit", env!("BUILT_KEELSTONE_COMMIT")),
+        ("buildDate", "build_date", env!("BUILT_KEELSTONE_COMMIT_DATE")),
+    ] {
+        assert_eq!(version[field], value);
+        assert!(metric.contains(&format!("{label}=\"{value}\"")), "{metric}");
+    }
+}
+
+#[test]
 fn scheduler_and_controllers_by_themselves_serve_health_and_metrics() {
     let cluster = Cluster::up_in(TempDir::new().unwrap());
     let kubeconfig = cluster.path("kubeconfig");

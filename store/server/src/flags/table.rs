@@ -40,6 +40,15 @@ impl Flag {
     pub fn variable(&self) -> String {
         format!("ETCD_{}", self.name.to_ascii_uppercase().replace('-', "_"))
     }
+
+    /// The help text, or why the flag is ignored or refused.
+    pub fn description(&self) -> String {
+        match self.effect {
+            Effect::Used => self.help.to_owned(),
+            Effect::Ignored(why) => format!("Ignored: {why}."),
+            Effect::Refused(why) => format!("Refused: {why}."),
+        }
+    }
 }
 
 /// The flag of this name.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::table::{Effect, GROUPS};
+use super::table::GROUPS;
 use crate::constants::ETCD_VERSION;
 
 /// The usage, from the table of flags.
@@ -16,12 +16,7 @@ pub fn help() -> String {
     for (group, flags) in GROUPS {
         let _ = write!(text, "\n\n{group}:\n");
         for flag in *flags {
-            let _ = writeln!(text, "  --{} '{}'", flag.name, flag.default);
-            let _ = match flag.effect {
-                Effect::Used => writeln!(text, "    {}", flag.help),
-                Effect::Ignored(why) => writeln!(text, "    Ignored: {why}."),
-                Effect::Refused(why) => writeln!(text, "    Refused: {why}."),
-            };
+            let _ = writeln!(text, "  --{} '{}'\n    {}", flag.name, flag.default, flag.description());
         }
     }
     text

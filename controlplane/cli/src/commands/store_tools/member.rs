@@ -22,7 +22,9 @@ enum MemberCommand {
     List,
     /// Adds a member and prints the flags to start it with; it votes once it has caught up.
     Add {
+        /// The member's name.
         name: String,
+        /// The member's peer URL.
         peer_url: String,
         /// Keeps the member a learner until `promote`.
         #[arg(long)]
@@ -30,20 +32,34 @@ enum MemberCommand {
     },
     /// Lets a member in that is about to start with an empty folder: a new one, or the successor of one that had its name.
     Join {
+        /// The member's name.
         name: String,
+        /// The member's peer URL.
         peer_url: String,
         /// The member's folder: if it holds a log, the member has joined already and nothing is done.
         #[arg(long)]
         data_dir: Option<PathBuf>,
     },
     /// Removes a member for good.
-    Remove { member: String },
+    Remove {
+        /// The member's name or hexadecimal id.
+        member: String,
+    },
     /// Changes the URL by which the others reach a member.
-    Update { member: String, peer_url: String },
+    Update {
+        /// The member's name or hexadecimal id.
+        member: String,
+        /// The new peer URL.
+        peer_url: String,
+    },
     /// Gives a learner that has caught up its vote.
-    Promote { member: String },
+    Promote {
+        /// The member's name or hexadecimal id.
+        member: String,
+    },
     /// Removes a dead member and adds its successor, which starts with an empty folder.
     Replace {
+        /// The member's name or hexadecimal id.
         member: String,
         /// The successor's URL [default: the dead member's].
         #[arg(long)]

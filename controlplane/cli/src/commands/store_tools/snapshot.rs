@@ -19,6 +19,7 @@ pub enum SnapshotCommand {
 
 #[derive(Args)]
 pub struct SaveArguments {
+    /// The snapshot file to write.
     file: PathBuf,
     #[command(flatten)]
     client: ClientFlags,
@@ -26,7 +27,9 @@ pub struct SaveArguments {
 
 #[derive(Args)]
 pub struct StatusArguments {
+    /// The snapshot file to read.
     file: PathBuf,
+    /// The output format.
     #[arg(short, long, value_enum, default_value_t = Form::Simple)]
     write_out: Form,
     /// Accept a file without a checksum, as a copied database is.

@@ -1,0 +1,35 @@
+//! What is generated from the definition of the command line: shell completion, manual pages and docs/reference/cli.md.
+
+#[cfg(test)]
+mod reference;
+
+use std::{fs, io::Write, path::Path};
+
+use clap::{Command, CommandFactory};
+use clap_complete::Shell;
+
+use crate::{commands::store, private, Arguments, Failure};
+
+pub fn completion(shell: Shell) -> Result<(), Failure> {
+    // The generator would panic at a closed pipe.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command_line(), "keelstone", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
+}
+
+pub fn write_pages(dir: &Path) -> Result<(), Failure> {
+    let write = || fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command_line(), dir));
+    // Every user reads the pages that root installs.
+    private::with_usual_umask(write)
+        .map_err(|error| Failure::Failed(format!("cannot write manual pages to {}: {error}", dir.display())))
+}
+
+/// The whole command line, with the tools and flags of `store`, which parses its arguments itself.
+fn command_line() -> Command {
+    Arguments::command().mut_subcommands(|command| match command.get_name() {
+        "store" => store::describe()
+            .about(command.get_about().cloned().unwrap_or_default())
+            .display_order(command.get_display_order()),
+        _ => command,
+    })
+}

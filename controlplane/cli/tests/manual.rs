@@ -1,0 +1,55 @@
+//! `keelstone version`, `completion` and `man`.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // real processes
+
+mod common;
+
+use std::{fs, os::unix::fs::PermissionsExt, process::Command};
+
+use common::{fails, ok};
+
+#[test]
+fn the_version_names_the_release_the_commit_and_kubernetes() {
+    let text = ok(&["version"]);
+    assert_eq!(text, ok(&["--version"]));
+    assert!(text.starts_with(&format!("keelstone {}\n", env!("CARGO_PKG_VERSION"))), "{text}");
+    assert!(text.ends_with("\nKubernetes: v1.37.0\n"), "{text}");
+    let commit = text.lines().find_map(|line| line.strip_prefix("commit: ")).unwrap();
+    let git = |arguments: &[&str]| Command::new("git").args(arguments).output().is_ok_and(|git| git.status.success());
+    match option_env!("KEELSTONE_COMMIT") {
+        Some(given) => assert_eq!(commit, given),
+        None if git(&["ls-files", "--error-unmatch", "Cargo.toml"]) => assert!(git(&["cat-file", "-e", commit])),
+        None => assert_eq!(commit, "unknown"),
+    }
+}
+
+#[test]
+fn bash_completes_commands_and_flags() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("script"), ok(&["completion", "bash"])).unwrap();
+    let complete = |words: &str| {
+        let program = format!(
+            "source script; COMP_WORDS=(keelstone {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+             _keelstone keelstone ${{COMP_WORDS[-1]}} ${{COMP_WORDS[-2]}}; echo -n ${{COMPREPLY[@]}}"
+        );
+        let bash = Command::new("bash").args(["-c", &program]).current_dir(&dir).output().unwrap();
+        String::from_utf8(bash.stdout).unwrap()
+    };
+    assert_eq!(complete("mach"), "machines");
+    assert_eq!(complete("up --work"), "--workers");
+    assert_eq!(complete("controller-manager --kubec"), "--kubeconfig");
+    assert_eq!(complete("store --quota"), "--quota-backend-bytes");
+    assert_eq!(complete("store member prom"), "promote");
+    assert!(fails(&["completion", "no-shell"]).contains("zsh"));
+}
+
+#[test]
+fn every_user_may_read_the_manual_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let pages = dir.path().join("man1");
+    ok(&["man", pages.to_str().unwrap()]);
+    for (name, text) in [("keelstone.1", "keelstone\\-up(1)"), ("keelstone-store-snapshot-save.1", "endpoints")] {
+        assert!(fs::read_to_string(pages.join(name)).unwrap().contains(text), "{name}");
+        assert_eq!(fs::metadata(pages.join(name)).unwrap().permissions().mode() & 0o777, 0o644);
+    }
+    assert!(fails(&["man", pages.join("keelstone.1").to_str().unwrap()]).contains("cannot write manual pages"));
+}
