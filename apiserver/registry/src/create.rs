@@ -35,7 +35,12 @@ impl ResourceStore {
         let mut tries = if generated { GENERATE_NAME_TRIES_MAX } else { 1 };
         loop {
             // The last attempt takes the object instead of cloning it.
-            let attempt = if tries > 1 { object.clone() } else { std::mem::take(&mut object) };
+            let mut attempt = if tries > 1 { object.clone() } else { std::mem::take(&mut object) };
+            if generated {
+                let name = name::generate(&self.env, meta::generate_name(&attempt));
+                meta::set_name(&mut attempt, &name);
+                hook.name_generated(&mut attempt).await?;
+            }
             let attempt = self.prepare_new(request, attempt)?;
             hook.warn(self.resource.warnings(&attempt, None));
             hook.validate(Operation::Create, Some(&attempt), None).await?;
@@ -86,10 +91,6 @@ impl ResourceStore {
 
     /// A new object as it will be stored: its system fields, strategy and validation.
     pub(crate) fn prepare_new(&self, request: &WriteRequest, mut object: Value) -> ApiResult<Value> {
-        if meta::name(&object).is_empty() && !meta::generate_name(&object).is_empty() {
-            let name = name::generate(&self.env, meta::generate_name(&object));
-            meta::set_name(&mut object, &name);
-        }
         meta::set_uid(&mut object, &self.env.random().uuid());
         meta::set_creation_timestamp(&mut object, &self.now());
         let context = self.context(request);

@@ -25,6 +25,12 @@ pub trait WriteHook: Send + Sync {
     /// and the validation.
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()>;
 
+    /// Called with each name that is generated for a new object, after [`Self::mutate`]: for what is kept under the name,
+    /// such as an allocation. A second call means that the name before was taken.
+    async fn name_generated(&self, _object: &mut Value) -> ApiResult<()> {
+        Ok(())
+    }
+
     /// Takes the warnings for the client. Each attempt at a write gives its own.
     fn warn(&self, _warnings: Vec<String>) {}
 

@@ -58,6 +58,11 @@ impl Env {
         Self { wall, ..self.clone() }
     }
 
+    /// This world with other randomness, such as one that repeats itself.
+    pub fn with_random(&self, random: Arc<dyn Random>) -> Self {
+        Self { random, ..self.clone() }
+    }
+
     /// This world with another disk, such as one that measures.
     pub fn with_disk(&self, disk: Arc<dyn Disk>) -> Self {
         Self { disk, ..self.clone() }

@@ -23,10 +23,6 @@ use crate::{
     webhook::{AdmissionInput, Rounds, Versions},
 };
 
-/// Length of the random end of a generated name, in characters.
-const SUFFIX_CHARS: u64 = 5;
-const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-
 /// The admission chain, and the allocation of a Service's addresses, for one request.
 pub(super) struct Hook<'a> {
     call: &'a Call<'a>,
@@ -239,20 +235,6 @@ impl<'a> Hook<'a> {
         }
         Ok(())
     }
-
-    /// An allocation is kept under its service's name, so the name is made before it.
-    fn name_service(&self, object: &mut Value) {
-        if !meta::name(object).is_empty() || meta::generate_name(object).is_empty() {
-            return;
-        }
-        let random = self.call.state.env.random();
-        let mut name = meta::generate_name(object).to_owned();
-        for _ in 0..SUFFIX_CHARS {
-            let index = usize::try_from(random.below(SUFFIX_ALPHABET.len() as u64)).unwrap_or(0);
-            name.push(char::from(SUFFIX_ALPHABET[index]));
-        }
-        meta::set_name(object, &name);
-    }
 }
 
 #[async_trait]
@@ -279,11 +261,19 @@ impl WriteHook for Hook<'_> {
         }
         // The notes of an earlier attempt, which lost its compare-and-set, are replaced.
         *self.call.notes() = notes;
-        if let Some(services) = &self.services {
-            self.name_service(object);
+        // An allocation is kept under its Service's name, so it waits for a name that is still to be generated.
+        let awaits_name = meta::name(object).is_empty() && !meta::generate_name(object).is_empty();
+        if let Some(services) = self.services.as_ref().filter(|_| !awaits_name) {
             services.allocate(object, old).await?;
         }
         Ok(())
+    }
+
+    async fn name_generated(&self, object: &mut Value) -> ApiResult<()> {
+        let Some(services) = &self.services else { return Ok(()) };
+        // What a name before this one holds may be the very address or port that the client asks for.
+        services.settle(None).await;
+        services.allocate(object, None).await
     }
 
     fn warn(&self, warnings: Vec<String>) {

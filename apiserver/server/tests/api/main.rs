@@ -11,6 +11,7 @@ mod custom;
 mod dual_stack;
 mod fairness;
 mod flow_objects;
+mod generated_names;
 mod golden;
 mod health;
 mod ingress_key;
