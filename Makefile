@@ -313,6 +313,9 @@ bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kub
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
 		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/performance.md)
 
+bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
+	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture
+
 perf-check: build-chaos ## etcdctl's own checks of performance, on one member: LOADS="s m"
 	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 

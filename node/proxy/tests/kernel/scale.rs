@@ -18,7 +18,7 @@ fn waited(what: &str, is_done: impl Fn() -> bool) {
 }
 
 #[test]
-#[ignore = "a measurement, for a quiet machine: cargo test -p keelstone-proxy --test kernel -- --ignored --nocapture"]
+#[ignore = "a measurement, for a quiet machine; make bench-proxy"]
 fn ten_thousand_services() {
     let Some(bed) = Bed::new("m") else { return };
     let api = cluster();
