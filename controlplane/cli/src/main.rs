@@ -30,40 +30,41 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Starts a whole cluster on this machine, or its missing processes, and returns when it is ready.
+    /// Starts a cluster on this machine, or restarts its missing processes, and waits until it is ready.
     Up(up::UpArguments),
     /// Stops the cluster that `up` started; its data stays.
     Down(up::ClusterArguments),
-    /// Lists the processes of the cluster and says which of them run.
+    /// Lists the cluster's processes and whether they are running.
     Status(up::ClusterArguments),
-    /// Kills parts of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` starts them again.
+    /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
     Kill(up::KillArguments),
-    /// Makes a folder with an install script for each machine of a cluster of several machines, or adds workers to it.
+    /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
     /// Runs a master: store member, API server, scheduler and controllers.
     // A unit's own flags come first, the administrator's after them.
     #[command(args_override_self = true)]
     Server(Box<commands::server::ServerArguments>),
-    /// Runs a member of the store alone, in etcd's place: with etcd's flags. `store help`: snapshots and backups.
+    /// Runs a store member as a drop-in replacement for etcd. `store help` lists the tools for snapshots, backups and
+    /// members.
     #[command(disable_help_flag = true)]
     Store(commands::store::StoreArguments),
-    /// Runs an API server alone, on members of `keelstone store` or on an etcd.
+    /// Runs a standalone API server on `keelstone store` or on etcd.
     Apiserver(Box<commands::apiserver::ApiserverArguments>),
-    /// Runs the scheduler alone.
+    /// Runs a standalone scheduler.
     Scheduler(commands::leading::SchedulerArguments),
-    /// Runs the controllers alone.
+    /// Runs a standalone controller manager.
     ControllerManager(commands::leading::ControllersArguments),
-    /// Runs a node agent.
+    /// Runs the node agent, Keelstone's kubelet.
     Agent(Box<commands::agent::AgentArguments>),
-    /// Runs many nodes that only pretend to run containers, for scale tests.
+    /// Runs hollow nodes, which only simulate their containers, for scale tests.
     Hollow(commands::hollow::HollowArguments),
-    /// Runs the service proxy of a node.
+    /// Runs a node's service proxy, Keelstone's kube-proxy.
     Proxy(Box<commands::proxy::ProxyArguments>),
-    /// Runs the cluster DNS of a node.
+    /// Runs a node's cluster DNS server.
     Dns(Box<commands::dns::DnsArguments>),
-    /// Serves the cluster's Ingresses on a node.
+    /// Runs a node's Ingress controller.
     Ingress(commands::ingress::IngressArguments),
-    /// Runs the TCP balancer of a one-machine cluster.
+    /// Runs the TCP load balancer in front of the API servers of a one-machine cluster.
     Balancer(commands::balancer::BalancerArguments),
     /// Prints the versions of Keelstone and of its Kubernetes API, and the git commit.
     Version,

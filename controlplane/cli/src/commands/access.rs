@@ -19,40 +19,40 @@ const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
 
 #[derive(Args)]
 pub struct AccessArguments {
-    /// Issuers whose tokens are accepted, and requests that need none, as for kube-apiserver (docs/guides/access.md).
+    /// An AuthenticationConfiguration file: JWT (OIDC) issuers and anonymous access (docs/guides/access.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
-    /// Accepts the bootstrap tokens in kube-system, with which kubelets ask for their first certificate.
+    /// Authenticates the bootstrap tokens in kube-system, for the TLS bootstrapping of kubelets.
     #[arg(long)]
     enable_bootstrap_token_auth: bool,
-    /// A kubeconfig that leads to a webhook, which says whose a token is that nobody else knows.
+    /// The kubeconfig of a webhook that authenticates the bearer tokens that no other authenticator accepts.
     #[arg(long)]
     authentication_token_webhook_config_file: Option<PathBuf>,
-    /// The version of the TokenReviews that it gets.
+    /// The API version of the TokenReviews sent to the authentication webhook.
     #[arg(long, default_value = "v1beta1", value_parser = ["v1", "v1beta1"])]
     authentication_token_webhook_version: String,
-    /// How long its answers are good.
+    /// How long the authentication webhook's responses are cached.
     #[arg(long, default_value = "2m", value_parser = duration)]
     authentication_token_webhook_cache_ttl: Duration,
-    /// The authorizers that decide on requests, as for kube-apiserver (docs/guides/access.md).
+    /// An AuthorizationConfiguration file with the chain of authorizers (docs/guides/access.md).
     #[arg(long, conflicts_with_all = ["authorization_mode", "authorization_webhook_config_file"])]
     authorization_config: Option<PathBuf>,
-    /// The authorizers that decide on requests, in the order given: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.
+    /// The authorizers, in order: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.
     #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
     authorization_mode: Vec<String>,
-    /// A kubeconfig that leads to the webhook of --authorization-mode.
+    /// The kubeconfig of the webhook for --authorization-mode=Webhook.
     #[arg(long)]
     authorization_webhook_config_file: Option<PathBuf>,
-    /// The version of the SubjectAccessReviews that it gets.
+    /// The API version of the SubjectAccessReviews sent to the authorization webhook.
     #[arg(long, default_value = "v1beta1", value_parser = ["v1", "v1beta1"])]
     authorization_webhook_version: String,
-    /// How long its answers are good that allow a request.
+    /// How long the authorization webhook's "allowed" responses are cached.
     #[arg(long, default_value = "5m", value_parser = duration)]
     authorization_webhook_cache_authorized_ttl: Duration,
-    /// How long its other answers are good.
+    /// How long the authorization webhook's other responses are cached.
     #[arg(long, default_value = "30s", value_parser = duration)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
-    /// Admission plug-ins beside those that are always on. DenyServiceExternalIPs lets no Service gain externalIPs.
+    /// Admission plugins to enable beside the default ones. DenyServiceExternalIPs rejects new externalIPs on Services.
     #[arg(long, value_delimiter = ',', value_parser = [DENY_EXTERNAL_IPS])]
     enable_admission_plugins: Vec<String>,
 }

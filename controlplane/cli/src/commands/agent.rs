@@ -25,22 +25,23 @@ pub struct AgentArguments {
     /// The name of the node.
     #[arg(long)]
     pub name: String,
-    /// The node's address; the agent's server listens on it.
+    /// The node's IP address; the kubelet API listens on it.
     #[arg(long)]
     pub address: String,
     /// The IPv6 address of a dual-stack node.
     #[arg(long)]
     pub address_ipv6: Option<std::net::Ipv6Addr>,
-    /// The port of the agent's server.
+    /// The port of the kubelet API.
     #[arg(long, default_value_t = 10250)]
     port: u16,
-    /// Names the masters and holds this node's certificate.
+    /// The kubeconfig with the API servers and this node's client certificate.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The folder of volumes, logs and the records of the `process` runtime.
+    /// The directory for volumes, logs and the state of the `process` runtime.
     #[arg(long)]
     pub root_dir: PathBuf,
-    /// cri, process (host processes in namespaces of their own) or hollow (pretends; for scale tests).
+    /// The container runtime: cri, process (host processes in their own namespaces) or hollow (simulated, for scale
+    /// tests).
     #[arg(long, default_value = "cri")]
     runtime: String,
     /// The socket of the CRI runtime.
@@ -49,13 +50,13 @@ pub struct AgentArguments {
     /// The parent cgroup of the node's pods, for `cri`.
     #[arg(long, default_value = "")]
     cgroup_parent: String,
-    /// cgroupfs or systemd: the driver of a runtime that does not name its own.
+    /// The cgroup driver, cgroupfs or systemd, if the runtime does not report its own.
     #[arg(long, default_value = "cgroupfs")]
     cgroup_driver: String,
-    /// The addresses of the node's pods, as a.b.c.0/24.
+    /// The node's pod CIDR, as a.b.c.0/24.
     #[arg(long, default_value = "10.88.1.0/24")]
     pod_cidr: String,
-    /// Their IPv6 addresses on a dual-stack node, as the runtime's network gives them.
+    /// The IPv6 pod CIDR of a dual-stack node, as configured in the runtime's network.
     #[arg(long, requires = "address_ipv6")]
     pod_cidr_ipv6: Option<ipnet::Ipv6Net>,
     /// The bridge of the node's pods, for `process`.
@@ -63,58 +64,60 @@ pub struct AgentArguments {
     bridge: String,
     #[command(flatten)]
     pub services: NodeServices,
-    /// The domain of the cluster's names.
+    /// The cluster's DNS domain.
     #[arg(long, default_value = "cluster.local")]
     pub cluster_domain: String,
-    /// The resolv.conf that pods follow [default: the machine's, or the one behind systemd-resolved].
+    /// The resolv.conf on which pods' DNS settings are based [default: the machine's, or the one behind
+    /// systemd-resolved].
     #[arg(long)]
     pub resolv_conf: Option<PathBuf>,
-    /// A folder whose files describe static pods: the node runs them with or without masters.
+    /// The directory of static pod manifests; the node runs these pods with or without masters.
     #[arg(long)]
     static_pods: Option<PathBuf>,
-    /// The folder that storage drivers and other plug-ins know as /var/lib/kubelet. Nodes that share a machine need one each.
+    /// The directory that CSI drivers and other plugins know as /var/lib/kubelet. Nodes that share a machine need one
+    /// each.
     #[arg(long, default_value = "/var/lib/kubelet")]
     kubelet_dir: PathBuf,
-    /// The thresholds below which the node evicts pods; empty: never.
+    /// The hard eviction thresholds; empty disables eviction.
     #[arg(long, default_value = keelstone_agent::EVICTION_DEFAULT)]
     eviction_hard: String,
-    /// How full the images' disk gets before unused images are removed, in percent; 100: never.
+    /// The disk usage in percent at which image garbage collection starts; 100 disables it.
     #[arg(long, default_value_t = 85, value_parser = clap::value_parser!(u64).range(..=100))]
     image_gc_high_threshold: u64,
-    /// How full that disk is afterwards, in percent.
+    /// The disk usage in percent at which image garbage collection stops.
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u64).range(..=100))]
     image_gc_low_threshold: u64,
-    /// The resources that pods are not given: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
+    /// Resources reserved for the system, which pods cannot request: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
     #[arg(long, visible_alias = "kube-reserved")]
     system_reserved: Vec<Reserved>,
-    /// Kernel parameters that pods may set beside the safe ones: net.core.somaxconn,kernel.msg*
+    /// Unsafe sysctls that pods may set: net.core.somaxconn,kernel.msg*
     #[arg(long, value_delimiter = ',', value_parser = sysctl_of_a_pod)]
     allowed_unsafe_sysctls: Vec<String>,
-    /// The time that pods get to end before the machine shuts down, in seconds (with systemd); 0: none.
+    /// The time for pods to terminate in a graceful node shutdown (needs systemd), in seconds; 0 disables it.
     #[arg(long, default_value_t = 0)]
     shutdown_grace_period_s: u64,
-    /// The last part of that time, which critical pods are given.
+    /// The last part of --shutdown-grace-period-s, which is reserved for critical pods.
     #[arg(long, default_value_t = 0)]
     shutdown_grace_period_critical_pods_s: u64,
     /// Labels of the node: key=value,...
     #[arg(long, value_delimiter = ',')]
     node_labels: Vec<String>,
-    /// The longest time between two status reports, in seconds.
+    /// The longest interval between updates of the node's status, in seconds.
     #[arg(long, default_value_t = 10)]
     node_status_period_s: u64,
-    /// The time between two renewals of the node's lease, in seconds.
+    /// The interval between heartbeats, which renew the node's Lease, in seconds.
     #[arg(long, default_value_t = 10)]
     node_lease_renew_s: u64,
-    /// How long the node's lease lasts without a renewal, in seconds.
+    /// The duration of the node's Lease, in seconds.
     #[arg(long, default_value_t = 40)]
     node_lease_duration_s: i32,
-    /// The number of pods that the node takes.
+    /// The maximum number of pods on the node.
     #[arg(long, default_value_t = 110)]
     max_pods: usize,
-    /// The processor time that the node offers, in thousandths of a core; 0: all of the machine's.
+    /// The node's CPU capacity in millicores; 0: the machine's.
     #[arg(long, default_value_t = 0)]
     cpu_millis: u64,
-    /// The memory that the node offers; 0: all of the machine's.
+    /// The node's memory capacity in bytes; 0: the machine's.
     #[arg(long, default_value_t = 0)]
     memory_bytes: u64,
 }

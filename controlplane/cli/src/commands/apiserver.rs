@@ -15,42 +15,42 @@ pub struct ApiserverArguments {
     /// This API server's name; unique among the API servers of one store.
     #[arg(long)]
     name: String,
-    /// A folder with ca.crt, sa.key, NAME.crt/.key, kubelet-client.crt/.key, and optionally front-proxy-ca.crt, front-proxy-client.crt/.key.
+    /// The directory with ca.crt, sa.key, NAME.crt/.key, kubelet-client.crt/.key, and optionally front-proxy-ca.crt,
+    /// front-proxy-client.crt/.key.
     #[arg(long)]
     pki_dir: PathBuf,
-    /// Where the API is served, as host:port.
+    /// The API server's listen address, as host:port.
     #[arg(long, default_value = "127.0.0.1:6443")]
     listen: String,
-    /// The members of the store, or of an etcd: host:port,...
+    /// The client endpoints of the store or of etcd: host:port,...
     #[arg(long, value_delimiter = ',', required = true)]
     etcd_servers: Vec<String>,
-    /// The authority of the store's certificates; without it the connection to the store has no TLS.
+    /// The CA certificate that verifies the store; without it the connection has no TLS.
     #[arg(long)]
     etcd_ca_file: Option<PathBuf>,
-    /// The certificate that this API server shows to the store.
+    /// The client certificate for the store.
     #[arg(long)]
     etcd_cert_file: Option<PathBuf>,
-    /// Its key.
+    /// The private key of --etcd-cert-file.
     #[arg(long)]
     etcd_key_file: Option<PathBuf>,
-    /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
+    /// The CIDR of Services' cluster IPs: IPv4, and after a comma IPv6 for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
-    /// The ports that Services may have on every node, both ends included.
+    /// The port range of NodePort Services, inclusive.
     #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
     service_node_port_range: (u16, u16),
-    /// The configuration of admission plug-ins, as for kube-apiserver (docs/guides/pod-security.md).
+    /// An AdmissionConfiguration file, as for kube-apiserver (docs/guides/pod-security.md).
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
-    /// The resources that are encrypted in the store, as for kube-apiserver (docs/guides/encryption.md); the same on
-    /// all masters.
+    /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
     #[command(flatten)]
     audit: AuditArguments,
-    /// A plan that disturbs requests of some users on purpose (docs/guides/perturbation.md).
+    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }

@@ -16,74 +16,74 @@ pub struct AuditArguments {
     /// (docs/guides/audit-log.md).
     #[arg(long)]
     audit_policy_file: Option<PathBuf>,
-    /// The audit log; '-' is the standard output.
+    /// The audit log file; '-' is standard output.
     #[arg(long)]
     audit_log_path: Option<PathBuf>,
-    /// The size in megabytes at which a new file begins; 0: never.
+    /// The size in megabytes at which the audit log is rotated; 0: never.
     #[arg(long, default_value_t = 100)]
     audit_log_maxsize: u64,
-    /// The number of old files that stay; 0: all.
+    /// The number of rotated audit logs to keep; 0: all.
     #[arg(long, default_value_t = 100)]
     audit_log_maxbackup: usize,
-    /// The days for which old files stay; 0: for ever.
+    /// The number of days to keep rotated audit logs; 0: forever.
     #[arg(long, default_value_t = 366)]
     audit_log_maxage: u64,
-    /// Compresses old files with gzip.
+    /// Compresses rotated audit logs with gzip.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = false)]
     audit_log_compress: bool,
-    /// The form of the lines: JSON, or the one-line texts of old.
+    /// The format of the audit log.
     #[arg(long, default_value = "json", value_parser = ["json", "legacy"])]
     audit_log_format: String,
-    /// Whether a request waits for its audit lines: it does (blocking), it does and is refused without them
-    /// (blocking-strict), or it does not (batch).
+    /// Whether a request waits until its audit event is written (blocking), also fails if that fails (blocking-strict),
+    /// or does not wait (batch).
     #[arg(long, default_value = "blocking", value_parser = ["batch", "blocking", "blocking-strict"])]
     audit_log_mode: String,
-    /// The number of lines that may wait to be written.
+    /// The number of events that are buffered for the audit log.
     #[arg(long, default_value_t = 10_000)]
     audit_log_batch_buffer_size: usize,
-    /// Leaves the objects out of lines that are too long, and then the line.
+    /// Truncates events that are too large: omits their request and response, or else drops the event.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = false)]
     audit_log_truncate_enabled: bool,
-    /// The length in bytes from which a line is too long.
+    /// The maximum size of a logged event in bytes, with truncation enabled.
     #[arg(long, default_value_t = 102_400)]
     audit_log_truncate_max_event_size: usize,
-    /// The version in which events are written.
+    /// The API version of the logged events.
     #[arg(long, default_value = "audit.k8s.io/v1", value_parser = ["audit.k8s.io/v1"])]
     audit_log_version: String,
-    /// A kubeconfig that leads to a webhook, which gets the audit events.
+    /// The kubeconfig of a webhook that receives audit events.
     #[arg(long)]
     audit_webhook_config_file: Option<PathBuf>,
     /// Whether a request waits for the webhook: as --audit-log-mode.
     #[arg(long, default_value = "batch", value_parser = ["batch", "blocking", "blocking-strict"])]
     audit_webhook_mode: String,
-    /// The pause after events could not be sent; the next ones are longer.
+    /// The delay before the first retry of a failed request to the webhook; later delays grow.
     #[arg(long, default_value = "10s", value_parser = duration)]
     audit_webhook_initial_backoff: Duration,
-    /// The number of events that may wait to be sent.
+    /// The number of events that are buffered for the webhook.
     #[arg(long, default_value_t = 10_000)]
     audit_webhook_batch_buffer_size: usize,
-    /// The number of events that are sent at once.
+    /// The maximum number of events in a batch.
     #[arg(long, default_value_t = 400)]
     audit_webhook_batch_max_size: usize,
-    /// How long an event waits for others.
+    /// How long a batch that is not full waits before it is sent.
     #[arg(long, default_value = "30s", value_parser = duration)]
     audit_webhook_batch_max_wait: Duration,
-    /// Bounds how often events are sent.
+    /// Rate-limits the batches.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = true, action = clap::ArgAction::Set)]
     audit_webhook_batch_throttle_enable: bool,
-    /// How often a second.
+    /// The rate limit, in batches per second.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     audit_webhook_batch_throttle_qps: u32,
-    /// How often at once after a rest.
+    /// The burst of the rate limit, in batches.
     #[arg(long, default_value_t = 15)]
     audit_webhook_batch_throttle_burst: u32,
-    /// Leaves the objects out of events that are too long, and then the event.
+    /// Truncates events that are too large: omits their request and response, or else drops the event.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = false)]
     audit_webhook_truncate_enabled: bool,
-    /// The length in bytes from which an event is too long.
+    /// The maximum size of a sent event in bytes, with truncation enabled.
     #[arg(long, default_value_t = 102_400)]
     audit_webhook_truncate_max_event_size: usize,
-    /// The version in which events are sent.
+    /// The API version of the sent events.
     #[arg(long, default_value = "audit.k8s.io/v1", value_parser = ["audit.k8s.io/v1"])]
     audit_webhook_version: String,
 }

@@ -10,13 +10,13 @@ use crate::{
 
 #[derive(Args)]
 pub struct BalancerArguments {
-    /// Where to listen, as host:port.
+    /// The listen address, as host:port.
     #[arg(long)]
     listen: String,
     /// The masters' API servers, as host:port,host:port,...
     #[arg(long, value_delimiter = ',', required = true)]
     masters: Vec<String>,
-    /// The certificate authority of the masters.
+    /// The CA certificate that verifies the API servers.
     #[arg(long)]
     ca_file: PathBuf,
 }

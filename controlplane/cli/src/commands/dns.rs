@@ -15,32 +15,32 @@ const CLUSTER_DNS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 96, 0, 10));
 
 #[derive(Args)]
 pub struct DnsArguments {
-    /// Names the masters; its user may list and watch Services, Namespaces and EndpointSlices.
+    /// The kubeconfig of a user who may list and watch Services, Namespaces and EndpointSlices.
     #[arg(long)]
     kubeconfig: PathBuf,
     /// The cluster's DNS addresses. The process puts them on the interface `keelstone-dns` and answers there on port 53
     /// [default: 10.96.0.10, unless --listen is given].
     #[arg(long, value_delimiter = ',')]
     cluster_dns: Vec<IpAddr>,
-    /// Other addresses to answer on, with a port.
+    /// More listen addresses, each with a port.
     #[arg(long, value_delimiter = ',')]
     listen: Vec<SocketAddr>,
-    /// The domain of the cluster's names.
+    /// The cluster's DNS domain.
     #[arg(long, default_value = "cluster.local")]
     cluster_domain: String,
-    /// The ranges of Services and pods. Questions for the names of these addresses are never forwarded.
+    /// The CIDRs of Services and pods. Reverse lookups of these addresses are never forwarded.
     #[arg(long, value_delimiter = ',', default_value = "10.96.0.0/16")]
     ranges: Vec<String>,
-    /// Resolvers for names outside the cluster, with a port, in place of those of --resolv-conf.
+    /// The upstream resolvers, each with a port, instead of those in --resolv-conf.
     #[arg(long, value_delimiter = ',')]
     forward: Vec<SocketAddr>,
-    /// The file with the resolvers for names outside the cluster.
+    /// The file that names the upstream resolvers.
     #[arg(long, default_value = "/etc/resolv.conf")]
     resolv_conf: PathBuf,
-    /// The file that keeps the last known Services, for a start without masters.
+    /// The file that caches the last known Services, for a start without masters.
     #[arg(long)]
     state: Option<PathBuf>,
-    /// Addresses that serve /ready, /health and /metrics, or `none`.
+    /// The listen addresses for /ready, /health and /metrics, or `none`.
     #[arg(long, value_delimiter = ',', default_value = "0.0.0.0:9153,127.0.0.1:8181")]
     http: Vec<String>,
 }

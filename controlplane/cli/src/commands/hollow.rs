@@ -24,25 +24,26 @@ const OBSERVE_MS_MAX: u64 = 60_000;
 
 #[derive(Args)]
 pub struct HollowArguments {
-    /// How many nodes there are. Up to 1,000 have connections of their own; more share them.
+    /// The number of nodes. Up to 1,000 have their own connections; more share them.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=NODES_MAX))]
     nodes: u32,
-    /// How the names of the nodes begin.
+    /// The prefix of the nodes' names.
     #[arg(long, default_value = "hollow-")]
     prefix: String,
-    /// Names the masters and holds an administrator's certificate: all nodes use it.
+    /// An administrator's kubeconfig, which all nodes use.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The number of pods that each node takes.
+    /// The maximum number of pods on each node.
     #[arg(long, default_value_t = keelstone_agent::constants::PODS_MAX)]
     max_pods: usize,
-    /// The processor time that each node offers, in thousandths of a core.
+    /// Each node's CPU capacity in millicores.
     #[arg(long, default_value_t = 32_000)]
     cpu_millis: u64,
-    /// The memory that each node offers.
+    /// Each node's memory capacity in bytes.
     #[arg(long, default_value_t = 128 << 30)]
     memory_bytes: u64,
-    /// How often each node looks for containers that have ended, in milliseconds. With many pods, most of this process's time goes into it.
+    /// The interval at which each node polls its containers, in milliseconds. With many pods, polling takes most of the
+    /// CPU time.
     #[arg(long, default_value_t = OBSERVE_EVERY_MS, value_parser = clap::value_parser!(u64).range(1..=OBSERVE_MS_MAX))]
     observe_every_ms: u64,
 }

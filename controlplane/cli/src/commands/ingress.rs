@@ -9,23 +9,23 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct IngressArguments {
-    /// Names the masters and holds a certificate of the group `keelstone:ingress`, or of the user
+    /// The kubeconfig, with a client certificate of the group `keelstone:ingress` or the user
     /// `system:keelstone-ingress`.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The name of the node [default: the host's name].
+    /// The name of the node [default: the hostname].
     #[arg(long)]
     name: Option<String>,
-    /// The node's address.
+    /// The node's IP address.
     #[arg(long)]
     address: IpAddr,
-    /// Where this node serves HTTP. The Service kube-system/keelstone-ingress leads there from port 80.
+    /// The listen address for HTTP. The Service kube-system/keelstone-ingress forwards port 80 to it.
     #[arg(long, default_value = "0.0.0.0:10080")]
     listen_http: String,
-    /// The same for HTTPS, from port 443.
+    /// The listen address for HTTPS. The same Service forwards port 443 to it.
     #[arg(long, default_value = "0.0.0.0:10443")]
     listen_https: String,
-    /// Where /healthz and /metrics are served; empty: nowhere.
+    /// The listen address for /healthz and /metrics; empty disables them.
     #[arg(long, default_value = "127.0.0.1:10254")]
     listen_status: String,
 }

@@ -19,13 +19,14 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct LeadingArguments {
-    /// Names the masters and holds the component's certificate.
+    /// The kubeconfig with the API servers and the component's client certificate.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// Names this candidate in the lease [default: the host's name].
+    /// This candidate's identity in the leader election [default: the hostname].
     #[arg(long)]
     name: Option<String>,
-    /// Where /healthz, /livez, /readyz and /metrics are served, as host:port, in plain HTTP to anybody [default: nowhere].
+    /// The listen address for /healthz, /livez, /readyz and /metrics, as host:port; plain HTTP without authentication
+    /// [default: none].
     #[arg(long)]
     listen_status: Option<String>,
 }
@@ -43,13 +44,13 @@ pub struct SchedulerArguments {
 pub struct ControllersArguments {
     #[command(flatten)]
     leading: LeadingArguments,
-    /// The certificate of the authority that signs certificates for nodes and users.
+    /// The CA certificate for signing the CertificateSigningRequests of nodes and users.
     #[arg(long, requires = "cluster_signing_key_file")]
     cluster_signing_cert_file: Option<PathBuf>,
-    /// Its key.
+    /// The private key of --cluster-signing-cert-file.
     #[arg(long, requires = "cluster_signing_cert_file")]
     cluster_signing_key_file: Option<PathBuf>,
-    /// The API servers' sa.key, with which the tokens in Secrets are signed.
+    /// The API servers' sa.key, which signs the service account tokens in Secrets.
     #[arg(long)]
     service_account_private_key_file: Option<PathBuf>,
     #[command(flatten)]

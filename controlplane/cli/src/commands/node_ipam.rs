@@ -7,16 +7,16 @@ use crate::Failure;
 /// The flags by which nodes get the ranges of their pods.
 #[derive(Args)]
 pub struct NodeIpamArguments {
-    /// Gives each node that registers without a range for its pods a part of --cluster-cidr.
+    /// Allocates a pod CIDR from --cluster-cidr to each node that registers without one.
     #[arg(long, requires = "cluster_cidr")]
     allocate_node_cidrs: bool,
-    /// The addresses of all pods: one range, or one of each family. With --pod-routes, a node's range outside of them gets no route.
+    /// The CIDR of all pods, or one for each IP family. With --pod-routes, a node's pod CIDR outside it gets no route.
     #[arg(long, value_delimiter = ',')]
     cluster_cidr: Vec<IpNet>,
-    /// The size of a node's IPv4 range, in bits of its mask.
+    /// The prefix length of a node's IPv4 pod CIDR.
     #[arg(long, default_value_t = 24)]
     node_cidr_mask_size_ipv4: u8,
-    /// The same for IPv6.
+    /// The prefix length of a node's IPv6 pod CIDR.
     #[arg(long, default_value_t = 64)]
     node_cidr_mask_size_ipv6: u8,
 }

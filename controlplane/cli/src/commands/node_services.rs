@@ -31,28 +31,29 @@ const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub struct NodeServices {
-    /// The program that forwards the traffic of Services on this node. nftables: this process; none: another program;
-    /// auto: this process, if it is root, `nft` is installed and no kube-proxy serves the node.
+    /// The node's service proxy. nftables: this process; none: another program; auto: this process, if it is root,
+    /// `nft` is installed and no kube-proxy serves the node.
     #[arg(long, value_enum, default_value = "auto")]
     service_proxy: ServiceProxy,
-    /// The program that resolves the names of Services on this node. none: another program; auto: this process, if it
-    /// also forwards their traffic.
+    /// The node's cluster DNS server. none: another program; auto: this process, if it is also the service proxy.
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
-    /// The certificate of the service proxy and of DNS [default: the node's own, which cannot read the pods of other nodes:
-    /// network policies then have no effect, and the Node's condition NetworkPolicyUnavailable says so].
+    /// The kubeconfig of the service proxy and DNS. The node's own cannot read the pods of other nodes: network
+    /// policies then have no effect, and the Node's condition NetworkPolicyUnavailable says so [default: the node's
+    /// own].
     #[arg(long)]
     services_kubeconfig: Option<PathBuf>,
-    /// The resolver in the pods' resolv.conf [default: 10.96.0.10, if this process answers there].
+    /// The nameserver in the pods' resolv.conf [default: 10.96.0.10, if this process serves DNS there].
     #[arg(long, value_delimiter = ',')]
     cluster_dns: Vec<IpAddr>,
-    /// The addresses of all pods of the cluster. Traffic from elsewhere to Services gets the node's address.
+    /// The CIDRs of all pods. Traffic to Services from elsewhere is masqueraded.
     #[arg(long, value_delimiter = ',')]
     cluster_cidr: Vec<IpNet>,
-    /// The addresses of Services.
+    /// The CIDRs of Services.
     #[arg(long, value_delimiter = ',', default_value = "10.96.0.0/16")]
     service_cidr: Vec<IpNet>,
-    /// Joins the pods of all nodes by routes: for machines of one network whose CNI plug-in does not.
+    /// Maintains routes to the pod CIDRs of the other nodes. For machines on one network whose CNI plugin does not
+    /// route between nodes.
     #[arg(long)]
     pod_routes: bool,
 }

@@ -11,40 +11,40 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct ProxyArguments {
-    /// Names the masters and holds the certificate of the proxy or of the node.
+    /// The kubeconfig with the API servers and the client certificate of the proxy or the node.
     #[arg(long, required_unless_present = "cleanup")]
     kubeconfig: Option<PathBuf>,
-    /// The name of the node [default: the host's name].
+    /// The name of the node [default: the hostname].
     #[arg(long, alias = "hostname-override")]
     name: Option<String>,
     /// The node's addresses, until its Node object names them.
     #[arg(long, value_delimiter = ',')]
     address: Vec<IpAddr>,
-    /// The addresses of all pods of the cluster. Traffic from elsewhere to Services gets the node's address.
+    /// The CIDRs of all pods. Traffic to Services from elsewhere is masqueraded.
     #[arg(long, value_delimiter = ',')]
     cluster_cidr: Vec<IpNet>,
-    /// The interface of the node's pods, or how the names of their interfaces begin (veth*), instead of --cluster-cidr.
+    /// The interface of the node's pods, or the prefix of their interfaces (veth*), instead of --cluster-cidr.
     #[arg(long, conflicts_with = "cluster_cidr")]
     pod_interface: Option<String>,
-    /// The addresses of Services. The proxy drops traffic to an address that no Service has.
+    /// The CIDRs of Services. The proxy drops traffic to an address in them that no Service has.
     #[arg(long, value_delimiter = ',', default_value = "10.96.0.0/16")]
     service_cidr: Vec<IpNet>,
-    /// Where node ports are open: primary (the node's own addresses), all, or ranges of addresses.
+    /// The addresses that accept NodePort connections: primary (the node's own), all, or CIDRs.
     #[arg(long, default_value = "primary", value_parser = node_ports)]
     nodeport_addresses: NodePorts,
-    /// Gives all traffic to Services the node's address, also that of pods.
+    /// Masquerades (SNAT) all traffic to Services, also that of pods.
     #[arg(long)]
     masquerade_all: bool,
-    /// Enforces network policies too. false: another program does.
+    /// Enforces NetworkPolicies; false if another program does.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set)]
     network_policies: bool,
-    /// Where /healthz and /livez are served; empty: nowhere.
+    /// The listen address for /healthz and /livez; empty disables them.
     #[arg(long, default_value = "0.0.0.0:10256")]
     healthz_bind_address: String,
-    /// Where /metrics is served; empty: nowhere.
+    /// The listen address for /metrics; empty disables it.
     #[arg(long, default_value = "127.0.0.1:10249")]
     metrics_bind_address: String,
-    /// Removes all rules of the proxy and ends. Without this flag they stay when the proxy stops.
+    /// Removes the proxy's nftables rules and exits. Otherwise they stay when the proxy stops.
     #[arg(long)]
     cleanup: bool,
 }

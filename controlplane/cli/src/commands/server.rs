@@ -34,43 +34,45 @@ pub struct ServerArguments {
     /// This master's name; one of --initial-cluster.
     #[arg(long)]
     name: String,
-    /// The folder of the master's data.
+    /// The master's data directory.
     #[arg(long)]
     data_dir: PathBuf,
-    /// A folder with ca.crt, ca.key (for masters that sign certificates), store-ca.crt, sa.key, NAME.crt/.key, NAME-store.crt/.key, kubelet-client.crt/.key, scheduler.crt/.key, controller-manager.crt/.key, and optionally front-proxy-ca.crt, front-proxy-client.crt/.key.
+    /// The directory with ca.crt, ca.key (for masters that sign certificates), store-ca.crt, sa.key, NAME.crt/.key,
+    /// NAME-store.crt/.key, kubelet-client.crt/.key, scheduler.crt/.key, controller-manager.crt/.key, and optionally
+    /// front-proxy-ca.crt, front-proxy-client.crt/.key.
     #[arg(long)]
     pki_dir: PathBuf,
-    /// Where the API is served, as host:port.
+    /// The API server's listen address, as host:port.
     #[arg(long, default_value = "127.0.0.1:6443")]
     listen: String,
-    /// The address by which clients reach this API server [default: that of --listen].
+    /// The address at which clients reach this API server [default: that of --listen].
     #[arg(long)]
     advertise_address: Option<String>,
-    /// Where etcd clients are served, as host:port.
+    /// The listen address for etcd clients, as host:port.
     #[arg(long, default_value = "127.0.0.1:2379")]
     listen_store_client: String,
     /// The members of the store with their peer addresses: name=host:port,...
     #[arg(long)]
     initial_cluster: String,
-    /// 'existing' for a master that takes a dead one's place; only the first start reads it.
+    /// 'existing' for a master that joins a running cluster or replaces a dead one; read only at the first start.
     #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
     initial_cluster_state: String,
-    /// Compactions of the store leave younger revisions, as 1h30m; the same on all masters.
+    /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
     #[arg(long, value_parser = duration)]
     history_retention: Option<Duration>,
-    /// A folder to which this master backs the store up continuously.
+    /// The directory for this master's continuous backup of the store.
     #[arg(long)]
     backup_dir: Option<PathBuf>,
-    /// The number of full backups in that folder; older ones go.
+    /// The number of full backups to keep in --backup-dir.
     #[arg(long, default_value_t = FULLS_KEPT)]
     backup_keep: usize,
     /// All masters' API servers, host:port,...; the scheduler and the controllers fail over among them.
     #[arg(long, value_delimiter = ',')]
     masters: Vec<String>,
-    /// The addresses of Services: an IPv4 range, and after a comma an IPv6 range for a dual-stack cluster.
+    /// The CIDR of Services' cluster IPs: IPv4, and after a comma IPv6 for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
     service_cluster_ip_range: String,
-    /// The ports that Services may have on every node, both ends included.
+    /// The port range of NodePort Services, inclusive.
     #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
     service_node_port_range: (u16, u16),
     #[command(flatten)]
@@ -81,40 +83,39 @@ pub struct ServerArguments {
     /// masters.
     #[arg(long)]
     scheduler_config: Option<PathBuf>,
-    /// How long a node may be silent before it counts as NotReady, in seconds.
+    /// How long a node may send no heartbeat before it is marked NotReady, in seconds.
     #[arg(long, default_value_t = 50)]
     node_monitor_grace_period_s: u64,
-    /// The time between two checks of the nodes, in seconds.
+    /// The interval between checks of the nodes' heartbeats, in seconds.
     #[arg(long, default_value_t = 5)]
     node_monitor_period_s: u64,
-    /// How long pods stay on a node that is not ready or unreachable, unless they say otherwise, in seconds.
+    /// The default toleration of pods for a node that is not ready or unreachable, in seconds; then they are evicted.
     #[arg(long, default_value_t = 300)]
     default_toleration_s: u64,
-    /// How long the leadership of the scheduler or the controllers lasts without a renewal, in seconds.
+    /// The lease duration in the leader election of the scheduler and the controllers, in seconds.
     #[arg(long, default_value_t = 15)]
     leader_elect_lease_s: u32,
-    /// How long a leader tries to renew its leadership before it stops, in seconds.
+    /// How long a leader retries renewing its lease before it steps down, in seconds.
     #[arg(long, default_value_t = 10)]
     leader_elect_renew_deadline_s: u64,
-    /// The time between two tries to become or to stay the leader, in seconds.
+    /// The interval between attempts to acquire or renew the lease, in seconds.
     #[arg(long, default_value_t = 2)]
     leader_elect_retry_s: u64,
-    /// The configuration of admission plug-ins, as for kube-apiserver (docs/guides/pod-security.md).
+    /// An AdmissionConfiguration file, as for kube-apiserver (docs/guides/pod-security.md).
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
-    /// The resources that are encrypted in the store, as for kube-apiserver (docs/guides/encryption.md); the same on
-    /// all masters.
+    /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
-    /// Keeps routes to the pods of all nodes, so that the master can call webhooks and API servers in them: for machines of one
-    /// network whose CNI plug-in does not join them.
+    /// Maintains routes to the pod CIDRs of all nodes, so that the master reaches webhooks and aggregated API servers
+    /// in pods. For machines on one network whose CNI plugin does not route between nodes.
     #[arg(long)]
     pod_routes: bool,
     #[command(flatten)]
     audit: AuditArguments,
-    /// A plan that disturbs API requests of some users on purpose (docs/guides/perturbation.md).
+    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }

@@ -34,7 +34,7 @@ const PLAN: &str = "machines.json";
 
 #[derive(Args)]
 pub struct MachinesArguments {
-    /// The folder of the cluster's keys and of its machines. Keep it safe: it gives all rights.
+    /// The directory for the cluster's keys and the machines' files. Keep it secret: it grants full access.
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
     /// A master as name=address. A later call may add masters, or move one to another machine with an empty disk.
@@ -49,16 +49,16 @@ pub struct MachinesArguments {
     /// A machine that leaves the cluster.
     #[arg(long = "remove", value_name = "NAME")]
     removed: Vec<String>,
-    /// host:port of a balancer, or a name that leads to all masters.
+    /// The control plane endpoint: host:port of a load balancer, or a DNS name that resolves to all masters.
     #[arg(long)]
     endpoint: Option<String>,
-    /// The addresses of all pods; each worker gets a 256th of a /16 [default: 10.88.0.0/16].
+    /// The CIDR of all pods; each worker gets a /24 of a /16 [default: 10.88.0.0/16].
     #[arg(long)]
     cluster_cidr: Option<IpNet>,
-    /// Addresses of the machines' network for Services of type LoadBalancer: 192.0.2.0/28,192.0.2.40-192.0.2.50
+    /// The address pool for Services of type LoadBalancer, on the machines' network: 192.0.2.0/28,192.0.2.40-192.0.2.50
     #[arg(long)]
     load_balancer_range: Option<String>,
-    /// Workers serve Ingresses.
+    /// Runs the Ingress controller on the workers.
     #[arg(long)]
     ingress: bool,
     /// Only these workers serve Ingresses, and can read their certificates: w1,w2; none, if the flag has no value.

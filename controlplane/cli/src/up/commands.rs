@@ -17,7 +17,7 @@ use crate::{commands::perturbation, pki::Pki, Failure};
 
 #[derive(Args)]
 pub struct ClusterArguments {
-    /// The folder of the cluster's data, keys, logs and kubeconfig.
+    /// The directory of the cluster's data, keys, logs and kubeconfig.
     #[arg(long, default_value = "run")]
     dir: PathBuf,
 }
@@ -32,23 +32,24 @@ pub struct UpArguments {
     /// The number of workers.
     #[arg(long, default_value_t = 3)]
     workers: usize,
-    /// The port of the balancer; 0: any free one.
+    /// The port of the API servers' load balancer; 0: any free one.
     #[arg(long, default_value_t = 6443)]
     port: u16,
     /// How pods run: cri (containers), process (host processes), hollow (not at all, for scale tests) or auto (cri, after
     /// a check that the machine has what it needs).
     #[arg(long, default_value = "auto")]
     runtime: String,
-    /// Gives the nodes, pods and Services of a new cluster IPv6 addresses beside the IPv4 ones (root, cri).
+    /// Makes a new cluster dual-stack: nodes, pods and Services get IPv4 and IPv6 addresses (needs root and cri).
     #[arg(long)]
     dual_stack: bool,
     /// The workers that serve Ingresses from now on, as w1,w2; none, if the flag has no value [default: all].
     #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
     ingress_workers: Option<Vec<String>>,
-    /// Kubernetes' periods (a node is lost after 50 s, its pods after 300 s more) instead of short ones.
+    /// Uses Kubernetes' default timings (a node is NotReady after 50 s, its pods are evicted 300 s later) instead of
+    /// short ones.
     #[arg(long)]
     default_timings: bool,
-    /// A plan by which the masters that start now disturb API requests of some users on purpose
+    /// A plan of faults that the masters started now inject into some users' API requests
     /// (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
@@ -60,16 +61,16 @@ pub struct KillArguments {
     cluster: ClusterArguments,
     /// The processes, as `status` lists them: m1, w2, w2-containerd.
     names: Vec<String>,
-    /// Freeze (SIGSTOP) instead of killing.
+    /// Pauses the processes (SIGSTOP) instead of killing them.
     #[arg(long)]
     stop: bool,
-    /// Go on after --stop (SIGCONT).
+    /// Resumes them after --stop (SIGCONT).
     #[arg(long = "continue")]
     go_on: bool,
-    /// Also end every container and the ingress proxy of these workers.
+    /// Also kills every container and the Ingress controller of these workers.
     #[arg(long)]
     containers: bool,
-    /// Also cut these workers off the network, as when a whole machine is lost. `up` joins them again.
+    /// Also disconnects these workers from the network, as when a whole machine is lost. `up` reconnects them.
     #[arg(long)]
     unplug: bool,
 }

@@ -99,20 +99,20 @@ pub const GROUPS: &[(&str, &[Flag])] = &[
 
 const MEMBER: &[Flag] = &[
     used("name", Text, "default", "Human-readable name of this member."),
-    used("data-dir", Text, "", "The folder of this member's data; '${name}.etcd' if it is not given."),
-    used("wal-dir", Text, "", "A folder of its own for the log; the data folder then holds a link to it."),
+    used("data-dir", Text, "", "The member's data directory; '${name}.etcd' by default."),
+    used("wal-dir", Text, "", "A separate directory for the write-ahead log, linked from the data directory."),
     used("config-file", Text, "", "A YAML file with all settings; flags and variables are ignored with it."),
     used("heartbeat-interval", Uint, "100", "Time between heartbeats, in milliseconds."),
     used("election-timeout", Uint, "1000", "Time in milliseconds after which a silent leader is replaced at the latest; 600 if neither this nor the heartbeat is given."),
-    used("listen-peer-urls", Urls, "http://localhost:2380", "Where the other members are served."),
-    used("listen-client-urls", Urls, "http://localhost:2379", "Where clients are served; several are possible."),
+    used("listen-peer-urls", Urls, "http://localhost:2380", "URLs to listen on for peer traffic."),
+    used("listen-client-urls", Urls, "http://localhost:2379", "URLs to listen on for client traffic."),
     used("listen-client-http-urls", Urls, "", "More listeners for clients; each of them serves gRPC and HTTP."),
     used("quota-backend-bytes", Int, "0", "Size beyond which writes are refused; 0 is the default quota, -1 is none."),
-    used("max-txn-ops", Uint, "128", "Operations in a transaction."),
-    used("max-request-bytes", Uint, "1572864", "Size of a request in bytes."),
+    used("max-txn-ops", Uint, "128", "Maximum number of operations in a transaction."),
+    used("max-request-bytes", Uint, "1572864", "Maximum size of a request in bytes."),
     used("snapshot-catchup-entries", Uint, "10000", "Entries kept in the log for members that lag."),
-    used("watch-progress-notify-interval", Duration, "10m", "Time between progress notes of an idle watch."),
-    used("experimental-watch-progress-notify-interval", Duration, "10m", "The same, by its older name."),
+    used("watch-progress-notify-interval", Duration, "10m", "Interval of an idle watch's progress notifications."),
+    used("experimental-watch-progress-notify-interval", Duration, "10m", "Older name of --watch-progress-notify-interval."),
     used("auto-compaction-mode", Text, "periodic", "'periodic' or 'revision'."),
     used(
         "auto-compaction-retention",
@@ -123,24 +123,29 @@ const MEMBER: &[Flag] = &[
 ];
 
 const CLUSTERING: &[Flag] = &[
-    used("initial-advertise-peer-urls", Urls, "http://localhost:2380", "Where the others reach this member."),
-    used("initial-cluster", Text, "", "All first members: name=url,name=url,..."),
+    used("initial-advertise-peer-urls", Urls, "http://localhost:2380", "Peer URLs that this member advertises."),
+    used("initial-cluster", Text, "", "The founding members: name=url,name=url,..."),
     used("initial-cluster-state", OneOf(&["new", "existing"]), "new", "'existing' for a member that was added."),
     used("initial-cluster-token", Text, "etcd-cluster", "Tells clusters apart that have the same URLs."),
-    used("advertise-client-urls", Urls, "http://localhost:2379", "Where clients reach this member."),
+    used("advertise-client-urls", Urls, "http://localhost:2379", "Client URLs that this member advertises."),
 ];
 
 const SECURITY: &[Flag] = &[
     used("cert-file", Text, "", "Certificate of the client listener."),
-    used("key-file", Text, "", "Its key."),
+    used("key-file", Text, "", "Private key of --cert-file."),
     used("client-cert-auth", Bool, "false", "Refuse clients without a certificate."),
-    used("trusted-ca-file", Text, "", "Authority that clients' certificates are checked against."),
+    used("trusted-ca-file", Text, "", "CA certificate that verifies clients."),
     used("peer-cert-file", Text, "", "Certificate of the peer listener, and towards other members."),
-    used("peer-key-file", Text, "", "Its key."),
+    used("peer-key-file", Text, "", "Private key of --peer-cert-file."),
     used("peer-client-cert-auth", Bool, "false", "Refuse members without a certificate."),
-    used("peer-trusted-ca-file", Text, "", "Authority that members' certificates are checked against."),
-    used("peer-client-cert-file", Text, "", "What other members are shown; the peer listener's if it is not given."),
-    used("peer-client-key-file", Text, "", "Its key."),
+    used("peer-trusted-ca-file", Text, "", "CA certificate that verifies peers."),
+    used(
+        "peer-client-cert-file",
+        Text,
+        "",
+        "Client certificate for connections to peers; --peer-cert-file by default.",
+    ),
+    used("peer-client-key-file", Text, "", "Private key of --peer-client-cert-file."),
     used("tls-min-version", Text, "TLS1.2", "Oldest TLS version that is served: 'TLS1.2' or 'TLS1.3'."),
     used("tls-max-version", Text, "", "Newest TLS version that is served: 'TLS1.2' or 'TLS1.3'."),
     ignored("client-cert-file", Text, "", "nothing here connects to the client listener"),
@@ -163,7 +168,7 @@ const SECURITY: &[Flag] = &[
 const AUTH: &[Flag] = &[
     used("auth-token", Text, "simple", "'simple', or 'jwt' with its options."),
     used("bcrypt-cost", Uint, "10", "Cost of hashing passwords, 4 to 31."),
-    used("auth-token-ttl", Uint, "300", "How long a simple token lives without use, in seconds."),
+    used("auth-token-ttl", Uint, "300", "Lifetime of an unused simple token, in seconds."),
 ];
 
 const MONITORING: &[Flag] = &[
@@ -175,7 +180,7 @@ const MONITORING: &[Flag] = &[
 const LOGGING: &[Flag] = &[
     used("log-level", Text, "info", "debug, info, warn, error, panic or fatal."),
     used("log-outputs", Text, "default", "'stderr', 'stdout' or files, comma-separated."),
-    used("logger", OneOf(&["zap", "capnslog"]), "zap", "Lines of JSON whichever is named."),
+    used("logger", OneOf(&["zap", "capnslog"]), "zap", "Both values select the same logger."),
     used("log-format", OneOf(&["json", "console"]), "json", "'json' or 'console'."),
     ignored("enable-log-rotation", Bool, "false", ROTATION),
     ignored("log-rotation-config-json", Text, "", ROTATION),
@@ -191,10 +196,10 @@ const OWN: &[Flag] = &[
         "history-retention",
         Duration,
         "0s",
-        "No compaction takes what is younger; the same on all members. 0s is off.",
+        "Compaction keeps revisions younger than this; the same on all members. 0s is off.",
     ),
-    used("backup-dir", Text, "", "A folder to which this member backs its state up continuously."),
-    used("backup-keep", Uint, "7", "Full backups that are kept there, at least 1."),
+    used("backup-dir", Text, "", "The directory for this member's continuous backup."),
+    used("backup-keep", Uint, "7", "Number of full backups to keep in --backup-dir, at least 1."),
 ];
 
 const OTHERS: &[Flag] = &[

@@ -13,17 +13,17 @@ use crate::{commands::asked_to_stop, Failure};
 
 #[derive(Args)]
 pub struct BackupArguments {
-    /// The backup's folder. The command makes a missing folder and continues an existing backup.
+    /// The backup directory. A missing one is created, and an existing backup is continued.
     #[arg(long)]
     dir: PathBuf,
     #[command(flatten)]
     client: ClientFlags,
     #[command(flatten)]
     policy: BackupPolicy,
-    /// Take one full backup and end.
+    /// Takes one full backup and exits.
     #[arg(long)]
     once: bool,
-    /// Say how far the backup in the folder is, and end.
+    /// Prints the status of the backup in --dir and exits.
     #[arg(long, conflicts_with = "once")]
     status: bool,
 }

@@ -10,19 +10,19 @@ use crate::{commands::read, Failure};
 /// How to reach a running store; flags as etcdctl's, before or behind a subcommand.
 #[derive(Args)]
 pub struct ClientFlags {
-    /// The members' client addresses, host:port,... (with or without http:// or https://).
+    /// The members' client endpoints, host:port,... (with or without http:// or https://).
     #[arg(global = true, long, value_delimiter = ',', default_value = "127.0.0.1:2379", env = "ETCDCTL_ENDPOINTS")]
     endpoints: Vec<String>,
-    /// The authority of the members' certificates; TLS is used if it is given.
+    /// The CA certificate that verifies the members; enables TLS.
     #[arg(global = true, long, env = "ETCDCTL_CACERT")]
     cacert: Option<PathBuf>,
-    /// The certificate to show.
+    /// The client certificate.
     #[arg(global = true, long, requires = "key", env = "ETCDCTL_CERT")]
     cert: Option<PathBuf>,
-    /// Its key.
+    /// The private key of --cert.
     #[arg(global = true, long, requires = "cert", env = "ETCDCTL_KEY")]
     key: Option<PathBuf>,
-    /// name:password, for a store with users.
+    /// name:password, for a store with authentication enabled.
     #[arg(global = true, long, env = "ETCDCTL_USER")]
     user: Option<String>,
 }

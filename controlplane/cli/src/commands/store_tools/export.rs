@@ -12,7 +12,7 @@ use crate::{commands::store::open_engine, Failure};
 
 #[derive(Args)]
 pub struct ExportArguments {
-    /// The stopped member's data.
+    /// The stopped member's data directory.
     #[arg(long)]
     data_dir: PathBuf,
     /// The file to write; must not exist.

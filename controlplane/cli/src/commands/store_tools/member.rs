@@ -30,34 +30,35 @@ enum MemberCommand {
         #[arg(long)]
         learner: bool,
     },
-    /// Lets a member in that is about to start with an empty folder: a new one, or the successor of one that had its name.
+    /// Admits a member that is about to start with an empty data directory: a new one, or the replacement of one with
+    /// its name.
     Join {
         /// The member's name.
         name: String,
         /// The member's peer URL.
         peer_url: String,
-        /// The member's folder: if it holds a log, the member has joined already and nothing is done.
+        /// The member's data directory: if it holds a log, the member has joined already and nothing is done.
         #[arg(long)]
         data_dir: Option<PathBuf>,
     },
-    /// Removes a member for good.
+    /// Removes a member permanently.
     Remove {
         /// The member's name or hexadecimal id.
         member: String,
     },
-    /// Changes the URL by which the others reach a member.
+    /// Changes a member's peer URL.
     Update {
         /// The member's name or hexadecimal id.
         member: String,
         /// The new peer URL.
         peer_url: String,
     },
-    /// Gives a learner that has caught up its vote.
+    /// Promotes a learner that has caught up to a voting member.
     Promote {
         /// The member's name or hexadecimal id.
         member: String,
     },
-    /// Removes a dead member and adds its successor, which starts with an empty folder.
+    /// Removes a dead member and adds its replacement, which starts with an empty data directory.
     Replace {
         /// The member's name or hexadecimal id.
         member: String,

@@ -19,20 +19,20 @@ pub enum StoreTool {
     /// Saves, checks and restores snapshot files, in etcd's format.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
-    /// Makes the data of one member of a new cluster from a snapshot file or from a moment of a backup.
+    /// Creates the data directory of one member of a new cluster from a snapshot file or a point in time of a backup.
     Restore(Box<restore::RestoreArguments>),
-    /// As restore, but keeps the revisions: to move data from etcd.
+    /// Like restore, but keeps the revisions: for a migration from etcd.
     Import(Box<restore::RestoreArguments>),
     /// Writes a stopped member's data as an etcd snapshot file.
     Export(export::ExportArguments),
-    /// Reads snapshot files, backups and stopped members' data, and names every fault and its place.
+    /// Checks snapshot files, backups and stopped members' data, and reports every corruption with its location.
     Verify(verify::VerifyArguments),
-    /// Backs a running store up to a folder until it is stopped.
+    /// Backs up a running store to a directory, continuously.
     Backup(backup::BackupArguments),
     /// Lists, adds, removes, moves, promotes and replaces members of a running store.
     Member(member::MemberArguments),
-    /// After the loss of the quorum for good: makes a stopped member the first of a new store, with all its data. Without --yes
-    /// the command only says which writes may be lost.
+    /// Recovers from a permanent loss of quorum: makes a stopped member the first of a new store, with all its data.
+    /// Without --yes it only reports which writes may be lost.
     Recover(recover::RecoverArguments),
 }
 

@@ -11,10 +11,11 @@ use crate::{
 
 #[derive(Args)]
 pub struct RecoverArguments {
-    /// The folder of the remaining member whose last entry has the highest term, and then the highest number.
+    /// The data directory of the surviving member whose last log entry has the highest term, and then the highest
+    /// index.
     #[arg(long)]
     data_dir: PathBuf,
-    /// Do it. Without this flag the command only says which writes may be lost.
+    /// Performs the recovery. Without this flag the command is a dry run that reports which writes may be lost.
     #[arg(long)]
     yes: bool,
 }

@@ -22,7 +22,7 @@ use crate::{
 pub struct RestoreArguments {
     /// A snapshot file of this store or of etcd 3.4 or later.
     file: Option<PathBuf>,
-    /// A backup's folder.
+    /// A backup directory.
     #[arg(long)]
     from: Option<PathBuf>,
     /// The revision to restore [default: the newest one of the backup].
@@ -31,10 +31,10 @@ pub struct RestoreArguments {
     /// The time to restore, as 2026-01-31T12:00:00Z.
     #[arg(long, requires = "from")]
     to_time: Option<String>,
-    /// The folder to make for the member's data; must not exist.
+    /// The data directory to create; must not exist.
     #[arg(long, default_value = "default.etcd")]
     data_dir: PathBuf,
-    /// Lay the folder out as `keelstone server` does; it takes either layout.
+    /// Uses the directory layout of `keelstone server`, which accepts either layout.
     #[arg(long)]
     for_server: bool,
     /// This member's name; one of --initial-cluster.
@@ -46,19 +46,19 @@ pub struct RestoreArguments {
     /// As etcd's; the same for all members. It tells two restores of one backup apart.
     #[arg(long)]
     initial_cluster_token: Option<String>,
-    /// Accepted for etcdctl's sake; must be this member's URL in --initial-cluster.
+    /// Accepted for compatibility with etcdctl; must be this member's URL in --initial-cluster.
     #[arg(long)]
     initial_advertise_peer_urls: Option<String>,
-    /// Accept a file without a checksum, as a copied database is.
+    /// Accepts a file without a checksum, such as a copied database.
     #[arg(long)]
     skip_hash_check: bool,
-    /// The distance from the restored revision to the new one, so that no client meets a revision twice.
+    /// How much to add to the restored revision, so that no client sees a revision twice.
     #[arg(long)]
     bump_revision: Option<i64>,
-    /// Count all earlier revisions as compacted, so that old watches end instead of missing changes.
+    /// Marks all earlier revisions as compacted, so that old watches end instead of missing changes.
     #[arg(long)]
     mark_compacted: bool,
-    /// Keep the revisions as they are: for a store that no client has seen.
+    /// Keeps the revisions as they are: for a store that no client has seen.
     #[arg(long, conflicts_with_all = ["bump_revision", "mark_compacted"])]
     keep_revisions: bool,
 }

@@ -11,7 +11,7 @@ use crate::Failure;
 pub enum SnapshotCommand {
     /// Saves a snapshot of a running store in a file.
     Save(SaveArguments),
-    /// Reads and checks a file, and says what it holds.
+    /// Checks a snapshot file and prints its status.
     Status(StatusArguments),
     /// The same as `store restore`.
     Restore(Box<restore::RestoreArguments>),
@@ -32,7 +32,7 @@ pub struct StatusArguments {
     /// The output format.
     #[arg(short, long, value_enum, default_value_t = Form::Simple)]
     write_out: Form,
-    /// Accept a file without a checksum, as a copied database is.
+    /// Accepts a file without a checksum, such as a copied database.
     #[arg(long)]
     skip_hash_check: bool,
 }

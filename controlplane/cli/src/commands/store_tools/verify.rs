@@ -12,7 +12,7 @@ use crate::{commands::store::open_engine, Failure};
 
 #[derive(Args)]
 pub struct VerifyArguments {
-    /// Snapshot files, log segments, backup folders, or data folders of stopped members.
+    /// Snapshot files, log segments, backup directories, or data directories of stopped members.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
 }
