@@ -8,6 +8,7 @@ use keelstone_agent::{
     streams::spdy::{Frame, FrameReader, FrameWriter},
     Agent,
 };
+use keelstone_machinery::percent;
 use serde_json::{json, Value};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
@@ -39,7 +40,7 @@ async fn socket(agent: &Agent, path: &str, protocol: &str) -> Socket {
 }
 
 async fn exec(agent: &Agent, streams: &str, script: &str) -> Socket {
-    let script: String = script.bytes().map(|b| format!("%{b:02X}")).collect();
+    let script = percent::encode(script);
     let path = format!("/exec/default/web/main?command=sh&command=-c&command={script}&{streams}");
     socket(agent, &path, "v5.channel.k8s.io").await
 }
