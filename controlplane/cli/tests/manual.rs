@@ -28,7 +28,7 @@ fn bash_completes_commands_and_flags() {
     fs::write(dir.path().join("script"), ok(&["completion", "bash"])).unwrap();
     let complete = |words: &str| {
         let program = format!(
-            "source script; COMP_WORDS=(keelstone {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+            "source ./script; COMP_WORDS=(keelstone {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
              _keelstone keelstone ${{COMP_WORDS[-1]}} ${{COMP_WORDS[-2]}}; echo -n ${{COMPREPLY[@]}}"
         );
         let bash = Command::new("bash").args(["-c", &program]).current_dir(&dir).output().unwrap();
@@ -47,7 +47,8 @@ fn every_user_may_read_the_manual_pages() {
     let dir = tempfile::tempdir().unwrap();
     let pages = dir.path().join("man1");
     ok(&["man", pages.to_str().unwrap()]);
-    for (name, text) in [("keelstone.1", "keelstone\\-up(1)"), ("keelstone-store-snapshot-save.1", "endpoints")] {
+    let title = concat!("\"keelstone ", env!("CARGO_PKG_VERSION"), "\"");
+    for (name, text) in [("keelstone.1", title), ("keelstone-store-snapshot-save.1", "endpoints")] {
         assert!(fs::read_to_string(pages.join(name)).unwrap().contains(text), "{name}");
         assert_eq!(fs::metadata(pages.join(name)).unwrap().permissions().mode() & 0o777, 0o644);
     }

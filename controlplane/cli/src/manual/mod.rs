@@ -18,7 +18,9 @@ pub fn completion(shell: Shell) -> Result<(), Failure> {
 }
 
 pub fn write_pages(dir: &Path) -> Result<(), Failure> {
-    let write = || fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command_line(), dir));
+    // The title of a page has room for one line.
+    let program = command_line().version(env!("CARGO_PKG_VERSION"));
+    let write = || fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir));
     // Every user reads the pages that root installs.
     private::with_usual_umask(write)
         .map_err(|error| Failure::Failed(format!("cannot write manual pages to {}: {error}", dir.display())))

@@ -5,7 +5,7 @@ use std::fs;
 use clap::{Arg, Command};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cli.md");
-const REGENERATE: &str = "UPDATE=1 cargo test -p keelstone --bin keelstone reference";
+const REGENERATE: &str = "UPDATE=1 cargo test --workspace --bin keelstone reference";
 
 /// The commands below `parent` that `--help` shows, depth first, each with its full name.
 fn commands<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
