@@ -18,7 +18,8 @@ pub fn condition<'a>(definition: &'a Value, kind: &str) -> Option<&'a Value> {
 /// Sets a condition; its time is that of the last change between true and false.
 pub fn set_condition(definition: &mut Value, kind: &str, status: &str, reason: &str, message: &str, now: &str) {
     let old = condition(definition, kind).filter(|old| old["status"] == status);
-    let time = old.map_or(now, |old| text(old, "lastTransitionTime")).to_owned();
+    // A client may have written the condition without a time, and an empty one could not be sent back.
+    let time = old.and_then(|old| old["lastTransitionTime"].as_str()).filter(|time| !time.is_empty()).unwrap_or(now);
     let new = json!({
         "type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": time,
     });

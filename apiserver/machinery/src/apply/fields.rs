@@ -196,13 +196,18 @@ impl FieldSet {
 
     /// Reads FieldsV1; `None` if the value is something else.
     pub fn from_value(value: &Value) -> Option<Self> {
+        // No manager owns the object itself.
+        Some(Self { member: false, ..Self::read(value)? })
+    }
+
+    fn read(value: &Value) -> Option<Self> {
         let mut out = Self::default();
         for (key, value) in value.as_object()? {
             if key == "." {
                 out.member = true;
                 continue;
             }
-            let mut child = Self::from_value(value)?;
+            let mut child = Self::read(value)?;
             child.member |= child.children.is_empty();
             out.children.insert(Element::parse(key)?, child);
         }
