@@ -135,12 +135,16 @@ impl EtcdFile {
             }
             Ok(())
         })?;
-        self.pairs(schema::AUTH_USERS, |_, value| {
-            auth.users.push(decode::<authpb::User>("a user", value)?);
+        self.pairs(schema::AUTH_USERS, |key, value| {
+            let user: authpb::User = decode("a user", value)?;
+            check_name("a user", &user.name, &key)?;
+            auth.users.push(user);
             Ok(())
         })?;
-        self.pairs(schema::AUTH_ROLES, |_, value| {
-            auth.roles.push(decode::<authpb::Role>("a role", value)?);
+        self.pairs(schema::AUTH_ROLES, |key, value| {
+            let role: authpb::Role = decode("a role", value)?;
+            check_name("a role", &role.name, &key)?;
+            auth.roles.push(role);
             Ok(())
         })
     }
@@ -187,6 +191,18 @@ impl EtcdRows {
 
 fn decode<M: Message + Default>(what: &str, bytes: Bytes) -> Result<M, BackupError> {
     M::decode(bytes).map_err(|error| BackupError::damaged(format!("{what}: {error}")))
+}
+
+/// The name is the record's key in the next backup, which could not be written with an empty or a repeated one.
+fn check_name(what: &str, name: &[u8], key: &[u8]) -> Result<(), BackupError> {
+    if name == key && !name.is_empty() {
+        return Ok(());
+    }
+    Err(BackupError::damaged(format!(
+        "{what} under the key \"{}\" has the name \"{}\"",
+        key.escape_ascii(),
+        name.escape_ascii()
+    )))
 }
 
 fn number(what: &str, bytes: &[u8]) -> Result<u64, BackupError> {
