@@ -172,7 +172,10 @@ impl Session<'_> {
         }
         let path = format!("{}?dryRun=All", kind.path(name));
         let (code, answer) = server.write("PUT", &path, codec::JSON, object.to_string().into());
-        assert_eq!(code, 200, "an unchanged object is refused: {answer}\n{object}");
+        // One of the server's own controllers may have written a status since the read.
+        let is_newer = |stored: Value| meta::resource_version(&stored) != meta::resource_version(&object);
+        let is_outdated = code == 409 && server.stored(kind, name).is_some_and(is_newer);
+        assert!(code == 200 || is_outdated, "an unchanged object is refused: {answer}\n{object}");
         object
     }
 }
