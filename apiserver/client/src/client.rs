@@ -32,6 +32,12 @@ pub trait WriteGuard: Send + Sync + 'static {
     /// The version of a write that was sent at `since` or later and took effect, if the guard knows of one. All writes
     /// that lay in a log of the store by then have taken effect up to that version, or never will.
     fn written_since(&self, since: Instant) -> Option<u64>;
+
+    /// Since when the leader has renewed its lease without a gap; the present during a gap. A fenced leader outlasts
+    /// an outage of the API, in which the silence of others proves nothing. `None`: a gap would have ended the term.
+    fn stable_since(&self) -> Option<Instant> {
+        None
+    }
 }
 
 /// A client of the Kubernetes API. Cheap to clone; all clones share connections.

@@ -9,6 +9,7 @@ pub mod cluster_header;
 pub mod codec;
 pub mod constants;
 pub mod facts;
+pub mod fence;
 pub mod field;
 pub mod gvk;
 pub mod kept;

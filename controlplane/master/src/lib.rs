@@ -3,6 +3,8 @@
 //!
 //! The binary and the simulation start masters through this crate, so that both run the same code.
 
+mod shutdown;
+
 use std::{future::Future, sync::Arc, time::Duration};
 
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
@@ -21,8 +23,6 @@ const AWAY_FROM_LEADER_PAUSE: Duration = Duration::from_millis(1_500);
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
 const CONTROLLERS: &str = "kube-controller-manager";
-/// The time that all parts together have to end gracefully.
-const STOP_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub enum MasterError {
@@ -130,22 +130,6 @@ impl Master {
     /// Sets the `cluster` of a client beside this master to the master's own. The client waits for that.
     pub fn pin(&self, cluster: ClusterPin) -> impl Future<Output = ()> + Send + 'static {
         pin(&self.api, cluster)
-    }
-
-    /// Gives leaderships away, ends streams with a retryable error, flushes the state.
-    pub async fn shutdown(self) {
-        self.stop.cancel();
-        let ended = async {
-            for part in self.parts {
-                // A part that panicked has nothing left to stop.
-                let _ = part.await;
-            }
-        };
-        if tokio::time::timeout(STOP_WAIT, ended).await.is_err() {
-            tracing::info!("a leading part did not end in time");
-        }
-        self.api.shutdown().await;
-        self.store.shutdown().await;
     }
 }
 

@@ -99,6 +99,8 @@ bugs! {
         ImpatientCandidate = "impatient-candidate",
         /// Where no time was noted for as long as the retention, all history counts as old.
         QuietForOld = "quiet-for-old",
+        /// One member's word that another is gone counts without a quorum.
+        LoneWitness = "lone-witness",
     }
     /// Bugs of a scheduler and of controllers that are easily overlooked.
     OF_CONTROLLERS {
@@ -126,6 +128,16 @@ bugs! {
         ReusedRange = "reused-range",
         /// The collector of pods takes a node that is not ready for one that does not exist.
         SilentForGone = "silent-for-gone",
+        /// The transaction of a fenced write does not compare the Lease's revision.
+        UnfencedWrite = "unfenced-write",
+        /// A write that its leader has given up is retried after the barrier that should stop it.
+        StaleBarrier = "stale-barrier",
+        /// A Lease is taken early from a holder that is not fenced, for the token that its predecessor left.
+        TrustedAnnotation = "trusted-annotation",
+        /// A new leader acts on its standby caches before they show what its predecessor wrote.
+        EarlyStandby = "early-standby",
+        /// An unreachable node takes a Service's last ready endpoints with it.
+        LastEndpointDoubted = "last-endpoint-doubted",
     }
 }
 

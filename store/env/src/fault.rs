@@ -84,6 +84,7 @@ names! {
         LeaderRenew => "leader.renew",
         LeaderAcquire => "leader.acquire",
         LeaderPanic => "leader.panic",
+        FenceChecked => "fence.checked",
         QueueTake => "queue.take",
         Reconcile => "reconcile",
         ReconcilePanic => "reconcile.panic",
@@ -120,6 +121,9 @@ names! {
         CacheRestarted => "a watch cache began anew",
         InformerRelisted => "an informer listed again",
         LeaderDeposed => "a leader elector lost its lease",
+        ElectedOnEvidence => "an election began because a quorum found the leader gone",
+        LeaseTakenEarly => "a candidate took the lease of a master that was gone",
+        WriteFenced => "a fence stopped a write",
         ConflictRetried => "an update met a conflict and was tried again",
         PodEvicted => "a pod was evicted from a node that was away",
     }

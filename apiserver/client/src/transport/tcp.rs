@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response, StatusCode, Uri};
 use keelstone_env::{ClientTls, Env};
+use keelstone_machinery::fence::FENCE_HEADER;
 use tokio::time::Instant;
 
 use super::{master::Master, Body, ClusterPin, Transport, TransportError};
@@ -215,7 +216,11 @@ impl Shared {
     async fn send_to(&self, index: usize, mut request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
         let master = &self.masters[index];
         self.cluster.add_to(request.headers_mut());
+        let is_fenced = request.headers().contains_key(FENCE_HEADER);
         let (head, body) = master.send(request).await?.into_parts();
+        if is_fenced && !head.headers.contains_key(FENCE_HEADER) {
+            return Err(TransportError::NotSent(format!("{} is of a release without fences", master.address)));
+        }
         if let Err(refusal) = self.cluster.check(&self.env, &master.address, &head).await {
             // Behind a balancer only a new connection leads to another master.
             master.disconnect();
