@@ -246,6 +246,14 @@ impl RaftNode {
         self.core().status.borrow().is_leader() && !answers
     }
 
+    /// Resolves when this member leads and `member` is gone. Cancel-safe.
+    pub async fn wait_gone(&self, member: u64) {
+        let mut status = self.core().status.subscribe();
+        if status.wait_for(|status| status.is_leader() && !status.members.contains_key(&member)).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
     /// Every entry before this index was durable on this member, in its log or in the state that replaced it, also
     /// if the log has failed since.
     pub fn durable_end(&self) -> u64 {
