@@ -63,7 +63,8 @@ pub struct RaftConfig {
 /// Election timing. Nobody votes against a leader for `election_max` after its last heartbeat (the leader
 /// lease); a follower then waits a random time between `election_min` and `election_max` longer. So
 /// [`Timing::election_timeout`] is the longest silence; then votes are exchanged twice (pre-vote and vote). A
-/// candidate waits no longer than `election_min` for a vote, which has to be on the voter's disk by then.
+/// candidate waits no longer than `election_min` for a vote, which has to be on the voter's disk by then. Nobody
+/// waits for a leader whose port a quorum finds closed.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     pub heartbeat: Duration,
@@ -96,8 +97,18 @@ impl Timing {
         2 * self.election_max
     }
 
-    /// How long a leader can count on having been confirmed, from when it asked: its witnesses had heard it a heartbeat
-    /// before that at the earliest, and vote for nobody else within `election_max`.
+    /// The silence after which a member counts as gone: well above the election time-out, which a live member may exceed.
+    pub(crate) fn gone_after(&self) -> Duration {
+        (self.election_timeout() * 5 / 3).max(crate::constants::GONE_AFTER_MIN)
+    }
+
+    /// The last part of that silence, in which the member is probed.
+    pub(crate) fn probe_time(&self) -> Duration {
+        self.gone_after() / 2
+    }
+
+    /// How long a leader may acknowledge renewals of leases after it asked for a confirmation. Its successor may be elected
+    /// at once, and adds this time to every lease.
     pub(crate) fn confirmed_max(&self) -> Duration {
         self.election_max.saturating_sub(self.heartbeat)
     }

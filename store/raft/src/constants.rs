@@ -96,3 +96,11 @@ pub const REPAIR_RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub const SLOW_WRITE_MAX: Duration = Duration::from_secs(1);
 /// The pause before a leader with a slow disk retries the leadership transfer.
 pub const BAD_DISK_REST: Duration = Duration::from_secs(5);
+/// The shortest silence after which a member counts as gone; a long election time-out makes it longer.
+pub(crate) const GONE_AFTER_MIN: Duration = Duration::from_secs(1);
+/// How long a member that has asked all voters, and has enough answers, waits for the others; then it goes on without.
+pub(crate) const LATE_ANSWER_TIME_MAX: Duration = Duration::from_millis(20);
+/// How long a leader that stops may take to hand its leadership over; then it leaves the others to elect.
+pub const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long a member that stops waits for the batches that were forwarded to it; later outcomes are unknown.
+pub(crate) const FORWARDED_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);

@@ -22,6 +22,7 @@ use tokio::{
 };
 
 use crate::{
+    failover::candidacy::Candidacy,
     leader::{lease_clocks::LeaseClocks, silence::Silence},
     log::{
         gate::Gate,
@@ -54,6 +55,9 @@ pub(crate) struct Core {
     pub status: watch::Sender<RaftStatus>,
     /// False while this member must not vote or take entries: before its start is checked, and once it has stopped.
     pub takes_part: AtomicBool,
+    pub candidacy: std::sync::Mutex<Candidacy>,
+    /// Has a receiver for each batch that another member has forwarded and that is not answered yet.
+    pub forwarded: watch::Sender<()>,
     /// While this member catches up, it votes only for candidates whose log reaches this entry.
     pub vote_floor: std::sync::Mutex<Option<LogId>>,
     /// The other cluster whose member has called this one last; 0 if none has.
@@ -74,9 +78,13 @@ pub(crate) struct Core {
 }
 
 /// The address of the leader.
+#[allow(
+    clippy::large_enum_variant,
+    reason = "matched at once and never stored; a box would cost each batch an allocation"
+)]
 pub(crate) enum Leader {
     Here,
-    At(Client),
+    At(u64, Client),
 }
 
 impl Core {
@@ -96,8 +104,14 @@ impl Core {
             return Ok(Leader::Here);
         }
         let member = known.leader.and_then(|id| Some((id, known.members.get(&id)?)));
-        let client = member.and_then(|(id, member)| self.peers.client(id, &member.peer_address).ok());
-        client.map(Leader::At).ok_or(RaftError::NoLeader)
+        let leader =
+            member.and_then(|(id, member)| Some(Leader::At(id, self.peers.client(id, &member.peer_address).ok()?)));
+        leader.ok_or(RaftError::NoLeader)
+    }
+
+    /// The client for a member of the present membership.
+    pub(crate) fn client_of(&self, member: u64) -> Option<Client> {
+        self.peers.client(member, &self.status.borrow().members.get(&member)?.peer_address).ok()
     }
 
     /// Puts commands into this member's log if it leads, by themselves; their outcomes come in order.
@@ -123,6 +137,20 @@ impl Core {
         async move { drop(status.wait_for(|status| status.leader != leader).await) }
     }
 
+    /// Resolves when this member no longer takes `leader` for the leader; at once if that is so already.
+    pub(crate) async fn leader_is_not(&self, leader: u64) {
+        drop(self.status.subscribe().wait_for(|status| status.leader != Some(leader)).await);
+    }
+
+    /// Awaits a call to `leader` that is safe to repeat; `None` at `limit`, or as soon as that member leads no more.
+    pub(crate) async fn while_leads<T>(&self, leader: u64, limit: Instant, call: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            answer = tokio::time::timeout_at(limit, call) => answer.ok(),
+            () = self.leader_is_not(leader) => None,
+        }
+    }
+
     /// Stops this member for good, and records why.
     pub(crate) fn fail(&self, why: &str) {
         tracing::error!(member = format!("{:x}", self.config.id), why, "this member stops");
@@ -131,7 +159,7 @@ impl Core {
             status.failed.get_or_insert_with(|| why.to_owned());
         });
         self.takes_part.store(false, Ordering::Release);
-        self.raft.runtime_config().elect(false);
+        self.withdraw_candidacy();
     }
 
     /// Votes and takes entries from now on.

@@ -14,6 +14,7 @@ mod config;
 pub mod constants;
 mod core;
 mod error;
+mod failover;
 mod leader;
 mod log;
 mod members;

@@ -24,6 +24,7 @@ use tokio::{
 use crate::{
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
     core::{Core, Leader},
+    failover::{candidacy::Candidacy, election},
     leader::{
         follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime, silence::Silence,
     },
@@ -53,8 +54,8 @@ use crate::{
     MemberChange, MemberChanged, MemberInfo, RaftConfig, RaftError, RaftStatus,
 };
 
-/// How long a transfer of leadership may take at shutdown before the member goes without.
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(1);
+/// The pause before a call about a lease is retried with the same leader.
+const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// One member of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -147,6 +148,8 @@ impl RaftNode {
             clocks,
             status,
             takes_part: AtomicBool::new(false),
+            candidacy: Mutex::new(Candidacy::Unchecked),
+            forwarded: watch::Sender::new(()),
             vote_floor: Mutex::new(None),
             foreign_caller: AtomicU64::new(0),
             owner: Mutex::new(owner),
@@ -175,6 +178,7 @@ impl RaftNode {
         let tasks = vec![
             reading,
             env.spawn(follow::run(Arc::clone(&core))),
+            env.spawn(election::run(Arc::clone(&core))),
             env.spawn(proposer.run(queue)),
             env.spawn(lease_expiry::run(Arc::clone(&core))),
             env.spawn(maintenance::run(Arc::clone(&core))),
@@ -246,14 +250,6 @@ impl RaftNode {
         self.core().status.borrow().is_leader() && !answers
     }
 
-    /// Resolves when this member leads and `member` is gone. Cancel-safe.
-    pub async fn wait_gone(&self, member: u64) {
-        let mut status = self.core().status.subscribe();
-        if status.wait_for(|status| status.is_leader() && !status.members.contains_key(&member)).await.is_err() {
-            std::future::pending().await
-        }
-    }
-
     /// Every entry before this index was durable on this member, in its log or in the state that replaced it, also
     /// if the log has failed since.
     pub fn durable_end(&self) -> u64 {
@@ -288,6 +284,7 @@ impl RaftNode {
         let core = self.core();
         let deadline = core.deadline();
         loop {
+            let moved = core.leader_moves();
             match core.leader(deadline).await? {
                 Leader::Here => match self.lease_here(id, renew, deadline).await {
                     Ok(lease) => {
@@ -296,17 +293,17 @@ impl RaftNode {
                     Err(RaftError::NoLeader) if core.env.now() < deadline => {}
                     Err(error) => return Err(error),
                 },
-                Leader::At(mut client) => {
+                Leader::At(leader, mut client) => {
                     let limit = (core.env.now() + core.config.timing.election_max * 2).min(deadline);
                     let call = client.lease(peer::LeaseRequest { id, renew });
-                    if let Ok(Ok(response)) = tokio::time::timeout_at(limit, call).await {
+                    if let Some(Ok(response)) = core.while_leads(leader, limit, call).await {
                         let lease = response.into_inner();
                         return Ok(lease.found.then_some((lease.remaining_s, lease.granted_s)));
                     }
                 }
             }
             // Renewing twice is as good as once, so this is safe to repeat.
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            let _ = tokio::time::timeout(LEASE_RETRY_PAUSE, moved).await;
             if core.env.now() >= deadline {
                 return Err(RaftError::NoLeader);
             }
@@ -397,10 +394,10 @@ impl RaftNode {
         self.core().change_members(change).await
     }
 
-    /// Hands leadership over if this member has it, makes everything durable, and ends all tasks.
+    /// Does [`RaftNode::prepare_shutdown`], makes everything durable, and ends all tasks.
     pub async fn shutdown(&self) {
         let core = self.core();
-        self.hand_over().await;
+        self.prepare_shutdown().await;
         for task in self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             task.abort();
         }
@@ -416,30 +413,6 @@ impl RaftNode {
             tracing::error!(%error, "the log's last sync failed");
         }
         core.data_lock.lock().unwrap_or_else(PoisonError::into_inner).take();
-    }
-
-    /// Gives leadership to the voter that has most of the log.
-    async fn hand_over(&self) {
-        use openraft::async_runtime::WatchReceiver;
-        let core = self.core();
-        if !core.status.borrow().is_leader() {
-            return;
-        }
-        let best = {
-            let voters = core.status.borrow().voters.clone();
-            let metrics = core.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let replication = metrics.replication.iter().flatten();
-            let others = replication.filter(|(id, _)| **id != core.config.id && voters.contains(id));
-            others.max_by_key(|(_, log_id)| **log_id).map(|(id, _)| *id)
-        };
-        let Some(best) = best else { return };
-        match tokio::time::timeout(TRANSFER_TIME_MAX, self.transfer_leader(best)).await {
-            Ok(Ok(())) => tracing::info!(to = best, "this member handed its leadership over"),
-            Ok(Err(_)) | Err(_) => {
-                tracing::info!("this member could not hand its leadership over: the others elect a leader")
-            }
-        }
     }
 
     pub(crate) fn core(&self) -> &Arc<Core> {

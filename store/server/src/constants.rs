@@ -89,8 +89,8 @@ pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(2);
 pub const STREAM_DRAIN_TIME_MAX: Duration = Duration::from_millis(1_800);
 /// How long the other members' calls may take to end at shutdown; they try another member anyway.
 pub const PEER_DRAIN_TIME_MAX: Duration = Duration::from_millis(100);
-/// How long each other member may take to take over leadership at shutdown.
-pub const SHUTDOWN_TRANSFER_TIME_MAX: Duration = Duration::from_secs(1);
+#[deprecated(since = "0.2.0", note = "use `keelstone_raft::constants::HAND_OVER_TIME_MAX`")]
+pub const SHUTDOWN_TRANSFER_TIME_MAX: Duration = keelstone_raft::constants::HAND_OVER_TIME_MAX;
 /// How long `MoveLeader` may take.
 pub const LEADER_TRANSFER_TIME_MAX: Duration = Duration::from_secs(3);
 

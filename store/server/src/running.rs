@@ -5,7 +5,7 @@ use keelstone_raft::{RaftNode, RaftStatus};
 use keelstone_store_client::EtcdKv;
 use tokio::task::JoinHandle;
 
-use crate::{constants::SHUTDOWN_TRANSFER_TIME_MAX, local_kv::LocalKv, member::Member};
+use crate::{local_kv::LocalKv, member::Member};
 
 /// A running member. Dropping it without [`RunningStore::shutdown`] stops it without the courtesies.
 pub struct RunningStore {
@@ -70,12 +70,14 @@ impl RunningStore {
     /// Hands leadership over, ends watches with `server stopped`, lets calls and streamed ranges in flight finish for a short
     /// while, stops Raft and makes the state durable.
     pub async fn shutdown(mut self) {
-        self.give_up_leadership().await;
+        self.member.raft.prepare_shutdown().await;
         self.member.stopping.cancel();
         for listener in self.serving.drain(..).chain(self.background.drain(..)) {
             // A panic in a task was logged where it happened.
             let _ = listener.await;
         }
+        // Again, in case an operator or an older release has made this member the leader meanwhile.
+        self.member.raft.prepare_shutdown().await;
         // The others' calls end before Raft does: none is left to fail inside of it.
         self.member.peers_stopping.cancel();
         let _ = (&mut self.peer_server).await;
@@ -85,18 +87,6 @@ impl RunningStore {
             tracing::error!(%error, "the state could not be made durable; the log holds it");
         }
         tracing::info!(member = format!("{:x}", self.member.member_id), "store member stopped");
-    }
-
-    async fn give_up_leadership(&self) {
-        let status = self.member.raft.status();
-        if !status.is_leader() {
-            return;
-        }
-        for target in status.voters.iter().filter(|id| **id != self.member.member_id) {
-            if self.member.hand_over(*target, SHUTDOWN_TRANSFER_TIME_MAX).await {
-                return;
-            }
-        }
     }
 }
 

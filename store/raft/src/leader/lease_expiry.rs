@@ -126,7 +126,7 @@ async fn forward_revoke(core: Arc<Core>, term: u64, id: i64) {
     let command: bytes::Bytes = Command { proposer_term: 0, op: Some(op), caller: None }.encode_to_vec().into();
     loop {
         match core.leader(core.deadline()).await {
-            Ok(Leader::At(mut leader)) => {
+            Ok(Leader::At(_, mut leader)) => {
                 let call = leader.forward(peer::ForwardRequest { commands: vec![command] });
                 let _ = tokio::time::timeout_at(core.deadline(), call).await;
                 return;

@@ -16,7 +16,7 @@ use crate::{
     peer, RaftError,
 };
 
-/// The pause before a failed round is retried.
+/// The pause before a failed round is retried with the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// A reader that waits for a round that begins after it came.
@@ -67,9 +67,10 @@ async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<Reader>) {
             let Ok(reader) = queue.try_recv() else { break };
             readers.push(reader);
         }
+        let moved = core.leader_moves();
         readers = round(&core, readers).await;
         if !readers.is_empty() {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            let _ = tokio::time::timeout(RETRY_PAUSE, moved).await;
         }
     }
 }
@@ -87,7 +88,7 @@ async fn round(core: &Core, readers: Vec<Reader>) -> Vec<Reader> {
             Ok(None) => return readers,
             Err(fatal) => end(readers, &Err(fatal)),
         },
-        Ok(Leader::At(mut client)) => {
+        Ok(Leader::At(leader, mut client)) => {
             let (here_only, readers): (Vec<_>, Vec<_>) = readers.into_iter().partition(|reader| reader.here_only);
             end(here_only, &Err(RaftError::NoLeader));
             if readers.is_empty() {
@@ -96,9 +97,9 @@ async fn round(core: &Core, readers: Vec<Reader>) -> Vec<Reader> {
             let request = peer::ReadIndexRequest { member: core.config.id, vote: core.own_vote() };
             // Shorter than the readers' deadlines, so that a leader that died is asked for again.
             let limit = (core.env.now() + core.config.timing.election_max * 2).min(earliest);
-            match tokio::time::timeout_at(limit, client.read_index(request)).await {
-                Ok(Ok(response)) => end(readers, &Ok(response.into_inner().index)),
-                Ok(Err(_)) | Err(_) => return readers,
+            match core.while_leads(leader, limit, client.read_index(request)).await {
+                Some(Ok(response)) => end(readers, &Ok(response.into_inner().index)),
+                Some(Err(_)) | None => return readers,
             }
         }
         Err(RaftError::NoLeader) => return readers,

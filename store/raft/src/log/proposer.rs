@@ -20,7 +20,7 @@ use crate::{
     RaftError,
 };
 
-/// The pause before a command that no leader accepted is retried.
+/// The pause before a command that no leader accepted is retried with the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// A command and the caller that waits for it.
@@ -90,7 +90,7 @@ impl Proposer {
             let Some(earliest) = batch.iter().map(|pending| pending.deadline).min() else { return };
             match self.core.leader(earliest).await {
                 Ok(Leader::Here) => return self.send_here(batch, room),
-                Ok(Leader::At(client)) => return self.send_to(client, batch, room),
+                Ok(Leader::At(leader, client)) => return self.send_to(leader, client, batch, room),
                 Err(RaftError::NoLeader) => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                     batch = expire(batch, self.core.env.now(), &RaftError::NoLeader);
@@ -118,32 +118,53 @@ impl Proposer {
                 }
                 Err(_) => unknown(batch, "not committed in time"),
             };
-            retry(again, refused).await;
+            retry(&core, core.config.id, again, refused).await;
         });
     }
 
-    fn send_to(&self, mut client: Client, batch: Vec<Pending>, room: OwnedSemaphorePermit) {
+    fn send_to(&self, leader: u64, client: Client, batch: Vec<Pending>, room: OwnedSemaphorePermit) {
         let (core, again, moved) = (Arc::clone(&self.core), self.again.clone(), self.core.leader_moves());
         self.core.env.spawn(async move {
             let Some(latest) = latest(&batch) else { return };
             let commands = batch.iter().map(|pending| pending.command.clone()).collect();
             fault::pause(Point::ProposerForward).await;
-            let call = client.forward(peer::ForwardRequest { commands });
-            let refused = match holding(room, moved, tokio::time::timeout_at(latest, call)).await {
-                Ok(Ok(response)) => {
-                    let response = response.into_inner();
+            let refused = match holding(room, moved, forward(&core, leader, client, commands, latest)).await {
+                Forwarded::Answered(response) => {
                     // A client that wrote through this member finds its write here, also by a serializable read or a
                     // watch, as in etcd. A member that cannot apply it in time answers nevertheless: the outcome is
                     // known.
                     let _ = core.wait_applied(response.applied_end, latest).await;
                     answer_all(batch, response.outcomes.into_iter().map(Outcome::from_wire))
                 }
-                Ok(Err(status)) if never_sent(&status) => batch,
-                Ok(Err(status)) => unknown(batch, &format!("the leader did not answer: {}", status.message())),
-                Err(_) => unknown(batch, "the leader did not answer in time"),
+                Forwarded::NotSent => batch,
+                Forwarded::Unanswered(why) => unknown(batch, &why),
             };
-            retry(again, refused).await;
+            retry(&core, leader, again, refused).await;
         });
+    }
+}
+
+/// The fate of a batch that was meant for the leader.
+enum Forwarded {
+    Answered(peer::ForwardResponse),
+    NotSent,
+    Unanswered(String),
+}
+
+async fn forward(core: &Core, leader: u64, mut client: Client, commands: Vec<Bytes>, deadline: Instant) -> Forwarded {
+    // Connecting comes first: a batch that waits for a connection to a dead leader can still go to the next one.
+    if !matches!(core.while_leads(leader, deadline, client.has_framed_connection()).await, Some(Ok(_))) {
+        return Forwarded::NotSent;
+    }
+    tokio::select! {
+        biased;
+        answer = tokio::time::timeout_at(deadline, client.forward(peer::ForwardRequest { commands })) => match answer {
+            Ok(Ok(response)) => Forwarded::Answered(response.into_inner()),
+            Ok(Err(status)) if never_sent(&status) => Forwarded::NotSent,
+            Ok(Err(status)) => Forwarded::Unanswered(format!("the leader did not answer: {}", status.message())),
+            Err(_) => Forwarded::Unanswered("the leader did not answer in time".into()),
+        },
+        () = core.wait_superseded(leader) => Forwarded::Unanswered("the leader fell silent and was replaced".into()),
     }
 }
 
@@ -197,13 +218,13 @@ fn expire(batch: Vec<Pending>, now: Instant, error: &RaftError) -> Vec<Pending> 
     rest
 }
 
-/// Queues commands again that certainly are in no log. Their deadline stays.
-async fn retry(again: mpsc::WeakSender<Pending>, refused: Vec<Pending>) {
+/// Queues commands again that `leader` has certainly not taken. Their deadline stays.
+async fn retry(core: &Core, leader: u64, again: mpsc::WeakSender<Pending>, refused: Vec<Pending>) {
     if refused.is_empty() {
         return;
     }
     fault::sight(Sight::ProposalRetried);
-    tokio::time::sleep(RETRY_PAUSE).await;
+    let _ = tokio::time::timeout(RETRY_PAUSE, core.leader_is_not(leader)).await;
     for pending in refused {
         let Some(queue) = again.upgrade() else { return pending.end(Err(RaftError::Stopped)) };
         if let Err(error) = queue.send(pending).await {

@@ -76,6 +76,7 @@ impl Core {
             catching_up: owner.catching_up,
             instance: self.instance,
             predecessors,
+            declines_leadership: self.declines_leadership(),
         })
     }
 

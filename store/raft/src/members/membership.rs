@@ -42,7 +42,7 @@ impl Core {
         loop {
             let result = match self.leader(deadline).await? {
                 Leader::Here => self.change_members_here(&change, deadline).await,
-                Leader::At(mut client) => {
+                Leader::At(_, mut client) => {
                     let call = client.change_members(change_out(&change));
                     match tokio::time::timeout_at(deadline, call).await {
                         Ok(Ok(response)) => changed_in(response.into_inner()),
@@ -168,7 +168,6 @@ impl Core {
 pub(crate) struct MemberProgress {
     members: BTreeMap<u64, MemberInfo>,
     voters: Vec<u64>,
-    active: Vec<u64>,
     in_sync: Vec<u64>,
     /// For each other member that answers: how far its log is known to equal this member's.
     matched: BTreeMap<u64, u64>,
@@ -189,7 +188,6 @@ impl MemberProgress {
         };
         let in_sync = |id: &u64| matched.get(id).is_some_and(|matched| is_in_sync(*matched, last_index));
         Self {
-            active: voters.iter().copied().filter(|id| heard(*id)).collect(),
             in_sync: members.keys().copied().filter(in_sync).collect(),
             is_joint: membership.membership().get_joint_config().len() > 1,
             members,
@@ -204,13 +202,7 @@ impl MemberProgress {
     }
 
     pub(crate) fn view(&self) -> View<'_> {
-        View {
-            members: &self.members,
-            voters: &self.voters,
-            active: self.active.clone(),
-            in_sync: self.in_sync.clone(),
-            learners_max: LEARNERS_MAX,
-        }
+        View { members: &self.members, voters: &self.voters, in_sync: self.in_sync.clone(), learners_max: LEARNERS_MAX }
     }
 
     /// Learners that have started and caught up, and are to vote.

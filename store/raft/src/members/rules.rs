@@ -66,8 +66,6 @@ impl Step {
 pub(crate) struct View<'a> {
     pub members: &'a BTreeMap<u64, MemberInfo>,
     pub voters: &'a [u64],
-    /// Voters that answered lately, the leader itself included.
-    pub active: Vec<u64>,
     /// Learners that have (nearly) all of the leader's log.
     pub in_sync: Vec<u64>,
     pub learners_max: usize,
@@ -112,18 +110,13 @@ impl View<'_> {
         Err(ApiError::NotEnoughStarted)
     }
 
-    /// The members that stay must have a quorum among them: of members that ever started, and, unless the leaving
-    /// member is silent anyway, of members that answer.
+    /// The members that stay must have a quorum among them: of members that ever started. Whether they answer is
+    /// checked by a heartbeat, right before the change.
     fn check_leaves(&self, id: u64) -> Result<(), ApiError> {
         let stay = || self.voting().filter(|(other, _)| *other != id);
         let (members, started) = (stay().count(), stay().filter(|(_, info)| info.has_started()).count());
         if started < members / 2 + 1 {
             return Err(ApiError::NotEnoughStarted);
-        }
-        let voters = self.voters.iter().filter(|other| **other != id).count();
-        let active = self.active.iter().filter(|other| **other != id).count();
-        if self.active.contains(&id) && active < voters / 2 + 1 {
-            return Err(ApiError::Unhealthy);
         }
         Ok(())
     }
@@ -229,8 +222,8 @@ mod tests {
         started.chain(not_started.iter().map(|id| (*id, info(*id, false)))).collect()
     }
 
-    fn view<'a>(members: &'a BTreeMap<u64, MemberInfo>, voters: &'a [u64], active: &[u64]) -> View<'a> {
-        View { members, voters, active: active.to_vec(), in_sync: Vec::new(), learners_max: 1 }
+    fn view<'a>(members: &'a BTreeMap<u64, MemberInfo>, voters: &'a [u64]) -> View<'a> {
+        View { members, voters, in_sync: Vec::new(), learners_max: 1 }
     }
 
     fn add(url: &str, learner: bool) -> MemberChange {
@@ -240,7 +233,7 @@ mod tests {
     #[test]
     fn adding_follows_etcds_rules() {
         let all = members(&[1, 2, 3], &[]);
-        let three = view(&all, &[1, 2, 3], &[1, 2, 3]);
+        let three = view(&all, &[1, 2, 3]);
         assert_eq!(step(&add("http://h2:1", false), &three), Err(ApiError::PeerUrlExists));
         let none = MemberChange::Add { peer_urls: vec![], peer_address: String::new(), learner: false };
         assert_eq!(step(&none, &three), Err(ApiError::BadMemberUrls));
@@ -250,20 +243,20 @@ mod tests {
         // One member that waits for its start does not keep others out; two would.
         let mut waiting = all.clone();
         waiting.insert(4, added.clone());
-        assert!(step(&add("http://h5:1", false), &view(&waiting, &[1, 2, 3], &[1, 2, 3])).is_ok());
+        assert!(step(&add("http://h5:1", false), &view(&waiting, &[1, 2, 3])).is_ok());
         let mut single = members(&[1], &[]);
-        assert!(step(&add("http://h2:1", false), &view(&single, &[1], &[1])).is_ok());
+        assert!(step(&add("http://h2:1", false), &view(&single, &[1])).is_ok());
         single.insert(2, added);
-        let refused = step(&add("http://h3:1", false), &view(&single, &[1], &[1]));
+        let refused = step(&add("http://h3:1", false), &view(&single, &[1]));
         assert_eq!(refused, Err(ApiError::NotEnoughStarted));
     }
 
     #[test]
     fn learners_are_counted_and_promoted_when_they_are_in_sync() {
         let mut all = members(&[1, 2, 3], &[]);
-        assert!(step(&add("http://h4:1", true), &view(&all, &[1, 2, 3], &[1])).is_ok());
+        assert!(step(&add("http://h4:1", true), &view(&all, &[1, 2, 3])).is_ok());
         all.insert(4, info(4, true));
-        let mut with_learner = view(&all, &[1, 2, 3], &[1]);
+        let mut with_learner = view(&all, &[1, 2, 3]);
         assert_eq!(step(&add("http://h5:1", true), &with_learner), Err(ApiError::TooManyLearners));
         assert_eq!(step(&MemberChange::Promote { id: 9 }, &with_learner), Err(ApiError::MemberNotFound));
         assert_eq!(step(&MemberChange::Promote { id: 1 }, &with_learner), Err(ApiError::MemberNotLearner));
@@ -277,13 +270,12 @@ mod tests {
     fn nobody_leaves_who_is_needed_for_a_quorum() {
         let all = members(&[1, 2, 3], &[]);
         let remove = |id| MemberChange::Remove { id };
-        assert_eq!(step(&remove(7), &view(&all, &[1, 2, 3], &[1, 2])), Err(ApiError::MemberNotFound));
-        assert_eq!(step(&remove(3), &view(&all, &[1, 2, 3], &[1, 2])), Ok(Step::RemoveVoter(3)), "silent anyway");
-        assert_eq!(step(&remove(2), &view(&all, &[1, 2, 3], &[1, 2])), Err(ApiError::Unhealthy), "3 is silent");
+        assert_eq!(step(&remove(7), &view(&all, &[1, 2, 3])), Err(ApiError::MemberNotFound));
+        assert_eq!(step(&remove(3), &view(&all, &[1, 2, 3])), Ok(Step::RemoveVoter(3)));
         let one = members(&[1], &[]);
-        assert_eq!(step(&remove(1), &view(&one, &[1], &[1])), Err(ApiError::NotEnoughStarted), "the last one");
+        assert_eq!(step(&remove(1), &view(&one, &[1])), Err(ApiError::NotEnoughStarted), "the last one");
         let odd = members(&[1, 2], &[3]);
-        assert_eq!(step(&remove(2), &view(&odd, &[1, 2, 3], &[1, 2])), Err(ApiError::NotEnoughStarted));
+        assert_eq!(step(&remove(2), &view(&odd, &[1, 2, 3])), Err(ApiError::NotEnoughStarted));
     }
 
     #[test]
@@ -295,31 +287,31 @@ mod tests {
         assert_eq!(feature_level(&all, &[1, 2]), 2, "a learner that has not started does not count");
         assert_eq!(feature_level(&all, &[1, 2, 3]), 1, "a voter does");
         let publish = |level| MemberChange::Publish { id: 3, name: "m3".into(), client_urls: vec![], level };
-        assert_eq!(step(&publish(1), &view(&all, &[1, 2], &[1])), Err(ApiError::NotCapable));
-        assert!(matches!(step(&publish(2), &view(&all, &[1, 2], &[1])), Ok(Step::SetInfo(3, info)) if info.level == 2));
+        assert_eq!(step(&publish(1), &view(&all, &[1, 2])), Err(ApiError::NotCapable));
+        assert!(matches!(step(&publish(2), &view(&all, &[1, 2])), Ok(Step::SetInfo(3, info)) if info.level == 2));
     }
 
     #[test]
     fn a_member_that_knows_less_keeps_changes_out() {
         let mut all = members(&[1, 2, 3], &[4]);
         let voters = [1, 2, 3, 4];
-        assert!(step(&add("http://h5:1", false), &view(&all, &voters, &[1, 2])).is_ok(), "4 has said nothing");
+        assert!(step(&add("http://h5:1", false), &view(&all, &voters)).is_ok(), "4 has said nothing");
         all.get_mut(&2).unwrap().level = 1;
-        assert_eq!(step(&add("http://h5:1", false), &view(&all, &voters, &[1])), Err(ApiError::NotCapable));
+        assert_eq!(step(&add("http://h5:1", false), &view(&all, &voters)), Err(ApiError::NotCapable));
         let publish = MemberChange::Publish { id: 2, name: "m2".into(), client_urls: vec![], level: 2 };
-        assert!(step(&publish, &view(&all, &voters, &[1])).is_ok());
+        assert!(step(&publish, &view(&all, &voters)).is_ok());
         // A lost member can be removed nevertheless.
         let three = members(&[1, 3], &[]).into_iter().chain([(2, all[&2].clone())]).collect();
         let remove = MemberChange::Remove { id: 2 };
-        assert_eq!(step(&remove, &view(&three, &[1, 2, 3], &[1, 3])), Ok(Step::RemoveVoter(2)));
+        assert_eq!(step(&remove, &view(&three, &[1, 2, 3])), Ok(Step::RemoveVoter(2)));
     }
 
     #[test]
     fn what_is_so_already_changes_nothing() {
         let all = members(&[1], &[]);
         let same = MemberChange::Publish { id: 1, name: "m1".into(), client_urls: vec![], level: 2 };
-        assert_eq!(step(&same, &view(&all, &[1], &[1])), Ok(Step::Nothing));
+        assert_eq!(step(&same, &view(&all, &[1])), Ok(Step::Nothing));
         let update = MemberChange::Update { id: 1, peer_urls: vec!["http://h9:1".into()], peer_address: "h9:1".into() };
-        assert!(matches!(step(&update, &view(&all, &[1], &[1])), Ok(Step::SetInfo(1, _))));
+        assert!(matches!(step(&update, &view(&all, &[1])), Ok(Step::SetInfo(1, _))));
     }
 }

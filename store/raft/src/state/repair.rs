@@ -127,7 +127,7 @@ async fn replace(core: &Core, mut client: Client) -> Result<u64, RaftError> {
 
 /// Raises this member's alarm or takes it back, through the leader, and waits a moment until that can be seen here.
 async fn set_alarm(core: &Core, action: AlarmAction) -> Result<(), RaftError> {
-    let Leader::At(mut client) = core.leader(core.deadline()).await? else { return Err(RaftError::NoLeader) };
+    let Leader::At(_, mut client) = core.leader(core.deadline()).await? else { return Err(RaftError::NoLeader) };
     let call = client.forward(peer::ForwardRequest { commands: vec![alarm(core, core.config.id, action)] });
     match tokio::time::timeout_at(core.deadline(), call).await {
         Ok(Ok(response)) => {

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 pub(crate) mod connection;
+pub(crate) mod contacts;
 pub(crate) mod convert;
 #[cfg(test)]
 pub(crate) mod fuzz;

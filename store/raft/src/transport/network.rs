@@ -2,7 +2,7 @@
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
-use futures::{future::BoxFuture, stream::BoxStream, Stream, StreamExt};
+use futures::{future::BoxFuture, stream::BoxStream, Stream, StreamExt, TryStreamExt};
 use keelstone_env::{
     bug::{self, Bug},
     fault::{self, Point},
@@ -31,6 +31,7 @@ use crate::{
     },
     transport::{
         client::Client,
+        contacts::Contacts,
         convert::{self, Invalid},
         peers::Peers,
     },
@@ -63,6 +64,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             transfers: self.transfers.clone(),
             silence: self.silence.clone(),
+            contacts: self.peers.contacts.clone(),
             client: client.map_err(|error| error.to_string()),
         }
     }
@@ -76,6 +78,7 @@ pub(crate) struct Link {
     target: u64,
     transfers: Transfers,
     silence: Silence,
+    contacts: Contacts,
     /// The client, or why none could be made.
     client: Result<Client, String>,
 }
@@ -97,7 +100,9 @@ impl Link {
     async fn append_once(&self, request: AppendEntriesRequest<TypeConfig>, limit: Duration) -> Appended {
         let message = convert::append_out(request);
         let response = self.call(limit, message, |mut client, message| async move { client.append(message).await });
-        convert::append_result_in(response.await?).map_err(unreachable)
+        let response = response.await?;
+        self.contacts.note_answer(self.target);
+        convert::append_result_in(response).map_err(unreachable)
     }
 
     /// Makes an idempotent call. The simulation now and then duplicates it and delivers the copy late, as a
@@ -180,7 +185,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 Ok(answers.await?.boxed())
             };
             match opened.await {
-                Ok(answers) => Ok(answers.then(appended).boxed()),
+                Ok(answers) => {
+                    let (contacts, target) = (&self.contacts, self.target);
+                    Ok(answers.inspect_ok(move |_| contacts.note_answer(target)).then(appended).boxed())
+                }
                 Err(error) => {
                     // openraft opens the next stream at once when this one failed before it was read.
                     tokio::time::sleep(STREAM_ERROR_PAUSE).await;

@@ -16,6 +16,7 @@ use crate::{
     transport::{
         client::Client,
         connection::{never_connected, Destination, FramedConnection},
+        contacts::Contacts,
     },
     RaftConfig,
 };
@@ -47,6 +48,7 @@ pub(crate) struct Peers {
     tls: Option<Arc<dyn TlsConnector>>,
     /// By member and address: a member that moved gets a new one.
     clients: Arc<Mutex<BTreeMap<u64, (String, Client)>>>,
+    pub contacts: Contacts,
 }
 
 impl Peers {
@@ -57,7 +59,7 @@ impl Peers {
     /// The members of `cluster`; `files` is where `tls` comes from, if from files.
     pub(crate) fn of(env: &Env, cluster: u64, tls: Option<&ClientTls>, files: Option<&TlsFiles>) -> io::Result<Self> {
         let tls = tls.map(|tls| following_connector(env, tls, files)).transpose()?;
-        Ok(Self { env: env.clone(), cluster, tls, clients: Arc::default() })
+        Ok(Self { env: env.clone(), cluster, tls, clients: Arc::default(), contacts: Contacts::new(env.clone()) })
     }
 
     /// The same settings with connections of their own.
@@ -90,6 +92,7 @@ impl Peers {
             tls: self.tls.clone(),
             cluster: self.cluster,
             member,
+            ended: self.contacts.connection_ended.clone(),
         });
         let client = Client::new(grpc, connection);
         clients.insert(member, (address.to_owned(), client.clone()));

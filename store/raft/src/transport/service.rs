@@ -138,6 +138,7 @@ impl PeerHandler {
     async fn append_entries(&self, request: peer::AppendRequest) -> Result<peer::AppendResponse, Status> {
         self.check_part()?;
         let request = convert::append_in(request)?;
+        self.node.core().peers.contacts.note_append(request.vote.leader_id().voted_for);
         let (previous, last) =
             (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
         let response = self.node.core().raft.append_entries(request).await.map_err(unavailable)?;
@@ -149,6 +150,7 @@ impl PeerHandler {
         if request.commands.iter().any(|command| Command::decode(command.clone()).is_err()) {
             return Err(Status::invalid_argument("a command cannot be read"));
         }
+        let _unanswered = self.node.core().forwarded.subscribe();
         let outcomes = gate::write(self.node.core(), request.commands).await;
         let outcomes = outcomes.into_iter().map(crate::log::outcome::Outcome::into_wire).collect();
         let applied_end = *self.node.core().progress.applied.borrow();
@@ -262,6 +264,8 @@ impl Peer for PeerHandler {
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
         // A message that cannot be read ends the stream, as a broken connection does.
         let requests = self.taking_part(request)?.map_while_valid();
+        let contacts = self.node.core().peers.contacts.clone();
+        let requests = requests.inspect(move |request| contacts.note_append(request.vote.leader_id().voted_for));
         let answers = self.node.core().raft.stream_append(requests);
         let answers = answers.map(|answer| match answer {
             Ok(result) => Ok(convert::append_result_out(&result)),
@@ -373,6 +377,11 @@ impl Peer for PeerHandler {
         // Nobody's vote: this state is not a leader's word but applied entries.
         let parts = snapshot_parts(core.env.clone(), Vote::new(0, core.config.id), snapshot);
         Ok(Response::new(parts.map(Ok).boxed()))
+    }
+
+    async fn probe(&self, request: Request<peer::ProbeRequest>) -> Result<Response<peer::ProbeResponse>, Status> {
+        let member = self.taking_part(request)?.member;
+        self.node.core().probe(member).await.map(Response::new).ok_or_else(|| Status::not_found("no such member"))
     }
 
     async fn lease(&self, request: Request<peer::LeaseRequest>) -> Result<Response<peer::LeaseResponse>, Status> {

@@ -32,7 +32,8 @@ struct State {
     synced_folders: Vec<PathBuf>,
     damaged: BTreeSet<Bytes>,
     state_is_full: bool,
-    unreachable_ports: BTreeSet<u16>,
+    unreachable_ports: BTreeMap<u16, io::ErrorKind>,
+    is_frozen: bool,
 }
 
 impl Faults {
@@ -73,16 +74,33 @@ impl Faults {
 
     /// Nothing that this member says arrives at these ports any more.
     pub fn cut_off(&self, ports: impl IntoIterator<Item = u16>) {
-        self.state().unreachable_ports.extend(ports);
+        self.state().unreachable_ports.extend(ports.into_iter().map(|port| (port, io::ErrorKind::ConnectionReset)));
+    }
+
+    /// For this member alone, nothing listens at `port` any more.
+    pub fn refuse(&self, port: u16) {
+        self.state().unreachable_ports.insert(port, io::ErrorKind::ConnectionRefused);
     }
 
     fn reaches(&self, port: u16) -> io::Result<()> {
-        let is_cut = self.state().unreachable_ports.contains(&port);
-        if is_cut {
-            Err(io::ErrorKind::ConnectionReset.into())
-        } else {
-            Ok(())
+        self.state().unreachable_ports.get(&port).map_or(Ok(()), |error| Err((*error).into()))
+    }
+
+    /// Blocks the calling thread until [`Self::thaw`].
+    #[allow(clippy::disallowed_methods, reason = "a frozen process runs none of its tasks")]
+    pub fn freeze_thread(&self) {
+        self.state().is_frozen = true;
+        while self.is_frozen() {
+            std::thread::sleep(Duration::from_millis(5));
         }
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        self.state().is_frozen
+    }
+
+    pub fn thaw(&self) {
+        self.state().is_frozen = false;
     }
 
     /// From now on the row of `engine` that has `value` in it is damaged.

@@ -79,8 +79,16 @@ impl Member {
         Env::os().disk().remove_dir_all(&self.config.data_dir.join("state")).unwrap();
     }
 
+    /// Stops the member's only thread, as SIGSTOP does: its port and its connections stay open.
+    pub fn freeze(&self) {
+        let faults = self.faults.clone();
+        self.spawn(async move { faults.freeze_thread() });
+        eventually("the member is frozen", || self.faults.is_frozen());
+    }
+
     /// Ends everything at once, as a crash of the process does.
     pub fn crash(&mut self) {
+        self.faults.thaw();
         if let Some(Running { runtime, node, engine, mvcc }) = self.running.take() {
             drop((node, mvcc, engine));
             runtime.shutdown_timeout(Duration::from_secs(10));

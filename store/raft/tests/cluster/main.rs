@@ -1,6 +1,7 @@
 //! Whole members against each other: elections, forwarding, crashes, snapshots, leases.
 
 mod disks;
+mod failover;
 mod faults;
 mod harness;
 mod load;

@@ -15,7 +15,7 @@ use crate::{constants::FORMATION_INTERVAL, core::Core, members::describe::Descri
 
 pub(crate) async fn run(core: Arc<Core>) {
     match check(&core).await {
-        Ok(()) => core.raft.runtime_config().elect(true),
+        Ok(()) => core.open_candidacy(),
         Err(RaftError::Stopped) => {}
         Err(error) => core.fail(&error.to_string()),
     }

@@ -15,7 +15,7 @@ use futures::{
 use keelstone_env::{dial, Env, TlsConnector};
 use tokio::{
     io::AsyncWriteExt,
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     time::Instant,
 };
 use tonic::{Code, Status};
@@ -35,6 +35,8 @@ pub(crate) struct Destination {
     pub tls: Option<Arc<dyn TlsConnector>>,
     pub cluster: u64,
     pub member: u64,
+    /// Signalled when a connection to the member ends.
+    pub ended: watch::Sender<()>,
 }
 
 /// The framed connection to one member, shared by all its callers. It connects at first use, and reconnects
@@ -62,6 +64,12 @@ struct Calling {
 #[derive(Debug, thiserror::Error)]
 #[error("no connection")]
 struct NotConnected(#[source] Arc<io::Error>);
+
+fn not_connected(error: Arc<io::Error>) -> Status {
+    let mut status = Status::unavailable(format!("no connection: {error}"));
+    status.set_source(Arc::new(NotConnected(error)));
+    status
+}
 
 /// True if the call certainly never left this member.
 pub(crate) fn never_connected(cause: &(dyn std::error::Error + 'static)) -> bool {
@@ -95,9 +103,9 @@ impl FramedConnection {
     pub async fn call(&self, method: Method) -> Result<Result<Outcome, Method>, Status> {
         let Some(calls) = self.calls().await? else { return Ok(Err(method)) };
         let (reply, outcome) = oneshot::channel();
-        let ended = || Status::unavailable("the connection to the member was closed");
-        calls.send(Calling { method, reply }).await.map_err(|_| ended())?;
-        match outcome.await.map_err(|_| ended())? {
+        let queued = calls.send(Calling { method, reply }).await;
+        queued.map_err(|_| not_connected(Arc::new(io::ErrorKind::NotConnected.into())))?;
+        match outcome.await.map_err(|_| Status::unavailable("the connection to the member was closed"))? {
             Outcome::Refused(peer::Refusal { code, text }) => Err(Status::new(Code::from_i32(code), text)),
             outcome => Ok(Ok(outcome)),
         }
@@ -107,11 +115,7 @@ impl FramedConnection {
         match self.state().await {
             State::Up(calls) => Ok(Some(calls)),
             State::GrpcUntil(_) => Ok(None),
-            State::Down(error) => {
-                let mut status = Status::unavailable(format!("no connection: {error}"));
-                status.set_source(Arc::new(NotConnected(error)));
-                Err(status)
-            }
+            State::Down(error) => Err(not_connected(error)),
         }
     }
 
@@ -134,7 +138,7 @@ async fn connect(to: Arc<Destination>) -> State {
     match tokio::time::timeout(CONNECT_TIME_MAX, handshake(&mut wire, &to)).await {
         Ok(Ok(None)) => {
             let (calls, new) = mpsc::channel(CALLS_QUEUED_MAX);
-            to.env.spawn(run(wire, new));
+            to.env.spawn(run(wire, new, to.ended.clone()));
             State::Up(calls)
         }
         Ok(Ok(Some(refusal))) => State::Down(Arc::new(io::Error::other(refusal))),
@@ -156,11 +160,12 @@ async fn handshake(wire: &mut Wire<peer::Answer, peer::Call>, to: &Destination) 
     })
 }
 
-async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>) {
+async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>, ended: watch::Sender<()>) {
     let mut caller = Caller { wire, new, waiting: BTreeMap::new(), last_id: 0, heartbeat: HeartbeatTimer::new() };
     // Callers that wait for an answer learn of the end when their reply channel is dropped.
     if let Err(error) = poll_fn(|cx| caller.poll(cx)).await {
         tracing::debug!(%error, "the connection to a member ended");
+        ended.send_replace(());
     }
 }
 

@@ -33,6 +33,7 @@ impl RaftNode {
         if let Err(error) = serve(stream.into_io(), is_for_us, |method| handler.answer(method)).await {
             tracing::debug!(%error, "a connection from a member ended");
         }
+        self.core().peers.contacts.connection_ended.send_replace(());
         None
     }
 

@@ -7,7 +7,7 @@ use std::{
 use keelstone_env::{BoxedIo, Env, Listener, Net};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    sync::mpsc,
+    sync::{mpsc, watch},
 };
 use tonic::{async_trait, Status};
 
@@ -40,7 +40,14 @@ impl Net for Pipes {
 fn connection() -> (FramedConnection, mpsc::UnboundedReceiver<BoxedIo>) {
     let (accepted, connections) = mpsc::unbounded_channel();
     let env = Env::os().with_net(Arc::new(Pipes(Mutex::new(accepted))));
-    let to = Destination { env, address: "member:2380".into(), tls: None, cluster: 7, member: 1 };
+    let to = Destination {
+        env,
+        address: "member:2380".into(),
+        tls: None,
+        cluster: 7,
+        member: 1,
+        ended: watch::Sender::new(()),
+    };
     (FramedConnection::new(to), connections)
 }
 
@@ -164,7 +171,14 @@ async fn a_connection_to_the_wrong_member_is_refused() {
     let (accepted, connections) = mpsc::unbounded_channel();
     serve_all(connections);
     let env = Env::os().with_net(Arc::new(Pipes(Mutex::new(accepted))));
-    let to = Destination { env, address: "member:2380".into(), tls: None, cluster: 7, member: 2 };
+    let to = Destination {
+        env,
+        address: "member:2380".into(),
+        tls: None,
+        cluster: 7,
+        member: 2,
+        ended: watch::Sender::new(()),
+    };
     let refused = lease(&FramedConnection::new(to), 1).await.unwrap_err();
     assert!(never_sent(&refused) && refused.message().contains("member ID mismatch"), "{refused}");
 }

@@ -44,7 +44,7 @@ fn excuse(error: ApiError) -> Option<Because> {
         }
         ApiError::NotCapable => Tested("store/raft/tests/cluster/membership.rs"),
         ApiError::MemberExists => Tested("store/raft/tests/cluster/main.rs"),
-        ApiError::Unhealthy => Tested("store/raft/src/members/rules.rs"),
+        ApiError::Unhealthy => Tested("store/raft/tests/cluster/membership.rs"),
         ApiError::Stopped => Tested("store/server/tests/it/watches.rs"),
         ApiError::NoLeader
         | ApiError::Timeout

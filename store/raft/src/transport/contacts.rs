@@ -1,0 +1,59 @@
+//! What a member knows of the others without asking: when it last heard each, and that a connection has ended.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use keelstone_env::Env;
+use tokio::{sync::watch, time::Instant};
+
+/// The signs of life and of death that the members' traffic gives. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Contacts {
+    env: Env,
+    heard: Arc<Mutex<LastHeard>>,
+    /// Signals that a framed connection to or from some member has ended.
+    pub connection_ended: watch::Sender<()>,
+}
+
+struct LastHeard {
+    members: BTreeMap<u64, Instant>,
+    any_leader: Instant,
+    /// Stands in for members that were never heard.
+    start: Instant,
+}
+
+impl Contacts {
+    pub(crate) fn new(env: Env) -> Self {
+        let start = env.now();
+        let heard = LastHeard { members: BTreeMap::new(), any_leader: start, start };
+        Self { env, heard: Arc::new(Mutex::new(heard)), connection_ended: watch::Sender::new(()) }
+    }
+
+    fn heard(&self) -> MutexGuard<'_, LastHeard> {
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that `member` has answered a call.
+    pub(crate) fn note_answer(&self, member: u64) {
+        self.heard().members.insert(member, self.env.now());
+    }
+
+    /// Notes that `leader` has sent entries or a heartbeat.
+    pub(crate) fn note_append(&self, leader: u64) {
+        let (mut heard, now) = (self.heard(), self.env.now());
+        heard.members.insert(leader, now);
+        heard.any_leader = now;
+    }
+
+    pub(crate) fn last_heard(&self, member: u64) -> Instant {
+        let heard = self.heard();
+        heard.members.get(&member).copied().unwrap_or(heard.start)
+    }
+
+    /// When this member last followed a leader.
+    pub(crate) fn last_followed(&self) -> Instant {
+        self.heard().any_leader
+    }
+}
