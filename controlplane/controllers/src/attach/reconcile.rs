@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::plan::{plan, Attachment, Step};
 use crate::{
-    common::pods,
+    common::{clock, pods},
     constants::{CONTROLLER_WORKERS, SILENT_NODE_KEEPS_S},
     node_lifecycle::plan::{ready, Ready},
     pod_gc::plan::OUT_OF_SERVICE,
@@ -187,6 +187,7 @@ impl AttachController {
                 memory.unwanted.remove(&found.spec.node_name);
             } else if is_silent && !is_given_up {
                 let since = *memory.unwanted.entry(found.spec.node_name.clone()).or_insert(now);
+                let since = clock::counted_from(&self.client, since);
                 let left = (since + Duration::from_secs(SILENT_NODE_KEEPS_S)).saturating_duration_since(now);
                 is_given_up = left.is_zero();
                 again = again.into_iter().chain((!left.is_zero()).then_some(left)).min();

@@ -1,12 +1,20 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use keelstone_client::Client;
 use keelstone_env::Env;
+use tokio::time::Instant;
 
 /// The wall clock in whole seconds, as the API keeps times.
 pub fn now(env: &Env) -> Timestamp {
     let since = env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     Timestamp::from_second(i64::try_from(since.as_secs()).unwrap_or(i64::MAX)).unwrap_or_default()
+}
+
+/// The moment from which a wait that began at `since` counts. A fenced leader outlasts an outage of the API, in which
+/// nobody could report, so the wait begins again at the end of the outage, as it would under a new leader.
+pub(crate) fn counted_from(client: &Client, since: Instant) -> Instant {
+    client.guard().and_then(|guard| guard.stable_since()).map_or(since, |stable| stable.max(since))
 }
 
 /// The time from `earlier` to `later`; zero if it is not later.

@@ -26,8 +26,8 @@ use crate::{
 pub struct NamespaceController {
     client: Client,
     namespaces: Store<Namespace>,
-    /// The uid of each deleted namespace and the moment from which it may go, by name.
-    due: Mutex<BTreeMap<String, (String, Instant)>>,
+    /// The uid of each deleted namespace and the moment at which this leader first saw it so, by name.
+    deleted: Mutex<BTreeMap<String, (String, Instant)>>,
 }
 
 impl NamespaceController {
@@ -35,24 +35,24 @@ impl NamespaceController {
         let client = client.named("namespace-controller");
         let namespaces = informers.store::<Namespace>();
         let env = client.env().clone();
-        let this = Self { client, namespaces: namespaces.clone(), due: Mutex::default() };
+        let this = Self { client, namespaces: namespaces.clone(), deleted: Mutex::default() };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&namespaces)
     }
 
-    fn due(&self) -> MutexGuard<'_, BTreeMap<String, (String, Instant)>> {
-        self.due.lock().unwrap_or_else(PoisonError::into_inner)
+    fn deleted(&self) -> MutexGuard<'_, BTreeMap<String, (String, Instant)>> {
+        self.deleted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The time for which objects may still arrive in a deleted namespace. It counts from this leader's first
     /// reconcile, so that the clock of another master does not matter.
     fn stays_for(&self, namespace: &Namespace) -> Duration {
         let now = self.client.env().now();
-        let mut due = self.due();
-        if let Some((_, moment)) = due.get(namespace.name()).filter(|(uid, _)| uid == namespace.uid()) {
-            return moment.saturating_duration_since(now);
-        }
         let whole = Duration::from_secs(NAMESPACE_STAYS_S);
-        due.insert(namespace.name().to_owned(), (namespace.uid().to_owned(), now + whole));
+        let mut deleted = self.deleted();
+        if let Some((_, since)) = deleted.get(namespace.name()).filter(|(uid, _)| uid == namespace.uid()) {
+            return (clock::counted_from(&self.client, *since) + whole).saturating_duration_since(now);
+        }
+        deleted.insert(namespace.name().to_owned(), (namespace.uid().to_owned(), now));
         whole
     }
 
@@ -127,7 +127,7 @@ impl Reconciler for NamespaceController {
 
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         if !self.namespaces.get(key).is_some_and(|namespace| plan::needs_emptying(&namespace)) {
-            self.due().remove(key);
+            self.deleted().remove(key);
             return Ok(Action::Done);
         }
         let api = self.client.resource::<Namespace>();

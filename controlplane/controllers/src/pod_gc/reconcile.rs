@@ -89,7 +89,7 @@ impl PodGc {
         let mut gone = BTreeSet::new();
         for name in missing {
             let since = *self.missing.entry(name.clone()).or_insert(now);
-            if now < since + self.config.quarantine {
+            if now < clock::counted_from(&self.client, since) + self.config.quarantine {
                 continue;
             }
             match self.client.resource::<Node>().get_opt(&name).await {

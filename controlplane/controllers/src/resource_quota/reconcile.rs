@@ -137,7 +137,8 @@ impl ResourceQuotaController {
             _ => Instant::now(),
         };
         high.insert(key.to_owned(), (version.to_owned(), since));
-        Duration::from_millis(QUOTA_SETTLE_MS).checked_sub(since.elapsed()).filter(|rest| !rest.is_zero())
+        let waited = clock::counted_from(&self.client, since).elapsed();
+        Duration::from_millis(QUOTA_SETTLE_MS).checked_sub(waited).filter(|rest| !rest.is_zero())
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::plan::{self, Stay};
 use crate::{
-    common::{evict::evict, pods},
+    common::{clock, evict::evict, pods},
     constants::CONTROLLER_WORKERS,
 };
 
@@ -113,8 +113,9 @@ impl Reconciler for TaintEviction {
             return Ok(Action::Done);
         };
         let now = self.client.env().now();
+        let since = clock::counted_from(&self.client, self.since(&pod, now));
         // Not the moment of its end: that may be beyond what a clock can say.
-        let left = stay.saturating_sub(now.saturating_duration_since(self.since(&pod, now)));
+        let left = stay.saturating_sub(now.saturating_duration_since(since));
         if left > Duration::ZERO {
             return Ok(Action::Requeue(left));
         }
