@@ -97,3 +97,20 @@ pub const UNUSED_TOKEN_LOOK_S: u64 = UNUSED_TOKEN_POLL_S;
 pub const BUDGET_RETRY_S: u64 = 30;
 /// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
 pub const TOPOLOGY_RECHECK_S: u64 = 30;
+/// The pause after a node's last answer or heartbeat before it is dialled again.
+pub(crate) const PROBE_INTERVAL_MS: u64 = 2_000;
+/// With more nodes than this, the pause is just over half the period of their Leases: one dial between two renewals.
+pub(crate) const PROBE_SMALL_CLUSTER_NODES_MAX: usize = 250;
+pub(crate) const PROBE_INTERVAL_LARGE_MS: u64 = 5_250;
+/// The pause for a node that has never answered doubles so many times.
+pub(crate) const PROBE_BACKOFF_DOUBLINGS_MAX: u32 = 3;
+/// The time-out of a dial. TCP repeats its first packet after a second, so one lost packet fails no dial.
+pub(crate) const PROBE_TIMEOUT_MS: u64 = 1_200;
+/// The interval at which dials are begun and silent nodes are judged.
+pub(crate) const PROBE_STEP_MS: u64 = 250;
+/// Dials under way; further nodes wait for their turn.
+pub(crate) const PROBES_MAX: usize = 256;
+/// Nodes that one step dials ahead of their turn, to learn whether a silent node is the only one.
+pub(crate) const PROBE_WITNESSES_MAX: usize = 16;
+/// The pause after a node's condition could not be written.
+pub(crate) const PROBE_WRITE_RETRY_MS: u64 = 1_000;

@@ -26,6 +26,7 @@ pub mod load_balancer;
 pub mod namespace;
 pub mod node_ipam;
 pub mod node_lifecycle;
+pub mod node_reachability;
 mod node_ttl;
 pub mod pod_gc;
 pub mod policy_status;
@@ -44,4 +45,4 @@ mod token_secrets;
 pub mod volumes;
 
 pub use config::{AccountKey, AuthorityFiles, ControllersConfig};
-pub use run::run;
+pub use run::{run, run_with};

@@ -28,6 +28,7 @@ use crate::{
     namespace::NamespaceController,
     node_ipam::NodeIpam,
     node_lifecycle::NodeLifecycle,
+    node_reachability::NodeReachability,
     node_ttl::NodeTtl,
     pod_gc::PodGc,
     policy_status::PolicyStatus,
@@ -47,13 +48,18 @@ use crate::{
 
 /// Runs all controllers under one leadership, until it ends. Dropping the future stops them all at once.
 ///
-/// Informers begin with the leadership, by lists that a quorum confirms: a cache warmed up before might lack
-/// what the previous leader has written.
+/// Informers begin with the leadership, by lists that a quorum confirms.
 pub async fn run(context: LeaderContext, config: ControllersConfig) {
     let informers = SharedInformers::new(&context.client);
+    run_with(context, informers, config).await;
+}
+
+/// [`run`] with informers that show all that was written before the term, such as a promoted standby's.
+pub async fn run_with(context: LeaderContext, informers: SharedInformers, config: ControllersConfig) {
     let client = &context.client;
     let stop = &context.stop;
     let nodes = NodeLifecycle::new(client, &informers, config.node_lifecycle.clone());
+    let reachability = NodeReachability::new(client, &informers, &config.node_lifecycle);
     let pod_gc = PodGc::new(client, &informers, config.pod_gc.clone());
     let collector = GarbageCollector::new(client, &informers).measured(&context.metrics);
     let mut all: Vec<BoxFuture<'_, ()>> = keyed(client, &informers, &config)
@@ -61,6 +67,7 @@ pub async fn run(context: LeaderContext, config: ControllersConfig) {
         .map(|controller| controller.measured(&context.metrics).run(stop).boxed())
         .collect();
     all.push(nodes.run(stop).boxed());
+    all.push(reachability.run(stop).boxed());
     all.push(pod_gc.run(stop).boxed());
     all.push(collector.run(stop).boxed());
     join_all(all).await;

@@ -33,6 +33,8 @@ use crate::{
 const CLAIMS: &str = "keelstone.io/volumes";
 /// Says that a controller attaches the node's volumes, not the node itself.
 const ATTACHED_BY_CONTROLLER: &str = "volumes.kubernetes.io/controller-managed-attach-detach";
+/// The condition by which the controllers take a silent node out of Services. A node that reports is not silent.
+const UNREACHABLE: &str = "keelstone.io/Unreachable";
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 /// Sizes that processors have.
 const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
@@ -102,6 +104,7 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
 /// A strategic patch merges addresses by their type, and a dual-stack node has two of one type: its list is replaced.
 /// Addresses of the types that others write stay.
 fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
+    let was_unreachable = is_called_unreachable(told);
     let [told, own] = [told, Some(status)].map(|of| of.and_then(|of| of.addresses.as_deref()).unwrap_or_default());
     let types = |all: &[NodeAddress]| all.iter().map(|address| address.type_.clone()).collect::<BTreeSet<_>>();
     let mut patch = json!({"status": status});
@@ -111,7 +114,14 @@ fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
         patch["status"]["addresses"] =
             all.map(|address| json!(address)).chain([json!({"$patch": "replace"})]).collect();
     }
+    if let Some(conditions) = patch["status"]["conditions"].as_array_mut().filter(|_| was_unreachable) {
+        conditions.push(json!({"type": UNREACHABLE, "$patch": "delete"}));
+    }
     patch
+}
+
+fn is_called_unreachable(told: Option<&NodeStatus>) -> bool {
+    told.iter().flat_map(|told| told.conditions.iter().flatten()).any(|condition| condition.type_ == UNREACHABLE)
 }
 
 /// Whether the status must be written: it has changed, or the last write is too old.
@@ -124,6 +134,7 @@ fn is_news(told: Option<&NodeStatus>, status: &NodeStatus, now: Timestamp) -> bo
     let in_use = |status: Option<&NodeStatus>| status.and_then(|s| s.volumes_in_use.clone()).unwrap_or_default();
     // A volume that is not used any more is news too.
     is_old
+        || is_called_unreachable(told)
         || in_use(told) != in_use(Some(status))
         || !says(&serde_json::to_value(told).unwrap_or_default(), &serde_json::to_value(status).unwrap_or_default())
 }
@@ -371,6 +382,18 @@ mod tests {
         assert!(is_news(Some(&status("Unknown", 1001)), &status("True", 1300), now));
         assert!(is_news(Some(&status("True", 1000)), &status("True", 1300), now), "too old");
         assert!(is_news(None, &status("True", 1300), now));
+    }
+
+    #[test]
+    fn a_node_that_is_called_unreachable_removes_that_condition() {
+        let (now, own) = (Timestamp::from_second(1001).unwrap(), status("True", 1001));
+        let mut told = status("True", 1000);
+        let unreachable = json!({"type": UNREACHABLE, "status": "True"});
+        told.conditions.as_mut().unwrap().push(serde_json::from_value(unreachable).unwrap());
+        assert!(is_news(Some(&told), &own, now));
+        let (node, patch) = (json!({"status": told}), status_patch(Some(&told), &own));
+        let patched = strategic_merge_patch(&GroupVersionKind::new("", "v1", "Node"), &node, &patch).unwrap();
+        assert_eq!(patched["status"], json!(own));
     }
 
     #[test]

@@ -13,3 +13,4 @@ pub mod ownership;
 pub mod pods;
 pub mod selector;
 pub mod share;
+pub(crate) mod unreachable;

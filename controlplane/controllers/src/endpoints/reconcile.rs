@@ -5,7 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
+use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
 use keelstone_client::{split_key, Client, ClientResult, DeleteOptions, Object, Store};
 use keelstone_runtime::{
     constants::CATCH_UP_RETRY_MS, Action, Controller, Expectations, ReconcileError, Reconciler, SharedInformers,
@@ -13,7 +13,7 @@ use keelstone_runtime::{
 
 use super::plan::{plan, Plan};
 use crate::{
-    common::{endpoints, selector},
+    common::{endpoints, selector, unreachable},
     constants::CONTROLLER_WORKERS,
 };
 
@@ -22,6 +22,7 @@ pub struct EndpointsController {
     client: Client,
     services: Store<Service>,
     pods: Store<Pod>,
+    nodes: Store<Node>,
     endpoints: Store<Endpoints>,
     expectations: Expectations,
     /// By key, the uid of Endpoints that were written by hand and are known to have had a Service.
@@ -32,11 +33,12 @@ impl EndpointsController {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
         let client = client.named("endpoint-controller");
         let (services, pods) = (informers.store::<Service>(), informers.store::<Pod>());
-        let all = informers.store::<Endpoints>();
+        let (nodes, all) = (informers.store::<Node>(), informers.store::<Endpoints>());
         let env = client.env().clone();
         let this = Self {
             services: services.clone(),
             pods: pods.clone(),
+            nodes: nodes.clone(),
             endpoints: all.clone(),
             expectations: Expectations::new(&env),
             by_hand: Mutex::default(),
@@ -50,6 +52,7 @@ impl EndpointsController {
             .workers(CONTROLLER_WORKERS)
             .watch(&services)
             .watch_gathered(&pods, of_pod)
+            .watch_mapped(&nodes, unreachable::services_on(&pods, &services))
             .watch(&all)
     }
 
@@ -116,6 +119,7 @@ impl Reconciler for EndpointsController {
         }
         let mut selected = self.pods.list_in(namespace);
         selected.retain(|pod| selector::matches(&selector, pod.metadata.labels.as_ref()));
+        unreachable::avoid(&service, &mut selected, |node| unreachable::is_node(&self.nodes, node));
         let existing = self.endpoints.get(key);
         let result = match plan(&service, &selected, existing.as_deref()) {
             Plan::Nothing => return Ok(Action::Done),

@@ -16,7 +16,7 @@ use super::{
     topology,
 };
 use crate::{
-    common::{endpoints, selector},
+    common::{endpoints, selector, unreachable},
     constants::{CONTROLLER_WORKERS, TOPOLOGY_RECHECK_S},
 };
 
@@ -59,8 +59,8 @@ impl EndpointSliceController {
             .workers(CONTROLLER_WORKERS)
             .watch(&services)
             .watch_gathered(&pods, of_pod)
-            // A new leader waits for the nodes, because without them it would take zones and hints away.
-            .watch_mapped(&nodes, |_| Vec::new())
+            // A new leader also waits for the nodes, because without them it would take zones and hints away.
+            .watch_mapped(&nodes, unreachable::services_on(&pods, &services))
             .watch_mapped(&slices, |slice: &EndpointSlice| service_of(slice).into_iter().collect())
     }
 }
@@ -124,6 +124,7 @@ impl Reconciler for EndpointSliceController {
         }
         let mut selected = self.pods.list_in(namespace);
         selected.retain(|pod| selector::matches(&selector, pod.metadata.labels.as_ref()));
+        unreachable::avoid(&service, &mut selected, |node| unreachable::is_node(&self.nodes, node));
         let existing = self.slices.by_index(BY_SERVICE, key);
         let cpu = topology::is_auto(&service).then(|| topology::cpu_by_zone(&self.nodes.list()).unwrap_or_default());
         let zone = |node: &str| plan::zone_of(&self.nodes, node);

@@ -18,7 +18,7 @@ use super::{
     plan::{self, ANNOUNCED_BY},
     LoadBalancerConfig,
 };
-use crate::{constants::SEEN_MS_MAX, endpointslice::plan::SERVICE_LABEL};
+use crate::{constants::SEEN_MS_MAX, endpointslice::plan::SERVICE_LABEL, node_reachability::plan::is_unreachable};
 
 const NAME: &str = "load-balancer-controller";
 /// Services by their addresses, by the node that announces them, and EndpointSlices by their Service.
@@ -102,10 +102,14 @@ impl LoadBalancerController {
     fn announcer(&self, service: &Service) -> Option<String> {
         let serving = is_local(service).then(|| self.serving(service)).filter(|nodes| !nodes.is_empty());
         let nodes = self.nodes.list();
-        let able = nodes.iter().filter(|node| plan::can_announce(node)).map(|node| node.name());
-        let able = able.filter(|name| serving.as_ref().is_none_or(|nodes| nodes.iter().any(|node| node == name)));
-        let able: Vec<(&str, usize)> =
-            able.map(|name| (name, self.services.by_index(BY_ANNOUNCER, name).len())).collect();
+        let serves = |node: &Node| serving.as_ref().is_none_or(|names| names.iter().any(|name| name == node.name()));
+        let mut able: Vec<_> = nodes.iter().filter(|node| plan::can_announce(node) && serves(node)).collect();
+        // An unreachable node may still be alive, so it is better than none.
+        if !able.iter().all(|node| is_unreachable(node)) {
+            able.retain(|node| !is_unreachable(node));
+        }
+        let load = |name| (name, self.services.by_index(BY_ANNOUNCER, name).len());
+        let able: Vec<(&str, usize)> = able.into_iter().map(|node| load(node.name())).collect();
         plan::announcer(service.annotation(ANNOUNCED_BY), &able).map(str::to_owned)
     }
 

@@ -4,4 +4,5 @@ pub mod plan;
 mod reconcile;
 pub mod zones;
 
+pub(crate) use reconcile::LEASES;
 pub use reconcile::{NodeLifecycle, NodeLifecycleConfig};

@@ -28,13 +28,14 @@ use super::{
 use crate::{
     common::{clock, pods},
     constants::REQUESTS_PER_KEY_MAX,
+    node_reachability,
 };
 
 /// The label of a node that says nothing about the health of its zone, such as one on a master's machine.
 const UNCOUNTED: &str = "node.kubernetes.io/exclude-disruption";
 
 /// The namespace of the nodes' leases.
-const LEASES: &str = "kube-node-lease";
+pub(crate) const LEASES: &str = "kube-node-lease";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeLifecycleConfig {
@@ -184,7 +185,7 @@ impl NodeLifecycle {
             Ready::Missing => self.config.startup_grace_period,
             _ => self.config.grace_period,
         };
-        now > heartbeats.at + grace
+        now > clock::counted_from(&self.client, heartbeats.at) + grace
     }
 
     /// Marks a silent node, unless its lease or status, read past the cache, shows that it lives; those newer
@@ -312,6 +313,7 @@ fn wants_eviction(node: &Node) -> bool {
 /// heartbeat has a time of its own.
 fn signs(node: &Node, lease: Option<&Lease>, at: Instant) -> NodeHeartbeat {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let conditions = conditions.filter(|condition| condition.type_ != node_reachability::plan::UNREACHABLE);
     let heartbeat = conditions.map(|condition| json!([condition.type_, condition.last_heartbeat_time])).collect();
     let renewed = lease.and_then(|lease| lease.spec.as_ref()?.renew_time.as_ref());
     let lease = renewed.map(|time| time.0.to_string()).unwrap_or_default();

@@ -24,7 +24,7 @@ use keelstone_client::{
 use keelstone_controllers::{common::discovery, run, ControllersConfig};
 use keelstone_env::{Env, WallClock};
 use keelstone_machinery::gvk::GroupVersionResource;
-use keelstone_runtime::run_when_leader;
+use keelstone_runtime::{run_when_leader, LeaderContext};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_storage::testing::MemoryKv;
 use serde_json::{json, Value};
@@ -155,6 +155,24 @@ impl World {
             run_when_leader(&client, leader, &stopped, |context| run(context, config.clone())).await;
         });
         stop
+    }
+
+    /// Starts the controllers in `env`, with a client that `adapt` has changed, for example by another guard.
+    pub fn controllers_with(
+        &self,
+        config: ControllersConfig,
+        env: &Env,
+        adapt: impl Fn(&Client) -> Client + Send + Sync + 'static,
+    ) {
+        let client = client_of(env, &self.server, "system:kube-controller-manager", &["system:authenticated"]);
+        tokio::spawn(async move {
+            let leader = LeaderConfig::new("kube-system", "kube-controller-manager", "one");
+            let work = |mut context: LeaderContext| {
+                context.client = adapt(&context.client);
+                run(context, config.clone())
+            };
+            run_when_leader(&client, leader, &CancellationToken::new(), work).await;
+        });
     }
 
     pub async fn node(&self, name: &str) {

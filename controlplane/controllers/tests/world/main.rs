@@ -14,6 +14,8 @@ mod migrations;
 mod namespaces;
 mod nodes;
 mod odd_objects;
+mod outages;
 mod replaced;
 mod tokens;
+mod unreachable;
 mod workloads;
