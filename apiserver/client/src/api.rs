@@ -178,12 +178,14 @@ impl<T: Object> Api<T> {
 
     /// Opens a watch. The stream ends when the server ends the watch, and after its first error.
     pub async fn watch(&self, options: &WatchOptions) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<T>>>> {
-        self.watch_as(options).await
+        self.watch_as(options, false).await
     }
 
+    /// `progress_notify` asks our API servers for a bookmark at once; others ignore it.
     pub(crate) async fn watch_as<H: Holder<T>>(
         &self,
         options: &WatchOptions,
+        progress_notify: bool,
     ) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<H>>>> {
         let query = Query::new()
             .optional("watch", Some("true"))
@@ -191,6 +193,7 @@ impl<T: Object> Api<T> {
             .optional("fieldSelector", options.field_selector.as_deref())
             .optional("resourceVersion", options.resource_version.as_deref())
             .optional("allowWatchBookmarks", options.bookmarks.then_some("true"))
+            .optional("progressNotify", progress_notify.then_some("true"))
             .optional("timeoutSeconds", options.timeout_s);
         let request = self.client.request(Method::GET, &query.onto(self.collection()), None)?;
         let response = self.client.stream(request).await?;

@@ -2,25 +2,30 @@ use std::{io, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::{future::BoxFuture, FutureExt};
-use http::{header, Method, Request, Response, StatusCode};
+use http::{header, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use k8s_openapi::Resource;
 use keelstone_env::Env;
-use keelstone_machinery::{gvk::GroupVersionResource, status::ApiStatus};
+use keelstone_machinery::{
+    fence::{FENCED_PATH_PREFIX, FENCED_REASON, FENCE_HEADER},
+    gvk::GroupVersionResource,
+    status::ApiStatus,
+};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{timeout_at, Instant};
 
 use crate::{
     api::Api,
-    constants::{REQUEST_MS_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_S_MAX, THROTTLE_RETRIES_MAX},
+    constants::{FENCED_RETRIES_MAX, REQUEST_MS_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_S_MAX, THROTTLE_RETRIES_MAX},
     decode::{Decoder, SharedObjects},
     error::{ClientError, ClientResult},
+    leader::Leadership,
     object::{DynamicObject, Object},
     transport::{Body, TcpOptions, TcpTransport, Transport, TransportError},
 };
 
-/// Decides, just before a mutating request is sent, whether it still may be: the fence of a leader.
+/// Decides, just before a mutating request is sent, whether it still may be.
 pub trait WriteGuard: Send + Sync + 'static {
     /// # Errors
     /// [`ClientError::NotLeader`] if the write must not be sent.
@@ -36,6 +41,11 @@ pub trait WriteGuard: Send + Sync + 'static {
     /// Since when the leader has renewed its lease without a gap; the present during a gap. A fenced leader outlasts
     /// an outage of the API, in which the silence of others proves nothing. `None`: a gap would have ended the term.
     fn stable_since(&self) -> Option<Instant> {
+        None
+    }
+
+    /// The term whose fencing token the writes carry, if they are fenced.
+    fn fenced_term(&self) -> Option<&Leadership> {
         None
     }
 }
@@ -89,6 +99,15 @@ impl Client {
 
     pub fn guard(&self) -> Option<&Arc<dyn WriteGuard>> {
         self.guard.as_ref()
+    }
+
+    /// Whether the writes are fenced. A fenced write that has returned is over: if its outcome is unknown, a read tells.
+    pub fn is_fenced(&self) -> bool {
+        self.fenced_term().is_some()
+    }
+
+    fn fenced_term(&self) -> Option<&Leadership> {
+        self.guard.as_ref()?.fenced_term()
     }
 
     pub fn env(&self) -> &Env {
@@ -194,8 +213,33 @@ impl Client {
         }
     }
 
-    /// Sends, repeating while the server says that it has too much to do (429: certainly not acted on).
+    /// Sends, a write with the fencing token if there is one.
     async fn open(&self, request: Request<Bytes>, deadline: Instant) -> ClientResult<Response<Body>> {
+        let term = self.fenced_term().filter(|_| is_mutating(request.method()));
+        let mut retries = 0;
+        loop {
+            let Some((term, (barrier, fence))) = term.zip(term.and_then(Leadership::fence_header)) else {
+                return self.send(request, deadline).await;
+            };
+            let error = match self.send(fenced(&request, &fence)?, deadline).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            // The barrier for another write of this term may have stopped this one; if the term is over, `send` says so.
+            let is_stopped = error.status().is_some_and(|status| status.reason == FENCED_REASON);
+            let may_land = matches!(error, ClientError::OutcomeUnknown(_)) || matches!(error.code(), 502 | 504);
+            if is_stopped || may_land {
+                term.pass_barrier(barrier).await;
+            }
+            if !is_stopped || retries == FENCED_RETRIES_MAX || self.env.now() >= deadline {
+                return Err(error);
+            }
+            retries += 1;
+        }
+    }
+
+    /// Sends, repeating while the server says that it has too much to do (429: certainly not acted on).
+    async fn send(&self, request: Request<Bytes>, deadline: Instant) -> ClientResult<Response<Body>> {
         let mutating = is_mutating(request.method());
         let mut throttled = 0;
         loop {
@@ -234,6 +278,16 @@ pub(crate) fn copy(request: &Request<Bytes>) -> Request<Bytes> {
     *copy.uri_mut() = request.uri().clone();
     *copy.headers_mut() = request.headers().clone();
     copy
+}
+
+/// A copy of a write that carries a fence.
+fn fenced(request: &Request<Bytes>, fence: &str) -> ClientResult<Request<Bytes>> {
+    let bad = |error: http::Error| ClientError::Transport(format!("bad request: {error}"));
+    let mut fenced = copy(request);
+    let uri = format!("{FENCED_PATH_PREFIX}{}", request.uri());
+    *fenced.uri_mut() = uri.parse::<http::Uri>().map_err(|e| bad(e.into()))?;
+    fenced.headers_mut().insert(FENCE_HEADER, HeaderValue::from_bytes(fence.as_bytes()).map_err(|e| bad(e.into()))?);
+    Ok(fenced)
 }
 
 fn unanswered(mutating: bool, text: String) -> ClientError {

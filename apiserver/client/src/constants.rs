@@ -34,6 +34,10 @@ pub const ROUNDS_MAX: usize = 2;
 pub const ROUND_PAUSE_MS: u64 = 200;
 /// The most repetitions of a request that is answered with 429.
 pub const THROTTLE_RETRIES_MAX: u32 = 5;
+/// The most repetitions of a write that a barrier of its own term has stopped.
+pub const FENCED_RETRIES_MAX: u32 = 5;
+/// The least time between two writes of a lease that do not wait for the retry period: barriers, and early take-overs.
+pub const LEASE_WRITE_PAUSE_MS: u64 = 50;
 /// The longest pause that a 429's Retry-After is honoured for.
 pub const RETRY_AFTER_S_MAX: u64 = 10;
 /// Objects remembered for having been mended, or for being unreadable. Beyond it every update reads its object first.
@@ -48,8 +52,8 @@ pub const RELIST_BACKOFF_MS_MAX: u64 = 5_000;
 /// A watch asks the server to end it after this many seconds, plus up to as many again at random.
 pub const WATCH_TIMEOUT_S_MIN: u64 = 300;
 /// A watch is replaced by a short one when a reader waits for a newer version and no event has come for this long.
-pub const WATCH_QUIET_MS: u64 = 250;
-/// The time-out of that watch. API servers send a bookmark two seconds before a watch ends.
+pub const WATCH_QUIET_MS: u64 = 50;
+/// The time-out of that watch. Ours send a bookmark at once, other API servers two seconds before the watch ends.
 pub const SHORT_WATCH_TIMEOUT_S: u64 = 3;
 /// Events waiting to be written to the API; more are dropped (and counted).
 pub const EVENT_QUEUE_MAX: usize = 1_000;
@@ -70,5 +74,8 @@ pub const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// The interval between probes of the current master's /readyz, if there is a choice of masters.
 pub const PROBE_INTERVAL_MS: u64 = 2_000;
 pub const PROBE_TIMEOUT_MS: u64 = 2_000;
+/// The interval between probes of a preferred master while requests go to another, and the time that requests at that
+/// other have to end after the return.
+pub(crate) const RETURN_INTERVAL_MS: u64 = 250;
 /// The number of failed probes in a row after which the transport fails over to another master.
 pub const PROBE_FAILURES_MIN: u32 = 2;

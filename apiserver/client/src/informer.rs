@@ -130,6 +130,9 @@ impl<T: Object> Reflector<T> {
                     // A watch that the API server cannot serve from its cache ends without a bookmark.
                     list_needed = was_short && !progress;
                     backoff = Backoff::default();
+                    if was_short && progress {
+                        continue;
+                    }
                 }
                 Ok(Ended::Expired) => {
                     list_needed = true;
@@ -222,7 +225,7 @@ impl<T: Object> Reflector<T> {
             bookmarks: true,
             timeout_s: Some(timeout_s),
         };
-        let mut events = match self.api.watch_as::<Arc<T>>(&options).await {
+        let mut events = match self.api.watch_as::<Arc<T>>(&options, short).await {
             Err(error) if error.is_gone() => return Ok(Ended::Expired),
             events => events?,
         };
@@ -251,7 +254,11 @@ impl<T: Object> Reflector<T> {
                     self.store.advance(version);
                 }
                 Ok(WatchEvent::Bookmark { resource_version, .. }) => {
-                    self.store.advance(parse_version(&resource_version));
+                    let (before, version) = (self.store.version(), parse_version(&resource_version));
+                    self.store.advance(version);
+                    if short && version > before {
+                        return Ok(Ended::Resume);
+                    }
                 }
                 Err(error) if error.is_gone() => return Ok(Ended::Expired),
                 Err(error) => return Err(error),

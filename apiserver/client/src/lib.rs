@@ -2,7 +2,7 @@
 //! masters, informers with indexed stores, leader election over leases, and event recording.
 //!
 //! Invariants: a mutating request whose outcome is unknown is never repeated here; a store never goes back to
-//! an older state, also across masters; a leader stops before another may start; no object, whatever it holds, keeps
+//! an older state, also across masters; a leader stops before another may start, unless the store fences its writes; no object, whatever it holds, keeps
 //! an informer from the others.
 
 mod api;
@@ -28,7 +28,7 @@ pub use decode::{SharedObjects, Unreadable};
 pub use error::{ClientError, ClientResult};
 pub use events::{EventRecorder, EventType, ObjectRef};
 pub use informer::{Informer, InformerOptions};
-pub use leader::{LeaderConfig, LeaderElector, Leadership};
+pub use leader::{FailureDetector, LeaderConfig, LeaderElector, Leadership};
 pub use object::{object_key, split_key, DynamicObject, Object};
 pub use options::{
     DeleteOptions, ListOptions, LogOptions, Patch, PatchOptions, Propagation, VersionMatch, WatchOptions,

@@ -261,6 +261,18 @@ impl<T: Object> Store<T> {
         self.inner.requested.send_modify(|requested| *requested = version.max(*requested));
     }
 
+    /// Waits until the store reflects `version`, which may be that of a write to another resource.
+    pub async fn catch_up(&self, version: u64) {
+        let mut sync = self.inner.sync.subscribe();
+        loop {
+            self.request_version(version);
+            let reached = sync.wait_for(|sync| sync.version >= version || sync.closed);
+            if timeout(Duration::from_millis(CONFIRM_MS_MAX), reached).await.is_ok() {
+                return;
+            }
+        }
+    }
+
     /// Waits until a version is requested that the store does not reflect.
     pub(crate) async fn wait_requested(&self) {
         // The sender lives as long as the store, so this cannot fail.

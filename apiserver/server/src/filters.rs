@@ -13,8 +13,10 @@ use keelstone_access::{
 use keelstone_env::Identity;
 use keelstone_machinery::{
     cluster_header::CLUSTER_HEADER,
+    fence::FENCE_HEADER,
     status::{ApiResult, ApiStatus},
 };
+use keelstone_storage::Fence;
 use tokio::time::timeout;
 
 use crate::{
@@ -25,6 +27,7 @@ use crate::{
     connections::Connection,
     constants::{REQUEST_TIMEOUT, RETRY_AFTER_S},
     context::Context,
+    fence,
     flow::Class,
     handlers, health,
     metrics::Labels,
@@ -49,12 +52,16 @@ pub enum Caller {
 pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>) -> Response<Body> {
     let expected = request.headers_mut().remove(CLUSTER_HEADER);
     let cluster = expected.map(|expected| Expectation::new(&state, expected));
+    let fenced = fence::accept(&mut request);
     let mut response = match cluster.as_ref().map_or(Ok(()), Expectation::check) {
         Ok(()) => serve_here(state.clone(), caller, request).await,
         Err(refusal) => respond::status(&refusal, respond::Style::default()),
     };
     if let Some(cluster) = cluster {
         cluster.answer(&mut response);
+    }
+    if let Some(fenced) = fenced {
+        response.headers_mut().insert(FENCE_HEADER, fenced);
     }
     response
 }
@@ -214,7 +221,7 @@ fn authorization(headers: &HeaderMap) -> ApiResult<Option<&str>> {
 /// Authorization, reading the body, priority and fairness, then the handler.
 async fn authorize_and_handle(
     state: &Arc<State>,
-    context: Context,
+    mut context: Context,
     attributes: &Attributes,
     class: &Class,
     body: Body,
@@ -236,7 +243,11 @@ async fn authorize_and_handle(
         }
         Ok(()) => {}
     }
+    let fence = fence::take(state, &mut context).await?;
     if let Some(remote) = state.aggregation.find(&context.info.path) {
+        if let Some(fence) = fence {
+            fence.check().await?;
+        }
         let seat = state.flow.enter(class, &context).await?;
         let answer = Box::pin(aggregation::forward(state, &remote, &context, body)).await;
         seat.leave();
@@ -259,11 +270,11 @@ async fn authorize_and_handle(
         body::empty()
     };
     if !takes_seat {
-        return handle(state, context, body).await;
+        return Fence::scope(fence, handle(state, context, body)).await;
     }
     let watching = state.flow.watch(&context);
     let seat = state.flow.enter(class, &context).await?;
-    let answer = handle(state, context, body).await;
+    let answer = Fence::scope(fence, handle(state, context, body)).await;
     seat.leave();
     let answer = answer?;
     if let Some(watching) = watching {

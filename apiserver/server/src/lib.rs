@@ -22,6 +22,8 @@ mod context;
 mod custom;
 mod discovery;
 mod documents;
+mod drain;
+mod fence;
 mod files;
 mod filters;
 mod flow;

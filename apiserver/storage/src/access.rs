@@ -11,9 +11,11 @@ use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::time::{timeout_at, Instant};
 
 use crate::{
-    constants::{ATTEMPT_TIMEOUT, OPERATION_TIMEOUT, RETRY_PAUSE, ROOT, SETTLE_STEPS_MAX},
+    constants::{ATTEMPT_TIMEOUT, OPERATION_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MIN, ROOT, SETTLE_STEPS_MAX},
     error::{is_transient, StoreError},
+    fence::Fence,
     lease_pool::LeasePool,
+    Freshness,
 };
 
 /// The store's client, with deadlines, safe retries and shared leases.
@@ -77,6 +79,7 @@ impl StoreAccess {
         F: Future<Output = Result<T, KvError>> + Send,
         C: Fn() -> F + Send + Sync,
     {
+        let mut pause = RETRY_PAUSE_MIN;
         loop {
             let attempt_end = deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT);
             let why = match timeout_at(attempt_end, call()).await {
@@ -85,11 +88,18 @@ impl StoreAccess {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),
             };
-            if self.env.now() + RETRY_PAUSE >= deadline.0 {
-                return Err(StoreError::Unavailable(why));
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            self.back_off(deadline, &mut pause, why).await?;
         }
+    }
+
+    /// Waits before a retry, and doubles `pause`: an election takes tens of milliseconds, a lost quorum much longer.
+    async fn back_off(&self, deadline: Deadline, pause: &mut Duration, why: String) -> Result<(), StoreError> {
+        if self.env.now() + *pause >= deadline.0 {
+            return Err(StoreError::Unavailable(why));
+        }
+        tokio::time::sleep(*pause).await;
+        *pause = (*pause * 2).min(RETRY_PAUSE);
+        Ok(())
     }
 
     pub async fn range(&self, deadline: Deadline, request: pb::RangeRequest) -> Result<pb::RangeResponse, StoreError> {
@@ -118,6 +128,8 @@ impl StoreAccess {
     /// fails and the key's history shows our own value (`settle`); or it did not, then it never can
     /// once the key has another revision. A creation is the exception: the key may be absent again when a
     /// late first attempt arrives, so it is not retried, only searched for in the history.
+    ///
+    /// Within [`Fence::scope`] the transaction also compares the revision of the fence's Lease.
     pub async fn compare_and_set(
         &self,
         deadline: Deadline,
@@ -126,23 +138,52 @@ impl StoreAccess {
         change: &Change,
     ) -> Result<CasOutcome, StoreError> {
         let mut unknown = false;
-        let mut lease_lost = false;
+        let outcome = self.try_until_decided(deadline, key, expected, change, &mut unknown).await;
+        // Whatever stops a retry says nothing of the attempt before it.
+        outcome.map_err(|error| if unknown { StoreError::Unknown(error.to_string()) } else { error })
+    }
+
+    /// Sets `unknown` once an attempt has had an unknown outcome.
+    async fn try_until_decided(
+        &self,
+        deadline: Deadline,
+        key: &str,
+        expected: i64,
+        change: &Change,
+        unknown: &mut bool,
+    ) -> Result<CasOutcome, StoreError> {
+        let fence = Fence::current();
+        let (mut lease_lost, mut freshness, mut pause) = (false, Freshness::Any, RETRY_PAUSE_MIN);
         loop {
-            if unknown && expected == 0 {
+            if *unknown && expected == 0 {
                 let current = self.read_at(deadline, key, 0).await?;
                 return self.settle(deadline, key, expected, change, current).await;
             }
-            let request = self.cas_request(deadline, key, expected, change, lease_lost).await.map_err(|e| match e {
-                StoreError::Unavailable(why) if unknown => StoreError::Unknown(why),
-                other => other,
-            })?;
+            let mut request = self.cas_request(deadline, key, expected, change, lease_lost).await?;
+            if let Some(fence) = &fence {
+                let compare = timeout_at(deadline.0, fence.compare(freshness)).await;
+                request.compare.extend(compare.map_err(|_| StoreError::Unavailable("no answer".into()))??);
+                if let Change::Put { value, .. } = change {
+                    fence.trace_put(value);
+                }
+            }
             let attempt_end = deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT);
             let why = match timeout_at(attempt_end, self.kv.txn(request)).await {
                 Ok(Ok(answer)) => match cas_outcome(answer) {
-                    CasOutcome::Lost { current } if unknown => {
+                    CasOutcome::Lost { current } if fence.is_some() && revision_of_key(&current) == expected => {
+                        freshness = Freshness::Latest;
+                        "the writer's lease keeps changing".to_owned()
+                    }
+                    CasOutcome::Lost { current } if *unknown => {
                         return self.settle(deadline, key, expected, change, current).await;
                     }
-                    outcome => return Ok(outcome),
+                    outcome => {
+                        if let (Some(fence), Change::Delete, CasOutcome::Done { revision }) = (&fence, change, &outcome)
+                        {
+                            fence.trace_delete(*revision);
+                        }
+                        return Ok(outcome);
+                    }
                 },
                 Ok(Err(KvError::Api(ApiError::LeaseNotFound))) if !lease_lost => {
                     lease_lost = true;
@@ -150,18 +191,15 @@ impl StoreAccess {
                 }
                 Ok(Err(error)) if !is_transient(&error) => return Err(refusal(error)),
                 Ok(Err(error)) => {
-                    unknown |= error.outcome_unknown();
+                    *unknown |= error.outcome_unknown();
                     error.to_string()
                 }
                 Err(_) => {
-                    unknown = true;
+                    *unknown = true;
                     "no answer".to_owned()
                 }
             };
-            if self.env.now() + RETRY_PAUSE >= deadline.0 {
-                return Err(if unknown { StoreError::Unknown(why) } else { StoreError::Unavailable(why) });
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            self.back_off(deadline, &mut pause, why).await?;
         }
     }
 
@@ -229,13 +267,7 @@ impl StoreAccess {
                 ..Default::default()
             }),
         };
-        let compare = pb::Compare {
-            result: pb::compare::CompareResult::Equal.into(),
-            target: pb::compare::CompareTarget::Mod.into(),
-            key: key.clone(),
-            target_union: Some(pb::compare::TargetUnion::ModRevision(expected)),
-            ..Default::default()
-        };
+        let compare = has_revision(key.clone(), expected);
         let read = pb::request_op::Request::RequestRange(pb::RangeRequest { key, ..Default::default() });
         Ok(pb::TxnRequest {
             compare: vec![compare],
@@ -258,6 +290,21 @@ impl StoreAccess {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner).put(ttl_s, granted.id, now);
         Ok(granted.id)
     }
+}
+
+/// The comparison that holds if the key's modification revision is `revision` (0: if there is no such key).
+pub(crate) fn has_revision(key: Bytes, revision: i64) -> pb::Compare {
+    pb::Compare {
+        result: pb::compare::CompareResult::Equal.into(),
+        target: pb::compare::CompareTarget::Mod.into(),
+        key,
+        target_union: Some(pb::compare::TargetUnion::ModRevision(revision)),
+        ..Default::default()
+    }
+}
+
+fn revision_of_key(current: &Option<KeyValue>) -> i64 {
+    current.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
 fn refusal(error: KvError) -> StoreError {

@@ -11,7 +11,10 @@ pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long one try of a store call may take, whatever the client of the store itself allows.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The pause between two tries of a store call that failed because there was no leader.
+/// The pause before the first retry of a store call that failed because there was no leader; doubled up to [`RETRY_PAUSE`].
+pub const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
+
+/// The longest pause between two tries of a store call.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How many earlier versions of an object are read to learn the outcome of a write whose response was lost.

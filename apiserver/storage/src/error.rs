@@ -1,5 +1,8 @@
 use keelstone_etcd_api::ApiError;
-use keelstone_machinery::status::{ApiStatus, Cause, Details};
+use keelstone_machinery::{
+    fence::FENCED_REASON,
+    status::{ApiStatus, Cause, Details},
+};
 use keelstone_store_client::KvError;
 
 /// How a store call failed, after all its retries.
@@ -17,6 +20,9 @@ pub enum StoreError {
     /// No majority answered in time; the request may have been carried out.
     #[error("{0}")]
     Unknown(String),
+    /// The Lease with this key no longer has the writer's token; the request has certainly changed nothing.
+    #[error("the Lease {0} no longer has the fencing token of this write")]
+    Fenced(String),
 }
 
 /// True if the same call may succeed a moment later.
@@ -52,6 +58,7 @@ impl StoreError {
                 ApiStatus::service_unavailable("the store's space quota is exceeded: nothing can be written")
             }
             Self::Refused(error) => ApiStatus::internal(error.text()),
+            Self::Fenced(_) => ApiStatus::new(409, FENCED_REASON, self.to_string()),
             Self::Foreign(text) => ApiStatus::internal(text.as_str()),
             Self::Unavailable(why) => ApiStatus::service_unavailable(format!(
                 "the store cannot be read or written: its quorum is lost or out of reach ({why})"

@@ -19,6 +19,7 @@ mod error;
 mod etcd;
 mod etcd_list;
 mod etcd_watch;
+mod fence;
 mod lease_pool;
 mod object;
 mod own_writes;
@@ -36,6 +37,7 @@ pub use converted::{Convert, ConvertedStorage};
 pub use encryption::{Encryption, Keys};
 pub use error::{too_large_resource_version, too_old_resource_version};
 pub use etcd::EtcdStorage;
+pub use fence::Fence;
 pub use object::StoredObject;
 pub use predicate::Predicate;
 pub use storage::{

@@ -1,25 +1,26 @@
 //! One master put together: a member of the store, an API server on it, and the scheduler and controllers,
-//! which reach the API over the network, at any master, and act only while they lead.
+//! which reach the API over the network, at any master, under a fenced lease.
 //!
 //! The binary and the simulation start masters through this crate, so that both run the same code.
 
+mod candidate;
 mod shutdown;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
-use keelstone_client::{CancellationToken, Client, ClusterPin, LeaderConfig, SharedObjects, TcpOptions};
+use keelstone_client::{CancellationToken, Client, ClusterPin, SharedObjects, TcpOptions, TcpTransport};
 use keelstone_controllers::ControllersConfig;
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env};
-use keelstone_runtime::{run_part, LeaderContext, Parts};
+use keelstone_runtime::Parts;
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_store_server::{RunningStore, StoreConfig, StoreServer};
 use tokio::task::JoinHandle;
 
-/// The time that a candidate which is not at the store's leader waits before it stands for election, so that all
-/// leading parts begin on one master.
-const AWAY_FROM_LEADER_PAUSE: Duration = Duration::from_millis(1_500);
+use candidate::Candidate;
+
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
 const CONTROLLERS: &str = "kube-controller-manager";
@@ -92,28 +93,28 @@ impl Master {
         api.accompany(Arc::new(LeadingParts(parts.clone())));
         let cluster = ClusterPin::default();
         let candidate = Candidate {
-            env: env.clone(),
             name,
             stop: stop.clone(),
             election: config.election,
             parts,
-            api: &api,
-            cluster: cluster.clone(),
+            raft: store.raft().clone(),
+            pinned: pin(&api, cluster.clone()).boxed().shared(),
         };
         let objects = SharedObjects::default();
         let component = |tls, name| {
             let options = TcpOptions { tls, cluster: cluster.clone(), ..TcpOptions::new(config.masters.clone()) };
-            Client::tcp(&env, options).map(|client| client.named(name).sharing(&objects))
+            let transport = TcpTransport::new(&env, options).map(TcpTransport::preferring_first);
+            transport.map(|transport| Client::new(env.clone(), transport).named(name).sharing(&objects))
         };
         let scheduler_client = component(config.scheduler_tls, SCHEDULER)?;
         let controllers_client = component(config.controllers_tls, CONTROLLERS)?;
         let (scheduler, controllers) = (config.scheduler, config.controllers);
         let parts = vec![
-            candidate.stand(SCHEDULER, &store, scheduler_client, move |context| {
-                keelstone_scheduler::run(context, scheduler.clone())
+            candidate.stand(SCHEDULER, scheduler_client, move |context, informers| {
+                keelstone_scheduler::run_with(context, informers, scheduler.clone())
             }),
-            candidate.stand(CONTROLLERS, &store, controllers_client, move |context| {
-                keelstone_controllers::run(context, controllers.clone())
+            candidate.stand(CONTROLLERS, controllers_client, move |context, informers| {
+                keelstone_controllers::run_with(context, informers, controllers.clone())
             }),
         ];
         Ok(Self { store, api, stop, parts })
@@ -153,48 +154,5 @@ impl Companions for LeadingParts {
 
     fn metrics(&self) -> String {
         self.0.render()
-    }
-}
-
-struct Candidate<'a> {
-    env: Env,
-    name: String,
-    stop: CancellationToken,
-    election: Election,
-    parts: Parts,
-    api: &'a RunningApiServer,
-    cluster: ClusterPin,
-}
-
-impl Candidate<'_> {
-    /// Runs `work` whenever this master holds the lease of that name in kube-system.
-    fn stand<W, F>(&self, lease: &str, store: &RunningStore, client: Client, work: W) -> JoinHandle<()>
-    where
-        W: FnMut(LeaderContext) -> F + Send + 'static,
-        F: Future<Output = ()> + Send,
-    {
-        let identity = format!("{}_{}", self.name, self.env.random().uuid());
-        let mut config = LeaderConfig::new("kube-system", lease, &identity);
-        config.lease_s = self.election.lease_s;
-        config.renew_deadline = self.election.renew_deadline;
-        config.retry_period = self.election.retry_period;
-        let raft = store.raft().clone();
-        let (stop, parts) = (self.stop.clone(), self.parts.clone());
-        let pinned = pin(self.api, self.cluster.clone());
-        self.env.spawn(async move {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = pinned => {}
-            }
-            let mut status = raft.status_watch();
-            // A wait that fails means that the store is stopping.
-            let _ = status.wait_for(|s| s.leader.is_some()).await;
-            let leads_here = status.borrow().leader == Some(status.borrow().id);
-            if !leads_here {
-                tokio::time::sleep(AWAY_FROM_LEADER_PAUSE).await;
-            }
-            run_part(&client, config, &stop, &parts, work).await;
-        })
     }
 }

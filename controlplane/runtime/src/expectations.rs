@@ -19,8 +19,10 @@ use crate::constants::{EXPECTATION_S_MAX, UNCERTAIN_MS_MAX};
 ///
 /// - a creation is seen when the cache has reached the version that the API server answered with;
 /// - a deletion is seen when the cache no longer has that uid, or has it terminating;
-/// - a write of unknown outcome is seen when the cache has reached the version of a renewal of the leader's lease that
-///   was sent once the write could no longer be on its way to the store, [`UNCERTAIN_MS_MAX`] after it was given up.
+/// - a write of unknown outcome is seen when the cache has reached a version at which the write was decided. A fenced
+///   write is over when it returns, so that is the newest version. Otherwise it is the version of a renewal of the leader's
+///   lease that was sent once the write could no longer be on its way to the store, [`UNCERTAIN_MS_MAX`] after it was
+///   given up.
 ///
 /// Why a renewal, and not a read: a read that a quorum confirms shows what is committed, and a leader of the store that
 /// is stuck (its disk is full, or slow) may have the write in its log and commit it later. A log grows at its end only:
@@ -106,13 +108,13 @@ impl Expectations {
     /// [`crate::constants::CATCH_UP_RETRY_MS`].
     ///
     /// # Errors
-    /// If the version after a write of unknown outcome cannot be read (only of a client that stands under no guard).
+    /// If the version after a write of unknown outcome cannot be read.
     pub async fn caught_up<T: Object>(&self, key: &str, api: &Api<T>, store: &Store<T>) -> ClientResult<bool> {
         if bug::planted(Bug::ExpectationsForgotten) {
             return Ok(true);
         }
         match self.uncertain_until(key) {
-            Some(until) if self.env.now() < until => return Ok(false),
+            Some(until) if self.env.now() < until && !api.client().is_fenced() => return Ok(false),
             Some(until) => {
                 let Some(version) = decided(api, until).await? else { return Ok(false) };
                 self.expect(key, |expected| {
@@ -156,7 +158,7 @@ impl Expectations {
 /// The version at which it is decided what became of all writes that were on their way no longer at `since`; `None`: not
 /// known yet. For a client without a guard there is only the newest version, at which a log may still hold some.
 async fn decided<T: Object>(api: &Api<T>, since: Instant) -> ClientResult<Option<u64>> {
-    if let Some(guard) = api.client().guard() {
+    if let Some(guard) = api.client().guard().filter(|_| !api.client().is_fenced()) {
         return Ok(guard.written_since(since));
     }
     let newest = api.within("").list(&ListOptions { limit: Some(1), ..ListOptions::default() }).await?;

@@ -14,7 +14,7 @@ use keelstone_machinery::gvk::GroupVersionResource;
 #[derive(Clone)]
 pub struct SharedInformers {
     client: Client,
-    informers: Arc<Mutex<BTreeMap<Key, Box<dyn AnyInformer>>>>,
+    informers: Arc<Mutex<BTreeMap<Key, Arc<dyn AnyInformer>>>>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,7 +25,7 @@ struct Key {
     name: Option<&'static str>,
 }
 
-trait AnyInformer: Send {
+trait AnyInformer: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn wait_synced(&self) -> BoxFuture<'static, ()>;
 }
@@ -44,6 +44,12 @@ impl<T: Object> AnyInformer for Informer<T> {
 impl SharedInformers {
     pub fn new(client: &Client) -> Self {
         Self { client: client.unguarded(), informers: Arc::default() }
+    }
+
+    /// Shares the informers that run now. Those that the fork starts later end with the fork.
+    pub(crate) fn fork(&self) -> Self {
+        let running = self.informers.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        Self { client: self.client.clone(), informers: Arc::new(Mutex::new(running)) }
     }
 
     pub fn client(&self) -> &Client {
@@ -85,7 +91,7 @@ impl SharedInformers {
         let key = Key { resource: api.gvr().clone(), kind: TypeId::of::<T>(), name };
         let options = name.map(|name| InformerOptions::fields(format!("metadata.name={name}"))).unwrap_or_default();
         let mut informers = self.informers.lock().unwrap_or_else(PoisonError::into_inner);
-        let informer = informers.entry(key).or_insert_with(|| Box::new(Informer::spawn(api, options)));
+        let informer = informers.entry(key).or_insert_with(|| Arc::new(Informer::spawn(api, options)));
         let informer = informer.as_any().downcast_ref::<Informer<T>>().expect("the key holds the type");
         informer.store().clone()
     }

@@ -30,28 +30,38 @@ pub struct LeaderContext {
     pub metrics: Metrics,
 }
 
-/// The fence of a leader. It tells of each write that passes, so that the simulation can compare them with the log.
-struct Fence {
+/// The guard of a leader. It traces each write that is not fenced, so that the simulation can compare them with the log.
+struct TracedGuard {
     lease: String,
     leadership: Leadership,
 }
 
-impl WriteGuard for Fence {
+impl WriteGuard for TracedGuard {
     fn check(&self) -> ClientResult<()> {
         if !bug::planted(Bug::OutlivedTerm) {
             self.leadership.check()?;
         }
-        let (identity, epoch) = (self.leadership.identity(), self.leadership.epoch());
-        tracing::trace!(lease = %self.lease, %identity, epoch, "a leader writes");
+        if !self.leadership.is_fenced() {
+            let (identity, epoch) = (self.leadership.identity(), self.leadership.epoch());
+            tracing::trace!(lease = %self.lease, %identity, epoch, "a leader writes");
+        }
         Ok(())
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!bug::planted(Bug::OutlivedTerm)).then(|| self.leadership.deadline())
+        WriteGuard::deadline(&self.leadership).filter(|_| !bug::planted(Bug::OutlivedTerm))
     }
 
     fn written_since(&self, since: Instant) -> Option<u64> {
         self.leadership.written_since(since)
+    }
+
+    fn stable_since(&self) -> Option<Instant> {
+        self.leadership.stable_since()
+    }
+
+    fn fenced_term(&self) -> Option<&Leadership> {
+        self.leadership.fenced_term()
     }
 }
 
@@ -67,18 +77,31 @@ where
 /// Until `stop`: stands for election and runs `work` whenever this candidate leads. `work` is dropped when
 /// leadership ends and made anew with the next. If it panics, or ends by itself, the lease is given back, so that
 /// another candidate may take over, and after a pause this one stands again; `parts` knows of it.
-pub async fn run_part<W, F>(client: &Client, config: LeaderConfig, stop: &CancellationToken, parts: &Parts, mut work: W)
+pub async fn run_part<W, F>(client: &Client, config: LeaderConfig, stop: &CancellationToken, parts: &Parts, work: W)
 where
     W: FnMut(LeaderContext) -> F,
     F: Future<Output = ()>,
 {
-    let (name, pause_min) = (config.name.clone(), config.retry_period * RESTART_RETRY_PERIODS);
+    run_elected(client, LeaderElector::new(client, config), stop, parts, work).await;
+}
+
+/// [`run_part`] with an elector of the caller's, such as a fenced one.
+pub async fn run_elected<W, F>(
+    client: &Client,
+    mut elector: LeaderElector,
+    stop: &CancellationToken,
+    parts: &Parts,
+    mut work: W,
+) where
+    W: FnMut(LeaderContext) -> F,
+    F: Future<Output = ()>,
+{
+    let (name, pause_min) = (elector.name().to_owned(), elector.retry_period() * RESTART_RETRY_PERIODS);
     parts.begun(&name);
-    let mut elector = LeaderElector::new(client, config);
     let panicked = Mutex::new(None);
     let outlived = Outlived::new();
     let mut lead = |leadership: Leadership| {
-        let client = client.guarded(Arc::new(Fence { lease: name.clone(), leadership: leadership.clone() }));
+        let client = client.guarded(Arc::new(TracedGuard { lease: name.clone(), leadership: leadership.clone() }));
         let stop = match bug::planted(Bug::OutlivedTerm) {
             true => CancellationToken::new(),
             false => leadership.ended().clone(),

@@ -19,13 +19,15 @@ mod parts;
 pub mod placement;
 mod queue;
 mod repeats;
+mod standby;
 
 pub use controller::{Action, Controller, ReconcileError, Reconciler};
 #[allow(deprecated, reason = "released")]
 pub use defect::{Defect, PutIn};
 pub use expectations::Expectations;
 pub use informers::SharedInformers;
-pub use leading::{run_part, run_when_leader, LeaderContext};
+pub use leading::{run_elected, run_part, run_when_leader, LeaderContext};
 pub use metrics::{Level, Metrics};
 pub use parts::Parts;
 pub use queue::WorkQueue;
+pub use standby::Standby;

@@ -33,10 +33,17 @@ pub async fn bind(client: Client, pod: Arc<PodInfo>, node: String) -> Outcome {
         Err(error) if error.is_conflict() => find_out(&api, name, &pod, &node).await,
         Err(error) if error.is_outcome_unknown() => {
             tracing::info!(pod = %pod.key, node, %error, "a binding's outcome is unknown: the scheduler reads the pod");
-            tokio::time::sleep(Duration::from_millis(BINDING_UNCERTAIN_MS)).await;
+            wait_until_decided(&client).await;
             find_out(&api, name, &pod, &node).await
         }
         Err(error) => Outcome::Failed(error.to_string()),
+    }
+}
+
+/// Waits until a read shows what became of a write of unknown outcome. A fenced write is over when it returns.
+pub async fn wait_until_decided(client: &Client) {
+    if !client.is_fenced() {
+        tokio::time::sleep(Duration::from_millis(BINDING_UNCERTAIN_MS)).await;
     }
 }
 

@@ -52,6 +52,6 @@ pub use preemption::Preemption;
 pub use profile::Profile;
 pub use resources::{pod_requests, Defaults, Resources};
 pub use schedule::{schedule, Decision, Rankings};
-pub use scheduler::{run, SchedulerConfig};
+pub use scheduler::{run, run_with, SchedulerConfig};
 pub use snapshot::Snapshot;
 pub use storage::{Objects, Storage};

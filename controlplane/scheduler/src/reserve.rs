@@ -11,7 +11,8 @@ use keelstone_client::{parse_version, Client, ClientError, ClientResult, Object,
 use keelstone_runtime::devices::{allocation, is_reserved_for, user, users, IN_USE};
 
 use crate::{
-    constants::{BINDING_CHECK_MS, BINDING_UNCERTAIN_MS, DEVICE_READY_S_MAX, VOLUMES_CHECK_MS, VOLUMES_MS_MAX},
+    bind::wait_until_decided,
+    constants::{BINDING_CHECK_MS, DEVICE_READY_S_MAX, VOLUMES_CHECK_MS, VOLUMES_MS_MAX},
     evict::now,
     extended,
     pod_info::PodInfo,
@@ -112,7 +113,7 @@ impl Reservation {
     /// Reads the claim after a write that failed, or whose outcome is not known.
     async fn read_after(&self, claim: &ResourceClaim, error: &ClientError) -> Option<ResourceClaim> {
         if error.is_outcome_unknown() {
-            tokio::time::sleep(Duration::from_millis(BINDING_UNCERTAIN_MS)).await;
+            wait_until_decided(&self.client).await;
         }
         self.read(claim).await
     }

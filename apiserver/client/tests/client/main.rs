@@ -4,6 +4,7 @@
 mod fake;
 
 mod api;
+mod fenced;
 mod leader;
 mod odd;
 mod tcp;

@@ -10,7 +10,7 @@ use keelstone_machinery::{
     ResourceInfo,
 };
 use keelstone_registry::{ListParams, SharedResource};
-use keelstone_storage::{StoredObject, WatchEvent};
+use keelstone_storage::{constants::BOOKMARK_BEFORE_END, ListOptions, StoredObject, WatchEvent};
 use serde_json::{json, Value};
 
 use super::{read::list_params, Call};
@@ -36,6 +36,9 @@ impl Call<'_> {
         let mut params = list_params(self.context)?;
         if params.timeout.is_none() {
             params.timeout = Some(self.random_timeout());
+        }
+        if self.context.query.flag("progressNotify") {
+            self.request_progress(&mut params).await?;
         }
         self.select_name(&mut params)?;
         let events = match self.old_revision(&params.resource_version).filter(|_| params.send_initial_events.is_none())
@@ -65,6 +68,15 @@ impl Call<'_> {
             false => body::streaming(body::joined(pieces, WATCH_JOINED_BYTES_MAX)),
         };
         Ok(respond::events(body, style.encoding))
+    }
+
+    /// Our own parameter `progressNotify`: the watch is short, and its bookmark comes as soon as the client has all changes
+    /// that were committed before the request.
+    async fn request_progress(&self, params: &mut ListParams) -> ApiResult<()> {
+        // The newest list waits for the cache; a namespace without a name has no objects.
+        self.store.storage().list("/", ListOptions::default()).await?;
+        params.timeout = Some(BOOKMARK_BEFORE_END + Duration::from_millis(1));
+        Ok(())
     }
 
     /// The deprecated path /watch/.../name is allowed for that one object, so no selector may ask for others.

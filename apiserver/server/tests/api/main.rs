@@ -10,6 +10,7 @@ mod bodies;
 mod custom;
 mod dual_stack;
 mod fairness;
+mod fence;
 mod flow_objects;
 mod generated_names;
 mod golden;

@@ -157,12 +157,13 @@ fn events(
     env: &Env,
 ) -> WatchEvents {
     let env = env.clone();
-    let end = env.now() + options.timeout.unwrap_or(FOR_EVER);
+    let begun = env.now();
+    let end = begun + options.timeout.unwrap_or(FOR_EVER);
     let bookmarks = options.bookmarks;
     // The last bookmark comes shortly before the end, so that the next watch has little to catch up with.
-    let last_bookmark = options.timeout.map_or(end, |_| end - BOOKMARK_BEFORE_END.min(end - env.now()));
-    let mut bookmark_at = env.now() + if bookmarks { BOOKMARK_INTERVAL } else { FOR_EVER };
-    if bookmarks && last_bookmark > env.now() {
+    let last_bookmark = options.timeout.map_or(end, |_| end - BOOKMARK_BEFORE_END.min(end - begun));
+    let mut bookmark_at = begun + if bookmarks { BOOKMARK_INTERVAL } else { FOR_EVER };
+    if bookmarks && last_bookmark > begun {
         bookmark_at = bookmark_at.min(last_bookmark);
     }
     Box::pin(async_stream::stream! {

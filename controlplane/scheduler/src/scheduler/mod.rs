@@ -65,7 +65,13 @@ impl Default for SchedulerConfig {
 /// Assigns pods to nodes until leadership ends. It begins with lists of its own that a quorum confirms, so that
 /// what an earlier leader assigned is counted.
 pub async fn run(context: LeaderContext, config: SchedulerConfig) {
-    let scheduler = Scheduler::start(context.client, Meter::new(context.metrics), config).await;
+    let informers = SharedInformers::new(&context.client);
+    run_with(context, informers, config).await;
+}
+
+/// [`run`] with informers that show all that was written before the term, such as a promoted standby's.
+pub async fn run_with(context: LeaderContext, informers: SharedInformers, config: SchedulerConfig) {
+    let scheduler = Scheduler::start(context.client, informers, Meter::new(context.metrics), config).await;
     tokio::select! {
         biased;
         () = context.stop.cancelled() => {}
@@ -121,8 +127,7 @@ struct Scheduler {
 }
 
 impl Scheduler {
-    async fn start(client: Client, meter: Meter, config: SchedulerConfig) -> Self {
-        let informers = SharedInformers::new(&client);
+    async fn start(client: Client, informers: SharedInformers, meter: Meter, config: SchedulerConfig) -> Self {
         let (pods, nodes, namespaces) = (informers.store(), informers.store(), informers.store());
         let (claims, volumes, classes) = (informers.store(), informers.store(), informers.store());
         let (budgets, owners) = (informers.store(), OwnerChanges::of(&informers));

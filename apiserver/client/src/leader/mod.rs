@@ -1,6 +1,13 @@
+//! Leader election over a Lease.
+
+mod leadership;
+mod lease;
+mod vacancy;
+
 use std::{
-    future::Future,
-    sync::{Arc, Mutex, PoisonError},
+    future::{pending, Future},
+    pin::pin,
+    sync::Arc,
     time::Duration,
 };
 
@@ -10,17 +17,24 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use keelstone_env::fault::{self, Point, Sight};
-use keelstone_env::Env;
 use tokio::time::{sleep, sleep_until, timeout, timeout_at, Instant};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::{
     api::Api,
-    client::{Client, WriteGuard},
-    error::{ClientError, ClientResult},
-    object::Object,
+    client::Client,
+    constants::LEASE_WRITE_PAUSE_MS,
+    error::ClientResult,
+    object::{object_key, Object},
     store::parse_version,
 };
+pub use leadership::Leadership;
+use leadership::Renewal;
+use lease::{epoch_of, holder_of, set_token, token_of};
+pub use vacancy::FailureDetector;
+use vacancy::Vacancy;
+
+const LEASE_WRITE_PAUSE: Duration = Duration::from_millis(LEASE_WRITE_PAUSE_MS);
 
 /// The lease, the identity that holds it, and its times. The defaults are those of Kubernetes' components.
 #[derive(Clone, Debug)]
@@ -31,7 +45,7 @@ pub struct LeaderConfig {
     pub identity: String,
     /// A candidate takes the lease over once it has seen no renewal for this long.
     pub lease_s: u32,
-    /// A leader that could not renew for this long stops. Less than `lease_s`.
+    /// A leader that could not renew for this long stops, unless it is fenced. Less than `lease_s`.
     pub renew_deadline: Duration,
     /// The pause between two tries to take or renew.
     pub retry_period: Duration,
@@ -53,84 +67,8 @@ impl LeaderConfig {
     }
 }
 
-/// The proof of leadership that work is done under. Cheap to clone.
-///
-/// It ends by itself at its deadline, measured on the local monotonic clock from the moment BEFORE the last
-/// successful renewal was sent: a deposed leader stops before another candidate may have waited the lease out.
-#[derive(Clone)]
-pub struct Leadership {
-    env: Env,
-    identity: Arc<str>,
-    epoch: u64,
-    renewal: Arc<Mutex<Renewal>>,
-    ended: CancellationToken,
-}
-
-/// The last write of the lease that took effect.
-#[derive(Clone, Copy)]
-struct Renewal {
-    /// Before it was sent.
-    began: Instant,
-    /// The version that it led to.
-    version: u64,
-    /// Leadership lasts at least until then.
-    deadline: Instant,
-}
-
-impl Leadership {
-    /// The lease's `leaseTransitions`: grows with each change of leader.
-    pub fn epoch(&self) -> u64 {
-        self.epoch
-    }
-
-    pub fn identity(&self) -> &str {
-        &self.identity
-    }
-
-    /// Leadership lasts at least until then.
-    pub fn deadline(&self) -> Instant {
-        self.renewal().deadline
-    }
-
-    fn renewal(&self) -> Renewal {
-        *self.renewal.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub fn is_leader(&self) -> bool {
-        !self.ended.is_cancelled() && self.env.now() < self.deadline()
-    }
-
-    /// Cancelled when leadership is lost or given up.
-    pub fn ended(&self) -> &CancellationToken {
-        &self.ended
-    }
-
-    fn renewed(&self, renewal: Renewal) {
-        *self.renewal.lock().unwrap_or_else(PoisonError::into_inner) = renewal;
-    }
-}
-
-impl WriteGuard for Leadership {
-    fn check(&self) -> ClientResult<()> {
-        if self.is_leader() {
-            Ok(())
-        } else {
-            Err(ClientError::NotLeader(format!("{} leads no longer", self.identity)))
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(Leadership::deadline(self))
-    }
-
-    fn written_since(&self, since: Instant) -> Option<u64> {
-        let renewal = self.renewal();
-        (renewal.began >= since).then_some(renewal.version)
-    }
-}
-
 /// The last state of the lease that was seen, and when.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Observed {
     lease: Option<Lease>,
     at: Option<Instant>,
@@ -142,17 +80,36 @@ struct Observed {
 ///
 /// Where client-go ends the process when leadership is lost, this stands for election again, as another candidate
 /// would: the lease of its own old term is waited out like a foreign one, and taken with a new epoch.
+#[derive(Clone)]
 pub struct LeaderElector {
     client: Client,
     config: LeaderConfig,
     observed: Observed,
     /// The last epoch that something may have been done under.
     led: Option<u64>,
+    /// Set if this candidate's terms are fenced.
+    detector: Option<Arc<dyn FailureDetector>>,
 }
 
 impl LeaderElector {
     pub fn new(client: &Client, config: LeaderConfig) -> Self {
-        Self { client: client.unguarded(), config, observed: Observed::default(), led: None }
+        Self { client: client.unguarded(), config, observed: Observed::default(), led: None, detector: None }
+    }
+
+    /// The same candidate with fenced terms, for a process with a member of the store and an API server that enforces
+    /// fences. It takes a lease that was given back at once, and that of a fenced holder once `detector` finds the
+    /// holder gone. Any other holder is waited out.
+    pub fn fenced(self, detector: Arc<dyn FailureDetector>) -> Self {
+        Self { detector: Some(detector), ..self }
+    }
+
+    /// The name of the lease.
+    pub fn name(&self) -> &str {
+        &self.config.name
+    }
+
+    pub fn retry_period(&self) -> Duration {
+        self.config.retry_period
     }
 
     /// Until `stop` is cancelled: waits for leadership, then runs `work` under it. `work` is dropped when
@@ -172,11 +129,11 @@ impl LeaderElector {
             let finished = tokio::select! {
                 biased;
                 () = stop.cancelled() => true,
-                () = self.hold(&leadership) => false,
+                () = self.hold_in_task(&leadership) => false,
                 () = work(leadership.clone()) => true,
             };
-            leadership.ended.cancel();
-            let (lease, identity, epoch) = (&self.config.name, &self.config.identity, leadership.epoch);
+            leadership.ended().cancel();
+            let (lease, identity, epoch) = (&self.config.name, &self.config.identity, leadership.epoch());
             if finished {
                 tracing::info!(%lease, %identity, epoch, "leadership given up");
                 self.release(&leadership).await;
@@ -189,17 +146,29 @@ impl LeaderElector {
 
     /// Waits until this candidate holds the lease.
     pub async fn acquire(&mut self) -> Leadership {
+        let watch = |detector| Vacancy::watch(self.api(), self.key(), &self.config.name, detector);
+        let vacancy = self.detector.clone().map(watch);
+        let vacant = |pause| {
+            let vacancy = &vacancy;
+            async move {
+                let Some(vacancy) = vacancy else { return pending().await };
+                sleep(pause).await;
+                vacancy.wait().await
+            }
+        };
+        let mut next_vacancy = pin!(vacant(Duration::ZERO));
+        let mut gone = None;
         loop {
             fault::pause(Point::LeaderAcquire).await;
             let began = self.client.env().now();
-            let attempt = timeout(self.config.renew_deadline, self.try_take()).await;
+            let attempt = timeout(self.config.renew_deadline, self.try_take(gone.take())).await;
             match attempt {
                 Ok(Ok(Some(lease))) => {
                     let leadership = self.leadership(&lease, began);
                     if leadership.is_leader() {
-                        self.led = Some(leadership.epoch);
+                        self.led = Some(leadership.epoch());
                         tracing::info!(lease = %self.config.name, identity = %self.config.identity,
-                            epoch = leadership.epoch, "leading");
+                            epoch = leadership.epoch(), fenced = leadership.is_fenced(), "leading");
                         return leadership;
                     }
                 }
@@ -209,67 +178,110 @@ impl LeaderElector {
                 }
                 Err(_) => tracing::debug!(lease = %self.config.name, "this candidate could not take the lease in time"),
             }
-            self.pause().await;
+            tokio::select! {
+                biased;
+                member = &mut next_vacancy => {
+                    gone = member;
+                    next_vacancy.set(vacant(LEASE_WRITE_PAUSE));
+                }
+                () = self.pause() => {}
+            }
         }
     }
 
     fn leadership(&self, lease: &Lease, began: Instant) -> Leadership {
-        Leadership {
-            env: self.client.env().clone(),
-            identity: self.config.identity.as_str().into(),
-            epoch: epoch_of(lease),
-            renewal: Arc::new(Mutex::new(self.renewal(lease, began))),
-            ended: CancellationToken::new(),
-        }
+        let (env, renewal) = (self.client.env(), self.renewal(lease, began, 0));
+        Leadership::new(env, self.key(), &self.config.identity, epoch_of(lease), self.member(), renewal)
     }
 
-    fn renewal(&self, lease: &Lease, began: Instant) -> Renewal {
+    fn renewal(&self, lease: &Lease, began: Instant, barrier: u64) -> Renewal {
         let version = parse_version(lease.resource_version());
-        Renewal { began, version, deadline: began + self.config.renew_deadline }
+        Renewal { began, version, deadline: began + self.config.renew_deadline, barrier }
     }
 
-    /// Renews until no renewal has succeeded within the renew deadline, or another candidate has the lease.
+    /// [`LeaderElector::hold`] in a task of its own, so that no renewal waits behind the work.
+    async fn hold_in_task(&mut self, leadership: &Leadership) {
+        let (mut holder, leadership) = (self.clone(), leadership.clone());
+        let holding = self.client.env().spawn(async move {
+            holder.hold(&leadership).await;
+            holder.observed
+        });
+        self.observed = AbortOnDropHandle::new(holding).await.unwrap_or_default();
+    }
+
+    /// Renews until another candidate has the lease; without a fence also until no renewal has succeeded within the renew
+    /// deadline.
     pub async fn hold(&mut self, leadership: &Leadership) {
         let mut began = leadership.renewal().began;
         loop {
-            // The period counts from the start of the last try, as the deadline does: a slow renewal has used it up.
-            sleep_until(leadership.deadline().min(began + self.config.retry_period)).await;
+            self.wait_for_renewal(leadership, began).await;
             fault::pause(Point::LeaderRenew).await;
             began = self.client.env().now();
-            if began >= leadership.deadline() {
+            if !leadership.is_leader() {
                 break;
             }
-            match timeout_at(leadership.deadline(), self.try_renew(leadership.epoch)).await {
-                Ok(Ok(Some(lease))) => leadership.renewed(self.renewal(&lease, began)),
+            let barrier = leadership.next_barrier();
+            match timeout_at(self.write_deadline(leadership), self.try_renew(leadership.epoch(), barrier)).await {
+                Ok(Ok(Some(lease))) => leadership.renewed(self.renewal(&lease, began, barrier)),
                 Ok(Ok(None)) => break,
                 Ok(Err(error)) => {
                     tracing::info!(lease = %self.config.name, %error, "this candidate could not renew the lease")
                 }
-                Err(_) => break,
+                Err(_) => tracing::info!(lease = %self.config.name, "this candidate could not renew the lease in time"),
             }
         }
-        leadership.ended.cancel();
+        leadership.ended().cancel();
+    }
+
+    /// Waits until the renewal after the one that `began` is due.
+    async fn wait_for_renewal(&self, leadership: &Leadership, began: Instant) {
+        if !leadership.is_fenced() {
+            // The period counts from the start of the last try, as the deadline does: a slow renewal has used it up.
+            return sleep_until(leadership.deadline().min(began + self.config.retry_period)).await;
+        }
+        // Here it counts from the end: each renewal makes the fenced writes in flight try again, and with slow renewals
+        // back to back none of them would ever succeed.
+        let requested = async {
+            sleep(LEASE_WRITE_PAUSE).await;
+            leadership.barrier_requested().await;
+        };
+        let _ = timeout(self.config.retry_period, requested).await;
+    }
+
+    /// When a write of the held lease is given up.
+    fn write_deadline(&self, leadership: &Leadership) -> Instant {
+        match leadership.is_fenced() {
+            true => self.client.env().now() + self.config.renew_deadline,
+            false => leadership.deadline(),
+        }
     }
 
     /// Gives the lease back, if it is still held.
     pub async fn release(&self, leadership: &Leadership) {
-        leadership.ended.cancel();
-        if !self.config.release_on_stop || self.client.env().now() >= leadership.deadline() {
+        leadership.ended().cancel();
+        let deadline = self.write_deadline(leadership);
+        if !self.config.release_on_stop || self.client.env().now() >= deadline {
             return;
         }
         let api = self.api();
         let given_back = async {
-            let mut lease = api.get(&self.config.name).await?;
-            let spec = lease.spec.get_or_insert_default();
-            if spec.holder_identity.as_deref() != Some(&self.config.identity) {
-                return Ok(());
+            loop {
+                let mut lease = api.get(&self.config.name).await?;
+                if holder_of(&lease) != self.config.identity {
+                    return Ok(());
+                }
+                let spec = lease.spec.get_or_insert_default();
+                spec.holder_identity = Some(String::new());
+                spec.lease_duration_seconds = Some(1);
+                spec.renew_time = Some(self.wall());
+                match api.update(&lease).await {
+                    // The last renewal was still on its way.
+                    Err(error) if error.is_conflict() => {}
+                    written => return written.map(drop),
+                }
             }
-            spec.holder_identity = Some(String::new());
-            spec.lease_duration_seconds = Some(1);
-            spec.renew_time = Some(self.wall());
-            api.update(&lease).await.map(drop)
         };
-        match timeout_at(leadership.deadline(), given_back).await {
+        match timeout_at(deadline, given_back).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::info!(lease = %self.config.name, %error, "this candidate could not give the lease back")
@@ -289,15 +301,23 @@ impl LeaderElector {
         self.client.namespaced(&self.config.namespace)
     }
 
+    fn key(&self) -> String {
+        object_key(&self.config.namespace, &self.config.name)
+    }
+
+    fn member(&self) -> Option<u64> {
+        self.detector.as_ref().map(|detector| detector.member())
+    }
+
     fn wall(&self) -> MicroTime {
         let since = self.client.env().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let micros = i64::try_from(since.as_micros()).unwrap_or(i64::MAX);
         MicroTime(Timestamp::from_microsecond(micros).unwrap_or_default())
     }
 
-    /// One try to take the lease. `None`: another candidate holds it, or this candidate's last term is not yet waited
-    /// out.
-    async fn try_take(&mut self) -> ClientResult<Option<Lease>> {
+    /// One try to take the lease; `gone` is a member that the detector has found gone. `None`: another candidate holds the
+    /// lease, or this candidate's last term is not yet waited out.
+    async fn try_take(&mut self, gone: Option<u64>) -> ClientResult<Option<Lease>> {
         let Some(lease) = self.api().get_opt(&self.config.name).await? else {
             let metadata = ObjectMeta {
                 name: Some(self.config.name.clone()),
@@ -306,48 +326,67 @@ impl LeaderElector {
             };
             // If the lease was removed, its successor must not repeat an epoch in which work was done.
             let transitions = self.led.map_or(0, |led| i32::try_from(led + 1).unwrap_or(i32::MAX));
-            let spec = Some(self.spec(self.wall(), transitions));
-            let created = self.api().create(&Lease { metadata, spec }).await?;
+            let lease = Lease { metadata, spec: Some(self.spec(self.wall(), transitions)) };
+            let created = self.api().create(&self.with_token(lease, 0)).await?;
             self.observe(&created, self.client.env().now());
             return Ok(Some(created));
         };
         let now = self.client.env().now();
         self.observe(&lease, now);
-        let old = lease.spec.clone().unwrap_or_default();
-        let holder = old.holder_identity.as_deref().unwrap_or_default();
+        let (old, holder) = (lease.spec.clone().unwrap_or_default(), holder_of(&lease));
         // Taken by an earlier try whose answer got lost: nothing was done under it.
         let taken_before = holder == self.config.identity && self.led.is_none_or(|led| epoch_of(&lease) > led);
         let duration_s = u64::try_from(old.lease_duration_seconds.unwrap_or(0)).unwrap_or(0);
         let waited_out = self.observed.at.is_some_and(|at| at + Duration::from_secs(duration_s) <= now);
         if !taken_before && !holder.is_empty() && !waited_out {
-            return Ok(None);
+            if !self.is_holder_gone(&lease, gone) {
+                return Ok(None);
+            }
+            fault::sight(Sight::LeaseTakenEarly);
+            tracing::info!(lease = %self.config.name, holder, "the holder is gone: this candidate takes the lease early");
         }
         let transitions = old.lease_transitions.unwrap_or(0).saturating_add(i32::from(!taken_before));
         let spec = self.spec(self.wall(), transitions);
-        self.write(lease, spec, now).await.map(Some)
+        self.write(lease, spec, 0, now).await.map(Some)
+    }
+
+    /// Whether the holder is fenced and known to have ended.
+    fn is_holder_gone(&self, lease: &Lease, gone: Option<u64>) -> bool {
+        let Some(token) = token_of(lease).filter(|_| self.detector.is_some()) else { return false };
+        // A member runs in one process, so that holder was this master before its restart. Believed only until the first
+        // term: two processes with one member's id must not take the lease from each other for ever.
+        let is_predecessor = Some(token.member) == self.member() && self.led.is_none();
+        is_predecessor || token.holder == self.config.identity || gone == Some(token.member)
     }
 
     /// One try to renew the lease. `None`: another candidate has it by now.
-    async fn try_renew(&mut self, epoch: u64) -> ClientResult<Option<Lease>> {
+    async fn try_renew(&mut self, epoch: u64, barrier: u64) -> ClientResult<Option<Lease>> {
         // The write is a compare-and-set, so the lease as last seen will do. A read takes seconds on a busy master.
         if let Some(seen) = self.observed.lease.clone() {
-            if let Ok(Some(renewed)) = self.renew(seen, epoch).await {
+            if let Ok(Some(renewed)) = self.renew(seen, epoch, barrier).await {
                 return Ok(Some(renewed));
             }
         }
         let Some(lease) = self.api().get_opt(&self.config.name).await? else { return Ok(None) };
-        self.renew(lease, epoch).await
+        self.renew(lease, epoch, barrier).await
     }
 
-    async fn renew(&mut self, lease: Lease, epoch: u64) -> ClientResult<Option<Lease>> {
+    async fn renew(&mut self, lease: Lease, epoch: u64, barrier: u64) -> ClientResult<Option<Lease>> {
         let now = self.client.env().now();
         self.observe(&lease, now);
-        let old = lease.spec.clone().unwrap_or_default();
-        if old.holder_identity.as_deref() != Some(&self.config.identity) || epoch_of(&lease) != epoch {
+        if holder_of(&lease) != self.config.identity || epoch_of(&lease) != epoch {
             return Ok(None);
         }
+        let old = lease.spec.clone().unwrap_or_default();
         let spec = self.spec(self.wall(), old.lease_transitions.unwrap_or(0));
-        self.write(lease, LeaseSpec { acquire_time: old.acquire_time, ..spec }, now).await.map(Some)
+        self.write(lease, LeaseSpec { acquire_time: old.acquire_time, ..spec }, barrier, now).await.map(Some)
+    }
+
+    fn with_token(&self, mut lease: Lease, barrier: u64) -> Lease {
+        if let Some(member) = self.member() {
+            set_token(&mut lease, member, barrier);
+        }
+        lease
     }
 
     fn observe(&mut self, lease: &Lease, now: Instant) {
@@ -356,12 +395,12 @@ impl LeaderElector {
         }
     }
 
-    async fn write(&mut self, lease: Lease, mut spec: LeaseSpec, now: Instant) -> ClientResult<Lease> {
+    async fn write(&mut self, lease: Lease, mut spec: LeaseSpec, barrier: u64, now: Instant) -> ClientResult<Lease> {
         if let Some(old) = &lease.spec {
             spec.strategy.clone_from(&old.strategy);
             spec.preferred_holder.clone_from(&old.preferred_holder);
         }
-        let written = self.api().update(&Lease { spec: Some(spec), ..lease }).await?;
+        let written = self.api().update(&self.with_token(Lease { spec: Some(spec), ..lease }, barrier)).await?;
         self.observe(&written, now);
         Ok(written)
     }
@@ -376,9 +415,4 @@ impl LeaderElector {
             ..LeaseSpec::default()
         }
     }
-}
-
-fn epoch_of(lease: &Lease) -> u64 {
-    let transitions = lease.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
-    u64::try_from(transitions).unwrap_or(0)
 }
