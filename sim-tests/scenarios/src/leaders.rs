@@ -4,14 +4,19 @@ use std::{
     time::Duration,
 };
 
-use keelstone_checkers::leadership::{Acting, Term};
+use keelstone_checkers::{
+    fence::{FencedWrite, Trace},
+    leadership::{Acting, Term},
+};
 use tracing::{field::Visit, Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
 /// Where the leader elector's events come from.
 pub const TARGET: &str = "keelstone_client::leader";
-/// Where each write of a leader is told of.
+/// Where each write of a leader without a fence is traced.
 pub const WRITES: &str = "keelstone_runtime::leading";
+/// Where each fenced write is traced.
+pub const FENCED_WRITES: &str = "keelstone_storage::fence";
 
 /// Reads from the leader elector's own events which holder acts under which lease, and when; and under which term each
 /// write is sent.
@@ -22,6 +27,7 @@ pub struct Leaders(Arc<Mutex<State>>);
 struct State {
     changes: Vec<Change>,
     writes: Vec<(Duration, Term)>,
+    fenced_writes: Vec<FencedWrite>,
 }
 
 #[derive(Clone, Debug)]
@@ -34,7 +40,11 @@ struct Change {
 }
 
 impl Leaders {
-    /// Every write, with the time at which it was sent.
+    pub fn fenced_writes(&self) -> Vec<FencedWrite> {
+        self.state().fenced_writes.clone()
+    }
+
+    /// Every write without a fence, with the time at which it was sent.
     pub fn writes(&self) -> Vec<(Duration, Term)> {
         self.state().writes.clone()
     }
@@ -96,13 +106,18 @@ impl<S: Subscriber> Layer<S> for Leaders {
 }
 
 impl Leaders {
-    /// Takes note of an event of [`TARGET`] or [`WRITES`].
+    /// Takes note of an event of [`TARGET`], [`WRITES`] or [`FENCED_WRITES`].
     pub fn event(&self, event: &Event<'_>) {
         let mut fields = Fields::default();
         event.record(&mut fields);
         let mut field = |name| fields.0.remove(name).unwrap_or_default();
         let (message, lease, identity, epoch) = (field("message"), field("lease"), field("identity"), field("epoch"));
         let at = turmoil::sim_elapsed().unwrap_or_default();
+        let (hash, revision) =
+            (field("hash").parse().map(Trace::Value), field("revision").parse().map(Trace::Revision));
+        if let Ok(trace) = hash.or(revision) {
+            return self.state().fenced_writes.push(FencedWrite { lease, token: field("token"), trace });
+        }
         let begins = match message.as_str() {
             "leading" => true,
             "leadership lost" | "leadership given up" => false,
@@ -113,7 +128,11 @@ impl Leaders {
             _ => return,
         };
         let holder = format!("{identity} in epoch {epoch}");
-        self.state().changes.push(Change { at, lease, holder, begins });
+        let change = Change { at, lease, holder, begins };
+        // A fenced holder may believe that it leads beside its successor. Only its beginning must not fall into the term
+        // of a holder without a fence.
+        let end = (field("fenced") == "true").then(|| Change { begins: false, ..change.clone() });
+        self.state().changes.extend([change].into_iter().chain(end));
     }
 }
 

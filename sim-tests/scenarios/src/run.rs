@@ -55,7 +55,8 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
         Some(trace) => {
             let leading = Targets::new()
                 .with_target(leaders::TARGET, tracing::Level::INFO)
-                .with_target(leaders::WRITES, tracing::Level::TRACE);
+                .with_target(leaders::WRITES, tracing::Level::TRACE)
+                .with_target(leaders::FENCED_WRITES, tracing::Level::TRACE);
             let layers = tracing_subscriber::registry()
                 .with(hash.clone().with_filter(hashed()))
                 .with(trace.clone().with_filter(traced()))

@@ -30,7 +30,8 @@ impl EventsAlone {
 }
 
 fn is_of_leaders(metadata: &Metadata<'_>) -> bool {
-    metadata.target() == leaders::WRITES || metadata.target() == leaders::TARGET && *metadata.level() <= Level::INFO
+    [leaders::WRITES, leaders::FENCED_WRITES].contains(&metadata.target())
+        || metadata.target() == leaders::TARGET && *metadata.level() <= Level::INFO
 }
 
 impl Subscriber for EventsAlone {

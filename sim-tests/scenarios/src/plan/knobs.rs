@@ -75,6 +75,8 @@ pub struct Knobs {
     pub as_masters: u64,
     /// 1: the cluster of the scenario `operator` grows from one member.
     pub lone_founder: u64,
+    /// 1: after the faults the master of the acting scheduler goes away for a while.
+    pub master_loss: u64,
 }
 
 impl Knobs {
@@ -110,6 +112,7 @@ impl Knobs {
             stale_caches: 0,
             as_masters: one_of(&[0, 1]),
             lone_founder: one_of(&[0, 0, 1]),
+            master_loss: one_of(&[0, 0, 1]),
         }
     }
 
@@ -145,6 +148,7 @@ impl Knobs {
             stale_caches: 0,
             as_masters: 0,
             lone_founder: 0,
+            master_loss: 0,
         }
     }
 
@@ -157,7 +161,7 @@ impl Knobs {
         }
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 29] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 30] {
         [
             ("flush_bytes", &mut self.flush_bytes),
             ("flush_ms", &mut self.flush_ms),
@@ -188,6 +192,7 @@ impl Knobs {
             ("stale_caches", &mut self.stale_caches),
             ("as_masters", &mut self.as_masters),
             ("lone_founder", &mut self.lone_founder),
+            ("master_loss", &mut self.master_loss),
         ]
     }
 

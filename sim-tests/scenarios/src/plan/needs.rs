@@ -13,19 +13,22 @@ pub fn is_cut(plant: Plant) -> bool {
 /// Changes the settings that the seed has drawn.
 pub fn set_knobs(plant: Plant, knobs: &mut Knobs) {
     if is_cut(plant) {
-        (knobs.restore, knobs.node_loss, knobs.host_ports) = (0, 0, 0);
+        (knobs.restore, knobs.node_loss, knobs.master_loss, knobs.host_ports) = (0, 0, 0, 0);
     }
     let Some(bug) = plant.bug() else { return };
     match bug {
         Bug::RestoreRewinds => knobs.restore = 1,
         Bug::DeafMajority => (knobs.members, knobs.cut_after) = (5, 1),
+        Bug::LoneWitness => knobs.cut_after = 1,
         Bug::EarlyPermission => knobs.users = 1,
         Bug::QuietForOld => knobs.retention_ms = RETENTION_MS,
         Bug::LastingAlarm => (knobs.quota_kib, knobs.cut_after) = (SMALL_QUOTA_KIB, 1),
         // These show only while the controller's cache lacks the newest write to a pod.
         Bug::HastyDaemon | Bug::ForgottenEviction | Bug::DoubleCount => knobs.stale_caches = 1,
+        Bug::EarlyStandby => (knobs.stale_caches, knobs.web_steady) = (1, 0),
         // The Deployment keeps its three replicas, so that the lost node has a pod.
         Bug::SilentForGone => (knobs.node_loss, knobs.web_steady) = (1, 1),
+        Bug::LastEndpointDoubted => knobs.node_loss = 1,
         // A successor mostly gets the address of a deleted pod; scaling leaves addresses that no pod has.
         Bug::LingeringEndpoint => knobs.web_steady = 0,
         // Scaling and updates bring a third pod to a node whose memory holds two.
@@ -56,6 +59,7 @@ pub fn workload(plant: Plant) -> Option<&'static str> {
         Bug::ForgottenEviction => "drains",
         Bug::UncountedObjects => "quotas",
         Bug::SecondAttachment => "attachments",
+        Bug::OutlivedTerm | Bug::UnfencedWrite | Bug::TrustedAnnotation | Bug::EarlyStandby => "rivals",
         _ => return None,
     })
 }

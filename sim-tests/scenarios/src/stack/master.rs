@@ -73,7 +73,6 @@ pub fn server_tls(common_name: &str, organizations: &[&str], alpn: &[&str]) -> S
 
 fn config(setup: &MasterSetup) -> MasterConfig {
     let name = &setup.host.name;
-    let usual_periods = setup.knobs.usual_periods > 0;
     let mut store = member::config(name, &setup.names, &setup.knobs);
     store.client_tls = Some(ServerTls { client_certificate_required: true, ..server_tls(name, &[], &[]) });
     let mut api = ApiServerConfig::new(name, SERVICE_ACCOUNT_KEY);
@@ -92,17 +91,30 @@ fn config(setup: &MasterSetup) -> MasterConfig {
         masters: api_addresses(&setup.names, if setup.knobs.far_api > 0 { after(&setup.names, name) } else { name }),
         scheduler_tls: Some(client_tls("system:kube-scheduler", &[])),
         controllers_tls: Some(client_tls("system:kube-controller-manager", &[])),
-        election: if usual_periods { Election::default() } else { ELECTION },
+        election: election(&setup.knobs),
         scheduler: SchedulerConfig::default(),
-        controllers: ControllersConfig {
-            node_lifecycle: if usual_periods { NodeLifecycleConfig::default() } else { node_lifecycle() },
-            pod_gc: if usual_periods { PodGcConfig::default() } else { pod_gc() },
-            authority: Some(AuthorityFiles { certificate: AUTHORITY.into(), key: AUTHORITY.into() }),
-            root_ca: "the cluster's authority".into(),
-            account_key: Some(AccountKey(SERVICE_ACCOUNT_KEY.into())),
-            load_balancer: LoadBalancerConfig { ranges: vec![BALANCER_RANGE.parse().expect("a range")], class: None },
-            pod_ranges: vec![PodRange::new("10.88.0.0/16".parse().expect("a range"), 24).expect("a longer prefix")],
-        },
+        controllers: controllers(&setup.knobs),
+    }
+}
+
+pub fn election(knobs: &Knobs) -> Election {
+    if knobs.usual_periods > 0 {
+        Election::default()
+    } else {
+        ELECTION
+    }
+}
+
+pub fn controllers(knobs: &Knobs) -> ControllersConfig {
+    let usual_periods = knobs.usual_periods > 0;
+    ControllersConfig {
+        node_lifecycle: if usual_periods { NodeLifecycleConfig::default() } else { node_lifecycle() },
+        pod_gc: if usual_periods { PodGcConfig::default() } else { pod_gc() },
+        authority: Some(AuthorityFiles { certificate: AUTHORITY.into(), key: AUTHORITY.into() }),
+        root_ca: "the cluster's authority".into(),
+        account_key: Some(AccountKey(SERVICE_ACCOUNT_KEY.into())),
+        load_balancer: LoadBalancerConfig { ranges: vec![BALANCER_RANGE.parse().expect("a range")], class: None },
+        pod_ranges: vec![PodRange::new("10.88.0.0/16".parse().expect("a range"), 24).expect("a longer prefix")],
     }
 }
 

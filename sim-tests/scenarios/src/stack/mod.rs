@@ -6,8 +6,10 @@
 
 mod machines;
 mod master;
+mod master_loss;
 mod node_loss;
 mod node_services;
+mod node_traffic;
 mod rest;
 mod restore;
 mod settle;
@@ -22,7 +24,7 @@ use std::{
 };
 
 use keelstone_checkers::{
-    durability, eviction, leadership, linearizability, objects, overcommit, ran, reads, replicas, routes, watch,
+    durability, eviction, fence, leadership, linearizability, objects, overcommit, ran, reads, replicas, routes, watch,
     History, Violation,
 };
 use keelstone_client::{Client, TcpOptions};
@@ -182,6 +184,8 @@ impl Scenario {
         let changes = objects::changes(&log);
         // A revision is seen at the end of the step in which it was applied; what waited for it may write in the same.
         leadership::check_writes(&leaders.writes(), &changes, |revision| self.members.time_of(revision), 2 * TICK)?;
+        let fenced = fence::check(&leaders.fenced_writes(), &log, &changes)?;
+        (0..fenced).for_each(|_| self.shared.saw("fenced_writes"));
         // The specs and statuses of odd objects may be anything.
         let sound: Vec<_> = changes.iter().filter(|change| !odd::is_odd(change)).cloned().collect();
         replicas::check(&sound)?;

@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
 use keelstone_checkers::{objects::is_so, Violation};
 use keelstone_client::{ClientResult, DynamicObject, ListOptions, Object};
+use keelstone_controllers::node_reachability::plan::UNREACHABLE;
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    machines, node_loss, rest, restore,
+    machines, master_loss, node_loss, rest, restore,
     workloads::{self, configs, garbage, namespaces, odd, web},
     Scenario,
 };
@@ -47,6 +48,10 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     settled(scenario).await?;
     if scenario.plan.knobs.node_loss > 0 {
         node_loss::check(scenario).await?;
+        settled(scenario).await?;
+    }
+    if scenario.plan.knobs.master_loss > 0 {
+        master_loss::check(scenario).await?;
         settled(scenario).await?;
     }
     read_log(scenario).await?;
@@ -87,7 +92,8 @@ pub async fn read_log(scenario: &Scenario) -> Result<(), Violation> {
 async fn missing(scenario: &Scenario) -> ClientResult<Option<String>> {
     let client = scenario.user(0);
     let nodes = client.dynamic(&GroupVersionResource::new("", "v1", "nodes")).list_all(&ListOptions::default()).await?;
-    let ready: BTreeSet<&str> = nodes.items.iter().filter(|n| condition(n, "Ready")).map(Object::name).collect();
+    let is_ready = |node: &&DynamicObject| condition(node, "Ready") && !condition(node, UNREACHABLE);
+    let ready: BTreeSet<&str> = nodes.items.iter().filter(is_ready).map(Object::name).collect();
     if ready.len() != scenario.workers.len() {
         return Ok(Some(format!("ready nodes: {ready:?}")));
     }

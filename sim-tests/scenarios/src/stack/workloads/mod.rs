@@ -15,8 +15,9 @@ pub mod namespaces;
 pub mod odd;
 mod quotas;
 mod restarts;
+pub mod rivals;
 pub mod sets;
-mod tenant;
+pub mod tenant;
 mod tokens;
 mod upkeep;
 pub mod web;
@@ -53,7 +54,7 @@ pub trait Workload: Sync {
 pub const ALWAYS: &str = "web";
 
 /// These are drawn half as often as the others, so that a run with its many pods stays short.
-pub const RARE: [&str; 10] = [
+pub const RARE: [&str; 11] = [
     jobs::NAME,
     sets::NAME,
     drains::NAME,
@@ -64,6 +65,7 @@ pub const RARE: [&str; 10] = [
     devices::NAME,
     upkeep::NAME,
     joins::NAME,
+    rivals::NAME,
 ];
 
 /// Every workload; the first one says the most and is always drawn.
@@ -86,5 +88,6 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(devices::Devices),
         Box::new(upkeep::Upkeep),
         Box::new(joins::Joins),
+        Box::new(rivals::Rivals),
     ]
 }
