@@ -95,7 +95,7 @@ pub struct ServerArguments {
     /// The lease duration in the leader election of the scheduler and the controllers, in seconds.
     #[arg(long, default_value_t = 15)]
     leader_elect_lease_s: u32,
-    /// How long a leader retries renewing its lease before it steps down, in seconds.
+    /// The time-out of one renewal of the lease, in seconds.
     #[arg(long, default_value_t = 10)]
     leader_elect_renew_deadline_s: u64,
     /// The interval between attempts to acquire or renew the lease, in seconds.
