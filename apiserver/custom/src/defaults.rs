@@ -51,26 +51,34 @@ pub fn fill(schema: &Schema, value: &mut Value) {
 /// False if the defaults have too many values once they are filled. A default of two items, each with such a default,
 /// doubles at every level.
 pub fn are_bounded(schema: &Schema) -> bool {
-    let budget = Budget { left: Cell::new(DEFAULT_VALUES_MAX), per_field: 1 };
+    let budget = Budget { left: Cell::new(DEFAULT_VALUES_MAX), counts_schema_fields: true };
+    all(schema).all(|(part, default)| count(Some(part), default, &budget).is_some())
+}
+
+pub fn exist(schema: &Schema) -> bool {
+    all(schema).next().is_some()
+}
+
+/// Each default with its part of the schema.
+fn all(schema: &Schema) -> impl Iterator<Item = (&Schema, &Value)> {
     let mut parts = vec![schema];
-    while let Some(part) = parts.pop() {
-        if part.default.as_ref().is_some_and(|default| count(Some(part), default, &budget).is_none()) {
-            return false;
-        }
+    let parts = std::iter::from_fn(move || {
+        let part = parts.pop()?;
         parts.extend(part.properties.values().chain(part.items.as_deref()).chain(entry(part)));
-    }
-    true
+        Some(part)
+    });
+    parts.filter_map(|part| Some((part, part.default.as_ref()?)))
 }
 
 /// False if [`fill`] would give `object` too many values: each empty item of a long list may take a large default.
 pub fn fit(schema: &Schema, object: &Value) -> bool {
-    count(Some(schema), object, &Budget { left: Cell::new(FILLED_VALUES_MAX), per_field: 0 }).is_some()
+    count(Some(schema), object, &Budget { left: Cell::new(FILLED_VALUES_MAX), counts_schema_fields: false }).is_some()
 }
 
 struct Budget {
     left: Cell<usize>,
-    /// The cost of each field that a map's schema has, whether the map gets it or not.
-    per_field: usize,
+    /// Each field that a map's schema has costs one value, whether the map gets it or not.
+    counts_schema_fields: bool,
 }
 
 impl Budget {
@@ -98,7 +106,7 @@ fn count(schema: Option<&Schema>, value: &Value, budget: &Budget) -> Option<()> 
     }
     let Some(map) = value.as_object() else { return Some(()) };
     let properties = schema.into_iter().flat_map(|schema| &schema.properties);
-    budget.spend(budget.per_field * schema.map_or(0, |schema| schema.properties.len()))?;
+    budget.spend(schema.filter(|_| budget.counts_schema_fields).map_or(0, |schema| schema.properties.len()))?;
     let missing = properties.filter(|(name, _)| !map.contains_key(*name));
     for (name, below) in map.iter().chain(missing.filter_map(|(name, field)| Some((name, field.default.as_ref()?)))) {
         budget.spend(name.len() / DEFAULT_BYTES_PER_VALUE)?;
@@ -136,6 +144,7 @@ mod tests {
     fn an_object_is_bounded_with_its_defaults() {
         let schema = Schema::read(&json!({"items": {"properties": {"a": {"default": 1}, "b": {}}}}));
         let list_of = |count: usize| json!(vec![json!({}); count]);
+        assert!(exist(&schema) && !exist(&Schema::read(&json!({"items": {"properties": {"b": {}}}}))));
         let items_max = (FILLED_VALUES_MAX - 1) / 2;
         assert!(fit(&schema, &list_of(items_max)) && !fit(&schema, &list_of(items_max + 1)));
     }

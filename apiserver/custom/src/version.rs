@@ -31,6 +31,7 @@ pub struct Version {
     pub deprecation: Option<String>,
     paths: Vec<Option<JsonPath>>,
     schema: Schema,
+    has_defaults: bool,
     facts: Facts,
     rules: Rules,
     /// The schema as it is written, for the OpenAPI documents.
@@ -54,6 +55,7 @@ impl Version {
             facts: ownership::facts(&schema, &info.gvk()),
             rules: Rules::compile(json),
             text: json.to_string().into(),
+            has_defaults: defaults::exist(&schema),
             schema,
             info,
         }
@@ -66,7 +68,7 @@ impl Version {
     /// # Errors
     /// 413 if the defaults would make `object` too large to store.
     pub fn check_defaults(&self, object: &Value) -> ApiResult<()> {
-        if defaults::fit(&self.schema, object) {
+        if !self.has_defaults || defaults::fit(&self.schema, object) {
             return Ok(());
         }
         Err(ApiStatus::too_large(&format!("with its defaults the object has more than {FILLED_VALUES_MAX} values")))
