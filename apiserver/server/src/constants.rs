@@ -82,6 +82,11 @@ pub const WARNING_CHARS_CUT: usize = 256;
 pub const UNREADABLE_NAMED_MAX: usize = 5;
 /// How long a readiness check waits for the store.
 pub const READY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A server that drains serves on until no connection has come for the first time, and for the second at most.
+pub(crate) const DRAIN_QUIET_TIME: Duration = Duration::from_millis(100);
+pub(crate) const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long a server that has drained waits for the first request of a connection that it has accepted.
+pub(crate) const LAST_NEWCOMER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a stopping server waits for requests that are under way.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the `kubernetes` Service's endpoints and this master's identity lease are reconciled.

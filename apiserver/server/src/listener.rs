@@ -1,24 +1,26 @@
 //! The listener: accepts connections, terminates TLS, and serves HTTP/1.1 or HTTP/2.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use http_body_util::BodyExt;
-use hyper::{body::Incoming, service::service_fn, Request};
+use hyper::{body::Incoming, service::service_fn, Request, Version};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{conn::auto, graceful::GracefulShutdown},
+    server::conn::auto,
 };
 use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream};
 use tokio::{
     sync::{watch, Notify},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use crate::{
     connections::{Connection, Connections},
     constants::{
-        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, SHUTDOWN_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
+        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, LAST_NEWCOMER_TIMEOUT, SHUTDOWN_TIMEOUT,
+        STREAMS_PER_CONNECTION_MAX,
     },
+    drain::Awaited,
     filters::{serve, Caller},
     state::State,
     unread,
@@ -32,7 +34,8 @@ pub async fn run(
     mut stop: watch::Receiver<bool>,
 ) {
     let connections = Connections::new();
-    let graceful = Arc::new(std::sync::Mutex::new(Some(GracefulShutdown::new())));
+    // Each connection holds a receiver.
+    let open = watch::Sender::new(());
     loop {
         let next = async {
             let room = connections.room().await;
@@ -45,28 +48,36 @@ pub async fn run(
         };
         match accepted {
             Ok((io, peer, room)) => {
-                let (state, tls, graceful) = (state.clone(), tls.clone(), graceful.clone());
+                let (awaited, open) = (state.drain.arrive(), open.subscribe());
+                let (state, tls) = (state.clone(), tls.clone());
                 let env = state.env.clone();
                 let (permit, closed) = connections.arrive(room, &peer, env.now());
                 env.spawn(async move {
                     tokio::select! {
                         biased;
                         () = closed => tracing::debug!(%peer, "a connection without a request is closed"),
-                        () = connection(state, io, tls, &graceful, permit) => {}
+                        () = connection(state, io, tls, permit, awaited) => {}
                     }
+                    drop(open);
                 });
             }
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be accepted");
-                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+                sleep(std::time::Duration::from_millis(100)).await;
             }
         }
     }
     drop(listener);
-    let graceful = graceful.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
-    if let Some(graceful) = graceful {
-        // Watches do not end by themselves: their connections are dropped after this time.
-        let _ = timeout(SHUTDOWN_TIMEOUT, graceful.shutdown()).await;
+    open.closed().await;
+}
+
+/// Resolves when a connection is to take no further requests. Its client would take an end before the first one for a
+/// failure, and not for a reason to connect again.
+async fn closing(state: &State, first_request: &Notify) {
+    // An error means that the server is gone, which ends its connections as well.
+    let _ = state.stop.subscribe().wait_for(|stopping| *stopping).await;
+    if state.drain.has_begun() {
+        let _ = timeout(LAST_NEWCOMER_TIMEOUT, first_request.notified()).await;
     }
 }
 
@@ -74,32 +85,44 @@ async fn connection(
     state: Arc<State>,
     io: BoxedIo,
     tls: Option<Arc<dyn TlsAcceptor>>,
-    graceful: &std::sync::Mutex<Option<GracefulShutdown>>,
     permit: Connection,
+    awaited: Awaited,
 ) {
+    let first_request = Arc::new(Notify::new());
+    let mut closing = pin!(closing(&state, &first_request));
     let stream = match tls {
         None => TlsStream { io, peer: None, alpn: None },
-        Some(tls) => match tls.accept(io).await {
-            Ok(stream) => stream,
-            Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
+        Some(tls) => tokio::select! {
+            biased;
+            () = &mut closing => return,
+            accepted = tls.accept(io) => match accepted {
+                Ok(stream) => stream,
+                Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
+            },
         },
     };
-    let mut stop = state.stop.subscribe();
+    let _awaited = (stream.alpn.as_deref() != Some("h2")).then_some(awaited);
     let certificate = stream.peer;
     let late = Arc::new(Notify::new());
     let reader_is_late = late.clone();
     // The permit is released when the connection ends, also after an upgrade to another protocol.
     let permit = Arc::new(permit);
+    let (served, requested) = (state.clone(), first_request.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
+        requested.notify_one();
         permit.begin(certificate.as_ref());
         request.extensions_mut().insert(permit.clone());
-        let (state, late) = (state.clone(), late.clone());
+        let (state, late) = (served.clone(), late.clone());
         let caller = Caller::Connection { certificate: certificate.clone() };
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
+            let is_http1 = request.version() < Version::HTTP_2;
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
-            let env = state.env.clone();
-            Ok::<_, std::convert::Infallible>(unread::in_time(&env, serve(state, caller, request).await, &late))
+            let mut response = serve(state.clone(), caller, request).await;
+            if is_http1 {
+                state.drain.close_after(&mut response);
+            }
+            Ok::<_, std::convert::Infallible>(unread::in_time(&state.env, response, &late))
         })
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -112,25 +135,21 @@ async fn connection(
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
-    let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream.io), service).into_owned();
-    let watched = {
-        let graceful = graceful.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        match &*graceful {
-            Some(graceful) => graceful.watch(connection),
-            None => return,
+    let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream.io), service));
+    let ended = async {
+        tokio::select! {
+            biased;
+            () = closing => connection.as_mut().graceful_shutdown(),
+            outcome = &mut connection => return outcome,
         }
-    };
-    let ended_by_force = async {
-        // An error means that the server is gone, which ends its connections as well.
-        let _ = stop.wait_for(|stopping| *stopping).await;
-        tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+        // Followed logs do not end by themselves.
+        timeout(SHUTDOWN_TIMEOUT, connection).await.unwrap_or(Ok(()))
     };
     tokio::select! {
         biased;
-        outcome = watched => if let Err(error) = outcome {
+        outcome = ended => if let Err(error) = outcome {
             tracing::debug!(%error, "connection ended");
         },
-        () = ended_by_force => {}
         () = reader_is_late.notified() => tracing::debug!("a client does not read its answer"),
     }
 }

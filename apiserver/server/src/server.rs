@@ -27,6 +27,7 @@ use crate::{
     },
     custom::{self, Definitions},
     documents::Served,
+    drain::Drain,
     flow::{self, Flow},
     health::{self, LastFailures},
     listener,
@@ -192,6 +193,7 @@ fn build(
         companions: OnceLock::new(),
         cluster_uid: OnceLock::new(),
         bootstrapped: AtomicBool::new(false),
+        drain: Drain::default(),
         stop: watch::Sender::new(false),
         env,
         config,
@@ -254,6 +256,12 @@ impl RunningApiServer {
             }
             crate::cluster_uid::get(&state).map(str::to_owned)
         }
+    }
+
+    /// Fails `/readyz`, leaves the `kubernetes` Service, and serves on until clients have gone over to other API
+    /// servers, for a second at most. For a server that has others beside it, before [`RunningApiServer::shutdown`].
+    pub async fn drain(&self) {
+        self.state.drain.run().await;
     }
 
     /// Stops accepting, lets open requests end for a moment, and ends watches.

@@ -23,6 +23,7 @@ use crate::{
     config::ApiServerConfig,
     custom::Definitions,
     documents::Served,
+    drain::Drain,
     flow::Flow,
     health::LastFailures,
     memory::Memory,
@@ -76,6 +77,7 @@ pub struct State {
     pub cluster_uid: OnceLock<String>,
     /// True once the objects that must exist at the start have been seen to exist.
     pub bootstrapped: AtomicBool,
+    pub drain: Drain,
     /// True once the server is to stop.
     pub stop: watch::Sender<bool>,
 }
@@ -86,6 +88,6 @@ impl State {
     }
 
     pub fn is_stopping(&self) -> bool {
-        *self.stop.borrow()
+        self.drain.has_begun() || *self.stop.borrow()
     }
 }

@@ -30,7 +30,7 @@ pub struct MasterAddress {
 pub struct Masters {
     env: Env,
     name: String,
-    address: String,
+    address: Option<String>,
     /// Lease name: the renewal last seen, and when it was first seen.
     seen: BTreeMap<String, (String, Instant)>,
     all_authorize_nodes: bool,
@@ -43,11 +43,16 @@ impl Masters {
         Self {
             env: state.env.clone(),
             name: config.name.clone(),
-            address: format!("{}:{}", config.advertise_host, config.advertise_port),
+            address: Some(format!("{}:{}", config.advertise_host, config.advertise_port)),
             seen: BTreeMap::new(),
             all_authorize_nodes: false,
             all_authorize_ingress: false,
         }
+    }
+
+    /// Leaves the address out of further renewals, so that every master takes it out of the `kubernetes` Service.
+    pub fn withdraw_address(&mut self) {
+        self.address = None;
     }
 
     /// Renews this master's lease, and makes it if it is not there.
@@ -59,20 +64,21 @@ impl Masters {
         let path = format!("{LEASES}/{name}");
         let renewed = meta::now_micro_time(self.env.wall_now());
         let Some(mut lease) = caller.read(&path).await? else {
-            let lease = json!({
+            let mut lease = json!({
                 "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
                 "metadata": {
                     "name": name, "namespace": "kube-system",
                     "labels": {LABEL: LABEL_VALUE, "kubernetes.io/hostname": self.name},
-                    "annotations": {ADDRESS: self.address, NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true"},
+                    "annotations": {NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true"},
                 },
                 "spec": {"holderIdentity": name, "leaseDurationSeconds": IDENTITY_TTL_S, "renewTime": renewed},
             });
+            meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
             return caller.create(LEASES, &lease).await.map(|_| ());
         };
         lease["spec"]["renewTime"] = json!(renewed);
         lease["spec"]["leaseDurationSeconds"] = json!(IDENTITY_TTL_S);
-        meta::set_annotation(&mut lease, ADDRESS, Some(&self.address));
+        meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
         meta::set_annotation(&mut lease, NODE_AUTHORIZER, Some("true"));
         meta::set_annotation(&mut lease, INGRESS_AUTHORIZER, Some("true"));
         meta::set_label(&mut lease, LABEL, Some(LABEL_VALUE));

@@ -98,6 +98,10 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
     let mut masters = identity::Masters::new(state);
     let mut no_old_proxy_for = Duration::ZERO;
     loop {
+        let is_leaving = state.drain.has_begun();
+        if is_leaving {
+            masters.withdraw_address();
+        }
         if let Err(error) = masters.renew(caller).await {
             tracing::info!(%error, "this server's identity lease was not renewed");
         }
@@ -121,6 +125,10 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
             }
             Err(error) => tracing::info!(%error, "identity leases cannot be read"),
         }
-        tokio::time::sleep(IDENTITY_INTERVAL).await;
+        tokio::select! {
+            biased;
+            () = state.drain.begun(), if !is_leaving => {}
+            () = tokio::time::sleep(IDENTITY_INTERVAL) => {}
+        }
     }
 }

@@ -79,6 +79,23 @@ async fn who_loses_a_race_for_a_name_does_not_give_back_the_winners_address() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_master_that_drains_leaves_the_kubernetes_service_at_once() {
+    let masters = masters("10.96.0.0/16").await;
+    let has_third = || async {
+        let (_, endpoints) =
+            ask(&masters[0], "GET", "/api/v1/namespaces/default/endpoints/kubernetes", &Value::Null).await;
+        endpoints["subsets"].to_string().contains("10.0.0.3")
+    };
+    let wait = std::time::Duration::from_secs(5);
+    tokio::time::sleep(wait).await;
+    assert!(has_third().await);
+    masters[2].running.drain().await;
+    assert!(!has_third().await);
+    tokio::time::sleep(wait).await;
+    assert!(!has_third().await, "another master has put it back");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stopped_master_leaves_the_kubernetes_service() {
     let mut masters = masters("10.96.0.0/16").await;
     let path = "/api/v1/namespaces/default/endpoints/kubernetes";

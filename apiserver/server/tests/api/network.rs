@@ -119,6 +119,34 @@ async fn a_watch_streams_and_ends_with_the_server() {
     while let Some(Ok(_)) = watch.frame().await {}
 }
 
+#[tokio::test]
+async fn a_server_that_drains_answers_and_says_that_it_stops() {
+    let (env, pki) = (Env::os(), Pki::new());
+    let running = start(&env, &pki).await;
+    let address = running.address().unwrap().to_owned();
+    let tls = pki.client(None, "http/1.1");
+    let request = |path| get(&address, path).body(Full::<Bytes>::default()).unwrap();
+    assert!(!send(&env, &address, &tls, request("/readyz")).await.headers().contains_key("connection"));
+    running.drain().await;
+    let (code, checks) = text(send(&env, &address, &tls, request("/readyz")).await).await;
+    assert!(code == 500 && checks.contains("[-]shutdown failed"), "{checks}");
+
+    // A connection that came in time, with a request that comes after the listener has closed.
+    let port = address.rsplit_once(':').unwrap().1.parse().unwrap();
+    let io = env.net().connect("127.0.0.1", port).await.unwrap();
+    let io = env.tls().client(&tls).unwrap().connect(io, "127.0.0.1").await.unwrap().io;
+    let last = async {
+        while env.net().connect("127.0.0.1", port).await.is_ok() {
+            tokio::time::sleep(READY_POLL).await;
+        }
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await.unwrap();
+        env.spawn(connection);
+        sender.send_request(request("/livez")).await.unwrap()
+    };
+    let ((), last) = tokio::join!(running.shutdown(), last);
+    assert_eq!((last.status().as_u16(), last.headers()["connection"].as_bytes()), (200, &b"close"[..]));
+}
+
 /// A node's agent that answers every log with the path that it was asked for.
 async fn agent(env: &Env, pki: &Pki) -> u16 {
     let listener = env.net().bind("127.0.0.1:0").await.unwrap();
