@@ -1,8 +1,12 @@
 use std::{
+    error::Error as _,
     future::Future,
     io,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -14,7 +18,7 @@ use hyper::{
     body::{Body as _, Frame, Incoming, SizeHint},
     client::conn::{http1, http2, TrySendError},
 };
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use keelstone_env::{Env, TlsConnector};
 use tokio::{
     task::AbortHandle,
@@ -25,8 +29,11 @@ use super::{
     streams::{Stream, Streams},
     Body, BoxError, TransportError,
 };
-use crate::constants::{
-    CONNECTION_WINDOW_BYTES, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, STREAM_WINDOW_BYTES,
+use crate::{
+    client::copy,
+    constants::{
+        CONNECTION_WINDOW_BYTES, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, STREAM_WINDOW_BYTES,
+    },
 };
 
 type Http1 = http1::SendRequest<Full<Bytes>>;
@@ -34,6 +41,20 @@ type Http1 = http1::SendRequest<Full<Bytes>>;
 enum Link {
     Http1(Http1),
     Http2(Stream),
+}
+
+/// Runs the tasks of one HTTP/2 connection. hyper gives the socket to the first of them, which lives for as long as a
+/// stream is open, so only its end closes the connection under a watch.
+#[derive(Clone, Default)]
+struct Executor {
+    first_task: Arc<OnceLock<AbortHandle>>,
+}
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
+    fn execute(&self, task: F) {
+        let task = tokio::spawn(task);
+        self.first_task.get_or_init(|| task.abort_handle());
+    }
 }
 
 /// The connections to one master, with HTTP/2 or HTTP/1.1, whichever the server speaks.
@@ -49,6 +70,8 @@ pub(super) struct Master {
     timeout_factor: u32,
     idle: Mutex<Vec<Http1>>,
     streams: Mutex<Streams>,
+    /// Set when an HTTP/2 connection breaks under a response, such as a watch; cleared by the next connection.
+    has_broken: AtomicBool,
     /// The tasks of all open connections.
     connections: Mutex<Vec<AbortHandle>>,
     /// Held while dialling, so that one failure answers all waiting requests. It holds the time of the last failure.
@@ -83,6 +106,7 @@ impl Master {
             timeout_factor,
             idle: Mutex::default(),
             streams: Mutex::default(),
+            has_broken: AtomicBool::new(false),
             connections: Mutex::default(),
             dialling: tokio::sync::Mutex::default(),
         })
@@ -90,11 +114,11 @@ impl Master {
 
     /// Sends one request. A connection that turns out to be closed before it took the request is replaced.
     pub async fn send(self: &Arc<Self>, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
-        let mut request = self.addressed(request.map(Full::new))?;
         for _ in 0..=IDLE_CONNECTIONS_MAX {
+            let mut request = self.addressed(copy(&request).map(Full::new))?;
             let sent = match self.link().await? {
                 Link::Http2(mut stream) => match stream.link.try_send_request(request).await {
-                    Ok(response) => Ok(response.map(|body| holding(body, stream))),
+                    Ok(response) => Ok(response.map(|body| self.holding(body, stream))),
                     Err(error) => Err(error),
                 },
                 Link::Http1(mut link) => {
@@ -107,16 +131,31 @@ impl Master {
             };
             match sent {
                 Ok(response) => return Ok(response),
-                Err(error) => request = self.unsent(error)?,
+                Err(error) => self.check_unsent(error)?,
             }
         }
         Err(TransportError::NotSent(format!("{}: connections close as soon as they open", self.address)))
     }
 
-    /// The request back if it certainly was not sent.
-    fn unsent(&self, mut error: TrySendError<Request<Full<Bytes>>>) -> Result<Request<Full<Bytes>>, TransportError> {
-        let request = error.take_message();
-        request.ok_or_else(|| TransportError::Unanswered(format!("{}: {}", self.address, error.into_error())))
+    /// Succeeds if the request certainly was not acted on, and another connection may take it.
+    fn check_unsent(&self, mut error: TrySendError<Request<Full<Bytes>>>) -> Result<(), TransportError> {
+        if error.take_message().is_some() {
+            return Ok(());
+        }
+        let error = error.into_error();
+        match http2_cause(&error).filter(|cause| cause.is_remote()) {
+            // Only the streams after the last one that a GOAWAY names end with it (RFC 9113, section 8.7).
+            Some(cause) if cause.is_go_away() => Ok(()),
+            Some(cause) if cause.reason() == Some(h2::Reason::REFUSED_STREAM) => {
+                Err(TransportError::NotSent(format!("{}: {cause}", self.address)))
+            }
+            _ => Err(TransportError::Unanswered(format!("{}: {error}", self.address))),
+        }
+    }
+
+    /// Whether a connection has broken under a response since the last call.
+    pub fn take_broken(&self) -> bool {
+        self.has_broken.swap(false, Ordering::Relaxed)
     }
 
     fn addressed(&self, mut request: Request<Full<Bytes>>) -> Result<Request<Full<Bytes>>, TransportError> {
@@ -183,7 +222,8 @@ impl Master {
             }
         };
         if http2 {
-            let (link, connection) = http2::Builder::new(TokioExecutor::new())
+            let executor = Executor::default();
+            let (link, connection) = http2::Builder::new(executor.clone())
                 .timer(TokioTimer::new())
                 .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS) * self.timeout_factor)
                 .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS) * self.timeout_factor)
@@ -193,6 +233,8 @@ impl Master {
                 .await
                 .map_err(io::Error::other)?;
             self.drive(connection);
+            lock(&self.connections).extend(executor.first_task.get().cloned());
+            self.has_broken.store(false, Ordering::Relaxed);
             return Ok(Link::Http2(lock(&self.streams).add(link)));
         }
         let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
@@ -213,11 +255,29 @@ impl Master {
         connections.push(task.abort_handle());
     }
 
-    /// Closes all connections, those in use too.
-    pub fn disconnect(&self) {
+    /// Lets further requests go to new connections. The present ones end with their open requests.
+    pub fn retire_connections(&self) {
         *lock(&self.streams) = Streams::default();
         lock(&self.idle).clear();
+    }
+
+    /// Closes all connections, those in use too.
+    pub fn disconnect(&self) {
+        self.retire_connections();
         lock(&self.connections).drain(..).for_each(|connection| connection.abort());
+    }
+
+    /// The same body, which frees its stream when it is dropped.
+    fn holding(self: &Arc<Self>, body: Incoming, stream: Stream) -> Body {
+        let master = Arc::downgrade(self);
+        let with_stream = move |error| {
+            let _held = &stream;
+            if let Some(master) = master.upgrade().filter(|_| http2_cause(&error).is_some_and(h2::Error::is_io)) {
+                master.has_broken.store(true, Ordering::Relaxed);
+            }
+            boxed(error)
+        };
+        body.map_err(with_stream).boxed_unsync()
     }
 
     fn pooled(self: &Arc<Self>, body: Incoming, link: Http1) -> Body {
@@ -240,13 +300,8 @@ fn boxed(error: hyper::Error) -> BoxError {
     Box::new(error)
 }
 
-/// The same body, which frees its stream when it is dropped.
-fn holding(body: Incoming, stream: Stream) -> Body {
-    let with_stream = move |error| {
-        let _held = &stream;
-        boxed(error)
-    };
-    body.map_err(with_stream).boxed_unsync()
+fn http2_cause(error: &hyper::Error) -> Option<&h2::Error> {
+    error.source()?.downcast_ref()
 }
 
 /// HTTP/1.1 sends path and query only.

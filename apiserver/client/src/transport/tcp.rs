@@ -12,14 +12,14 @@ use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response, StatusCode, Uri};
 use keelstone_env::{ClientTls, Env};
 use keelstone_machinery::fence::FENCE_HEADER;
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
 use super::{master::Master, Body, ClusterPin, Transport, TransportError};
 use crate::{
     client::{copy, is_mutating},
     constants::{
         CONNECT_MS_MAX, FROZEN_SUSPECT_MS, PROBE_FAILURES_MIN, PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS,
-        READ_ATTEMPT_MS_MAX, ROUNDS_MAX, ROUND_PAUSE_MS,
+        READ_ATTEMPT_MS_MAX, RETURN_INTERVAL_MS, ROUNDS_MAX, ROUND_PAUSE_MS,
     },
 };
 
@@ -91,6 +91,8 @@ struct Shared {
     read_attempt_timeout: Duration,
     timeout_factor: u32,
     probing: AtomicBool,
+    /// Changes when another master than the first answers. Only [`TcpTransport::preferring_first`] subscribes.
+    strayed: watch::Sender<()>,
 }
 
 impl TcpTransport {
@@ -151,8 +153,17 @@ impl TcpTransport {
             read_attempt_timeout: options.read_attempt_timeout,
             timeout_factor,
             probing: AtomicBool::new(false),
+            strayed: watch::Sender::new(()),
         };
         Ok(Self { shared: Arc::new(shared) })
+    }
+
+    /// The same transport, which returns to the first master whenever that is ready, with its watches too. For a client
+    /// in that master's process: the loss of another master then never concerns it.
+    #[must_use]
+    pub fn preferring_first(self) -> Self {
+        self.shared.env.spawn(return_to_first(Arc::downgrade(&self.shared), self.shared.strayed.subscribe()));
+        self
     }
 
     /// The address that requests go to at present.
@@ -173,12 +184,15 @@ impl TcpTransport {
 /// answer watches, with silence: when its /readyz fails repeatedly and another's does not, all connections to it
 /// are closed, so that watches begin anew at the other.
 async fn probe_all(shared: Weak<Shared>, env: Env, timeout_factor: u32) {
-    let mut failures = 0;
+    let (mut probed, mut failures) = (0, 0);
     loop {
         let pause_ms = PROBE_INTERVAL_MS + env.random().below(PROBE_INTERVAL_MS / 4);
         tokio::time::sleep(Duration::from_millis(pause_ms) * timeout_factor).await;
         let Some(shared) = shared.upgrade() else { return };
         let current = shared.current.load(Ordering::Relaxed);
+        if std::mem::replace(&mut probed, current) != current {
+            failures = 0;
+        }
         if shared.is_ready(current).await {
             failures = 0;
             continue;
@@ -201,6 +215,26 @@ async fn probe_all(shared: Weak<Shared>, env: Env, timeout_factor: u32) {
     }
 }
 
+/// Leads requests back to the first master, and then closes the connections to the others, for as long as the transport lives.
+async fn return_to_first(shared: Weak<Shared>, mut strayed: watch::Receiver<()>) {
+    let interval = Duration::from_millis(RETURN_INTERVAL_MS);
+    while strayed.changed().await.is_ok() {
+        tokio::time::sleep(interval).await;
+        let Some(shared) = shared.upgrade() else { return };
+        if !shared.is_ready(0).await {
+            strayed.mark_changed();
+            continue;
+        }
+        shared.current.store(0, Ordering::Relaxed);
+        // For the requests that are under way at the others.
+        tokio::time::sleep(interval).await;
+        match shared.current.load(Ordering::Relaxed) {
+            0 => shared.masters[1..].iter().for_each(|master| master.disconnect()),
+            _ => strayed.mark_changed(),
+        }
+    }
+}
+
 impl Shared {
     async fn is_ready(&self, index: usize) -> bool {
         let mut request = Request::new(Bytes::new());
@@ -218,12 +252,12 @@ impl Shared {
         self.cluster.add_to(request.headers_mut());
         let is_fenced = request.headers().contains_key(FENCE_HEADER);
         let (head, body) = master.send(request).await?.into_parts();
-        if is_fenced && !head.headers.contains_key(FENCE_HEADER) {
+        if is_fenced && head.status.is_client_error() && !head.headers.contains_key(FENCE_HEADER) {
             return Err(TransportError::NotSent(format!("{} is of a release without fences", master.address)));
         }
         if let Err(refusal) = self.cluster.check(&self.env, &master.address, &head).await {
             // Behind a balancer only a new connection leads to another master.
-            master.disconnect();
+            master.retire_connections();
             return Err(TransportError::NotSent(refusal));
         }
         Ok(Response::from_parts(head, body))
@@ -242,6 +276,25 @@ impl Shared {
         if moved && next != index {
             tracing::info!(from = %self.masters[index].address, to = %self.masters[next].address, "requests go to another API server");
         }
+    }
+
+    /// Stays with the master that has answered a request, which was first sent to `first`.
+    fn stay_with(&self, index: usize, first: usize) {
+        let is_away_from_preferred = index != 0 && self.strayed.send(()).is_ok();
+        // A late answer must not undo the return to the preferred master.
+        if index != first || !is_away_from_preferred {
+            self.current.store(index, Ordering::Relaxed);
+        }
+    }
+
+    /// The master to ask first. One whose connection broke under a watch may have vanished, and dialling it would take
+    /// the whole connect time-out.
+    fn first(&self) -> usize {
+        let current = self.current.load(Ordering::Relaxed);
+        if self.masters[current].take_broken() {
+            self.leave(current);
+        }
+        self.current.load(Ordering::Relaxed)
     }
 
     /// One attempt at one master. A read is given up after `read_attempt_timeout`.
@@ -287,14 +340,14 @@ impl Transport for TcpTransport {
         let safe = !is_mutating(request.method());
         let mut last = Err(TransportError::NotSent("no API server".into()));
         for round in 0..ROUNDS_MAX {
-            let first = shared.current.load(Ordering::Relaxed);
+            let first = shared.first();
             for step in 0..shared.masters.len() {
                 let index = (first + step) % shared.masters.len();
                 match shared.attempt(index, copy(&request)).await {
                     // A master that has lost the quorum; another may have it.
                     Ok(response) if safe && is_unable(response.status()) => last = Ok(response),
                     Ok(response) => {
-                        shared.current.store(index, Ordering::Relaxed);
+                        shared.stay_with(index, first);
                         return Ok(response);
                     }
                     Err(error @ TransportError::Unanswered(_)) if !safe => {
@@ -313,7 +366,8 @@ impl Transport for TcpTransport {
             if last.is_ok() {
                 break;
             }
-            if round + 1 < ROUNDS_MAX {
+            // After a connection that broke, a balancer leads to another master at once.
+            if round + 1 < ROUNDS_MAX && matches!(last, Err(TransportError::NotSent(_))) {
                 tokio::time::sleep(Duration::from_millis(ROUND_PAUSE_MS + shared.env.random().below(ROUND_PAUSE_MS)))
                     .await;
             }

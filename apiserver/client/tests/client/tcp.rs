@@ -20,11 +20,15 @@ use hyper_util::{
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{
     constants::{HTTP2_CONNECTIONS_MAX, PROBE_INTERVAL_MS, STREAMS_PER_CONNECTION_MAX},
-    Body, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport,
+    Body, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport, TransportError,
 };
 use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor};
+use keelstone_machinery::fence::FENCE_HEADER;
 use serde_json::json;
-use tokio::time::{sleep, timeout, Instant};
+use tokio::{
+    io::AsyncWriteExt,
+    time::{sleep, timeout, Instant},
+};
 
 const STREAMS_OF_KUBE_APISERVER: u32 = 100;
 
@@ -217,9 +221,13 @@ async fn frozen_and_unready_masters_are_left_by_reads() {
 
 #[tokio::test]
 async fn a_watch_leaves_a_master_that_is_no_longer_ready() {
+    tokio::join!(watch_leaves_unready_master(false), watch_leaves_unready_master(true));
+}
+
+async fn watch_leaves_unready_master(http2: bool) {
     let (old, new) = (FakeApi::new(), FakeApi::new());
     let (one, two) = (Master::start(&old, None).await, Master::start(&new, None).await);
-    let client = client(&[&one, &two], |_| {});
+    let client = client(&[&one, &two], |o| o.http2_plain = http2);
     let informer = Informer::spawn(client.resource::<ConfigMap>(), InformerOptions::default());
     informer.wait_synced().await;
     sleep(Duration::from_millis(100)).await;
@@ -228,6 +236,122 @@ async fn a_watch_leaves_a_master_that_is_no_longer_ready() {
     new.put("configmaps", json!({"metadata": {"name": "a", "namespace": "n"}}));
     informer.store().wait_for("101", Duration::from_secs(15)).await.unwrap();
     assert_eq!(informer.store().keys(), ["n/a"]);
+}
+
+#[tokio::test]
+async fn a_watch_returns_to_the_preferred_master_once_that_is_ready() {
+    let (own, other) = (FakeApi::new(), FakeApi::new());
+    let (one, two) = (Master::start(&own, None).await, Master::start(&other, None).await);
+    one.unready.store(true, Ordering::Relaxed);
+    let options = TcpOptions { http2_plain: true, ..TcpOptions::new(vec![one.address.clone(), two.address.clone()]) };
+    let client = Client::new(Env::os(), TcpTransport::new(&Env::os(), options).unwrap().preferring_first());
+    let informer = Informer::spawn(client.resource::<ConfigMap>(), InformerOptions::default());
+    informer.wait_synced().await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(two.connections(), 1, "the other master is kept meanwhile");
+    one.unready.store(false, Ordering::Relaxed);
+    own.put("configmaps", json!({"metadata": {"name": "a", "namespace": "n"}}));
+    informer.store().wait_for("101", Duration::from_secs(15)).await.unwrap();
+    assert_eq!(informer.store().keys(), ["n/a"]);
+}
+
+/// What a scripted master does with a request.
+#[derive(Clone, Copy, Debug)]
+enum Reply {
+    Status(u16),
+    /// 200 with the header of a master that knows fences.
+    Fenced,
+    /// GOAWAY that names no stream as taken, although the request has come.
+    GoAway,
+    /// GOAWAY that names the request's stream as taken, and then the connection's end.
+    GoAwayAfterIt,
+    Reset(h2::Reason),
+    /// The head of an answer, and then the connection's end.
+    BrokenBody,
+}
+
+/// An HTTP/2 master that gives the first request of each connection the next of `replies`; returns its address.
+async fn scripted(replies: Vec<Reply>) -> String {
+    /// Empty SETTINGS, and GOAWAY with the last stream 0 and no error.
+    const GO_AWAY: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+    const MOMENT: Duration = Duration::from_millis(30);
+    let listener = Env::os().net().bind("127.0.0.1:0").await.unwrap();
+    let address = listener.address();
+    tokio::spawn(async move {
+        for reply in replies {
+            let (mut io, _) = listener.accept().await.unwrap();
+            if let Reply::GoAway = reply {
+                sleep(MOMENT).await;
+                io.write_all(GO_AWAY).await.unwrap();
+                tokio::spawn(async move { tokio::io::copy(&mut io, &mut tokio::io::sink()).await });
+                continue;
+            }
+            let mut connection = h2::server::handshake(io).await.unwrap();
+            let (_request, mut respond) = connection.accept().await.unwrap().unwrap();
+            let head = Response::builder();
+            let _body = match reply {
+                Reply::Status(code) => respond.send_response(head.status(code).body(()).unwrap(), true).ok(),
+                Reply::Fenced => respond.send_response(head.header(FENCE_HEADER, "1").body(()).unwrap(), true).ok(),
+                Reply::BrokenBody => respond.send_response(head.body(()).unwrap(), false).ok(),
+                Reply::Reset(reason) => {
+                    respond.send_reset(reason);
+                    None
+                }
+                Reply::GoAway | Reply::GoAwayAfterIt => {
+                    connection.graceful_shutdown();
+                    None
+                }
+            };
+            // Sends all that.
+            let _ = timeout(MOMENT, connection.accept()).await;
+            drop(connection);
+        }
+    });
+    address
+}
+
+async fn transport_to(masters: Vec<Vec<Reply>>) -> TcpTransport {
+    let addresses = futures::future::join_all(masters.into_iter().map(scripted)).await;
+    TcpTransport::new(&Env::os(), TcpOptions { http2_plain: true, ..TcpOptions::new(addresses) }).unwrap()
+}
+
+fn write() -> http::request::Builder {
+    Request::post("/api/v1/namespaces/n/configmaps")
+}
+
+#[tokio::test]
+async fn only_a_write_that_was_turned_down_is_sent_again() {
+    for (reply, is_sent_again) in [
+        (Reply::GoAway, true),
+        (Reply::Reset(h2::Reason::REFUSED_STREAM), true),
+        (Reply::GoAwayAfterIt, false),
+        (Reply::Reset(h2::Reason::INTERNAL_ERROR), false),
+    ] {
+        let transport = transport_to(vec![vec![reply], vec![Reply::Status(201)]]).await;
+        match transport.send(write().body(Bytes::new()).unwrap()).await {
+            Ok(response) => assert!(is_sent_again && response.status() == 201, "{reply:?}"),
+            Err(error) => {
+                assert!(!is_sent_again && matches!(error, TransportError::Unanswered(_)), "{reply:?}: {error}")
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_fenced_write_passes_a_master_of_a_release_without_fences() {
+    let fenced = || write().header(FENCE_HEADER, "1").body(Bytes::new()).unwrap();
+    let transport = transport_to(vec![vec![Reply::Status(421)], vec![Reply::Fenced]]).await;
+    assert_eq!(transport.send(fenced()).await.unwrap().status(), 200);
+    let transport = transport_to(vec![vec![Reply::Status(421)]]).await;
+    assert!(matches!(transport.send(fenced()).await, Err(TransportError::NotSent(_))));
+}
+
+#[tokio::test]
+async fn a_master_whose_connection_breaks_under_a_watch_is_not_dialled_first() {
+    let transport = transport_to(vec![vec![Reply::BrokenBody, Reply::Status(500)], vec![Reply::Status(200)]]).await;
+    let watch = || transport.send(Request::get("/api/v1/configmaps?watch=true").body(Bytes::new()).unwrap());
+    watch().await.unwrap().into_body().collect().await.unwrap_err();
+    assert_eq!(watch().await.unwrap().status(), 200);
 }
 
 #[tokio::test]
