@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use keelstone_env::{Env, TlsConnector};
+use keelstone_env::{BoxedIo, Env, TlsConnector};
 use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -25,7 +25,11 @@ pub async fn get(
     path: &str,
     limit: Duration,
 ) -> io::Result<(u16, String)> {
-    exchange(env, tls, address, path, limit).await.map(|answer| (answer.code, answer.body))
+    let answer = async {
+        let (host, port) = split(address)?;
+        exchange(env.net().connect(host, port).await?, tls, address, path).await
+    };
+    timeout(limit, answer).await?.map(|answer| (answer.code, answer.body))
 }
 
 /// An API server's answer.
@@ -36,34 +40,23 @@ pub struct Answer {
     pub body: String,
 }
 
-/// As [`get`], with the server's cluster.
-pub async fn exchange(
-    env: &Env,
-    tls: &dyn TlsConnector,
-    address: &str,
-    path: &str,
-    limit: Duration,
-) -> io::Result<Answer> {
-    let exchange = async {
-        let (host, port) = split(address)?;
-        let io = env.net().connect(host, port).await?;
-        let mut io = tls.connect(io, host).await?.io;
-        // HTTP/1.0: the body ends with the connection and is never chunked.
-        let request = format!(
-            "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n{CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
-        );
-        io.write_all(request.as_bytes()).await?;
-        io.flush().await?;
-        let mut answer = Vec::new();
-        match io.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await {
-            Ok(_) => {}
-            // A server may end the connection without TLS's farewell.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
-            Err(error) => return Err(error),
-        }
-        parse(&answer)
-    };
-    timeout(limit, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+/// GETs `path` on `io`, a new connection to `address`.
+pub async fn exchange(io: BoxedIo, tls: &dyn TlsConnector, address: &str, path: &str) -> io::Result<Answer> {
+    let mut io = tls.connect(io, split(address)?.0).await?.io;
+    // HTTP/1.0: the body ends with the connection and is never chunked.
+    let request = format!(
+        "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n{CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
+    );
+    io.write_all(request.as_bytes()).await?;
+    io.flush().await?;
+    let mut answer = Vec::new();
+    match io.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await {
+        Ok(_) => {}
+        // A server may end the connection without TLS's farewell.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+        Err(error) => return Err(error),
+    }
+    parse(&answer)
 }
 
 fn parse(answer: &[u8]) -> io::Result<Answer> {

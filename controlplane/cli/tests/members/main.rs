@@ -10,6 +10,7 @@ mod damage;
 mod identity;
 mod masters;
 mod released;
+mod restarts;
 mod restore;
 mod site;
 mod space;

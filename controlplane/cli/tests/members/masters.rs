@@ -20,7 +20,7 @@ use tokio::{
 
 use crate::common::{eventually, fails, free_address, ok, refuses, run, Running};
 
-const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
+pub const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 /// Three masters without workers, as `keelstone up` makes them; stopped with the test.
 pub struct Cluster {
@@ -67,10 +67,15 @@ impl Cluster {
         ]
     }
 
+    /// The process id of a part that runs.
+    pub fn pid(&self, name: &str) -> i32 {
+        let started = fs::read_to_string(self.path("pids").join(format!("{name}.pid"))).unwrap();
+        serde_json::from_str::<Value>(&started).unwrap()["pid"].as_i64().unwrap().try_into().unwrap()
+    }
+
     /// The command line of a part that runs, without the program.
     pub fn arguments(&self, name: &str) -> Vec<String> {
-        let started = fs::read_to_string(self.path("pids").join(format!("{name}.pid"))).unwrap();
-        let pid = serde_json::from_str::<Value>(&started).unwrap()["pid"].clone();
+        let pid = self.pid(name);
         let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
         line.trim_end_matches('\0').split('\0').skip(1).map(str::to_owned).collect()
     }
@@ -128,7 +133,7 @@ impl Drop for Cluster {
 }
 
 /// Starts what does not run, and waits until all are ready.
-fn start(dir: &Path) {
+pub fn start(dir: &Path) {
     let dir = dir.to_str().unwrap();
     ok(&["up", "--dir", dir, "--masters", "3", "--workers", "0", "--port", "0", "--runtime", "hollow"]);
 }
