@@ -251,6 +251,13 @@ chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side 
 chaos-compare: deps build-chaos ## one schedule of faults on etcd and on this store
 	@$(WITH_ETCD) && $(BIN)/keelstone-chaos compare --etcd $$ETCD_FOLDER/etcd --seed $(SEED) --folder $(CHAOS)-compare
 
+# The last release whose leaders are not fenced.
+OLD_COMMIT := e72fb531
+
+mixed-masters: deps build-chaos ## masters of an older release (OLD=its program, else it is built) and Kubernetes' leaders beside ours, under faults (root, Go)
+	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && programs="$$($(SCRIPTS)/conformance kube-scheduler kube-controller-manager)" && \
+		$(BIN)/keelstone-chaos mixed --keelstone $(BIN)/keelstone --old "$$old" --kubernetes "$$programs" --folder $(DIR)/mixed
+
 ##@ Comparisons with Kubernetes
 
 PROCS ?= 4
@@ -312,6 +319,13 @@ bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kub
 		$(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
 		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/performance.md)
+
+bench-failover: deps ## fail-over beside three masters of Kubernetes (QUICK=1: two rounds, small sizes; FLAGS=more flags); prints figures, asserts none (root, Go)
+	@$(call release-programs,keelstone keelstone-chaos)
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
+		$(CARGO_TARGET_DIR)/release/keelstone-chaos bench failover-table --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd \
+		--revision $(REVISION) --folder $(DIR)/failover $(FLAGS) \
+		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/performance.md))
 
 bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
 	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture

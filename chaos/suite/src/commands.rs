@@ -9,7 +9,7 @@ use crate::{
     cluster::Cluster,
     cluster_run, compare, e2e,
     failure::{Failure, Outcome},
-    history, long, store_run,
+    history, long, mixed, store_run,
     story::{Length, Story},
     table,
 };
@@ -48,6 +48,8 @@ enum Command {
     Lines(store_run::CheckArguments),
     /// Many runs as one table: how often each fault met each workload, and what came out.
     Table(table::TableArguments),
+    /// Masters of an older release, and an outside scheduler and controller manager, beside new masters, under faults.
+    Mixed(mixed::MixedArguments),
     /// Every kubectl version through every command.
     KubectlE2e(E2eArguments),
     /// Figures; all of them on a cluster of its own, unless one is asked for.
@@ -109,6 +111,8 @@ struct BenchArguments {
 
 #[derive(Subcommand)]
 enum Bench {
+    /// The table of fail-over: every kind of loss with default settings, beside Kubernetes, on clusters of its own.
+    FailoverTable(bench::FailoverTableArguments),
     /// Time without acknowledged writes over kills of the leading master.
     Failover {
         #[arg(long, default_value = "run")]
@@ -186,6 +190,7 @@ fn run(command: Command) -> Outcome<()> {
         Command::Check(arguments) => store_run::check(&arguments),
         Command::Lines(arguments) => store_run::lines(&arguments),
         Command::Table(arguments) => table::run(&arguments),
+        Command::Mixed(arguments) => mixed::run(&arguments),
         Command::KubectlE2e(arguments) => {
             let keelstone = keelstone(arguments.keelstone)?;
             let _work = isolation::enter()?;
@@ -206,6 +211,7 @@ fn run(command: Command) -> Outcome<()> {
 fn bench(arguments: BenchArguments) -> Outcome<()> {
     let keelstone = keelstone(arguments.keelstone)?;
     match arguments.which {
+        Some(Bench::FailoverTable(table)) => bench::failover_table(&keelstone, &table),
         Some(Bench::Failover { dir, rounds }) => block_on(bench::failover(Cluster::open(&dir, &keelstone)?, rounds)),
         Some(Bench::Api { dir, pods }) => block_on(bench::api(Cluster::open(&dir, &keelstone)?, pods)),
         Some(Bench::Losses { rounds, default_timings }) => {
@@ -230,10 +236,12 @@ fn bench(arguments: BenchArguments) -> Outcome<()> {
 async fn demo(cluster: Cluster) -> Outcome<()> {
     let mut story = Story::new(cluster, Length::Full)?;
     until_interrupted(story.tell()).await?;
+    story.report.show_times();
+    println!("They include the starts of `keelstone kill` and kubectl. `make bench-failover` measures with an optimised build.");
     println!("\nEvery step held.");
     Ok(())
 }
 
-fn block_on(work: impl Future<Output = Outcome<()>>) -> Outcome<()> {
+pub fn block_on(work: impl Future<Output = Outcome<()>>) -> Outcome<()> {
     tokio::runtime::Builder::new_multi_thread().enable_all().worker_threads(2).build()?.block_on(work)
 }

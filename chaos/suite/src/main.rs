@@ -18,6 +18,8 @@ mod http_client;
 mod kubeconfig;
 mod kubectl;
 mod long;
+mod machines;
+mod mixed;
 mod own_cluster;
 mod processes;
 mod report;

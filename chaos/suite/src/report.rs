@@ -1,6 +1,7 @@
 //! Tells what is done and what is seen.
 
 use std::{
+    cell::RefCell,
     future::Future,
     time::{Duration, Instant},
 };
@@ -17,11 +18,13 @@ const LINES_MAX: usize = 14;
 pub struct Report {
     begun: Instant,
     chapter: usize,
+    /// The times that are repeated at the end.
+    times: RefCell<Vec<(String, Duration)>>,
 }
 
 impl Report {
     pub fn new() -> Self {
-        Self { begun: Instant::now(), chapter: 0 }
+        Self { begun: Instant::now(), chapter: 0, times: RefCell::default() }
     }
 
     pub fn chapter(&mut self, title: &str) {
@@ -51,6 +54,18 @@ impl Report {
 
     pub fn sees(&self, text: impl AsRef<str>) {
         println!("  ok: {}", text.as_ref());
+    }
+
+    /// Notes a time for [`Report::show_times`].
+    pub fn time(&self, what: String, time: Duration) {
+        self.times.borrow_mut().push((what, time));
+    }
+
+    pub fn show_times(&self) {
+        println!("\n== The times of this run");
+        for (what, time) in self.times.borrow().iter() {
+            println!("  {:6.2} s  {what}", time.as_secs_f64());
+        }
     }
 }
 

@@ -69,18 +69,23 @@ impl Table {
 
     /// Replaces the part of `path` between the mark of `command` and the next end of a table.
     pub fn write_into(&self, path: &Path, command: &str) -> Outcome<()> {
-        let (what, mark) = (path.display().to_string(), format!("<!-- table of {command} -->"));
-        let text = io(what.clone(), std::fs::read_to_string(path))?;
-        let parts = text.split_once(&mark).and_then(|(before, rest)| {
-            let (_, after) = rest.split_once(MARK_END)?;
-            Some((before, after))
-        });
-        let Some((before, after)) = parts else {
-            return Err(Failure::Failed(format!("{what} has no part between {mark} and {MARK_END}")));
-        };
-        let text = format!("{before}{mark}\n{}{MARK_END}{after}", self.text());
-        io(what, std::fs::write(path, text))
+        replace_table(path, command, &self.text())
     }
+}
+
+/// Puts `table` between the mark of `command` in `path` and the next end of a table.
+pub fn replace_table(path: &Path, command: &str, table: &str) -> Outcome<()> {
+    let (what, mark) = (path.display().to_string(), format!("<!-- table of {command} -->"));
+    let text = io(what.clone(), std::fs::read_to_string(path))?;
+    let parts = text.split_once(&mark).and_then(|(before, rest)| {
+        let (_, after) = rest.split_once(MARK_END)?;
+        Some((before, after))
+    });
+    let Some((before, after)) = parts else {
+        return Err(Failure::Failed(format!("{what} has no part between {mark} and {MARK_END}")));
+    };
+    let text = format!("{before}{mark}\n{table}{MARK_END}{after}");
+    io(what, std::fs::write(path, text))
 }
 
 /// `ours / theirs = ratio`

@@ -35,6 +35,11 @@ impl Plan {
     }
 
     pub fn wants(&self, row: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|part| row.contains(part.as_str()))
+        self.only.is_empty() || self.names(row)
+    }
+
+    /// Whether `--only` asks for the row.
+    pub fn names(&self, row: &str) -> bool {
+        self.only.iter().any(|part| row.contains(part.as_str()))
     }
 }

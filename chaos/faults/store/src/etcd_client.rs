@@ -86,6 +86,8 @@ fn refused(status: &Status) -> bool {
     )
 }
 
+/// Clones share the connection until one of their calls fails.
+#[derive(Clone)]
 pub struct EtcdClient {
     /// `host:port`.
     pub address: String,

@@ -2,6 +2,7 @@
 
 mod api;
 mod failover;
+mod failover_table;
 mod losses;
 mod scale;
 mod up;
@@ -10,6 +11,7 @@ use std::{path::Path, time::Duration};
 
 pub use api::api;
 pub use failover::failover;
+pub use failover_table::{failover_table, FailoverTableArguments};
 pub use losses::losses;
 pub use scale::scale;
 pub use up::up;

@@ -126,6 +126,10 @@ impl Story {
         .await?;
         for visitor in &visitors {
             let (by, met) = (visitor.way.by, visitor.met());
+            self.report.time(
+                format!("{lost} is lost with its network: the time in which requests through {by} fail"),
+                met.span,
+            );
             let (requests, failed, span) = (met.requests, met.failed, met.span.as_secs_f64());
             self.report.sees(match failed {
                 0 => format!("{requests} requests through {by}, none failed"),

@@ -37,6 +37,7 @@ impl Story {
             return Err(Failure::broken(format!("a read through the balancer: {}", listed.all())));
         }
         self.report.sees(format!("writes went on; the longest time without one is {:.2} s", gap.as_secs_f64()));
+        self.report.time(format!("{leader} is frozen: the longest time without an acknowledged write"), gap);
         self.comes_back(&leader).await?;
         let record = writer.stop_and_verify(&endpoint).await.map_err(Failure::Broken)?;
         self.report.sees(format!(

@@ -8,13 +8,15 @@ use crate::{
     constants::{FAILOVER_MAX, POLL, SETTLE_MAX},
     failure::{Failure, Outcome},
     http_client::{Connection, Sent},
+    machines::{
+        lease::LEASES,
+        workload::{is_bound, name_of},
+    },
     report::eventually,
     store_members,
     writer::Writer,
 };
 
-/// The leases that the scheduler and the controllers act under.
-const LEASES: [&str; 2] = ["kube-scheduler", "kube-controller-manager"];
 /// The writer runs so long before the kill.
 const WARM_UP: Duration = Duration::from_secs(1);
 
@@ -57,6 +59,7 @@ impl Story {
             return Err(Failure::broken("the writer has nothing acknowledged although all is well"));
         }
         self.report.does(format!("a client writes a ConfigMap each 20 ms through {}", endpoint.address));
+        let mut watch = self.watch(&format!("pods?labelSelector=app%3D{NAME}"), victim).await?;
         let killed = Instant::now();
         self.cluster.kill(victim, &[]).await?;
         let read = read_again(&mut Connection::new(&endpoint), &self.namespace).await?;
@@ -72,7 +75,21 @@ impl Story {
         if read > FAILOVER_MAX || gap > FAILOVER_MAX {
             return Err(Failure::broken(format!("reads and writes must go on within {FAILOVER_MAX:?}")));
         }
-        self.run(&["scale", "deployment", NAME, &format!("--replicas={replicas}")]).await?;
+        let known: Vec<String> = watch.listed.iter().map(|pod| name_of(pod).to_owned()).collect();
+        let bound =
+            watch.until("a new pod is bound", |pod| is_bound(pod) && !known.iter().any(|name| name == name_of(pod)));
+        let scale = ["scale", "deployment", NAME, &format!("--replicas={replicas}")];
+        let (_, (_, bound)) = tokio::try_join!(self.run(&scale), bound)?;
+        self.report.sees(format!(
+            "the new replica is created and bound {:.2} s after the kill",
+            (bound - killed).as_secs_f64()
+        ));
+        let held = if roles.is_empty() { "no Lease".to_owned() } else { roles.join(" and ") };
+        self.report.time(format!("kill -9 of {victim}: the longest time without an acknowledged write"), gap);
+        self.report.time(
+            format!("kill -9 of {victim}, which held {held}: a new replica is created and bound"),
+            bound - killed,
+        );
         let (pods, took) = self.running_pods(replicas).await?;
         self.endpoints_are(&pods).await?;
         self.report.sees(format!(

@@ -20,6 +20,7 @@ use crate::{
     failure::{Failure, Outcome},
     http_client::Endpoint,
     kubectl::{self, Kubectl, Said},
+    machines::watch::Watch,
     report::{eventually, Report},
 };
 
@@ -144,6 +145,14 @@ impl Story {
 
     pub fn endpoint(&self) -> Outcome<Endpoint> {
         Endpoint::new(&self.cluster.balancer()?)
+    }
+
+    /// A watch of `resource` in the story's namespace, on a master other than `victim`.
+    pub async fn watch(&self, resource: &str, victim: &str) -> Outcome<Watch> {
+        let master = self.cluster.masters.iter().find(|master| *master != victim);
+        let master = master.ok_or_else(|| Failure::impossible("the story needs three masters"))?;
+        let path = format!("/api/v1/namespaces/{}/{resource}", self.namespace);
+        Watch::open(&Endpoint::new(&self.cluster.master(master)?)?, path).await
     }
 
     async fn nodes_are_ready(&mut self) -> Outcome<()> {

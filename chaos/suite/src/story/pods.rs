@@ -37,6 +37,12 @@ impl Pod {
     }
 }
 
+/// The ready addresses of an Endpoints object.
+pub fn ready_addresses(endpoints: &Value) -> impl Iterator<Item = &str> {
+    let subsets = endpoints["subsets"].as_array().into_iter().flatten();
+    subsets.flat_map(|s| s["addresses"].as_array().into_iter().flatten()).filter_map(|a| a["ip"].as_str())
+}
+
 impl Story {
     pub async fn pods(&self) -> Result<Vec<Pod>, String> {
         let list = self.json(&["get", "pods", "-l", &format!("app={NAME}")]).await?;
@@ -81,9 +87,7 @@ impl Story {
         let wanted = &wanted;
         let found = eventually("the endpoints are the pods'", SETTLE_MAX, || async move {
             let endpoints = self.json(&["get", "endpoints", NAME]).await?;
-            let subsets = endpoints["subsets"].as_array().into_iter().flatten();
-            let addresses = subsets.flat_map(|s| s["addresses"].as_array().into_iter().flatten());
-            let found: BTreeSet<&str> = addresses.filter_map(|a| a["ip"].as_str()).collect();
+            let found: BTreeSet<&str> = ready_addresses(&endpoints).collect();
             (found == *wanted).then_some(()).ok_or(format!("{found:?}, not {wanted:?}"))
         });
         Ok(found.await?.1)

@@ -1,6 +1,11 @@
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::{condition, items, pods::Pod, Story};
+use super::{
+    condition, items,
+    manifests::NAME,
+    pods::{ready_addresses, Pod},
+    Length, Story,
+};
 use crate::{
     constants::SETTLE_MAX,
     failure::{Failure, Outcome},
@@ -12,7 +17,7 @@ use crate::{
 pub enum Loss {
     /// kill -9 of the agent; its containers run on.
     AgentAlone,
-    /// The agent, the container runtime and all containers.
+    /// The agent, the container runtime and all containers; in the full story its network too, as when a machine loses its power.
     Everything,
 }
 
@@ -26,15 +31,31 @@ impl Story {
         self.report.chapter(&format!("Worker {worker} is lost: {what}"));
         let processes = self.processes_of(&lost)?;
         self.report.does(format!("kill -9 on {worker}, where {} of {replicas} pods run", lost.len()));
+        let flags: &[&str] = match (loss, self.length) {
+            (Loss::AgentAlone, _) => &[],
+            (Loss::Everything, Length::Compact) => &["--containers"],
+            (Loss::Everything, Length::Full) => &["--containers", "--unplug"],
+        };
+        let mut endpoints = self.watch(&format!("endpoints?fieldSelector=metadata.name%3D{NAME}"), &worker).await?;
         let killed = Instant::now();
-        self.cluster.kill(&worker, if loss == Loss::Everything { &["--containers"] } else { &[] }).await?;
+        self.cluster.kill(&worker, flags).await?;
         if loss == Loss::Everything && self.containers_are_real() {
             if self.has_processes(&lost) {
                 return Err(Failure::broken("its containers still run"));
             }
             self.report.sees("all its containers are gone");
         }
-        self.node_not_ready(&worker, killed).await?;
+        let left = endpoints.until("its pods leave the endpoints", |endpoints| {
+            ready_addresses(endpoints).all(|address| lost.iter().all(|pod| pod.ip != address))
+        });
+        let (left, not_ready) = tokio::try_join!(left, self.node_not_ready(&worker, killed))?;
+        let left = left.1 - killed;
+        self.report
+            .sees(format!("its pods have left the Service's endpoints {:.1} s after the kill", left.as_secs_f64()));
+        let (grace_s, toleration_s) = (self.cluster.grace.as_secs(), self.cluster.toleration.as_secs());
+        self.report.time(format!("{worker} is lost ({what}): its pods leave the endpoints"), left);
+        self.report
+            .time(format!("{worker} is NotReady (the grace period is {grace_s} s here, 50 s by default)"), not_ready);
         let (after, _) = self.running_pods_where(replicas, |p| p.node != worker).await?;
         let waited = killed.elapsed();
         self.run(&["get", "pods", "-o", "wide"]).await?;
@@ -42,6 +63,8 @@ impl Story {
             return Err(Failure::broken(format!("pods were evicted too early: after {waited:?}")));
         }
         self.report.sees(format!("{:.1} s after the kill {replicas} pods run elsewhere", waited.as_secs_f64()));
+        self.report
+            .time(format!("its pods run elsewhere (they stay for {toleration_s} s here, 300 s by default)"), waited);
         self.endpoints_are(&after).await?;
         if loss == Loss::AgentAlone && self.containers_are_real() {
             if self.processes_of(&lost)? != processes {
@@ -58,7 +81,7 @@ impl Story {
         Ok(())
     }
 
-    async fn node_not_ready(&self, worker: &str, killed: Instant) -> Outcome<()> {
+    async fn node_not_ready(&self, worker: &str, killed: Instant) -> Outcome<Duration> {
         eventually("the node becomes NotReady", SETTLE_MAX, || async {
             let node = self.json(&["get", "node", worker]).await?;
             let ready = condition(&node, "Ready");
@@ -75,7 +98,7 @@ impl Story {
             )));
         }
         self.report.sees(format!("{worker} is NotReady and tainted {:.1} s after the kill", after.as_secs_f64()));
-        Ok(())
+        Ok(after)
     }
 
     async fn worker_returns(&self, worker: &str, lost: &[Pod]) -> Outcome<()> {

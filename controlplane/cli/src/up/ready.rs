@@ -90,7 +90,7 @@ impl Cluster {
             self.spec.runtime,
             begun.elapsed().as_secs_f64()
         );
-        if *timings == Timings::FAST {
+        if *timings != Timings::DEFAULT {
             println!(
                 "Periods are short here: a silent node is NotReady after {} s (Kubernetes: 50 s), its pods are evicted {} s later (300 s).",
                 timings.node_monitor_grace_period_s, timings.eviction_toleration_s

@@ -93,15 +93,14 @@ impl Timings {
         leader_retry_s: 2,
     };
 
-    /// Short timings, for one machine and for people who watch.
+    /// Short timings for nodes, for one machine and for people who watch. A lost master's Leases are taken early, so
+    /// leader election keeps its defaults.
     pub const FAST: Self = Self {
         node_monitor_grace_period_s: 8,
         node_monitor_period_s: 1,
         eviction_toleration_s: 5,
         node_status_period_s: 2,
-        leader_lease_s: 4,
-        leader_renew_deadline_s: 3,
-        leader_retry_s: 1,
+        ..Self::DEFAULT
     };
 }
 

@@ -47,7 +47,8 @@ pub async fn measure(systems: &[System], plan: &Plan, dir: &Path) -> (Table, boo
     if plan.wants("large") || plan.wants("reclaim") {
         whole &= within(PART_TIME_MAX, "large store", large::measure(&mut table, systems, plan, dir)).await.is_some();
     }
-    if plan.wants("leader killed") {
+    // The table of `make bench-failover` has this row, for whole masters.
+    if plan.names("leader killed") {
         let kills = failover::measure(&mut table, systems, plan, dir);
         whole &= within(PART_TIME_MAX, "leader killed", kills).await.is_some();
     }
