@@ -19,6 +19,7 @@ use crate::{
     constants::{ORDERS_QUEUED_MAX, STATE_HASH_INTERVAL, STORE_CLIENT_PORT, STORE_PEER_PORT},
     plan::Knobs,
     simulation::Shared,
+    store::ONE_LINK,
 };
 
 /// The folder of a member's database.
@@ -31,6 +32,8 @@ pub enum Order {
     HandOver { turn: usize },
     /// Change the membership.
     Change(MemberChange),
+    /// Wait so long for the end of each other member: all of them run, so it is a violation if one is reported.
+    ExpectNobodyGone(Duration),
 }
 
 /// The members' state as it is seen from outside.
@@ -252,6 +255,18 @@ impl State {
 async fn carry_out(raft: &RaftNode, order: Order, shared: &Shared) {
     let turn = match order {
         Order::HandOver { turn } => turn,
+        Order::ExpectNobodyGone(lasting) => {
+            for (id, member) in raft.status().members {
+                let (raft, shared) = (raft.clone(), shared.clone());
+                tokio::spawn(async move {
+                    if tokio::time::timeout(lasting, raft.wait_gone(id)).await.is_ok() {
+                        let story = format!("the leader reports that {} is gone, which runs", member.name);
+                        shared.violated(Violation::new(ONE_LINK, story));
+                    }
+                });
+            }
+            return;
+        }
         Order::Change(change) => {
             // It waits for others; the member is to be seen meanwhile.
             let (raft, shared) = (raft.clone(), shared.clone());

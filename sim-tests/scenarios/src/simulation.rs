@@ -10,7 +10,7 @@ use turmoil::Sim;
 
 use crate::{
     constants::*,
-    faults::{Kind, Nemesis, Others},
+    faults::{Fault, Kind, Nemesis, Others},
     trace::Trace,
 };
 
@@ -31,6 +31,8 @@ pub enum Stage {
 pub enum Wish {
     /// No more than a quorum of the members is to be left whole.
     LeaveQuorum(Others),
+    /// This fault begins now, and lasts until all is healed.
+    Strike(Fault),
     Heal,
     /// All faults are taken back and none begins; or the schedule goes on.
     Pause(bool),
@@ -201,6 +203,7 @@ fn grant_wishes(sim: &mut Sim<'_>, nemesis: &mut Nemesis, shared: &Shared, now: 
     for wish in wishes {
         match wish {
             Wish::LeaveQuorum(others) => nemesis.leave_quorum(sim, others),
+            Wish::Strike(fault) => nemesis.begin(sim, now, &fault),
             Wish::Heal => nemesis.heal(sim),
             Wish::Pause(is_paused) => nemesis.pause(sim, is_paused),
             Wish::Restart { host, after } => nemesis.restart(sim, &host, now + after),

@@ -1,4 +1,5 @@
 use std::{
+    collections::BTreeSet,
     io,
     pin::Pin,
     sync::{
@@ -12,9 +13,12 @@ use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
-/// The open connections of one host, so that they can be reset in mid-stream.
+/// The open connections of one host, so that they can be reset in mid-stream, and the hosts that refuse new ones.
 #[derive(Clone, Default)]
-pub struct Connections(Arc<Mutex<Open>>);
+pub struct Connections {
+    open: Arc<Mutex<Open>>,
+    refused_by: Arc<Mutex<BTreeSet<String>>>,
+}
 
 /// The peer of each, and what cuts it.
 type Open = Vec<(String, Weak<Cut>)>;
@@ -30,7 +34,7 @@ impl Connections {
     /// A connection with this host at its other end.
     pub(crate) fn open(&self, peer: &str, inner: TcpStream) -> Connection {
         let cut = Arc::new(Cut::default());
-        let mut all = self.0.lock().expect("no panic while locked");
+        let mut all = self.open.lock().expect("no panic while locked");
         all.retain(|(_, cut)| cut.strong_count() > 0);
         all.push((peer.to_owned(), Arc::downgrade(&cut)));
         Connection { inner, cut }
@@ -39,7 +43,7 @@ impl Connections {
     /// Every open connection with this host fails at once with "connection reset"; what was received and not
     /// yet read is lost. Returns how many there were.
     pub fn reset(&self, peer: &str) -> usize {
-        let all = self.0.lock().expect("no panic while locked");
+        let all = self.open.lock().expect("no panic while locked");
         let open = all.iter().filter(|(name, _)| name == peer).filter_map(|(_, cut)| cut.upgrade());
         open.map(|cut| {
             cut.reset.store(true, Relaxed);
@@ -47,6 +51,21 @@ impl Connections {
             cut.writer.wake();
         })
         .count()
+    }
+
+    /// Whether `peer` refuses new connections from this host. turmoil alone lets them wait for a host that is down.
+    pub fn set_refused(&self, peer: &str, is_refused: bool) {
+        let mut refused_by = self.refused_by.lock().expect("no panic while locked");
+        if is_refused {
+            refused_by.insert(peer.to_owned());
+        } else {
+            refused_by.remove(peer);
+        }
+    }
+
+    pub(crate) fn is_refused(&self, peer: &str) -> bool {
+        let refused_by = self.refused_by.lock().expect("no panic while locked");
+        refused_by.iter().any(|name| name == peer || peer.parse() == Ok(turmoil::lookup(name.as_str())))
     }
 }
 

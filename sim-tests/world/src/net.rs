@@ -1,4 +1,4 @@
-use std::io;
+use std::{io, time::Duration};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, Listener, Net};
@@ -6,12 +6,19 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use crate::connections::Connections;
 
+/// The round trip of a connection that is refused.
+const REFUSAL_TIME: Duration = Duration::from_millis(2);
+
 /// turmoil's TCP. Hosts are reached by name; binding takes the port and listens on the host's address.
 pub struct SimNet(pub Connections);
 
 #[async_trait]
 impl Net for SimNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
+        if self.0.is_refused(host) {
+            tokio::time::sleep(REFUSAL_TIME).await;
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
         let stream = TcpStream::connect((host.to_owned(), port)).await?;
         let peer = stream.peer_addr()?.ip();
         Ok(Box::new(self.0.open(&name(peer), stream)))

@@ -32,6 +32,7 @@ kinds! {
         Reorder "reorder",
         SlowLink "slow_link",
         Reset "reset",
+        Refuse "refuse",
     }
     /// Processes end, or others take their role.
     Process {
@@ -86,9 +87,9 @@ impl Kind {
         matches!(self, Self::Disk(Disk::BitFlip | Disk::Misdirect) | Self::Process(Process::Gone))
     }
 
-    /// Seeds draw it; else it is only planted.
+    /// Seeds draw it for their schedules; else it is only planted, or a scenario asks for it.
     pub fn is_drawn(self) -> bool {
-        self != Self::Process(Process::LyingSync)
+        !matches!(self, Self::Process(Process::LyingSync) | Self::Network(Network::Refuse))
     }
 }
 
@@ -101,7 +102,8 @@ pub struct Fault {
     pub kind: Kind,
     /// The hosts that it strikes, unless it strikes links.
     pub hosts: Vec<String>,
-    /// The links that a network fault strikes; `one_way` loses the messages from the first host to the second.
+    /// The links that a network fault strikes; `one_way` loses the messages from the first host to the second, and
+    /// `refuse` resets their connections and refuses new ones from the first.
     pub links: Vec<(String, String)>,
     /// How much; the kind says of what.
     pub amount: i64,

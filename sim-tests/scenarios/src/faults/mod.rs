@@ -29,6 +29,9 @@
 //! When the load has ended and all is healed, a quorum alone is left whole for a while in many seeds, and has to serve
 //! ([`quorum`]).
 //!
+//! Before that, the store is left alone with one fault between its leader and a follower, which must not cost the leader its
+//! term: `one_way`, `reset`, or `refuse` (a port refuses one member only).
+//!
 //! Planted, never drawn: `lying_sync` (disks answer syncs without doing anything, then the power goes).
 //! Not modelled: the loss of pods' volumes (they lie on a real file system, in a folder of the run).
 
@@ -49,7 +52,7 @@ use std::{
 
 pub use acts::draw as draw_with_acts;
 pub use disk::is_named as names_disk;
-pub use kind::{Act, Clock, Fault, Kind, Process};
+pub use kind::{Act, Clock, Fault, Kind, Network, Process};
 pub use quorum::Others;
 pub use schedule::{draw, Hosts};
 
@@ -260,7 +263,8 @@ impl Nemesis {
         self.damaged.contains(host)
     }
 
-    fn begin(&mut self, sim: &mut Sim<'_>, now: Duration, fault: &Fault) {
+    /// Begins a fault, which ends after its time or with [`Nemesis::heal`].
+    pub fn begin(&mut self, sim: &mut Sim<'_>, now: Duration, fault: &Fault) {
         let effect = match fault.kind {
             Kind::Network(kind) => network::inject(self, sim, kind, fault),
             Kind::Process(kind) => process::inject(self, sim, kind, fault),
@@ -314,8 +318,14 @@ impl Nemesis {
     fn start(&mut self, sim: &mut Sim<'_>, host: &str) {
         if !self.gone.contains(host) && self.down.remove(host).is_some() {
             self.hosts[host].disk.power_on();
+            self.set_refusing(host, false);
             sim.bounce(host);
         }
+    }
+
+    /// The machine of a killed process refuses connections; one without power leaves them unanswered.
+    fn set_refusing(&self, host: &str, refuses: bool) {
+        self.hosts.values().for_each(|other| other.connections.set_refused(host, refuses));
     }
 
     /// Processes that were to be down for a time are started again.

@@ -25,11 +25,14 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Network, fault: &F
             links.iter().for_each(|(a, b)| sim.set_link_max_message_latency(a.as_str(), b.as_str(), latency));
         }
         Network::Reset => {
-            for (a, b) in &links {
-                nemesis.hosts[a].connections.reset(b);
-                nemesis.hosts[b].connections.reset(a);
-            }
+            links.iter().for_each(|(a, b)| reset(nemesis, a, b));
             return Effect::Once;
+        }
+        Network::Refuse => {
+            for (a, b) in &links {
+                nemesis.hosts[a].connections.set_refused(b, true);
+                reset(nemesis, a, b);
+            }
         }
         Network::Partition | Network::IsolateLeader => {
             links.iter().for_each(|(a, b)| sim.partition(a.as_str(), b.as_str()));
@@ -42,10 +45,16 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Network, fault: &F
                 Network::Reorder => release_shuffled(nemesis, sim, &a, &b),
                 Network::SlowLink => sim.set_link_max_message_latency(a, b, LATENCY_MAX),
                 Network::Partition | Network::IsolateLeader | Network::OneWay => sim.repair(a, b),
+                Network::Refuse => nemesis.hosts[&a].connections.set_refused(&b, false),
                 Network::Reset => {}
             }
         }
     })
+}
+
+fn reset(nemesis: &Nemesis, a: &str, b: &str) {
+    nemesis.hosts[a].connections.reset(b);
+    nemesis.hosts[b].connections.reset(a);
 }
 
 /// From the current leader to the other members, or to everybody.

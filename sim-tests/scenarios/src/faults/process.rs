@@ -14,6 +14,7 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Process, fault: &F
     match kind {
         Process::Kill | Process::PowerLoss => {
             hosts.iter().for_each(|host| nemesis.stop(sim, host, None, kind == Process::PowerLoss));
+            hosts.iter().for_each(|host| nemesis.set_refusing(host, kind == Process::Kill));
             Effect::until(move |nemesis, sim| hosts.iter().for_each(|host| nemesis.start(sim, host)))
         }
         Process::PowerCut => {

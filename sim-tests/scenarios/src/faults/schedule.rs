@@ -117,9 +117,9 @@ impl Draw<'_> {
         let mut for_ms = self.between(FAULT_MS_MIN, FAULT_MS_MAX);
         let (mut hosts, mut links, mut amount) = (Vec::new(), Vec::new(), 0);
         match kind {
-            Kind::Network(Network::Partition | Network::OneWay | Network::Hold | Network::Reorder) => {
-                links = self.links()
-            }
+            Kind::Network(
+                Network::Partition | Network::OneWay | Network::Hold | Network::Reorder | Network::Refuse,
+            ) => links = self.links(),
             // The leader is known only when the fault begins. Even amounts cut it off from the clients as well.
             Kind::Network(Network::IsolateLeader) => amount = self.between(1, 3) as i64,
             Kind::Network(Network::Reset) => (links, for_ms) = (self.links(), 0),

@@ -1,8 +1,9 @@
 //! Three or five members of the store and clients with several workloads ([`workloads`]). Checked besides what the
 //! workloads check: every read is that of the log (2), equal state (4), commit on quorum (1), one leader a term, that all
 //! members agree once the faults are over, and that a quorum serves whatever becomes of the others ([`quorum`]), also when
-//! the quota was reached ([`space`]).
+//! the quota was reached ([`space`]), and that one bad link costs no leader ([`one_link`]).
 
+mod one_link;
 mod quorum;
 mod serve;
 mod settle;
@@ -25,6 +26,7 @@ use crate::{
     simulation::{self, Shared, Stage},
     Report,
 };
+pub use one_link::INVARIANT as ONE_LINK;
 use workloads::{Clients, Looks, FIRST_KEY};
 
 const CLIENT: &str = "client";

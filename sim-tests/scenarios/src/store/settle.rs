@@ -9,7 +9,7 @@ use keelstone_store_client::EtcdKv;
 use keelstone_workloads::requests::{put, revision};
 use tokio::time::Instant;
 
-use super::{quorum, space, workloads, Scenario};
+use super::{one_link, quorum, space, workloads, Scenario};
 use crate::{constants::*, faults::Others, simulation::Stage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,6 +22,8 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     }
     rest(scenario).await?;
     if scenario.clients.plan.knobs.cut_after > 0 {
+        one_link::check(scenario).await?;
+        rest(scenario).await?;
         quorum::check(scenario, Others::Away).await?;
         rest(scenario).await?;
         if scenario.clients.plan.knobs.quota_kib > 0 {
