@@ -1,11 +1,13 @@
 //! A Service or a name leads only to an address that one of its own pods has had, and once the faults have ended, to none that such
-//! a pod gave up longer ago than a bound.
+//! a pod gave up longer ago than a bound. Nor does a Service lead to a dead worker for longer than a bound.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use crate::{objects::Change, Violation};
 
 pub const INVARIANT: &str = "services and names lead to their pods";
+pub const DEAD_WORKER: &str = "a dead worker loses its traffic";
+pub const LAST_ENDPOINTS: &str = "a service keeps its last endpoints";
 
 /// A node's packet filter or DNS led to an address.
 #[derive(Clone, Debug)]
@@ -51,11 +53,38 @@ pub fn check(
     Ok(())
 }
 
+/// The pod of `pods` at `address` was on a worker that was `dead` for that time, without any other fault.
+///
+/// # Errors
+/// The first route to it after the bound.
+pub fn check_dead(
+    routes: &[Route],
+    pods: &str,
+    address: &str,
+    dead: Range<Duration>,
+    bound: Duration,
+) -> Result<(), Violation> {
+    let late = dead.start + bound..dead.end;
+    let found = routes.iter().find(|route| route.pods == pods && route.address == address && late.contains(&route.at));
+    let Some(Route { at, host, .. }) = found else { return Ok(()) };
+    let story = format!("at {at:?} {host} leads from {pods} to {address}, whose worker died at {:?}", dead.start);
+    Err(Violation::new(DEAD_WORKER, story))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_route_to_a_dead_worker_is_wrong_from_the_bound_until_it_is_back() {
+        let s = Duration::from_secs;
+        for (address, at, holds) in [("1", 15, true), ("1", 17, false), ("2", 17, true), ("1", 31, true)] {
+            let route = Route { at: s(at), host: "w".into(), pods: "a".into(), address: address.into(), calm: s(at) };
+            assert_eq!(check_dead(&[route], "a", "1", s(10)..s(30), s(6)).is_ok(), holds, "{address} at {at}");
+        }
+    }
 
     #[test]
     fn a_foreign_address_is_always_wrong_and_an_old_one_after_the_bound() {

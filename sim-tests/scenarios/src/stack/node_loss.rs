@@ -1,5 +1,6 @@
 //! (19) After the faults, while all is well, one worker goes away: its node is not ready after the grace period and its
-//! pods are to go after their toleration, neither much later nor before.
+//! pods are to go after their toleration, neither much later nor before. Its traffic leaves sooner
+//! ([`super::node_traffic`]).
 
 use std::time::Duration;
 
@@ -10,9 +11,11 @@ use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::{json, Value};
 use tokio::time::Instant;
 
-use super::{settle::condition, workloads::web, Scenario, NODE_GRACE, POD_STAYS_MIN, POD_TOLERATION_S};
+use super::{
+    node_traffic::Traffic, settle::condition, workloads::web, Scenario, NODE_GRACE, POD_STAYS_MIN, POD_TOLERATION_S,
+};
 
-const HOST: &str = "w2";
+pub const HOST: &str = "w2";
 const OUTAGE: Duration = Duration::from_secs(22);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The last heartbeat may have come so long before the outage: the agent's period, and what it adds at random.
@@ -23,20 +26,31 @@ const CONTROLLERS_BACK_WITHIN: Duration = Duration::from_secs(20);
 const NOTICED_WITHIN: Duration = Duration::from_secs(3);
 
 /// # Errors
-/// A node or a pod that was given up too early or too late.
+/// A node, a pod or an endpoint that was given up too early or too late.
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
-    let fail = |story: String| Err(Violation::new("node loss in time (19)", story));
-    let node = scenario.workers.last().map(|worker| worker.node.clone()).unwrap_or_default();
     // A controller that has just taken over gives every node its grace anew.
     if !controllers_are_back(scenario).await {
         return fail(format!(
             "nobody has held the controllers' lease for {CONTROLLERS_BACK_WITHIN:?} after the faults"
         ));
     }
+    let traffic = Traffic::prepare(scenario).await?;
     // One node in so long is tainted for eviction: the last fault may have used that up.
     tokio::time::sleep(Duration::from_secs_f64(1.0 / Rates::default().normal)).await;
-    let begun = Instant::now();
     scenario.shared.ask_outage(HOST, OUTAGE);
+    let Some(traffic) = traffic else { return check_eviction(scenario).await };
+    tokio::try_join!(check_eviction(scenario), traffic.check(OUTAGE))?;
+    traffic.remove().await
+}
+
+fn fail(story: String) -> Result<(), Violation> {
+    Err(Violation::new("node loss in time (19)", story))
+}
+
+/// Follows the outage, which begins now, to its end.
+async fn check_eviction(scenario: &Scenario) -> Result<(), Violation> {
+    let node = scenario.workers.last().map(|worker| worker.node.clone()).unwrap_or_default();
+    let begun = Instant::now();
     let latest = NODE_GRACE + NOTICED_WITHIN;
     let Some(not_ready) = until(latest, || is_not_ready(scenario, &node)).await else {
         return fail(format!("{node} is still ready {latest:?} after it went away"));
@@ -58,7 +72,7 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
 }
 
 /// When it was first seen to hold, if that was within the time. A call that fails is made again.
-async fn until<F>(within: Duration, holds: impl Fn() -> F) -> Option<Instant>
+pub async fn until<F>(within: Duration, holds: impl Fn() -> F) -> Option<Instant>
 where
     F: std::future::Future<Output = ClientResult<bool>>,
 {

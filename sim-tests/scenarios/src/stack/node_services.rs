@@ -24,6 +24,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{
     master::{api_addresses, client_tls},
+    node_traffic,
     workloads::{sets, web},
 };
 use crate::{
@@ -55,11 +56,11 @@ impl Kernel {
         ["ip keelstone", "ip6 keelstone"].iter().position(|name| text.contains(name)).map(|family| &self.0[family])
     }
 
-    /// The addresses to which new connections to the Service `web` go.
-    fn endpoints(&self) -> Vec<String> {
+    /// The addresses to which new connections to the Service with this target port go.
+    fn endpoints(&self, port: u16) -> Vec<String> {
         let table = self.0[0].table.lock().expect("no panic under this lock");
         let targets = table.iter().flat_map(|table| table.sets.values()).flat_map(|set| set.values());
-        let port = format!(" . {}", web::PORT);
+        let port = format!(" . {port}");
         targets.filter_map(|target| target.strip_suffix(&port)).map(str::to_owned).collect()
     }
 }
@@ -120,7 +121,8 @@ impl NodeServices {
                     self.routes.lock().expect("no panic under this lock").push(route);
                 }
             };
-            note("services_led", format!("default/{}-", web::NAME), self.kernel.endpoints());
+            note("services_led", format!("default/{}-", web::NAME), self.kernel.endpoints(web::PORT));
+            note("services_led", node_traffic::NAMESPACE.to_owned(), self.kernel.endpoints(node_traffic::PORT));
             for pod in (0..sets::REPLICAS_MAX).map(|number| format!("{}-{number}", sets::DATABASE)) {
                 let name = format!("{pod}.{}.{}.svc.cluster.local", sets::DATABASE, sets::NAME);
                 note(
