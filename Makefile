@@ -55,7 +55,7 @@ up: $(DEPS_UP) ## starts three masters and three workers on this machine
 	@$(call programs,keelstone)
 	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
 
-demo: build-chaos ## loses a master, a quorum and workers of that cluster, and shows what happens
+demo: build-chaos ## loses a master, a quorum and workers of that cluster, and shows what happens and how long it takes
 	@$(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
 
 down: ## stops that cluster; the data stays
