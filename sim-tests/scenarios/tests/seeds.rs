@@ -162,6 +162,7 @@ fn a_quorum_serves_beside_ailing_members() {
         let output = Case::new(&format!("ailing-{seed}"), &lines).run();
         let said = text(&output);
         assert!(output.status.success() && said.contains("quorum_served_beside_ailing=1"), "{said}");
+        assert!(said.contains("one_link_failed=1"), "{said}");
     }
 }
 

@@ -87,6 +87,11 @@ impl Kind {
         matches!(self, Self::Disk(Disk::BitFlip | Disk::Misdirect) | Self::Process(Process::Gone))
     }
 
+    /// The cluster may have to do without a member even after all is healed.
+    pub fn costs_a_member(self) -> bool {
+        self.lasts() || matches!(self, Self::Membership(_))
+    }
+
     /// Seeds draw it for their schedules; else it is only planted, or a scenario asks for it.
     pub fn is_drawn(self) -> bool {
         !matches!(self, Self::Process(Process::LyingSync) | Self::Network(Network::Refuse))

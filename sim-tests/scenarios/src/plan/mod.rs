@@ -86,6 +86,9 @@ impl Plan {
         if options.plant == Some(Plant::LostWrite) {
             plant_lost_write(&mut faults, &hosts);
         }
+        if let Some(plant) = options.plant {
+            needs::cut_faults(plant, &mut faults);
+        }
         let all = match scenario {
             Scenario::Store => store::workloads(&knobs),
             Scenario::Operator => vec![operator::WORKLOAD],

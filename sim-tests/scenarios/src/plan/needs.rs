@@ -3,7 +3,7 @@
 use keelstone_env::bug::Bug;
 
 use super::knobs::{Knobs, LARGE_POD_MEMORY_MIB, LIGHT_POD_CPU_MILLIS, RETENTION_MS, SMALL_QUOTA_KIB};
-use crate::Plant;
+use crate::{faults::Fault, Plant};
 
 /// Whether the plan leaves out all that the defect does not need, because a whole seed of the stack is expensive.
 pub fn is_cut(plant: Plant) -> bool {
@@ -37,6 +37,13 @@ pub fn set_knobs(plant: Plant, knobs: &mut Knobs) {
             (knobs.node_loss, knobs.web_steady) = (1, 0);
         }
         _ => {}
+    }
+}
+
+/// Leaves out the faults beside which the defect's check does not run.
+pub fn cut_faults(plant: Plant, faults: &mut Vec<Fault>) {
+    if plant.bug() == Some(Bug::LoneWitness) {
+        faults.retain(|fault| !fault.kind.costs_a_member());
     }
 }
 

@@ -24,8 +24,7 @@ const KINDS: [Network; 4] = [Network::Refuse, Network::Refuse, Network::OneWay, 
 /// The promise needs a quorum without the follower, so runs in which members come and go are left alone.
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     let (shared, names) = (&scenario.clients.shared, &scenario.clients.names);
-    let costs_a_member = |fault: &Fault| fault.kind.lasts() || matches!(fault.kind, Kind::Membership(_));
-    if names.len() < 3 || scenario.clients.plan.faults.iter().any(costs_a_member) {
+    if names.len() < 3 || scenario.clients.plan.faults.iter().any(|fault| fault.kind.costs_a_member()) {
         return Ok(());
     }
     sleep(CALM_TIME).await;
