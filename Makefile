@@ -324,8 +324,8 @@ bench-failover: deps ## fail-over beside three masters of Kubernetes (QUICK=1: t
 	@$(call release-programs,keelstone keelstone-chaos)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
 		$(CARGO_TARGET_DIR)/release/keelstone-chaos bench failover-table --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd \
-		--revision $(REVISION) --folder $(DIR)/failover $(FLAGS) \
-		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/performance.md))
+		--revision $(REVISION) --folder $(DIR)/failover \
+		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/performance.md)) $(FLAGS)
 
 bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
 	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture

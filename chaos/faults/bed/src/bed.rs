@@ -80,14 +80,32 @@ impl Bed {
         self.hosts.iter().map(|h| h.address).collect()
     }
 
+    /// Sets a host's port on the bridge up or down.
+    ///
+    /// # Errors
+    /// There is no such host, or the kernel refuses.
+    pub fn set_link(&self, name: &str, is_up: bool) -> Outcome<()> {
+        let i = self
+            .hosts
+            .iter()
+            .position(|h| h.name == name)
+            .ok_or_else(|| Failure::impossible(format!("no host {name}")))?;
+        shell(&["ip", "link", "set", &port_name(i), if is_up { "up" } else { "down" }]).map(drop)
+    }
+
     pub fn firewall(&self) -> MutexGuard<'_, Firewall> {
         self.firewall.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+/// The bridge's end of the `i`th host's cable.
+fn port_name(i: usize) -> String {
+    format!("port{i}")
+}
+
 fn make_host(work: &Path, run: &Path, name: &str, i: usize, options: BedOptions) -> Outcome<Host> {
     let address = host_address(i);
-    let (port, delay) = (format!("port{i}"), options.slow_links.then(Delay::default));
+    let (port, delay) = (port_name(i), options.slow_links.then(Delay::default));
     shell(&["ip", "netns", "add", name])?;
     let mut link = None;
     if let Some(delay) = &delay {

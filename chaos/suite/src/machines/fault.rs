@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use keelstone_chaos_bed::shell;
 use nix::sys::signal::Signal;
 
 use super::Machines;
@@ -36,7 +35,7 @@ impl Machines {
         match fault {
             Fault::Kill => self.signal(host, Signal::SIGKILL)?,
             Fault::Freeze => self.signal(host, Signal::SIGSTOP)?,
-            Fault::LinkDown => self.set_link(host, "down")?,
+            Fault::LinkDown => self.bed.set_link(host, false)?,
         }
         Ok(begun)
     }
@@ -57,7 +56,7 @@ impl Machines {
     /// Brings a host back from any fault, as a reboot does.
     pub async fn reboot(&mut self, host: &str) -> Outcome<()> {
         self.power_off(host).await?;
-        self.set_link(host, "up")?;
+        self.bed.set_link(host, true)?;
         self.start_host(host).await
     }
 
@@ -71,10 +70,5 @@ impl Machines {
 
     fn signal(&mut self, host: &str, signal: Signal) -> Outcome<()> {
         self.processes.get_mut(host).into_iter().flatten().try_for_each(|process| process.signal(signal))
-    }
-
-    fn set_link(&self, host: &str, state: &str) -> Outcome<()> {
-        let port = self.bed.hosts.iter().take_while(|other| other.name != host).count();
-        shell(&["ip", "link", "set", &format!("port{port}"), state]).map(drop)
     }
 }

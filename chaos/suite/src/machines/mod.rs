@@ -179,7 +179,7 @@ impl Machines {
     }
 
     /// Restarts a master's kube-scheduler and kube-controller-manager if they have exited, as they do when they lose
-    /// their Lease.
+    /// their Lease; returns how many had.
     pub fn restart_exited(&mut self, master: &str) -> Outcome<usize> {
         let mut exited = Vec::new();
         self.processes.entry(master.to_owned()).or_default().retain_mut(|process| {

@@ -161,6 +161,7 @@ impl Mixed {
     /// Kills or freezes a master that holds a Lease, and brings it back after the take-over.
     async fn lose_master(&mut self, fault: Fault, victim: &str) -> Outcome<()> {
         self.report.does(format!("{victim} ({:?}) holds a Lease and is {}", self.kind_of(victim), fault.participle()));
+        self.let_a_new_survivor_lead_the_store(victim).await?;
         let observers = self.observers(victim).await?;
         let lost = self.machines.inject(fault, victim)?;
         self.check_takeovers(victim, lost, observers).await?;

@@ -15,14 +15,12 @@ impl Mixed {
             let new = self.hand_leases_to(Kind::New).await?;
             self.lose_master(fault, &new).await?;
             let old = self.hand_leases_to(Kind::Old).await?;
-            self.let_a_new_master_lead_the_store().await?;
             self.lose_master(fault, &old).await?;
         }
 
         self.report.chapter("Two masters are new");
         let old = self.hand_leases_to(Kind::Old).await?;
         self.upgrade_one_except(&old).await?;
-        self.let_a_new_master_lead_the_store().await?;
         self.lose_master(Fault::Kill, &old).await?;
         for fault in [Fault::Kill, Fault::Freeze] {
             let new = self.hand_leases_to(Kind::New).await?;
@@ -47,10 +45,10 @@ impl Mixed {
     }
 
     /// The store's leader has the best evidence that a master is gone, and so is the one that could take its Lease early.
-    async fn let_a_new_master_lead_the_store(&self) -> Outcome<()> {
+    pub async fn let_a_new_survivor_lead_the_store(&self, victim: &str) -> Outcome<()> {
         let leader = self.machines.store_leader().await?.master;
-        let new = self.machines.masters.iter().find(|master| self.kind_of(master) == Kind::New);
-        let Some(new) = new.filter(|_| self.kind_of(&leader) == Kind::Old) else { return Ok(()) };
+        let new = self.machines.masters.iter().find(|master| *master != victim && self.kind_of(master) == Kind::New);
+        let Some(new) = new.filter(|new| **new != leader) else { return Ok(()) };
         let header = self.machines.store(new)?.status().await.ok().and_then(|status| status.header);
         let id = header.ok_or_else(|| Failure::broken(format!("the member {new} does not answer")))?.member_id;
         let moved = self.machines.store(&leader)?.move_leader(id).await;

@@ -68,7 +68,7 @@ pub async fn measure(run: &Run<'_>, nodes: usize, seconds: u64) -> Outcome<()> {
     run.record.add(&[(CHANGES, changes as f64), (SLOWEST, slowest)])
 }
 
-/// Waits for the last node to register, then creates Deployments for `seconds`, or waits so long.
+/// Waits for the last node to register, then creates the Deployments; ends `seconds` after that node.
 async fn load(api: &Endpoint, nodes: usize, seconds: u64) -> Outcome<()> {
     let last = format!("/api/v1/nodes/hollow-{}", nodes.saturating_sub(1));
     let exists = || async { Connection::new(api).get(&last, RECOVERY_MAX).await.success() };

@@ -43,8 +43,7 @@ const SYSTEMS: [System; 2] = [System::Keelstone, System::Kubernetes];
 const FAILURE_CHARS_MAX: usize = 160;
 
 pub fn render(records: &Records, revision: Option<&str>, is_merged: bool) -> String {
-    let mut text =
-        "Default settings. Each time is the median; the worst round and the number of rounds follow it.".to_owned();
+    let mut text = "Default settings. Each time is the median of its rounds.".to_owned();
     text.extend(revision.map(|revision| format!(" Revision {revision}.")));
     text.push_str(if is_merged { " The cells come from more than one run.\n" } else { "\n" });
     text.push_str("\n| row | Keelstone | Kubernetes |\n|---|---|---|\n");
@@ -74,9 +73,10 @@ fn cell(figures: Option<&Figures>, figure: &str, system: System) -> String {
     let measured = (!values.is_empty()).then(|| match figure {
         FAILED => format!("{} of {} ({})", sum(FAILED), grouped(sum(REQUESTS)), counted(values.len(), "restart")),
         CHANGES => format!("{} in {} s (slowest write {})", sum(CHANGES), sum(SECONDS), time(sum(overload::SLOWEST))),
+        _ if values.len() == 1 => format!("{} (1 round)", time(values[0])),
         _ => {
             let worst = values.iter().copied().fold(0.0, f64::max);
-            format!("{} ({}, {})", time(median(values)), time(worst), counted(values.len(), "round"))
+            format!("{} (worst {}, {} rounds)", time(median(values)), time(worst), values.len())
         }
     });
     let failed = figures.failure.as_ref().map(|why| {
@@ -135,7 +135,7 @@ mod tests {
         record.fail("m1 is not ready").unwrap();
         let text = render(&[((Scenario::Large, System::Keelstone), record.read().unwrap())].into(), None, false);
         for line in [
-            "| with 30,000 pods: next pod bound | 500 ms (16.5 s, 4 rounds); then failed: m1 is not ready | not run |",
+            "| with 30,000 pods: next pod bound | 500 ms (worst 16.5 s, 4 rounds); then failed: m1 is not ready | not run |",
             "| with 30,000 pods: next replica replaced | failed: m1 is not ready | not run |",
             "| `large` | Keelstone | Lease taken 100 ms (4), pod bound 500 ms (4) |",
         ] {
