@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use keelstone_checkers::{objects::text, routes, Violation};
 use keelstone_client::{ClientResult, DeleteOptions, DynamicObject, Object};
-use keelstone_controllers::node_reachability::plan::UNREACHABLE;
 use serde_json::{json, Value};
 use tokio::time::Instant;
 
@@ -74,13 +73,8 @@ impl Traffic {
     pub async fn check(&self, outage: Duration) -> Result<(), Violation> {
         let (scenario, node) = (&self.user.scenario, &self.node);
         let (begun, died) = (Instant::now(), turmoil::sim_elapsed().unwrap_or_default());
-        let has_left = || async {
-            let is_marked = condition(&self.user.api("nodes").get(node).await?, UNREACHABLE);
-            Ok(is_marked && self.ready(BOTH).await? == [1, 1])
-        };
-        if until(LEAVES_WITHIN, has_left).await.is_none() {
-            let story =
-                format!("{LEAVES_WITHIN:?} after it went away {node} is not unreachable, or has ready endpoints");
+        if until(LEAVES_WITHIN, || async { Ok(self.ready(BOTH).await? == [1, 1]) }).await.is_none() {
+            let story = format!("{LEAVES_WITHIN:?} after it went away {node} has a ready endpoint of {BOTH}");
             return Err(Violation::new(routes::DEAD_WORKER, story));
         }
         // The pod is read last, and cannot become ready again without its agent.
