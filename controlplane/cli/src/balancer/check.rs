@@ -17,7 +17,8 @@ use super::{
 };
 use crate::probe::{self, Answer};
 
-pub const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL_MS: u64 = 200;
+pub const CHECK_INTERVAL: Duration = Duration::from_millis(CHECK_INTERVAL_MS);
 /// The time that a busy master has for its answer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Silence is counted in such steps and not by the clock, so that a stall of the balancer itself is not blamed on a master.
@@ -39,7 +40,8 @@ pub async fn forever(masters: Arc<Masters>, tls: Arc<dyn TlsConnector>, master: 
             Err(contact) => {
                 checker.monitor.unanswered();
                 checker.publish();
-                checker.counting_silence(contact, sleep(CHECK_INTERVAL)).await;
+                sleep(CHECK_INTERVAL).await;
+                checker.count(CHECK_INTERVAL_MS, contact);
             }
         }
     }
@@ -77,12 +79,17 @@ impl Checker<'_> {
             if let Ok(done) = timeout(Duration::from_millis(STEP_MS), &mut work).await {
                 return done;
             }
-            match self.masters.heard[self.master].swap(false, Ordering::Relaxed) {
-                true => self.monitor.heard(),
-                false => self.monitor.silent_for(STEP_MS, contact),
-            }
-            self.publish();
+            self.count(STEP_MS, contact);
         }
+    }
+
+    /// Counts the last `ms` as silence, unless the master has sent something.
+    fn count(&mut self, ms: u64, contact: Contact) {
+        match self.masters.heard[self.master].swap(false, Ordering::Relaxed) {
+            true => self.monitor.heard(),
+            false => self.monitor.silent_for(ms, contact),
+        }
+        self.publish();
     }
 
     fn publish(&self) {

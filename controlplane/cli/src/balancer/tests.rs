@@ -141,7 +141,8 @@ async fn a_new_connection_passes_a_master_that_has_just_gone() {
 async fn open_connections_are_cut_by_what_is_known_of_their_master() {
     for (condition, expected_ms) in [
         (Condition::Unready, Some(800)),
-        (Condition::Unreachable, Some(1_400)),
+        // The last step of each attempt that times out is not counted.
+        (Condition::Unreachable, Some(1_500)),
         (Condition::Frozen, Some(3_200)),
         (Condition::Refusing, Some(5_200)),
         (Condition::Busy, None),
