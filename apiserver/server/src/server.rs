@@ -246,12 +246,13 @@ impl RunningApiServer {
         self.state.perturber.as_ref().map(|perturber| perturber.report())
     }
 
-    /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server knows it; to `None` if
-    /// the namespace cannot be read.
+    /// Resolves to the uid of the namespace `kube-system`, which names the cluster, once this server's caches are filled; to
+    /// `None` if the namespace cannot be read. What a client lists after that, it can watch from these caches.
     pub fn cluster_uid(&self) -> impl std::future::Future<Output = Option<String>> + Send + 'static {
         let state = self.state.clone();
         async move {
-            while crate::cluster_uid::get(&state).is_none() && !crate::cluster_uid::is_unreadable(&state) {
+            let is_known = || crate::cluster_uid::get(&state).is_some() || crate::cluster_uid::is_unreadable(&state);
+            while !(is_known() && state.cacher.unfilled().is_empty()) {
                 tokio::time::sleep(crate::constants::CLUSTER_UID_POLL_INTERVAL).await;
             }
             crate::cluster_uid::get(&state).map(str::to_owned)

@@ -22,7 +22,8 @@ pub struct Candidate {
     pub election: Election,
     pub parts: Parts,
     pub raft: RaftNode,
-    /// Resolves once the parts' clients are pinned to this master's cluster.
+    /// Resolves once the parts' clients are pinned to this master's cluster, and its watch caches are filled. A standby that
+    /// listed before would be older than these caches, and the store, which sends no bookmarks, would serve its watch.
     pub pinned: Shared<BoxFuture<'static, ()>>,
 }
 
