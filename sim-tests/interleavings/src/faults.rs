@@ -160,7 +160,8 @@ impl Faults {
         whom.iter().for_each(|at| self.start(*at));
     }
 
-    fn stop(&self, at: usize) {
+    /// Ends a process.
+    pub fn stop(&self, at: usize) {
         let (member, node) = &self.members[at];
         Handle::current().kill(*node);
         member.note_down();

@@ -71,6 +71,8 @@ pub struct Knobs {
     pub kept_entries: u64,
     pub flush_bytes: u64,
     pub segment_bytes: u64,
+    /// The members accept framed connections.
+    pub framed: bool,
 }
 
 impl Knobs {
@@ -85,6 +87,7 @@ impl Knobs {
             segment_bytes: one_of(&[4_096, 65_536]),
             promote_learners: random.chance(50),
             founders: if random.chance(LARGE_CLUSTER_PERCENT) { LARGE_CLUSTER_MEMBERS } else { SMALL_CLUSTER_MEMBERS },
+            framed: random.chance(75),
         }
     }
 }
@@ -193,7 +196,7 @@ impl Member {
         let listener = env.net().bind(&address).await.map_err(|error| error.to_string())?;
         let node =
             RaftNode::start(env, self.config(id, joins), Arc::clone(&mvcc)).await.map_err(|error| error.to_string())?;
-        tokio::spawn(net::serve(listener, node.peer_service()));
+        tokio::spawn(net::serve(listener, node.clone(), self.knobs.framed));
         let life = Life { node: node.clone(), mvcc };
         let (door, mut jobs) = mpsc::channel::<Job>(CALLS_QUEUED_MAX);
         {

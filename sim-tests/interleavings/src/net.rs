@@ -1,4 +1,5 @@
-//! madsim's network as the core knows it, and the members' protocol on it: HTTP/2 by hyper, whose tasks are shuffled too.
+//! madsim's network as the core knows it, and the members' protocol on it: framed connections, and HTTP/2 by hyper, whose
+//! tasks are shuffled too.
 
 use std::{
     io,
@@ -11,7 +12,7 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use keelstone_env::{BoxedIo, Listener, Net, Tasks};
-use keelstone_raft::PeerService;
+use keelstone_raft::RaftNode;
 use madsim::net::{TcpListener, TcpStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -84,12 +85,15 @@ impl AsyncWrite for Stream {
     }
 }
 
-/// Serves the members' protocol until the process ends.
-pub async fn serve(listener: Box<dyn Listener>, service: PeerService) {
+/// Serves the members' protocol until the process ends. Without `framed`, the others fall back to gRPC for all calls.
+pub async fn serve(listener: Box<dyn Listener>, node: RaftNode, framed: bool) {
     let mut connections = Box::pin(keelstone_env::incoming(listener, None));
     while let Some(Ok(connection)) = connections.next().await {
-        let service = TowerToHyperService::new(service.clone());
+        let node = node.clone();
         tokio::spawn(async move {
+            let connection = if framed { node.serve_framed(connection).await } else { Some(connection) };
+            let Some(connection) = connection else { return };
+            let service = TowerToHyperService::new(node.peer_service());
             let server = hyper::server::conn::http2::Builder::new(Tasks);
             // A connection that breaks is the client's to make anew.
             let _ = server.serve_connection(TokioIo::new(connection), service).await;

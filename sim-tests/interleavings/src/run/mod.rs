@@ -1,3 +1,4 @@
+mod gone;
 mod settle;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -195,6 +196,7 @@ impl World {
         self.workloads.iter().try_for_each(|workload| workload.check(&log))?;
         self.watched.check(&log)?;
         self.load.looks.check(&log)?;
+        self.check_gone().await?;
         match self.load.counts()[0] {
             few if few < KNOWN_OPERATIONS_MIN => {
                 Err(Violation::new("effort", format!("only {few} operations had a good end")))
