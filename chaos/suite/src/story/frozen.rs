@@ -24,8 +24,10 @@ impl Story {
         tokio::time::sleep(WARM_UP).await;
         let frozen = Instant::now();
         self.cluster.kill(&leader, &["--stop"]).await?;
+        // Writes that are sent while the command starts still reach a master that runs.
+        let stopped = Instant::now();
         let goes_on = eventually("writes go on", NO_QUORUM_ANSWER_MAX, || async {
-            writer.record().answered_since(frozen).then_some(()).ok_or("none is acknowledged".to_owned())
+            writer.record().answered_since(stopped).then_some(()).ok_or("none is acknowledged".to_owned())
         });
         let went_on = goes_on.await;
         let gap = writer.record().longest_gap(frozen);

@@ -62,8 +62,9 @@ impl Story {
         let mut watch = self.watch(&format!("pods?labelSelector=app%3D{NAME}"), victim).await?;
         let killed = Instant::now();
         self.cluster.kill(victim, &[]).await?;
+        let gone = Instant::now();
         let read = read_again(&mut Connection::new(&endpoint), &self.namespace).await?;
-        while !writer.record().answered_since(killed) && killed.elapsed() < SETTLE_MAX {
+        while !writer.record().answered_since(gone) && killed.elapsed() < SETTLE_MAX {
             tokio::time::sleep(POLL / 10).await;
         }
         let gap = writer.record().longest_gap(killed);
