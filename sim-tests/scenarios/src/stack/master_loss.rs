@@ -49,9 +49,9 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
             }
         }
     };
-    timeout(BOUND_WITHIN, bound)
-        .await
-        .map_err(|_| fail(format!("{BOUND_WITHIN:?} after {lost} had vanished with the scheduler, no pod was bound")))?;
+    timeout(BOUND_WITHIN, bound).await.map_err(|_| {
+        fail(format!("{BOUND_WITHIN:?} after {lost} had vanished with the scheduler, no pod was bound"))
+    })?;
     scenario.shared.saw("master_lost");
     sleep_until(begun + OUTAGE).await;
     pods.delete(POD, &DeleteOptions::default()).await.map(drop).map_err(|e| fail(e.to_string()))
