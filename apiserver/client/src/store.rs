@@ -198,11 +198,10 @@ impl<T: Object> Store<T> {
             return;
         }
         let mut state = IndexState { function: index.function, entries: BTreeMap::new() };
-        for (key, object) in &objects.by_key {
-            for value in state.values(object) {
-                state.entries.insert((value.into(), key.clone()), object.clone());
-            }
-        }
+        let entries = objects.by_key.iter().flat_map(|(key, object)| {
+            state.values(object).into_iter().map(|value| ((value.into(), key.clone()), object.clone()))
+        });
+        state.entries = entries.collect();
         objects.indexes.insert(index.name, state);
     }
 

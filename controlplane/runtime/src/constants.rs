@@ -34,3 +34,5 @@ pub const RESTART_MS_MAX: u64 = 60_000;
 pub const RESTART_CALM_S: u64 = 300;
 /// The controllers that count pods handle the pods' changes within this time together.
 pub const GATHER_MS: u64 = 100;
+/// The objects or keys that one loop of a controller handles before it yields to the other controllers.
+pub const UNYIELDING_STEPS_MAX: usize = 128;

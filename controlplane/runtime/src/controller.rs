@@ -9,12 +9,14 @@ use keelstone_env::{
     Env, Panicked,
 };
 use thiserror::Error;
+use tokio::sync::Notify;
 
 use crate::{
     constants::GATHER_MS,
     metrics::Metrics,
     queue::WorkQueue,
     repeats::{Repeats, Turn},
+    Yielder,
 };
 
 /// The next step for a key after a successful reconciliation.
@@ -51,9 +53,9 @@ pub trait Reconciler: Send + Sync + 'static {
 /// Feeds a queue from a store.
 trait Source: Send + Sync {
     fn wait_synced(&self) -> BoxFuture<'_, ()>;
-    /// Runs until it is dropped; `resync` is called when events were missed.
-    fn pump<'a>(&'a self, queue: &'a WorkQueue, resync: &'a (dyn Fn() + Sync)) -> BoxFuture<'a, ()>;
-    fn enqueue_all(&self, queue: &WorkQueue);
+    /// Runs until it is dropped; `resync` is notified at the start, and when events were missed.
+    fn pump<'a>(&'a self, queue: &'a WorkQueue, resync: &'a Notify) -> BoxFuture<'a, ()>;
+    fn enqueue_all<'a>(&'a self, queue: &'a WorkQueue) -> BoxFuture<'a, ()>;
     /// Whether the store shows what is there under this key, if its keys are the controller's.
     fn confirm<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ClientResult<bool>>;
 }
@@ -72,7 +74,7 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
         self.store.wait_synced().boxed()
     }
 
-    fn pump<'a>(&'a self, queue: &'a WorkQueue, resync: &'a (dyn Fn() + Sync)) -> BoxFuture<'a, ()> {
+    fn pump<'a>(&'a self, queue: &'a WorkQueue, resync: &'a Notify) -> BoxFuture<'a, ()> {
         async move {
             let mut changes = self.store.subscribe();
             loop {
@@ -82,15 +84,22 @@ impl<T: Object, F: Fn(&T) -> Vec<String> + Send + Sync> Source for StoreSource<T
                         self.enqueue(&old, queue);
                         self.enqueue(&new, queue);
                     }
-                    StoreEvent::Resync => resync(),
+                    StoreEvent::Resync => resync.notify_one(),
                 }
             }
         }
         .boxed()
     }
 
-    fn enqueue_all(&self, queue: &WorkQueue) {
-        self.store.list().iter().for_each(|object| self.enqueue(object, queue));
+    fn enqueue_all<'a>(&'a self, queue: &'a WorkQueue) -> BoxFuture<'a, ()> {
+        async move {
+            let mut yielder = Yielder::default();
+            for object in self.store.list() {
+                self.enqueue(&object, queue);
+                yielder.step().await;
+            }
+        }
+        .boxed()
     }
 
     fn confirm<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ClientResult<bool>> {
@@ -194,15 +203,15 @@ impl Controller {
     /// key.
     pub async fn run(self, stop: &CancellationToken) {
         let this = &self;
-        let resync = || this.sources.iter().for_each(|source| source.enqueue_all(&this.queue));
+        let resync = &Notify::new();
         let work = async {
             for source in &this.sources {
                 source.wait_synced().await;
             }
-            let resync: &(dyn Fn() + Sync) = &resync;
             let pumps = join_all(this.sources.iter().map(|source| source.pump(&this.queue, resync)));
             let workers = join_all((0..this.workers).map(|_| this.work(resync)));
-            futures::join!(pumps, workers);
+            // The pumps come first, so that one resync serves them all.
+            futures::join!(pumps, this.resync_on(resync), workers);
         };
         tokio::select! {
             biased;
@@ -211,15 +220,27 @@ impl Controller {
         }
     }
 
-    async fn work(&self, resync: &(dyn Fn() + Sync)) {
+    /// Queues the keys of all sources' objects whenever that is requested.
+    async fn resync_on(&self, request: &Notify) {
+        loop {
+            request.notified().await;
+            for source in &self.sources {
+                source.enqueue_all(&self.queue).await;
+            }
+        }
+    }
+
+    async fn work(&self, resync: &Notify) {
+        let mut yielder = Yielder::default();
         while let Some(key) = self.queue.get().await {
             fault::pause(Point::Reconcile).await;
             self.reconcile(&key).await;
             fault::pause(Point::QueueTake).await;
             self.queue.done(&key);
             if self.queue.take_overflow() {
-                resync();
+                resync.notify_one();
             }
+            yielder.step().await;
         }
     }
 

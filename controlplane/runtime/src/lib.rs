@@ -20,6 +20,7 @@ pub mod placement;
 mod queue;
 mod repeats;
 mod standby;
+mod yielder;
 
 pub use controller::{Action, Controller, ReconcileError, Reconciler};
 #[allow(deprecated, reason = "released")]
@@ -31,3 +32,4 @@ pub use metrics::{Level, Metrics};
 pub use parts::Parts;
 pub use queue::WorkQueue;
 pub use standby::Standby;
+pub use yielder::Yielder;

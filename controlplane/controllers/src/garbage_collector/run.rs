@@ -17,7 +17,7 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_machinery::gvk::{parse_api_version, GroupKind, GroupVersionResource};
-use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue};
+use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue, Yielder};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -223,7 +223,11 @@ impl GarbageCollector {
                 }
                 // At first all kinds are looked at, each by its own pump.
                 StoreEvent::Resync if first => {
-                    kind.store.list().iter().for_each(|object| self.consider(&kind, object));
+                    let mut yielder = Yielder::default();
+                    for object in kind.store.list() {
+                        self.consider(&kind, &object);
+                        yielder.step().await;
+                    }
                 }
                 StoreEvent::Resync => self.consider_all(),
             }

@@ -13,11 +13,15 @@ pub enum Stay {
     For(Duration),
 }
 
+pub fn evicts(taint: &Taint) -> bool {
+    taint.effect == "NoExecute"
+}
+
 /// The stay that a pod's tolerations allow under a node's taints. Only NoExecute taints count. A pod that does not
 /// tolerate one of them must go; else each taint has the first toleration that fits it, and the shortest of these counts.
 pub fn stay(taints: &[Taint], tolerations: &[Toleration]) -> Stay {
     let mut shortest: Option<Duration> = None;
-    for taint in taints.iter().filter(|taint| taint.effect == "NoExecute") {
+    for taint in taints.iter().filter(|taint| evicts(taint)) {
         let Some(used) = tolerations.iter().find(|toleration| tolerates(toleration, taint)) else {
             return Stay::For(Duration::ZERO);
         };

@@ -46,7 +46,11 @@ impl TaintEviction {
         };
         let on_node = {
             let pods = pods.clone();
-            move |node: &Node| pods.by_index(pods::BY_NODE, node.name()).iter().map(|pod| pod.key()).collect()
+            // A taint that is removed is still on the old Node, which is mapped too.
+            move |node: &Node| match taints_of(node).iter().any(plan::evicts) {
+                true => pods.by_index(pods::BY_NODE, node.name()).iter().map(|pod| pod.key()).collect(),
+                false => Vec::new(),
+            }
         };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&pods).watch_mapped(&nodes, on_node)
     }

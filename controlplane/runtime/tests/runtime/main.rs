@@ -6,3 +6,4 @@ mod fake;
 mod controllers;
 mod gather;
 mod panics;
+mod start;
