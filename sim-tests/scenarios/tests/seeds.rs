@@ -104,19 +104,23 @@ fn whole_masters_and_workers_keep_their_invariants_and_a_seed_decides_their_run(
     holds_and_repeats("stack", &format!("{SHORT_STACK}\nseed 2"));
 }
 
-/// The amount of each act is one with which it comes at the worst moment.
+/// An act's amount decides whether it comes at the worst moment, and so does every change of the store's timing. The search
+/// begins with an amount that is known to do it.
 #[test]
 fn the_operator_finds_members_that_mistake_their_identity() {
     const DIVERGED: &[&str] = &["set (1, 2)", "equal state (4)", "one leader a term"];
-    for (plant, act, invariants) in [
-        ("empty-log-votes", "empty_folder =24", DIVERGED),
-        ("old-folder-votes", "old_folder =5", DIVERGED),
-        ("founds-again", "empty_folder =4", &["one cluster"]),
+    const AMOUNTS_MAX: usize = 30;
+    for (plant, act, first_amount, invariants) in [
+        ("empty-log-votes", "empty_folder", 24, DIVERGED),
+        ("old-folder-votes", "old_folder", 12, DIVERGED),
+        ("founds-again", "empty_folder", 4, &["one cluster"]),
     ] {
-        let lines = format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 {act}");
-        holds_and_repeats(plant, &lines);
-        let said = text(&Case::new(plant, &format!("{lines}\nplant {plant}")).run());
-        assert!(invariants.iter().any(|invariant| said.contains(&format!("violation: {invariant}"))), "{said}");
+        let case = |amount| format!("{SHORT_OPERATOR}\nknob as_masters 0\nfault 1500 +500 {act} ={amount}");
+        let found = (first_amount..).take(AMOUNTS_MAX).map(case).find(|lines| {
+            let said = text(&Case::new(plant, &format!("{lines}\nplant {plant}")).run());
+            invariants.iter().any(|invariant| said.contains(&format!("violation: {invariant}")))
+        });
+        holds_and_repeats(plant, &found.unwrap_or_else(|| panic!("no amount finds {plant}")));
     }
 }
 

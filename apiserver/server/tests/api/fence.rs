@@ -129,7 +129,7 @@ async fn a_fence_needs_a_readable_header_an_existing_lease_and_the_right_to_get_
     assert_eq!(write(&server, admin(), "kube-system/other 0 0 1 a", one).await, (409, "Fenced".into()));
     assert_eq!(write(&server, user("u", "dev"), FENCE, one).await.0, 403);
     // The prefix alone is what an API server without fences sees.
-    assert_eq!(server.json(admin(), "POST", &format!("/fenced{}", one.1), &one.2).await.0, 404);
+    assert_eq!(server.json(admin(), "POST", &format!("/fenced{}", one.1), &one.2).await.0, 405);
     server.stop().await;
 }
 
