@@ -7,7 +7,7 @@ use futures::future::{BoxFuture, Shared};
 use keelstone_client::{CancellationToken, Client, FailureDetector, LeaderConfig, LeaderElector};
 use keelstone_raft::RaftNode;
 use keelstone_runtime::{run_elected, LeaderContext, Parts, SharedInformers, Standby};
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::timeout};
 
 use crate::Election;
 
@@ -58,10 +58,8 @@ impl Candidate {
         let mut status = self.raft.status_watch();
         // A wait that fails means that the store is stopping.
         let _ = status.wait_for(|s| s.leader.is_some()).await;
-        let leads_here = status.borrow().leader == Some(status.borrow().id);
-        if !leads_here {
-            tokio::time::sleep(AWAY_FROM_LEADER_PAUSE).await;
-        }
+        // The pause ends early, because only the store's leader succeeds a lost holder.
+        let _ = timeout(AWAY_FROM_LEADER_PAUSE, status.wait_for(|s| s.leader == Some(s.id))).await;
         standby
     }
 }
