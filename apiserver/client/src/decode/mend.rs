@@ -8,8 +8,11 @@ use serde_json::{Map, Value};
 
 /// Makes an object's times fit the client's types, which hold fewer than the API: one beyond their range becomes the
 /// last that they hold, any other that cannot be read counts as absent. Where a type cannot do without, an absent
-/// one becomes 1970-01-01.
+/// one becomes 1970-01-01; so does an unreadable `deletionTimestamp`, whose presence says that the object is terminating.
 pub(super) fn mend(kind: &GroupVersionKind, object: &mut Value) {
+    if meta::deletion_timestamp(object).is_some_and(|time| readable(&time.into()).is_none()) {
+        object["metadata"]["deletionTimestamp"] = text(Timestamp::UNIX_EPOCH);
+    }
     change_times(kind, object, &|time, required| {
         time.and_then(readable).or_else(|| required.then(|| text(Timestamp::UNIX_EPOCH)))
     });
@@ -81,6 +84,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_object_is_terminating_exactly_when_the_api_says_so() {
+        for (stored, read) in [("-001-12-31T14:00:00Z", json!("1970-01-01T00:00:00Z")), ("", Value::Null)] {
+            let mut namespace = json!({"metadata": {"deletionTimestamp": stored}});
+            mend(&GroupVersionKind::new("", "v1", "Namespace"), &mut namespace);
+            assert_eq!(namespace["metadata"]["deletionTimestamp"], read);
+        }
+    }
 
     #[test]
     fn times_are_clamped_left_out_or_1970() {
