@@ -146,8 +146,8 @@ fn typed<T: Object>(stored: &Value) -> Option<Result<T, Error>> {
 /// left alone. With `whole`, `new` takes the object's place; else it is merged into it.
 pub(crate) fn put_back<T: Object>(mut stored: Value, new: &mut Value, whole: bool) {
     let Some(kind) = T::kind() else { return };
-    mend::drop_unreadable(&kind, &mut stored);
     let read = typed::<T>(&stored).and_then(|read| serde_json::from_slice(&encode(&read.ok()?).ok()?).ok());
+    mend::drop_unreadable(&kind, &mut stored);
     if let Some(read) = read {
         restore::restore(&stored, &read, new, whole);
     }
