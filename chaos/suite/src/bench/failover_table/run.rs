@@ -44,6 +44,7 @@ impl<'a> Run<'a> {
         work: &'a Path,
     ) -> Outcome<Self> {
         let rounds = match system {
+            _ if scenario == Scenario::Overload => 1,
             System::Keelstone => arguments.rounds,
             System::Kubernetes => {
                 arguments.kubernetes_rounds.unwrap_or(scenario.kubernetes_rounds().min(arguments.rounds))
