@@ -8,7 +8,7 @@ use tokio::{task::JoinHandle, time::Instant};
 
 #[cfg(not(madsim))]
 use crate::os;
-use crate::{Disk, Net, Offload, Random, Tls};
+use crate::{following::FollowingTls, Disk, Net, Offload, Random, Tls, TlsFiles};
 
 /// The wall clock, for timestamps that people read. Never for measuring a duration.
 pub trait WallClock: Send + Sync + 'static {
@@ -71,6 +71,13 @@ impl Env {
     /// This world with another network, such as one that measures.
     pub fn with_net(&self, net: Arc<dyn Net>) -> Self {
         Self { net, ..self.clone() }
+    }
+
+    /// This world with TLS that takes certificate, key and authorities from `files`, if there are any, and follows them
+    /// as [`following_acceptor`](crate::following_acceptor) does. For one server or client that is configured with texts.
+    pub fn with_tls_files(&self, files: Option<&TlsFiles>) -> Self {
+        let Some(files) = files.cloned() else { return self.clone() };
+        Self { tls: Arc::new(FollowingTls { env: self.clone(), files }), ..self.clone() }
     }
 
     /// The monotonic clock; virtual under simulation.

@@ -10,7 +10,7 @@ use std::{
 use async_trait::async_trait;
 use tokio::time::Instant;
 
-use crate::{BoxedIo, ClientTls, Disk, Env, ServerTls, TlsAcceptor, TlsConnector, TlsStream};
+use crate::{BoxedIo, ClientTls, Disk, Env, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, Untrusted};
 
 /// The shortest interval between two checks of the TLS files for changes.
 pub const TLS_FILES_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,6 +30,12 @@ struct Texts {
     certificate: Option<String>,
     key: Option<String>,
     ca: Option<String>,
+}
+
+impl Texts {
+    fn identity(&self) -> Option<(String, String)> {
+        self.certificate.clone().zip(self.key.clone())
+    }
 }
 
 impl TlsFiles {
@@ -69,14 +75,45 @@ pub fn following_connector(env: &Env, base: &ClientTls, files: Option<&TlsFiles>
     let Some(files) = files else { return env.tls().client(base) };
     let (tls, base) = (Arc::clone(env.tls()), base.clone());
     let build = move |texts: &Texts| {
-        let of_files = texts.certificate.clone().zip(texts.key.clone());
         tls.client(&ClientTls {
             ca: texts.ca.clone().unwrap_or_else(|| base.ca.clone()),
-            identity: of_files.or_else(|| base.identity.clone()),
+            identity: texts.identity().or_else(|| base.identity.clone()),
             ..base.clone()
         })
     };
     Ok(Arc::new(Following::new(env, files, build)?))
+}
+
+/// As [`following_connector`], for [`Tls::unverified_as`].
+fn following_unverified(
+    env: &Env,
+    identity: Option<&(String, String)>,
+    files: Option<&TlsFiles>,
+) -> io::Result<Arc<dyn TlsConnector>> {
+    let Some(files) = files else { return env.tls().unverified_as(identity) };
+    let (tls, identity) = (Arc::clone(env.tls()), identity.cloned());
+    let build = move |texts: &Texts| tls.unverified_as(texts.identity().as_ref().or(identity.as_ref()));
+    Ok(Arc::new(Following::new(env, files, build)?))
+}
+
+/// TLS whose servers and clients all follow the same files; see [`Env::with_tls_files`].
+pub(crate) struct FollowingTls {
+    pub(crate) env: Env,
+    pub(crate) files: TlsFiles,
+}
+
+impl Tls for FollowingTls {
+    fn server(&self, config: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>> {
+        following_acceptor(&self.env, config, Some(&self.files))
+    }
+
+    fn client(&self, config: &ClientTls) -> io::Result<Arc<dyn TlsConnector>> {
+        following_connector(&self.env, config, Some(&self.files))
+    }
+
+    fn unverified_as(&self, identity: Option<&(String, String)>) -> io::Result<Arc<dyn TlsConnector>> {
+        following_unverified(&self.env, identity, identity.map(|_| &self.files))
+    }
 }
 
 type Build<T> = Box<dyn Fn(&Texts) -> io::Result<Arc<T>> + Send + Sync>;
@@ -146,6 +183,10 @@ impl<T: ?Sized + Send + Sync + 'static> Following<T> {
 impl TlsAcceptor for Following<dyn TlsAcceptor> {
     async fn accept(&self, io: BoxedIo) -> io::Result<TlsStream> {
         self.current().await.accept(io).await
+    }
+
+    async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
+        self.current().await.accept_untrusted(io).await
     }
 }
 

@@ -73,7 +73,16 @@ pub trait Tls: Send + Sync + 'static {
 #[async_trait]
 pub trait TlsAcceptor: Send + Sync + 'static {
     async fn accept(&self, io: BoxedIo) -> io::Result<TlsStream>;
+    /// As [`TlsAcceptor::accept`], but where certificates are optional, one that fails verification does not end the
+    /// handshake: the session has no `peer`, and comes with the reason. For servers that know other credentials too.
+    async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
+        Ok((self.accept(io).await?, None))
+    }
 }
+
+/// Why a client's certificate is not trusted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Untrusted(pub String);
 
 #[async_trait]
 pub trait TlsConnector: Send + Sync + 'static {

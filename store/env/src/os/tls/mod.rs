@@ -1,0 +1,203 @@
+mod signatures;
+mod verify;
+
+use std::{io, sync::Arc};
+
+use async_trait::async_trait;
+use rustls::{
+    client::danger::ServerCertVerifier,
+    sign::{CertifiedKey, SingleCertAndKey},
+    ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
+};
+use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use self::{
+    signatures::{provider, public_key},
+    verify::{Anybody, Bundle, ClientAuthorities, ClientVerifier, Demand},
+};
+use crate::{
+    BoxedIo, ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted,
+};
+
+/// TLS 1.2 and 1.3 by rustls, with ring as the only provider.
+pub struct RustlsTls;
+
+impl Tls for RustlsTls {
+    fn server(&self, config: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>> {
+        let authorities = config.client_ca.as_deref().map(ClientAuthorities::new).transpose()?.map(Arc::new);
+        let own = own(&config.certificate, &config.key)?;
+        // Each has its own cache of sessions, so a session whose certificate was not verified resumes at no other.
+        let acceptor = |demand| -> io::Result<tokio_rustls::TlsAcceptor> {
+            let builder = ServerConfig::builder_with_provider(provider());
+            let builder = builder.with_protocol_versions(&versions(config.only_version)).map_err(invalid)?;
+            let builder = match authorities.clone() {
+                None => builder.with_no_client_auth(),
+                Some(authorities) => builder.with_client_cert_verifier(Arc::new(ClientVerifier(authorities, demand))),
+            };
+            let mut server = builder.with_cert_resolver(own.clone());
+            server.alpn_protocols = alpn(&config.alpn);
+            Ok(Arc::new(server).into())
+        };
+        Ok(Arc::new(match (&authorities, config.client_certificate_required) {
+            (Some(authorities), false) => RustlsAcceptor {
+                strict: acceptor(Demand::TrustedCertificateOrNone)?,
+                lenient: Some((acceptor(Demand::KeyOnly)?, Arc::clone(authorities))),
+            },
+            _ => RustlsAcceptor { strict: acceptor(Demand::TrustedCertificate)?, lenient: None },
+        }))
+    }
+
+    fn client(&self, config: &ClientTls) -> io::Result<Arc<dyn TlsConnector>> {
+        let mut client = client(Arc::new(Bundle::new(&config.ca)?), config.identity.as_ref())?;
+        client.alpn_protocols = alpn(&config.alpn);
+        Ok(Arc::new(RustlsConnector { connector: Arc::new(client).into(), verifies: true }))
+    }
+
+    fn unverified_as(&self, identity: Option<&(String, String)>) -> io::Result<Arc<dyn TlsConnector>> {
+        let client = client(Arc::new(Anybody), identity)?;
+        Ok(Arc::new(RustlsConnector { connector: Arc::new(client).into(), verifies: false }))
+    }
+}
+
+fn client(verifier: Arc<dyn ServerCertVerifier>, identity: Option<&(String, String)>) -> io::Result<ClientConfig> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(invalid)?.dangerous().with_custom_certificate_verifier(verifier);
+    Ok(match identity {
+        None => builder.with_no_client_auth(),
+        Some((chain, key)) => builder.with_client_cert_resolver(own(chain, key)?),
+    })
+}
+
+struct RustlsAcceptor {
+    strict: tokio_rustls::TlsAcceptor,
+    /// Where certificates are optional: the handshake that leaves their verification to these authorities.
+    lenient: Option<(tokio_rustls::TlsAcceptor, Arc<ClientAuthorities>)>,
+}
+
+#[async_trait]
+impl TlsAcceptor for RustlsAcceptor {
+    async fn accept(&self, io: BoxedIo) -> io::Result<TlsStream> {
+        let stream = self.strict.accept(io).await?;
+        let session = stream.get_ref().1;
+        let peer = session.peer_certificates().and_then(|chain| identity(chain.first()?));
+        let alpn = agreed(session.alpn_protocol());
+        Ok(TlsStream { io: Box::new(stream), peer, alpn })
+    }
+
+    async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
+        let Some((lenient, authorities)) = &self.lenient else { return Ok((self.accept(io).await?, None)) };
+        let stream = lenient.accept(io).await?;
+        let session = stream.get_ref().1;
+        let (peer, untrusted) = match session.peer_certificates().and_then(<[_]>::split_first) {
+            None => (None, None),
+            Some((leaf, intermediates)) => match authorities.verify(leaf, intermediates, UnixTime::now()) {
+                Ok(()) => (identity(leaf), None),
+                Err(why) => (None, Some(Untrusted(why.to_string()))),
+            },
+        };
+        let alpn = agreed(session.alpn_protocol());
+        Ok((TlsStream { io: Box::new(stream), peer, alpn }, untrusted))
+    }
+}
+
+struct RustlsConnector {
+    connector: tokio_rustls::TlsConnector,
+    verifies: bool,
+}
+
+#[async_trait]
+impl TlsConnector for RustlsConnector {
+    async fn connect(&self, io: BoxedIo, server_name: &str) -> io::Result<TlsStream> {
+        let name = ServerName::try_from(server_name.to_owned()).map_err(invalid)?;
+        let stream = self.connector.connect(name, io).await?;
+        let session = stream.get_ref().1;
+        let peer = session.peer_certificates().filter(|_| self.verifies).and_then(|chain| identity(chain.first()?));
+        let alpn = agreed(session.alpn_protocol());
+        Ok(TlsStream { io: Box::new(stream), peer, alpn })
+    }
+}
+
+fn versions(only: Option<TlsVersion>) -> Vec<&'static SupportedProtocolVersion> {
+    match only {
+        None => rustls::DEFAULT_VERSIONS.to_vec(),
+        Some(TlsVersion::Tls12) => vec![&rustls::version::TLS12],
+        Some(TlsVersion::Tls13) => vec![&rustls::version::TLS13],
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, error.to_string())
+}
+
+fn certificates(pem: &str) -> io::Result<Vec<CertificateDer<'static>>> {
+    let chain: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(invalid)?;
+    if chain.is_empty() {
+        return Err(invalid("no certificate in the PEM text"));
+    }
+    Ok(chain)
+}
+
+/// The own certificate with its key. rustls' constructors would refuse one of version 1.
+fn own(chain: &str, key: &str) -> io::Result<Arc<SingleCertAndKey>> {
+    let chain = certificates(chain)?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(invalid)?;
+    let key = provider().key_provider.load_private_key(key).map_err(invalid)?;
+    let certified = public_key(&chain[0]).map_err(invalid)?;
+    if key.public_key().is_some_and(|public| public != certified) {
+        return Err(invalid(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)));
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
+}
+
+fn alpn(protocols: &[String]) -> Vec<Vec<u8>> {
+    protocols.iter().map(|p| p.clone().into_bytes()).collect()
+}
+
+fn agreed(protocol: Option<&[u8]>) -> Option<String> {
+    protocol.map(|p| String::from_utf8_lossy(p).into_owned())
+}
+
+/// Common name and organizations of a certificate's subject.
+fn identity(certificate: &CertificateDer<'_>) -> Option<Identity> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    let subject = parsed.subject();
+    let common_name = subject.iter_common_name().next()?.as_str().ok()?.to_owned();
+    let organizations = subject.iter_organization().filter_map(|o| o.as_str().ok()).map(str::to_owned).collect();
+    Some(Identity { common_name, organizations })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a client of `version` alone is served by a server of `only_version`.
+    async fn is_served(version: TlsVersion, only_version: Option<TlsVersion>) -> bool {
+        let own = rcgen::generate_simple_self_signed(vec!["store".to_owned()]).unwrap();
+        let (certificate, key) = (own.cert.pem(), own.signing_key.serialize_pem());
+        let client = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&versions(Some(version)))
+            .unwrap()
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Bundle::new(&certificate).unwrap()))
+            .with_no_client_auth();
+        let server = RustlsTls.server(&ServerTls { certificate, key, only_version, ..ServerTls::default() }).unwrap();
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let name = ServerName::try_from("store").unwrap();
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(client));
+        let (accepted, connected) = tokio::join!(server.accept(Box::new(far)), connector.connect(name, near));
+        assert_eq!(accepted.is_ok(), connected.is_ok());
+        connected.is_ok()
+    }
+
+    #[tokio::test]
+    async fn a_server_of_one_version_refuses_clients_of_the_other() {
+        use TlsVersion::{Tls12, Tls13};
+        for version in [Tls12, Tls13] {
+            assert!(is_served(version, None).await);
+            assert!(is_served(version, Some(version)).await);
+        }
+        assert!(!is_served(Tls12, Some(Tls13)).await);
+        assert!(!is_served(Tls13, Some(Tls12)).await);
+    }
+}

@@ -1,0 +1,249 @@
+//! Which certificates are trusted: those that rustls accepts, and two kinds that Go accepts too and that OpenSSL 3.0
+//! makes by default: one that is itself in the bundle (`req -x509`), and a client's of version 1 (`x509 -req`).
+
+use std::{io, sync::Arc};
+
+use rustls::{
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor, verify_server_name,
+    },
+    server::{
+        danger::{ClientCertVerified, ClientCertVerifier},
+        ParsedCertificate, WebPkiClientVerifier,
+    },
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use x509_parser::{
+    extensions::ExtendedKeyUsage,
+    prelude::{FromDer, X509Certificate, X509Version},
+};
+
+use super::{
+    certificates, invalid,
+    signatures::{algorithms, is_signed, provider, verify_tls12, verify_tls13},
+};
+
+/// The certificates of a CA file. As a verifier it checks servers.
+#[derive(Debug)]
+pub struct Bundle {
+    certificates: Vec<CertificateDer<'static>>,
+    roots: Arc<RootCertStore>,
+}
+
+impl Bundle {
+    pub fn new(pem: &str) -> io::Result<Self> {
+        let (certificates, mut roots) = (certificates(pem)?, RootCertStore::empty());
+        for certificate in &certificates {
+            roots.add(certificate.clone()).map_err(invalid)?;
+        }
+        Ok(Self { certificates, roots: Arc::new(roots) })
+    }
+
+    fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.certificates.iter().any(|own| own[..] == certificate[..])
+    }
+
+    /// Whether a certificate of the bundle has signed `leaf` itself. Authorities with name constraints do not count:
+    /// only rustls can check these.
+    fn has_signed(&self, leaf: &X509Certificate<'_>) -> bool {
+        let parsed = self.certificates.iter().filter_map(|own| Some(X509Certificate::from_der(own).ok()?.1));
+        let mut issuers = parsed.filter(|own| own.subject().as_raw() == leaf.issuer().as_raw());
+        issuers.any(|issuer| {
+            let (text, signature) = (leaf.tbs_certificate.as_ref(), &leaf.signature_value.data);
+            (issuer.is_ca() || issuer.version() == X509Version::V1)
+                && matches!(issuer.name_constraints(), Ok(None))
+                && is_signed(&issuer.public_key().raw.into(), algorithms().all, text, signature)
+        })
+    }
+}
+
+fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
+    match X509Certificate::from_der(certificate) {
+        Ok(([], parsed)) => Ok(parsed),
+        _ => Err(CertificateError::BadEncoding.into()),
+    }
+}
+
+/// Checks what a certificate says about itself: its time, and its purposes if it names any.
+fn check_terms(
+    leaf: &X509Certificate<'_>,
+    now: UnixTime,
+    fits: fn(&ExtendedKeyUsage<'_>) -> bool,
+) -> Result<(), Error> {
+    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    let fault = match leaf.extended_key_usage() {
+        _ if now < leaf.validity().not_before.timestamp() => CertificateError::NotValidYet,
+        _ if now > leaf.validity().not_after.timestamp() => CertificateError::Expired,
+        Ok(None) => return Ok(()),
+        Ok(Some(purposes)) if purposes.value.any || fits(purposes.value) => return Ok(()),
+        _ => CertificateError::InvalidPurpose,
+    };
+    Err(fault.into())
+}
+
+impl ServerCertVerifier for Bundle {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(leaf)?;
+        match self.contains(leaf) {
+            true => check_terms(&parse(leaf)?, now, |purposes| purposes.server_auth)?,
+            false => {
+                verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms().all)?
+            }
+        }
+        verify_server_name(&parsed, name).map(|()| ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Proof {
+        verify_tls12(message, leaf, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Proof {
+        verify_tls13(message, leaf, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}
+
+/// Whether the other side has shown that it has its certificate's key.
+type Proof = Result<HandshakeSignatureValid, Error>;
+
+/// Accepts every server. The handshake's signature is not checked either: made by a key that nobody vouches for, it
+/// proves nothing, and checking it would refuse keys that ring does not take.
+#[derive(Debug)]
+pub struct Anybody;
+
+impl ServerCertVerifier for Anybody {
+    fn verify_server_cert(
+        &self,
+        _leaf: &CertificateDer<'_>,
+        _intermediates: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        _now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Proof {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Proof {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}
+
+/// The authorities that clients' certificates are checked against.
+#[derive(Debug)]
+pub struct ClientAuthorities {
+    bundle: Bundle,
+    chains: Arc<dyn ClientCertVerifier>,
+}
+
+impl ClientAuthorities {
+    pub fn new(pem: &str) -> io::Result<Self> {
+        let bundle = Bundle::new(pem)?;
+        let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&bundle.roots), provider());
+        Ok(Self { bundle, chains: chains.build().map_err(invalid)? })
+    }
+
+    pub fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let Err(refusal) = self.chains.verify_client_cert(leaf, intermediates, now) else { return Ok(()) };
+        let parsed = parse(leaf)?;
+        if parsed.version() == X509Version::V1 && parsed.extensions().is_empty() {
+            if !self.bundle.has_signed(&parsed) {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
+        } else if !self.bundle.contains(leaf) || ParsedCertificate::try_from(leaf).is_err() {
+            return Err(refusal);
+        }
+        check_terms(&parsed, now, |purposes| purposes.client_auth)
+    }
+}
+
+/// What a handshake demands of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    TrustedCertificate,
+    TrustedCertificateOrNone,
+    /// Only the key of the certificate, if it shows one. The certificate is verified after the handshake.
+    KeyOnly,
+}
+
+/// Checks clients in the handshake.
+#[derive(Debug)]
+pub struct ClientVerifier(pub Arc<ClientAuthorities>, pub Demand);
+
+impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.1 == Demand::TrustedCertificate
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.0.chains.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        if self.1 != Demand::KeyOnly {
+            self.0.verify(leaf, intermediates, now)?;
+        }
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Proof {
+        verify_tls12(message, leaf, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Proof {
+        verify_tls13(message, leaf, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}

@@ -1,0 +1,246 @@
+//! Handshakes with certificates as OpenSSL makes them.
+#![cfg(not(madsim))]
+#![allow(clippy::disallowed_methods, reason = "openssl writes real files")]
+
+use std::{fs, io, process::Command, sync::Arc};
+
+use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor, TlsConnector, TlsFiles, TlsVersion, TLS_FILES_INTERVAL};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
+const NAMED: &str = "-addext subjectAltName=DNS:server";
+
+/// A folder with the authority `ca` and the self-signed `server`.
+struct Folder(tempfile::TempDir);
+
+impl Folder {
+    fn new() -> Option<Self> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            keelstone_skip::test("openssl is not installed");
+            return None;
+        }
+        let folder = Self(tempfile::tempdir().unwrap());
+        folder.self_signed("ca", "P-256", "");
+        folder.self_signed("server", "P-256", NAMED);
+        Some(folder)
+    }
+
+    fn openssl(&self, arguments: &str) -> String {
+        let done = Command::new("openssl").current_dir(&self.0).args(arguments.split_whitespace()).output().unwrap();
+        assert!(done.status.success(), "{arguments}: {}", String::from_utf8_lossy(&done.stderr));
+        String::from_utf8(done.stdout).unwrap()
+    }
+
+    fn request(&self, name: &str, curve: &str, more: &str) {
+        let key = format!("-newkey ec -pkeyopt ec_paramgen_curve:{curve} -nodes -keyout {name}.key");
+        self.openssl(&format!("req {key} -subj /O=people/CN={name} {more}"));
+    }
+
+    /// OpenSSL marks it `CA:TRUE`.
+    fn self_signed(&self, name: &str, curve: &str, more: &str) {
+        self.request(name, curve, &format!("-x509 -out {name}.crt {more}"));
+    }
+
+    /// A certificate of version 1, as OpenSSL makes it before its release 3.2.
+    fn version_1(&self, name: &str, authority: &str, days: i32) {
+        self.request(name, "P-256", "-out request");
+        let signer = format!("-CA {authority}.crt -CAkey {authority}.key -set_serial 1");
+        self.openssl(&format!("x509 -req -in request {signer} -days {days} -out {name}.crt"));
+    }
+
+    fn text(&self, file: &str) -> String {
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    fn pair(&self, name: &str) -> (String, String) {
+        (self.text(&format!("{name}.crt")), self.text(&format!("{name}.key")))
+    }
+
+    fn server(&self, name: &str, client_ca: &str, version: TlsVersion) -> ServerTls {
+        let ((certificate, key), client_ca) = (self.pair(name), Some(self.text(&format!("{client_ca}.crt"))));
+        ServerTls { certificate, key, client_ca, only_version: Some(version), ..ServerTls::default() }
+    }
+
+    fn client(&self, name: Option<&str>, ca: &str) -> ClientTls {
+        ClientTls { ca: self.text(&format!("{ca}.crt")), identity: name.map(|name| self.pair(name)), alpn: Vec::new() }
+    }
+
+    /// One's certificate with another's key.
+    fn mismatched(&self, certificate: &str, key: &str) -> Arc<SingleCertAndKey> {
+        let certificate = CertificateDer::from_pem_slice(self.pair(certificate).0.as_bytes()).unwrap();
+        let key = PrivateKeyDer::from_pem_slice(self.pair(key).1.as_bytes()).unwrap();
+        let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
+        Arc::new(CertifiedKey::new(vec![certificate], key).into())
+    }
+}
+
+/// What a server makes of a client.
+#[derive(Debug, PartialEq)]
+enum Seen {
+    User(String),
+    Nobody,
+    Untrusted,
+    Refused,
+}
+
+async fn meet(server: &dyn TlsAcceptor, is_lenient: bool, client: &dyn TlsConnector) -> Seen {
+    let (near, far) = tokio::io::duplex(1 << 16);
+    let accept = async {
+        let (mut stream, untrusted) = match is_lenient {
+            true => server.accept_untrusted(Box::new(far)).await?,
+            false => (server.accept(Box::new(far)).await?, None),
+        };
+        stream.io.write_u8(1).await?;
+        stream.io.flush().await?;
+        io::Result::Ok((stream, untrusted))
+    };
+    // With that byte the client reads its ticket, and resumes the session at the next meeting.
+    let connect = async {
+        let mut stream = client.connect(Box::new(near), "server").await?;
+        stream.io.read_u8().await.map(|_| stream)
+    };
+    match tokio::join!(accept, connect).0.map(|(stream, untrusted)| (stream.peer, untrusted)) {
+        Ok((Some(peer), None)) => Seen::User(peer.common_name),
+        Ok((None, None)) => Seen::Nobody,
+        Ok((None, Some(_))) => Seen::Untrusted,
+        Ok((Some(peer), Some(_))) => panic!("{peer:?} is not trusted"),
+        Err(_) => Seen::Refused,
+    }
+}
+
+fn sides(server: &ServerTls, client: &ClientTls) -> (Arc<dyn TlsAcceptor>, Arc<dyn TlsConnector>) {
+    (Env::os().tls().server(server).unwrap(), Env::os().tls().client(client).unwrap())
+}
+
+#[tokio::test]
+async fn a_server_in_the_bundle_is_trusted_for_its_name_and_purpose() {
+    let Some(folder) = Folder::new() else { return };
+    folder.self_signed("twin", "P-256", NAMED);
+    folder.self_signed("elsewhere", "P-256", "-addext subjectAltName=DNS:elsewhere");
+    folder.self_signed("client", "P-256", &format!("{NAMED} -addext extendedKeyUsage=clientAuth"));
+    folder.openssl("x509 -in server.crt -signkey server.key -days -1 -out ended.crt");
+    fs::write(folder.0.path().join("ended.key"), folder.text("server.key")).unwrap();
+    let cases = [
+        ("server", "server", Seen::Nobody),
+        ("twin", "server", Seen::Refused),
+        ("elsewhere", "elsewhere", Seen::Refused),
+        ("client", "client", Seen::Refused),
+        ("ended", "ended", Seen::Refused),
+    ];
+    for (name, bundle, expected) in cases {
+        for version in VERSIONS {
+            let (server, client) = sides(&folder.server(name, "ca", version), &folder.client(None, bundle));
+            assert_eq!(meet(&*server, false, &*client).await, expected, "{name} {version:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_a_verified_certificate_names_a_client() {
+    let Some(folder) = Folder::new() else { return };
+    folder.self_signed("large", "P-521", "");
+    folder.self_signed("constrained", "P-256", "-addext nameConstraints=permitted;DNS:example");
+    folder.self_signed("alone", "P-256", "");
+    // An authority with the name of the real one.
+    folder.self_signed("false", "P-256", "-subj /O=people/CN=ca");
+    for (name, authority) in [("ann", "ca"), ("bob", "large"), ("eve", "false"), ("joe", "constrained"), ("kid", "ann")]
+    {
+        folder.version_1(name, authority, 1);
+    }
+    folder.version_1("late", "ca", -1);
+    if !folder.openssl("x509 -in ann.crt -text").contains("Version: 1") {
+        return keelstone_skip::test("this openssl makes no certificates of version 1");
+    }
+    let cases = [
+        ("ann", "ca", true),
+        ("bob", "large", true),
+        ("alone", "alone", true),
+        ("alone", "ca", false),
+        ("eve", "ca", false),
+        ("late", "ca", false),
+        ("kid", "ca", false),
+        ("joe", "constrained", false),
+    ];
+    for (name, bundle, is_trusted) in cases {
+        let expected = |otherwise| if is_trusted { Seen::User(name.into()) } else { otherwise };
+        for version in VERSIONS {
+            let optional = folder.server("server", bundle, version);
+            let (server, client) = sides(&optional, &folder.client(Some(name), "server"));
+            // Neither kind of handshake takes a resumed session on trust.
+            for (is_lenient, otherwise) in [(true, Seen::Untrusted), (true, Seen::Untrusted), (false, Seen::Refused)] {
+                assert_eq!(meet(&*server, is_lenient, &*client).await, expected(otherwise), "{name} {version:?}");
+            }
+            let required =
+                Env::os().tls().server(&ServerTls { client_certificate_required: true, ..optional }).unwrap();
+            assert_eq!(meet(&*required, true, &*client).await, expected(Seen::Refused), "{name} {version:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_without_its_key_opens_nothing() {
+    let Some(folder) = Folder::new() else { return };
+    folder.version_1("ann", "ca", 1);
+    let leaf = rcgen::generate_simple_self_signed(["server".to_owned()]).unwrap();
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(leaf.cert.der().clone()).unwrap();
+    for version in VERSIONS {
+        let (certificate, key) = (leaf.cert.pem(), leaf.signing_key.serialize_pem());
+        let server = ServerTls { certificate, key, ..folder.server("server", "ca", version) };
+        let server = Env::os().tls().server(&server).unwrap();
+        for (certificate, key) in [("ann", "ann"), ("ann", "server"), ("ca", "ca"), ("ca", "server")] {
+            let client = rustls::ClientConfig::builder().with_root_certificates(roots.clone());
+            let client = client.with_client_cert_resolver(folder.mismatched(certificate, key));
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let connect =
+                tokio_rustls::TlsConnector::from(Arc::new(client)).connect("server".try_into().unwrap(), near);
+            let (accepted, _client) = tokio::join!(server.accept_untrusted(Box::new(far)), connect);
+            assert_eq!(accepted.is_ok(), certificate == key, "{certificate} {key} {version:?}");
+        }
+    }
+    let crossed = ServerTls { key: folder.text("ca.key"), ..folder.server("server", "ca", TlsVersion::Tls13) };
+    assert!(Env::os().tls().server(&crossed).is_err());
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_verify_takes_any_server_and_learns_no_identity() {
+    let Some(folder) = Folder::new() else { return };
+    folder.version_1("old", "ca", -1);
+    let env = Env::os();
+    let (unverified, verifying) = (env.tls().unverified(), env.tls().client(&folder.client(None, "server")));
+    let (unverified, verifying) = (unverified.unwrap(), verifying.unwrap());
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        for (certificate, key) in [("old", "old"), ("server", "old")] {
+            let server = rustls::ServerConfig::builder_with_protocol_versions(&[version]).with_no_client_auth();
+            let server = Arc::new(server.with_cert_resolver(folder.mismatched(certificate, key)));
+            for (client, expected) in [(&unverified, Some(None)), (&verifying, None)] {
+                let (near, far) = tokio::io::duplex(1 << 16);
+                let accept = tokio_rustls::TlsAcceptor::from(server.clone()).accept(far);
+                let (_server, connected) = tokio::join!(accept, client.connect(Box::new(near), "server"));
+                assert_eq!(connected.ok().map(|stream| stream.peer), expected, "{certificate} {version:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_world_with_files_follows_them() {
+    let Some(folder) = Folder::new() else { return };
+    let path = |name: &str| Some(folder.0.path().join(name));
+    folder.self_signed("next", "P-256", "");
+    folder.version_1("ann", "ca", 1);
+    let env =
+        Env::os().with_tls_files(Some(&TlsFiles { certificate: path("ann.crt"), key: path("ann.key"), ca: None }));
+    let verifying = env.tls().client(&folder.client(None, "server")).unwrap();
+    let unverified = env.tls().unverified_as(Some(&folder.pair("ann"))).unwrap();
+    let server = Env::os().tls().server(&folder.server("server", "next", TlsVersion::Tls13)).unwrap();
+    for expected in [Seen::Untrusted, Seen::User("ann".into())] {
+        for client in [&verifying, &unverified] {
+            assert_eq!(meet(&*server, true, &**client).await, expected);
+        }
+        folder.version_1("ann", "next", 1);
+        tokio::time::advance(TLS_FILES_INTERVAL).await;
+    }
+}
