@@ -1,4 +1,5 @@
-//! RFC 6902.
+//! JSON Patch (RFC 6902). Every patch that Kubernetes' library (evanphx/json-patch v4) applies has the same result here,
+//! also where that library is more lenient than the standard.
 
 use serde_json::Value;
 
@@ -29,13 +30,12 @@ pub fn json_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
     let mut work = Work::default();
     for operation in operations {
         let text = |key: &str| operation.get(key).and_then(Value::as_str);
-        let name = text("op").ok_or_else(|| malformed("operation has no op"))?;
-        let path = text("path").ok_or_else(|| malformed("operation has no path"))?;
-        let from = || text("from").ok_or_else(|| malformed("operation has no from"));
-        let value = || {
-            let value = operation.get("value").ok_or_else(|| malformed("operation has no value"))?;
-            check_at(path, value).map(|()| value.clone())
-        };
+        let incomplete = |key: &str| does_not_apply(format!("operation has no {key}"));
+        let name = text("op").ok_or_else(|| incomplete("op"))?;
+        let path = text("path").ok_or_else(|| incomplete("path"))?;
+        let from = || text("from").ok_or_else(|| incomplete("from"));
+        let given = operation.get("value").unwrap_or(&Value::Null);
+        let value = || check_at(path, given).map(|()| given.clone());
         if name != "remove" && path.rsplit('/').next() == Some(RESERVED_KEY) {
             return Err(unreadable(Fault::ReservedKey));
         }
@@ -61,8 +61,7 @@ pub fn json_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
                 }
                 value.cloned().and_then(|value| add(&mut out, path, value))
             }
-            // A missing value tests for null, as the reference does.
-            "test" => test(&out, path, operation.get("value").unwrap_or(&Value::Null)),
+            "test" => test(&out, path, given),
             other => return Err(does_not_apply(format!("unexpected operation: {other}"))),
         };
         done.map_err(|error| match name {
@@ -95,8 +94,10 @@ impl Work {
     /// Counts the items from `path` to the end of its list, if it points into one.
     fn shift(&mut self, document: &Value, path: &str) -> ApiResult<()> {
         let Some((list, token)) = path.rsplit_once('/') else { return Ok(()) };
-        if let (Ok(Value::Array(list)), Ok(at)) = (get(document, list), token.parse()) {
-            self.shifted_items += list.len().saturating_sub(at);
+        // The text before the first slash names nothing.
+        let list = list.find('/').map_or("", |at| &list[at..]);
+        if let Ok(Value::Array(list)) = get(document, list) {
+            self.shifted_items += index(token, list.len() + 1).map_or(0, |at| list.len() - at);
         }
         if self.shifted_items > JSON_PATCH_SHIFTED_ITEMS_MAX {
             return Err(ApiStatus::too_large(&format!(
@@ -125,19 +126,20 @@ fn missing(path: &str) -> String {
     format!("doc is missing path: {path}: missing value")
 }
 
-/// The unescaped tokens of a pointer.
+/// The unescaped tokens of a pointer. Text before its first slash is ignored.
 fn tokens(path: &str) -> Result<Vec<String>, String> {
     if path.is_empty() {
         return Ok(Vec::new());
     }
-    let rest = path.strip_prefix('/').ok_or_else(|| missing(path))?;
+    let (_, rest) = path.split_once('/').ok_or_else(|| missing(path))?;
     Ok(rest.split('/').map(|token| token.replace("~1", "/").replace("~0", "~")).collect())
 }
 
-/// An index of an existing item.
+/// One of `length` places. A negative number counts from the end: -1 is the last.
 fn index(token: &str, length: usize) -> Option<usize> {
-    let canonical = token == "0" || !token.starts_with(['0', '+', '-']);
-    token.parse().ok().filter(|index| canonical && *index < length)
+    let number: isize = token.parse().ok()?;
+    let at = usize::try_from(number).ok().or_else(|| length.checked_add_signed(number))?;
+    (at < length).then_some(at)
 }
 
 fn step<'a>(at: &'a mut Value, token: &str) -> Option<&'a mut Value> {
@@ -148,11 +150,12 @@ fn step<'a>(at: &'a mut Value, token: &str) -> Option<&'a mut Value> {
     }
 }
 
+/// The value at a path. A member that its map lacks is null.
 fn get<'a>(document: &'a Value, path: &str) -> Result<&'a Value, String> {
     let mut at = document;
     for token in tokens(path)? {
         at = match at {
-            Value::Object(map) => map.get(&token),
+            Value::Object(map) => map.get(&token).or(Some(&Value::Null)),
             Value::Array(list) => index(&token, list.len()).and_then(|index| list.get(index)),
             _ => None,
         }
@@ -192,6 +195,9 @@ fn add(document: &mut Value, path: &str, value: Value) -> Result<(), String> {
 fn replace(document: &mut Value, path: &str, value: Value) -> Result<(), String> {
     match parent(document, path)? {
         None => *document = value,
+        Some((Value::Object(map), key)) => {
+            map.insert(key, value);
+        }
         Some((at, key)) => *step(at, &key).ok_or_else(|| format!("doc is missing key: {path}: missing value"))? = value,
     }
     Ok(())
@@ -212,16 +218,12 @@ fn remove(document: &mut Value, path: &str) -> Result<Value, String> {
 }
 
 fn move_value(document: &mut Value, from: &str, path: &str) -> Result<(), String> {
-    if path.strip_prefix(from).is_some_and(|rest| rest.starts_with('/')) {
-        return Err(format!("cannot move {from} into itself"));
-    }
     let value = remove(document, from)?;
     add(document, path, value)
 }
 
 fn test(document: &Value, path: &str, expected: &Value) -> Result<(), String> {
-    let actual = get(document, path).ok();
-    if actual.unwrap_or(&Value::Null) == expected && (actual.is_some() || expected.is_null()) {
+    if get(document, path).unwrap_or(&Value::Null) == expected {
         return Ok(());
     }
     Err(format!("testing value {path} failed: test failed"))
@@ -272,20 +274,42 @@ mod tests {
         }
     }
 
+    /// The results are those of evanphx/json-patch v4.13.0.
+    #[test]
+    fn what_kubernetes_takes_beyond_the_standard() {
+        let document = json!({"a": [1, 2], "b": {}});
+        let cases = [
+            (json!({"op": "replace", "path": "/b/new", "value": 3}), json!({"a": [1, 2], "b": {"new": 3}})),
+            (json!({"op": "replace", "path": "/a/-1", "value": 3}), json!({"a": [1, 3], "b": {}})),
+            (json!({"op": "add", "path": "/a/-1", "value": 3}), json!({"a": [1, 2, 3], "b": {}})),
+            (json!({"op": "add", "path": "/a/-3", "value": 3}), json!({"a": [3, 1, 2], "b": {}})),
+            (json!({"op": "remove", "path": "/a/-2"}), json!({"a": [2], "b": {}})),
+            (json!({"op": "remove", "path": "/a/+01"}), json!({"a": [1], "b": {}})),
+            (json!({"op": "test", "path": "/a/-1", "value": 2}), document.clone()),
+            (json!({"op": "add", "path": "/b"}), json!({"a": [1, 2], "b": null})),
+            (json!({"op": "copy", "from": "/none", "path": "/b"}), json!({"a": [1, 2], "b": null})),
+            (json!({"op": "add", "path": "spec/b", "value": 3}), json!({"a": [1, 2], "b": 3})),
+        ];
+        for (operation, result) in cases {
+            assert_eq!(json_patch(&document, &json!([operation])), Ok(result), "{operation}");
+        }
+        for (op, path) in [("add", "/a/-4"), ("remove", "/a/-3"), ("replace", "/a/2"), ("replace", "/a/-")] {
+            assert_eq!(json_patch(&document, &json!([{"op": op, "path": path, "value": 3}])).unwrap_err().code, 422);
+        }
+    }
+
     #[test]
     fn failures_have_their_codes() {
         let document = json!({"a": [1], "b": {"c": 1}});
         let cases = [
             (json!({}), 400),
-            (json!([{"path": "/a"}]), 400),
-            (json!([{"op": "add", "path": "/a/0"}]), 400),
+            (json!([{"path": "/a"}]), 422),
             (json!([{"op": "jump", "path": "/a", "value": 1}]), 422),
             (json!([{"op": "test", "path": "/a/0", "value": 2}]), 422),
             (json!([{"op": "remove", "path": "/x"}]), 422),
             (json!([{"op": "remove", "path": "/a/1"}]), 422),
-            (json!([{"op": "replace", "path": "/b/d", "value": 1}]), 422),
+            (json!([{"op": "replace", "path": "/x/d", "value": 1}]), 422),
             (json!([{"op": "add", "path": "/x/y", "value": 1}]), 422),
-            (json!([{"op": "add", "path": "/a/01", "value": 1}]), 422),
             (json!([{"op": "add", "path": "/a/3", "value": 1}]), 422),
             (json!([{"op": "add", "path": "a", "value": 1}]), 422),
             (json!([{"op": "move", "from": "/b", "path": "/b/c/d"}]), 422),
