@@ -30,6 +30,9 @@ pub const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long before the end of a watch its last bookmark comes.
 pub const BOOKMARK_BEFORE_END: Duration = Duration::from_secs(2);
 
+/// The time-out of a watch whose last bookmark is due at once. Clients can only ask for whole seconds.
+pub const PROGRESS_WATCH_TIMEOUT: Duration = BOOKMARK_BEFORE_END.saturating_add(Duration::from_millis(1));
+
 /// How long the watchers of a removed cache have to read its last changes. These no longer count towards
 /// [`CHANGES_BYTES_MAX`], so a client that does not read must not keep them for ever.
 pub const WATCH_DRAIN_TIMEOUT: Duration = Duration::from_secs(30);

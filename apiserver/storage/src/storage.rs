@@ -61,6 +61,13 @@ pub struct WatchOptions {
     pub timeout: Option<Duration>,
 }
 
+impl WatchOptions {
+    /// Whether the client waits for a bookmark, and for nothing else.
+    pub(crate) fn asks_for_progress(&self) -> bool {
+        self.timeout == Some(crate::constants::PROGRESS_WATCH_TIMEOUT)
+    }
+}
+
 /// One event of a watch, in revision order.
 #[derive(Clone, Debug)]
 pub enum WatchEvent {

@@ -23,7 +23,7 @@ pub struct Candidate {
     pub parts: Parts,
     pub raft: RaftNode,
     /// Resolves once the parts' clients are pinned to this master's cluster, and its watch caches are filled. A standby that
-    /// listed before would be older than these caches, and the store, which sends no bookmarks, would serve its watch.
+    /// listed before would be older than these caches, and would have to list again when it takes over.
     pub pinned: Shared<BoxFuture<'static, ()>>,
 }
 

@@ -10,7 +10,7 @@ use keelstone_machinery::{
     ResourceInfo,
 };
 use keelstone_registry::{ListParams, SharedResource};
-use keelstone_storage::{constants::BOOKMARK_BEFORE_END, ListOptions, StoredObject, WatchEvent};
+use keelstone_storage::{constants::PROGRESS_WATCH_TIMEOUT, ListOptions, StoredObject, WatchEvent};
 use serde_json::{json, Value};
 
 use super::{read::list_params, Call};
@@ -71,11 +71,11 @@ impl Call<'_> {
     }
 
     /// Our own parameter `progressNotify`: the watch is short, and its bookmark comes as soon as the client has all changes
-    /// that were committed before the request.
+    /// that were committed before the request. A version that is older than the watch cache is refused with 410.
     async fn request_progress(&self, params: &mut ListParams) -> ApiResult<()> {
         // The newest list waits for the cache; a namespace without a name has no objects.
         self.store.storage().list("/", ListOptions::default()).await?;
-        params.timeout = Some(BOOKMARK_BEFORE_END + Duration::from_millis(1));
+        params.timeout = Some(PROGRESS_WATCH_TIMEOUT);
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use super::{feed::Shared, resource::ResourceCache, watch};
 use crate::{
     constants::{FRESHNESS_WAIT, OPERATION_TIMEOUT, UNDECRYPTABLE_OBJECTS_MAX},
     continue_token::ContinueToken,
-    error::{too_large_resource_version, StoreError},
+    error::{too_large_resource_version, too_old_resource_version, StoreError},
     etcd::EtcdStorage,
     etcd_list, etcd_watch, Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, StoredObject, Unreadable,
     Update, WatchEvents, WatchOptions, WatchStart,
@@ -252,14 +252,17 @@ impl CachedStorage {
         self.cache.read().check_keys()?;
         let freshness = match options.start {
             WatchStart::After(revision) => {
-                let usable = {
+                let (filled, base) = {
                     let state = self.cache.read();
-                    state.filled() && revision >= state.changes().base()
+                    (state.filled(), state.changes().base())
                 };
-                // The store keeps more history than the cache does.
-                return if usable {
+                return if filled && revision >= base {
                     watch::after(self, prefix, options, revision)
+                } else if options.asks_for_progress() {
+                    // A watch of the store has no bookmark in time, so a new list is the client's quickest way.
+                    Err(too_old_resource_version(revision, base))
                 } else {
+                    // The store keeps more history than the cache does.
                     self.direct.watch(prefix, options).await
                 };
             }

@@ -8,8 +8,8 @@ use keelstone_etcd_api::pb;
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_storage::{
     constants::{
-        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, OPERATION_TIMEOUT, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX, WATCH_PIECES_MAX,
-        WATCH_PIECE_BYTES_MAX,
+        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, OPERATION_TIMEOUT, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX,
+        PROGRESS_WATCH_TIMEOUT, WATCH_PIECES_MAX, WATCH_PIECE_BYTES_MAX,
     },
     testing::{MemoryKv, TxnFault},
     CachedStorage, Cacher, Freshness, ListOptions, Outcome, Preconditions, Storage, StorageConfig, StoredObject,
@@ -496,4 +496,20 @@ async fn only_one_of_several_servers_compacts() {
     assert_eq!(two.round().await.unwrap(), None);
     let list = |revision| ListOptions { freshness: Freshness::Exact(revision), ..ListOptions::default() };
     assert!(w.pods.list("", list(kept)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_waits_for_a_bookmark_is_told_at_once_that_the_cache_is_younger() {
+    let before = world().await;
+    let old = create(&*before.pods, "a").await;
+    create(&*before.pods, "b").await;
+    let restarted = Cacher::start(Env::os(), before.kv.clone());
+    let pods = restarted.storage(config("pods"));
+    filled(&restarted).await;
+    let options =
+        |timeout| WatchOptions { start: WatchStart::After(old), bookmarks: true, timeout, ..Default::default() };
+    let refusal = pods.watch("", options(Some(PROGRESS_WATCH_TIMEOUT))).await.err();
+    assert_eq!(refusal.map(|status| status.code), Some(410));
+    let mut from_the_store = pods.watch("", options(None)).await.unwrap();
+    assert!(matches!(from_the_store.next().await, Some(WatchEvent::Added(pod)) if pod.key() == "d/b"));
 }
