@@ -82,7 +82,7 @@ impl GarbageCollector {
                 StoreEvent::Added(new) | StoreEvent::Updated { new, .. } => self.collector.deleted.remove(&new),
                 StoreEvent::Deleted(old) => {
                     self.collector.deleted.insert(&old);
-                    self.enqueue_dependents(&old.group_kind());
+                    self.enqueue_dependents(&old.group_kind()).await;
                 }
                 StoreEvent::Resync => {}
             }
@@ -136,15 +136,16 @@ impl GarbageCollector {
             deleted.forget_foreign(&self.collector.client).await?;
         }
         let names: BTreeSet<_> = wanted.iter().map(|resource| resource.gvr.clone()).collect();
-        followed.retain(|resource, stop| {
-            // Nothing is known of a group that did not answer, so its kinds stay.
-            let stays = names.contains(resource) || served.failed.iter().any(|(path, _)| is_of_group(path, resource));
-            if !stays {
-                stop.cancel();
-                self.unfollow(resource);
-            }
-            stays
-        });
+        // Nothing is known of a group that did not answer, so its kinds stay.
+        let stays = |resource: &GroupVersionResource| {
+            names.contains(resource) || served.failed.iter().any(|(path, _)| is_of_group(path, resource))
+        };
+        let gone: BTreeMap<_, _>;
+        (*followed, gone) = std::mem::take(followed).into_iter().partition(|(resource, _)| stays(resource));
+        for (resource, stop) in gone {
+            stop.cancel();
+            self.unfollow(&resource).await;
+        }
         for resource in wanted {
             if !followed.contains_key(&resource.gvr) {
                 let stop = CancellationToken::new();
@@ -158,20 +159,22 @@ impl GarbageCollector {
     }
 
     /// The informer has missed what happened since its version was last served, so any of its objects may be gone.
-    fn unfollow(&self, resource: &GroupVersionResource) {
+    async fn unfollow(&self, resource: &GroupVersionResource) {
         self.informers.stop::<Outline>(resource);
         let Some(kind) = self.collector.graph.remove(resource) else { return };
-        self.enqueue_dependents(&group_kind(&resource.group, &kind.resource.kind));
+        self.enqueue_dependents(&group_kind(&resource.group, &kind.resource.kind)).await;
         kind.store.list().iter().for_each(|object| self.wake_owners(object));
     }
 
     /// Queues all objects that have an owner of this kind.
-    fn enqueue_dependents(&self, of: &GroupKind) {
+    async fn enqueue_dependents(&self, of: &GroupKind) {
+        let mut yielder = Yielder::default();
         for kind in self.collector.graph.kinds() {
             for object in kind.store.list() {
                 if object.owners().iter().any(|owner| is_of_kind(owner, of)) {
                     self.collector.enqueue(&kind, &object);
                 }
+                yielder.step().await;
             }
         }
     }
@@ -193,7 +196,7 @@ impl GarbageCollector {
             }
             queue.done(&key);
             if queue.take_overflow() {
-                self.consider_all();
+                self.consider_all().await;
             }
         }
     }
@@ -222,22 +225,24 @@ impl GarbageCollector {
                     self.wake_owners(&object);
                 }
                 // At first all kinds are looked at, each by its own pump.
-                StoreEvent::Resync if first => {
-                    let mut yielder = Yielder::default();
-                    for object in kind.store.list() {
-                        self.consider(&kind, &object);
-                        yielder.step().await;
-                    }
-                }
-                StoreEvent::Resync => self.consider_all(),
+                StoreEvent::Resync if first => self.consider_kind(&kind).await,
+                StoreEvent::Resync => self.consider_all().await,
             }
             first = false;
         }
     }
 
-    fn consider_all(&self) {
+    async fn consider_all(&self) {
         for kind in self.collector.graph.kinds() {
-            kind.store.list().iter().for_each(|object| self.consider(&kind, object));
+            self.consider_kind(&kind).await;
+        }
+    }
+
+    async fn consider_kind(&self, kind: &Kind) {
+        let mut yielder = Yielder::default();
+        for object in kind.store.list() {
+            self.consider(kind, &object);
+            yielder.step().await;
         }
     }
 

@@ -3,7 +3,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Taint, Toleration};
 use keelstone_runtime::placement::tolerates;
 
-use crate::common::clock;
+use crate::{common::clock, node_lifecycle::plan::NO_EXECUTE};
 
 /// How long a pod may stay on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub enum Stay {
 }
 
 pub fn evicts(taint: &Taint) -> bool {
-    taint.effect == "NoExecute"
+    taint.effect == NO_EXECUTE
 }
 
 /// The stay that a pod's tolerations allow under a node's taints. Only NoExecute taints count. A pod that does not
