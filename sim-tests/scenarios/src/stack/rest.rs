@@ -31,7 +31,6 @@ const AGENTS_AWAY: Duration = Duration::from_millis(400);
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// The Service of the masters themselves. A master that starts takes all of them for living until it has waited for their leases.
 const MASTERS_SERVICE: &str = "default/kubernetes";
-const MASTERS_CLASS: &str = "local";
 
 /// The resources whose objects say, by their name, that an address belongs to a Service.
 const ADDRESSES: [&str; 2] = ["serviceips", "ipaddresses"];
@@ -108,11 +107,6 @@ async fn nobody_writes(scenario: &Scenario, before: usize) -> Result<(), Violati
         ADDRESSES.contains(&change.resource.as_str()) && change.object.is_none() && !used.contains(&change.name)
     };
     changes.retain(|change| !is_left(change));
-    // Masters make their StorageClass only in a cluster that has none. An odd one, now removed, may have come first.
-    let is_own_class = |change: &Change| change.resource == "storageclasses" && change.name == MASTERS_CLASS;
-    if !objects::changes(&events[..before]).iter().any(is_own_class) {
-        changes.retain(|change| !is_own_class(change));
-    }
     if scenario.masters.iter().any(|master| scenario.shared.is_away(master)) {
         changes.retain(|change| change.name != MASTERS_SERVICE);
     }

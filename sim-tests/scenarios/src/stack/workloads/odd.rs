@@ -127,11 +127,13 @@ impl User {
         }
     }
 
-    /// The resources that the API serves, as soon as there is a namespace for their objects.
+    /// The resources that the API serves, as soon as there is a namespace for their objects, and the masters' own
+    /// StorageClass: they make that only in a cluster without any, so an odd one would put it off until the rest.
     async fn served(&self) -> Option<Vec<ServedResource>> {
         while self.effort.goes_on() {
             let created = create_namespace(&self.client).await;
-            let there = created.is_ok();
+            let classes = self.client.dynamic(&GroupVersionResource::new("storage.k8s.io", "v1", "storageclasses"));
+            let there = created.is_ok() && classes.get("local").await.is_ok();
             count(&self.effort, "create odd namespace", created);
             match resources(&self.client).await {
                 Ok(resources) if there => return Some(resources),

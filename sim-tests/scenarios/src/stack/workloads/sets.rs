@@ -69,12 +69,19 @@ async fn run(user: Tenant) {
         json!({"replicas": 2, "serviceName": DATABASE, "podManagementPolicy": policy, "volumeClaimTemplates": [claim]});
     let mut set = with_pods(DATABASE, set);
     set["minReadySeconds"] = user.random.below(2).into();
+    // Not on odd nodes: one that cannot be tainted would keep a pod that never runs, and so hold up every rollout.
+    let workers: Vec<_> = user.scenario.workers.iter().map(|worker| &worker.node).collect();
+    let on_workers =
+        json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": workers}]});
+    let mut daemon = with_pods(DAEMON, json!({}));
+    daemon["template"]["spec"]["affinity"]["nodeAffinity"] =
+        json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [on_workers]}});
     let mut all: Vec<_> =
         (0..REPLICAS_MAX).map(|i| ("persistentvolumes", object(&format!("v{i}"), volume.clone()))).collect();
     all.extend([
         ("services", object(DATABASE, json!({"clusterIP": "None", "selector": {"app": DATABASE}}))),
         ("statefulsets.apps", object(DATABASE, set)),
-        ("daemonsets.apps", object(DAEMON, with_pods(DAEMON, json!({})))),
+        ("daemonsets.apps", object(DAEMON, daemon)),
     ]);
     user.move_in(all).await;
     while user.goes_on(THINK_MS_MAX).await {
