@@ -11,6 +11,7 @@ use tokio::{sync::Notify, task::JoinHandle, time::Instant};
 
 use crate::{
     admit::AdmitContext,
+    cgroups,
     checkpoint::{Checkpoints, Part},
     claims::{self, Claims},
     config::AgentConfig,
@@ -21,6 +22,7 @@ use crate::{
     images::{self, Images},
     logs, metrics, node_status,
     objects::Objects,
+    options::NodeOptions,
     plugins,
     pod::{add_second_family, asked, lock, status, with_given, Failure},
     probes::Probes,
@@ -37,6 +39,8 @@ use crate::{
 pub struct Shared {
     pub env: Env,
     pub config: AgentConfig,
+    pub(crate) options: NodeOptions,
+    pub(crate) logs: logs::Folders,
     pub client: Client,
     pub runtime: Arc<dyn Runtime>,
     pub events: EventRecorder,
@@ -456,7 +460,21 @@ impl Agent {
     /// If its address cannot be listened on, or its TLS material cannot be used.
     pub async fn start(
         env: Env,
+        config: AgentConfig,
+        client: Client,
+        runtime: Arc<dyn Runtime>,
+    ) -> std::io::Result<Self> {
+        Self::start_with(env, config, NodeOptions::default(), client, runtime).await
+    }
+
+    /// As [`Self::start`], with options.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        env: Env,
         mut config: AgentConfig,
+        options: NodeOptions,
         client: Client,
         runtime: Arc<dyn Runtime>,
     ) -> std::io::Result<Self> {
@@ -464,9 +482,13 @@ impl Agent {
         let listener = env.net().bind(&format!("{}:{}", config.address, config.port)).await?;
         config.port = listener.port();
         let port = config.port;
-        if runtime.has_files() {
-            config.root_dir = volumes::make_root(&config.root_dir)?;
-        }
+        let logs = match runtime.has_files() {
+            true => {
+                config.root_dir = volumes::make_root(&config.root_dir)?;
+                logs::Folders::make(&config.root_dir, &options)
+            }
+            false => logs::Folders::within(&config.root_dir),
+        };
         let objects = Arc::new(Objects::new(&env, &client));
         let events = EventRecorder::new(&client, "kubelet", &config.node_name);
         let csi = Arc::new(Csi::new(&env, &client, &events, &config, objects.clone(), runtime.has_files())?);
@@ -489,6 +511,8 @@ impl Agent {
             shutdown: Shutdown::default(),
             env: env.clone(),
             config,
+            options,
+            logs,
             client,
             runtime,
             state: Mutex::default(),
@@ -509,6 +533,7 @@ impl Agent {
             tasks.push(env.spawn(shutdown::watch_forever(shared.clone(), settings)));
         }
         if shared.runtime.has_files() {
+            tasks.push(env.spawn(cgroups::enforce_allocatable(shared.clone())));
             tasks.push(env.spawn(logs::rotate_forever(shared.clone())));
             tasks.push(env.spawn(volumes::refresh_forever(shared.clone())));
             tasks.push(env.spawn(volumes::measure_forever(shared.clone())));

@@ -15,7 +15,7 @@ pub struct AgentConfig {
     pub address: String,
     pub port: u16,
     pub labels: BTreeMap<String, String>,
-    /// Pods' volumes and logs are kept below this folder.
+    /// Pods' volumes are kept below this folder, and their logs unless [`crate::NodeOptions`] names another.
     pub root_dir: PathBuf,
     pub pod_cidr: String,
     pub cluster_dns: Vec<String>,

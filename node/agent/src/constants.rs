@@ -39,6 +39,10 @@ pub const LOG_LINE_BYTES_MAX: usize = 16 << 10;
 pub const LOG_BYTES_MAX: u64 = 10 << 20;
 /// Log files of one run, with the one that is written.
 pub const LOG_FILES_MAX: usize = 5;
+/// The longest name of a file that usual file systems take; the name of a link to a log is cut to it.
+pub(crate) const FILE_NAME_BYTES_MAX: usize = 255;
+/// The pause before the limits of all pods together are set again after a failure.
+pub(crate) const PODS_CGROUP_RETRY_S: u64 = 5;
 /// How often the sizes of logs are checked for rotation.
 pub const LOG_POLL_S: u64 = 10;
 /// The first back-off before the start of a sandbox is retried; doubles with each failure.

@@ -30,6 +30,7 @@ mod mounts;
 mod node_status;
 mod objects;
 mod offer;
+mod options;
 mod plugins;
 pub mod pod;
 mod probes;
@@ -54,6 +55,7 @@ pub use config::{AgentClock, AgentConfig, Capacity, NetworkGate, PolicyCondition
 pub use eviction::signals::{Threshold, DEFAULT as EVICTION_DEFAULT};
 pub use node_status::architecture;
 pub use offer::Reserved;
+pub use options::{parse_taint, NodeOptions};
 pub use runtime::{Runtime, RuntimeError};
 pub use shutdown::{Logind, Power, ShutdownSettings};
 

@@ -8,7 +8,9 @@ use std::{
 use k8s_openapi::{
     api::{
         coordination::v1::{Lease, LeaseSpec},
-        core::v1::{Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus, NodeSystemInfo},
+        core::v1::{
+            Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus, NodeSystemInfo, Taint,
+        },
     },
     apimachinery::pkg::{
         api::resource::Quantity,
@@ -22,6 +24,7 @@ use serde_json::{json, Value};
 
 use crate::{
     agent::Shared,
+    config::AgentConfig,
     constants::{NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
     eviction::signals::Condition,
     offer::{self, HugePages},
@@ -35,6 +38,10 @@ const CLAIMS: &str = "keelstone.io/volumes";
 const ATTACHED_BY_CONTROLLER: &str = "volumes.kubernetes.io/controller-managed-attach-detach";
 /// The condition by which the controllers take a silent node out of Services. A node that reports is not silent.
 const UNREACHABLE: &str = "keelstone.io/Unreachable";
+/// Keeps pods away from a node until a cloud controller manager has initialised it.
+const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
+/// This annotation tells a cloud controller manager which of the machine's addresses are to be the node's.
+const PROVIDED_ADDRESSES: &str = "alpha.kubernetes.io/provided-node-ip";
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 /// Sizes that processors have.
 const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
@@ -79,15 +86,11 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
     let status = node_status(shared, &node, runtime.as_deref().map_err(ToString::to_string), &in_use);
     let missing = shared.config.labels.iter().filter(|(k, v)| node.label(k) != Some(v.as_str()));
     let missing: BTreeMap<_, _> = missing.collect();
-    let annotations = node.metadata.annotations.as_ref();
-    // Where the provisioner of local volumes may name folders.
-    let claims = provisioned::folder(&shared.config).display().to_string();
-    let says = |name: &str, value: &str| annotations.and_then(|a| a.get(name)).is_some_and(|own| own == value);
-    let moved = shared.runtime.has_files() && !(says(CLAIMS, &claims) && says(ATTACHED_BY_CONTROLLER, "true"));
-    if !missing.is_empty() || moved {
+    let annotations = annotations(shared, &node);
+    if !missing.is_empty() || !annotations.is_empty() {
         let mut body = json!({"metadata": {"labels": missing}});
-        if moved {
-            body["metadata"]["annotations"] = json!({CLAIMS: claims, ATTACHED_BY_CONTROLLER: "true"});
+        if !annotations.is_empty() {
+            body["metadata"]["annotations"] = json!(annotations);
         }
         api.patch(&name, &Patch::Merge(body), &PatchOptions::default()).await?;
     }
@@ -101,6 +104,28 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
     Ok(())
 }
 
+/// The agent's annotations that the Node does not have right; `None` takes one away.
+fn annotations(shared: &Shared, node: &Node) -> BTreeMap<&'static str, Option<String>> {
+    let mut own = BTreeMap::from([(PROVIDED_ADDRESSES, provided_addresses(shared))]);
+    if shared.runtime.has_files() {
+        // Where the provisioner of local volumes may name folders.
+        own.insert(CLAIMS, Some(provisioned::folder(&shared.config).display().to_string()));
+        own.insert(ATTACHED_BY_CONTROLLER, Some("true".into()));
+    }
+    own.retain(|name, value| node.annotation(name) != value.as_deref());
+    own
+}
+
+fn provided_addresses(shared: &Shared) -> Option<String> {
+    shared.options.external_cloud_provider.then(|| shared.config.addresses().join(","))
+}
+
+fn addresses(config: &AgentConfig) -> Vec<NodeAddress> {
+    let address = |kind: &str, address: String| NodeAddress { type_: kind.into(), address };
+    let internal = config.addresses().into_iter().map(|ip| address("InternalIP", ip));
+    internal.chain([address("Hostname", config.node_name.clone())]).collect()
+}
+
 /// A strategic patch merges addresses by their type, and a dual-stack node has two of one type: its list is replaced.
 /// Addresses of the types that others write stay.
 fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
@@ -108,7 +133,7 @@ fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
     let [told, own] = [told, Some(status)].map(|of| of.and_then(|of| of.addresses.as_deref()).unwrap_or_default());
     let types = |all: &[NodeAddress]| all.iter().map(|address| address.type_.clone()).collect::<BTreeSet<_>>();
     let mut patch = json!({"status": status});
-    if [told, own].iter().any(|all| types(all).len() < all.len()) {
+    if !own.is_empty() && [told, own].iter().any(|all| types(all).len() < all.len()) {
         let own_types = types(own);
         let all = own.iter().chain(told.iter().filter(|address| !own_types.contains(&address.type_)));
         patch["status"]["addresses"] =
@@ -152,20 +177,31 @@ fn says(told: &Value, status: &Value) -> bool {
 }
 
 fn new_node(shared: &Shared) -> Node {
-    let config = &shared.config;
+    let (config, options) = (&shared.config, &shared.options);
+    let mut taints = options.taints.clone();
+    if options.external_cloud_provider && !taints.iter().any(|taint| taint.key == UNINITIALIZED) {
+        let (key, value) = (UNINITIALIZED.into(), Some("true".into()));
+        taints.push(Taint { key, value, effect: "NoSchedule".into(), time_added: None });
+    }
     Node {
         metadata: ObjectMeta {
             name: Some(config.node_name.clone()),
             labels: Some(config.labels.clone()),
+            annotations: provided_addresses(shared).map(|all| [(PROVIDED_ADDRESSES.into(), all)].into()),
             ..ObjectMeta::default()
         },
         spec: Some(NodeSpec {
             pod_cidr: Some(config.pod_cidr.clone()).filter(|c| !c.is_empty()),
             pod_cidrs: Some([&config.pod_cidr].into_iter().chain(&config.settings.pod_cidr_ipv6).cloned().collect())
                 .filter(|_| !config.pod_cidr.is_empty()),
+            provider_id: options.provider_id.clone(),
+            taints: Some(taints).filter(|taints| !taints.is_empty()),
             ..NodeSpec::default()
         }),
-        status: None,
+        // A later write could undo that of a quick cloud controller.
+        status: options
+            .external_cloud_provider
+            .then(|| NodeStatus { addresses: Some(addresses(config)), ..NodeStatus::default() }),
     }
 }
 
@@ -220,16 +256,10 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
         capacity.insert(name.clone(), Quantity(all.to_string()));
         allocatable.insert(name, Quantity(healthy.to_string()));
     }
-    let address = |kind: &str, address: &str| NodeAddress { type_: kind.into(), address: address.into() };
+    let has_addresses = node.status.iter().flat_map(|told| &told.addresses).any(|all| !all.is_empty());
+    let are_the_clouds = shared.options.external_cloud_provider && has_addresses;
     NodeStatus {
-        addresses: Some(
-            config
-                .addresses()
-                .iter()
-                .map(|ip| address("InternalIP", ip))
-                .chain([address("Hostname", &config.node_name)])
-                .collect(),
-        ),
+        addresses: (!are_the_clouds).then(|| addresses(config)),
         capacity: Some(capacity),
         allocatable: Some(allocatable),
         conditions: Some(conditions),

@@ -86,6 +86,7 @@ impl Worker {
                 allocation.actual.insert(id.clone(), container.resources.clone().unwrap_or_default());
             }
         }
+        logs::link(shared, pod, name, &id, sandbox.log_dir.join(&spec.log_path)).await;
         shared.events.event(&reference(pod, name), EventType::Normal, "Started", format!("Started container {name}"));
         if hurry.unless(lifecycle::post_start(shared, pod, &container, &id)).await == Some(false) {
             self.stop_container(snapshot, &id, name, own_grace_s(pod), "FailedPostStartHook", hurry).await?;

@@ -146,6 +146,11 @@ impl Worker {
             return SyncOutcome::WaitFor(UNMOUNTED);
         }
         let removed = async {
+            // The logs first: the next agent finds a pod that is half removed by its other folders.
+            if self.shared.runtime.has_files() {
+                let (logs, uid) = (self.shared.logs.clone(), self.uid.clone());
+                self.shared.env.offload(move || logs.remove(&uid)).await?;
+            }
             self.shared.checkpoints.remove(&self.uid).await?;
             self.shared.volumes.discard(&self.uid).await
         };

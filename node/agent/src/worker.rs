@@ -25,7 +25,7 @@ use crate::{
     checkpoint::Part,
     constants::CSI_RETRY_S,
     lifecycle::PreStops,
-    logs, materials,
+    logs,
     pod::{asked, grace_s, lock, plan, Action, Allocation, Ending, Failure, PodMemory},
     runtime::{ContainerState, SandboxState},
     statics::is_static,
@@ -264,7 +264,7 @@ impl Worker {
         }
         let containers = pod.spec.iter().flat_map(|s| s.init_containers.iter().flatten().chain(&s.containers));
         let names: Vec<String> = containers.map(|c| c.name.clone()).collect();
-        let dir = materials::log_dir(&shared.config, pod);
+        let dir = shared.logs.of_pod(pod);
         let newest = move |name: String| logs::newest_run(&dir.join(&name)).map(|run| (name, run));
         shared.env.offload(move || names.into_iter().filter_map(newest).collect()).await
     }

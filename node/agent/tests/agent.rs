@@ -3,6 +3,8 @@
 
 #[path = "agent/claims.rs"]
 mod claims;
+#[path = "agent/cloud.rs"]
+mod cloud;
 #[path = "agent/devices.rs"]
 mod devices;
 #[path = "agent/disks.rs"]

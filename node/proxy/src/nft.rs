@@ -77,7 +77,7 @@ pub async fn succeed(program: &str, arguments: &[&str]) -> io::Result<String> {
     }
 }
 
-fn said(program: &str, output: &Output) -> io::Error {
+pub fn said(program: &str, output: &Output) -> io::Error {
     let mut text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     let end = (0..=ERROR_BYTES_MAX.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     text.truncate(end.unwrap_or_default());

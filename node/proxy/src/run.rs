@@ -14,8 +14,9 @@ use crate::{
     conntrack,
     endpoints::ready_here,
     family::Family,
+    firewall,
     flows::Flows,
-    frame,
+    frame, host,
     nft::{Nft, PacketFilter},
     objects::{Node, Service, Slice},
     policy,
@@ -67,13 +68,15 @@ pub async fn run(client: Client, config: ProxyConfig) -> Result<(), ProxyError> 
             None => std::future::pending().await,
         }
     };
+    let host = host::keep(config.clone());
     tokio::select! {
         ended = run_on(client, config, Arc::new(Nft)) => ended,
+        () = host => Ok(()),
         () = hold => Ok(()),
     }
 }
 
-/// Takes away the tables that a proxy has left.
+/// Takes away the tables that a proxy has left, and its chains in the machine's firewall.
 ///
 /// # Errors
 /// If `nft` cannot do it.
@@ -83,6 +86,7 @@ pub async fn clean_up() -> Result<(), ProxyError> {
         Family::ALL.into_iter().flat_map(|family| [frame::frame(family).table, policy::frame::frame(family).table]);
     let delete: String = tables.map(|table| format!("add table {table}\ndelete table {table}\n")).collect();
     Nft.run(delete).await.map_err(ProxyError::Filter)?;
+    firewall::clean_up().await.map_err(ProxyError::Filter)?;
     policy::Ports::default().keep(&Nft, &[]).await.map_err(ProxyError::Filter)
 }
 

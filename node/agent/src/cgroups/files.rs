@@ -76,9 +76,7 @@ fn make_unified(root: &Path, inside: &Path) -> io::Result<()> {
             fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"))?;
         }
         dir.push(part);
-        if !dir.exists() {
-            fs::create_dir(&dir)?;
-        }
+        fs::create_dir_all(&dir)?;
     }
     Ok(())
 }

@@ -10,6 +10,7 @@
 pub mod amounts;
 mod files;
 mod names;
+mod node;
 mod qos;
 mod systemd;
 pub mod usage;
@@ -20,6 +21,7 @@ pub use files::{has_swap_limits, huge_page_sizes, is_unified};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 use keelstone_machinery::quantity::Quantity;
 pub use names::Driver;
+pub(crate) use node::{enforce_allocatable, set_pods};
 pub use qos::{is_critical, oom_score_adj, Qos};
 
 use crate::constants::{CPU_PERIOD_US, CPU_QUOTA_US_MIN};
@@ -33,6 +35,9 @@ pub struct Limits {
     pub cpu_quota_us: i64,
     pub memory_bytes: i64,
 }
+
+/// The limits of the class BestEffort: however many pods it has, they get only what the others leave.
+const LEAST: Limits = Limits { cpu_shares: 2, cpu_quota_us: 0, memory_bytes: 0 };
 
 /// The cgroup of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,27 +61,32 @@ impl PodCgroup {
     }
 }
 
-/// Makes the pod's cgroup, or changes it, and gives its class what all pods of the class have together.
+/// Makes the pod's cgroup, or changes it, and gives the class Burstable the weight of all its pods together.
 ///
 /// # Errors
 /// If the machine does not allow it.
 pub fn set(driver: Driver, parent: &str, uid: &str, cgroup: &PodCgroup) -> io::Result<()> {
     let (path, class) = (driver.of_pod(parent, cgroup.class, uid), driver.of_class(parent, cgroup.class));
-    match driver {
-        Driver::Cgroupfs => files::set(&path, &cgroup.limits)?,
-        Driver::Systemd => systemd::set(&path, &cgroup.limits)?,
-    }
+    set_limits(driver, &path, &cgroup.limits)?;
     match (driver, cgroup.class) {
         // Its pods are beside the other classes.
         (_, Qos::Guaranteed) => Ok(()),
-        (Driver::Cgroupfs, _) => files::balance(&class),
-        (Driver::Systemd, _) => {
+        (_, Qos::BestEffort) => set_limits(driver, &class, &LEAST),
+        (Driver::Cgroupfs, Qos::Burstable) => files::balance(&class),
+        (Driver::Systemd, Qos::Burstable) => {
             systemd::set(&class, &Limits { cpu_shares: files::shares_of_pods(&class)?, ..Limits::default() })
         }
     }
 }
 
-/// Removes the cgroup that a pod has left. Its class is not known any more.
+fn set_limits(driver: Driver, path: &str, limits: &Limits) -> io::Result<()> {
+    match driver {
+        Driver::Cgroupfs => files::set(path, limits),
+        Driver::Systemd => systemd::set(path, limits),
+    }
+}
+
+/// Removes the cgroup that a pod has left; systemd ends whatever still runs in it. Its class is not known any more.
 pub fn remove(driver: Driver, parent: &str, uid: &str) {
     for class in [Qos::Guaranteed, Qos::Burstable, Qos::BestEffort] {
         let path = driver.of_pod(parent, class, uid);

@@ -21,7 +21,7 @@ use crate::{
     agent::Shared,
     cgroups::{amounts, is_critical},
     constants::{EVICTION_GRACE_S, PRESSURE_POLL_S, STORAGE_POLL_S},
-    disk, images, materials,
+    disk, images,
     metrics::{machine, machine::Memory, usage::NodeUsage},
     pod::Failure,
     statics::is_static,
@@ -197,7 +197,7 @@ async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
     }
     let own = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);
     let own: BTreeMap<&str, u64> = own.map(|c| (c.name.as_str(), c.layer_bytes)).collect();
-    let logs = materials::log_dir(&shared.config, pod);
+    let logs = shared.logs.of_pod(pod);
     for container in storage::containers(pod) {
         let log = disk::size_of(&shared.env, &logs.join(&container)).await;
         written.containers.insert(container.clone(), own.get(container.as_str()).copied().unwrap_or(0) + log);

@@ -1,22 +1,30 @@
 //! Containers' logs in CRI's format, one line each: `<RFC 3339 time> <stdout|stderr> <F|P> <text>`; `P` says
 //! that the text goes on in the next line.
 
+mod folders;
 mod node;
 mod read;
 mod rotate;
 mod serve;
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
+pub(crate) use folders::Folders;
 use futures::Stream;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use keelstone_env::Env;
 pub(crate) use node::node_logs;
 use read::Reader;
 pub(crate) use rotate::rotate_forever;
 pub use rotate::{forget_runs, newest_run, Rotation};
 pub(crate) use serve::container_logs;
+
+use crate::agent::Shared;
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(250);
 
@@ -121,6 +129,14 @@ pub fn stream(
     })
 }
 
+/// Shows log collectors the log of a container that has started.
+pub(crate) async fn link(shared: &Shared, pod: &Arc<Pod>, container: &str, id: &str, log: PathBuf) {
+    if shared.logs.has_links() {
+        let (folders, pod, container, id) = (shared.logs.clone(), pod.clone(), container.to_owned(), id.to_owned());
+        shared.env.offload(move || folders.link(&pod, &container, &id, &log)).await;
+    }
+}
+
 /// The last words of a log: at most so many lines and bytes.
 ///
 /// # Errors
@@ -143,7 +159,7 @@ mod tests {
 
     use super::*;
 
-    fn log(name: &str, lines: &[&str]) -> std::path::PathBuf {
+    fn log(name: &str, lines: &[&str]) -> PathBuf {
         let path = std::env::temp_dir().join(format!("keelstone-log-{name}-{}", std::process::id()));
         write(&path, lines);
         path

@@ -85,12 +85,13 @@ pub fn newest_run(dir: &Path) -> Option<u32> {
     runs(dir).map(|(run, _)| run).max()
 }
 
-/// Checks the logs of all running containers for rotation, at intervals.
+/// Checks the logs of all running containers for rotation, at intervals. It also makes the links that an earlier agent has
+/// not made.
 pub async fn rotate_forever(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(Duration::from_secs(LOG_POLL_S)).await;
         for pod in shared.pods() {
-            let dir = materials::log_dir(&shared.config, &pod);
+            let dir = shared.logs.of_pod(&pod);
             let sandboxes = shared.sandboxes_of(pod.uid());
             let containers = sandboxes.iter().flat_map(|s| &s.containers);
             let running: Vec<_> = containers.filter(|c| c.phase == ContainerPhase::Running).collect();
@@ -99,6 +100,7 @@ pub async fn rotate_forever(shared: Arc<Shared>) {
                 if let Err(error) = rotate(&shared, &log, &container.id).await {
                     tracing::info!(log = %log.display(), %error, "a log was not rotated");
                 }
+                super::link(&shared, &pod, &container.name, &container.id, log).await;
             }
         }
     }

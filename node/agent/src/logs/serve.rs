@@ -43,7 +43,7 @@ pub async fn container_logs(call: Call) -> Response<Body> {
     if !shared.runtime.has_files() {
         return empty();
     }
-    let path = materials::log_dir(&shared.config, &pod).join(materials::log_path(name, run));
+    let path = shared.logs.of_pod(&pod).join(materials::log_path(name, run));
     let (watched, uid, name) = (shared.clone(), pod.uid().to_owned(), name.to_owned());
     let ended = move || {
         let sandboxes = watched.sandboxes_of(&uid);

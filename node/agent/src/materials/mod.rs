@@ -10,7 +10,7 @@ mod sandbox;
 mod security;
 mod service_variables;
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use container_mounts::{devices, mounts};
 use environment::{expand_words, Environment};
@@ -29,7 +29,6 @@ use crate::{
     budget::Budget,
     cgroups,
     checkpoint::Part,
-    config::AgentConfig,
     constants::{CHECKPOINT_BYTES_MAX, CHECKPOINT_FAILURES_MAX, CHECKPOINT_TURN_S_MAX},
     runtime::{ContainerSpec, Device, Mount},
 };
@@ -50,11 +49,6 @@ pub enum MaterialError {
     Claims(String),
     #[error("{what} could not be written: {source}")]
     Io { what: String, source: std::io::Error },
-}
-
-/// Where the logs of a pod's containers are kept: `<root>/logs/<namespace>_<name>_<uid>`.
-pub fn log_dir(config: &AgentConfig, pod: &Pod) -> PathBuf {
-    config.root_dir.join("logs").join(format!("{}_{}_{}", pod.namespace(), pod.name(), pod.uid()))
 }
 
 /// A container's log, relative to its pod's log folder.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Container, ContainerPort, Pod};
 use keelstone_client::Object;
 
-use super::{log_dir, names::PodNames, resolver, security, MaterialError};
+use super::{names::PodNames, resolver, security, MaterialError};
 use crate::{
     agent::Shared,
     cgroups::PodCgroup,
@@ -43,7 +43,7 @@ pub fn sandbox_spec(shared: &Shared, pod: &Pod, attempt: u32) -> Result<SandboxS
         sysctls: security.sysctls.unwrap_or_default().into_iter().map(|s| (s.name, s.value)).collect(),
         labels: pod.metadata.labels.clone().unwrap_or_default(),
         annotations: BTreeMap::new(),
-        log_dir: log_dir(config, pod),
+        log_dir: shared.logs.of_pod(pod),
         port_mappings: port_mappings(&spec.containers),
         cgroup: PodCgroup::of(pod),
         se_linux: security.se_linux_options,

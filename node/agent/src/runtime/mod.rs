@@ -13,7 +13,10 @@ pub use hollow::{HollowMachine, HollowRuntime};
 use k8s_openapi::api::core::v1::{Container, Pod, SELinuxOptions};
 pub use streams::{StreamRequest, StreamServer, Streams};
 
-use crate::{cgroups::PodCgroup, images::ImageStore};
+use crate::{
+    cgroups::{Limits, PodCgroup},
+    images::ImageStore,
+};
 
 /// Bytes and files that a container has written in its own layer, by the container's id without its scheme.
 pub type Layers = BTreeMap<String, (u64, u64)>;
@@ -306,6 +309,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// The cgroup of a pod, by which what it uses is counted; `None` where nothing is counted.
     async fn cgroup(&self, _pod: &Pod) -> Result<Option<String>, RuntimeError> {
         Ok(None)
+    }
+
+    /// Limits all pods of the node together. A runtime without cgroups does nothing.
+    async fn limit_pods(&self, _limits: &Limits) -> Result<(), RuntimeError> {
+        Ok(())
     }
 
     /// The disk usage of the containers' own layers.

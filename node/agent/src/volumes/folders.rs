@@ -25,7 +25,7 @@ impl Volumes {
         }
     }
 
-    /// Removes a pod's volumes and logs; what is on the host's own paths stays.
+    /// Removes a pod's volumes; what is on the host's own paths stays.
     ///
     /// # Errors
     /// If something is still mounted: nothing is removed then, or it would go with what lies behind the mount.
@@ -38,18 +38,11 @@ impl Volumes {
             self.take_back(uid).await.map_err(io::Error::other)?;
             self.csi.forget(uid);
             let (dir, memory) = (self.pod_dir(uid), memory_dir(&self.config).join(uid));
-            let (logs, suffix) = (self.config.root_dir.join("logs"), format!("_{uid}"));
             let remove = move || {
                 // Taking the lock waits for a write that is under way there.
                 drop(folders.writing.lock());
                 remove_unmounted(&dir)?;
-                remove_unmounted(&memory)?;
-                for entry in std::fs::read_dir(logs).into_iter().flatten().flatten() {
-                    if entry.file_name().to_string_lossy().ends_with(&suffix) {
-                        tree::remove(&entry.path())?;
-                    }
-                }
-                Ok::<(), io::Error>(())
+                remove_unmounted(&memory)
             };
             self.env.offload(remove).await?;
         }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use fake::FakeApi;
 use keelstone_agent::{
-    containerd::BUSYBOX_IMAGE, runtime::Runtime, Agent, AgentClock, AgentConfig, Capacity, Settings,
+    containerd::BUSYBOX_IMAGE, runtime::Runtime, Agent, AgentClock, AgentConfig, Capacity, NodeOptions, Settings,
 };
 use keelstone_env::Env;
 use serde_json::{json, Value};
@@ -32,8 +32,8 @@ impl World {
         self.bed.dir.path().join(WORKER)
     }
 
-    pub async fn agent(&self) -> Agent {
-        let config = AgentConfig {
+    pub fn config(&self) -> AgentConfig {
+        AgentConfig {
             node_name: WORKER.into(),
             address: "127.0.0.1".into(),
             port: 0,
@@ -49,9 +49,16 @@ impl World {
             server_tls: None,
             clock: AgentClock { observe_every: Duration::from_millis(100) },
             settings: Settings { plugin_dir: self.root().join("kubelet"), ..Settings::default() },
-        };
+        }
+    }
+
+    pub async fn agent(&self) -> Agent {
+        self.agent_with(self.config(), NodeOptions::default()).await
+    }
+
+    pub async fn agent_with(&self, config: AgentConfig, options: NodeOptions) -> Agent {
         let runtime: Arc<dyn Runtime> = Arc::new(self.bed.fresh_runtime());
-        Agent::start(Env::os(), config, self.api.client(), runtime).await.unwrap()
+        Agent::start_with(Env::os(), config, options, self.api.client(), runtime).await.unwrap()
     }
 
     pub fn pod(&self, name: &str, mut spec: Value) {
@@ -120,7 +127,7 @@ pub fn with(mut object: Value, extra: Value) -> Value {
     object
 }
 
-async fn log(agent: &Agent, pod: &str, query: &str) -> String {
+pub async fn log(agent: &Agent, pod: &str, query: &str) -> String {
     let mut io = tokio::net::TcpStream::connect(("127.0.0.1", agent.port())).await.unwrap();
     let request = format!("GET /containerLogs/default/{pod}/main{query} HTTP/1.0\r\n\r\n");
     io.write_all(request.as_bytes()).await.unwrap();

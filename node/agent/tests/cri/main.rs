@@ -4,7 +4,9 @@
 
 mod agent;
 mod bed;
+mod cgroups;
 mod life;
+mod logs;
 mod net;
 mod streams;
 mod users;

@@ -165,6 +165,11 @@ impl Bed {
         Running { stop: Some(stop), thread: Some(thread) }
     }
 
+    /// Runs a program on the node, and returns its output.
+    pub fn command(&self, words: &str) -> Result<String, String> {
+        run("ip", &format!("netns exec {}-node {words}", self.tag))
+    }
+
     /// `ip` with these arguments on a host.
     pub fn host(&self, host: &str, arguments: &str) {
         run("ip", &format!("-n {}-{host} {arguments}", self.tag)).unwrap();

@@ -4,6 +4,7 @@
 mod bed;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
+mod firewall;
 mod scale;
 
 use std::{

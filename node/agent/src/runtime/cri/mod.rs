@@ -38,7 +38,7 @@ use super::{
     StreamRequest, StreamServer,
 };
 use crate::{
-    cgroups::{self, Driver, PodCgroup, Qos},
+    cgroups::{self, Driver, Limits, PodCgroup, Qos},
     constants::{CRI_ANSWER_BYTES_MAX, CRI_CALL_S_MAX, CRI_QUICK_CALL_S_MAX, EXEC_BYTES_MAX},
     images::{ImageName, ImageStore},
     socket,
@@ -236,11 +236,18 @@ impl CriRuntime {
                 if left.state == pb::PodSandboxState::SandboxReady as i32 {
                     return Ok(Earlier::Whole(left.id));
                 }
-                self.remove_sandbox(&left.id).await?;
+                self.remove_sandbox_alone(&left.id).await?;
                 found = Earlier::Removed;
             }
         }
         Ok(found)
+    }
+
+    /// Removes a sandbox, and leaves its pod's cgroup.
+    async fn remove_sandbox_alone(&self, id: &str) -> Result<(), RuntimeError> {
+        self.stop_sandbox(id).await?;
+        let request = pb::RemovePodSandboxRequest { pod_sandbox_id: id.to_owned() };
+        gone_is_fine(call(CALL, self.runtime().remove_pod_sandbox(request)).await).map(drop)
     }
 
     async fn image_status(&self, image: &str) -> Result<Option<pb::Image>, RuntimeError> {
@@ -331,6 +338,12 @@ impl Runtime for CriRuntime {
     async fn cgroup(&self, pod: &Pod) -> Result<Option<String>, RuntimeError> {
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
         Ok(Some(self.driver().await?.of_pod(&self.options.cgroup_parent, Qos::of(pod), uid)))
+    }
+
+    async fn limit_pods(&self, limits: &Limits) -> Result<(), RuntimeError> {
+        let (driver, parent, limits) = (self.driver().await?, self.options.cgroup_parent.clone(), limits.clone());
+        let set = self.env.offload(move || cgroups::set_pods(driver, &parent, &limits)).await;
+        set.map_err(|error| RuntimeError::Failed(format!("the cgroup of all pods: {error}")))
     }
 
     async fn layers(&self) -> Result<Layers, RuntimeError> {
@@ -432,12 +445,16 @@ impl Runtime for CriRuntime {
     }
 
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError> {
-        self.stop_sandbox(id).await?;
-        let status = gone_is_fine(self.sandbox_status(id).await)?;
-        let uid = status.metadata.unwrap_or_default().uid;
-        let request = pb::RemovePodSandboxRequest { pod_sandbox_id: id.to_owned() };
-        gone_is_fine(call(CALL, self.runtime().remove_pod_sandbox(request)).await)?;
-        self.remove_cgroup(&uid).await
+        let uid = gone_is_fine(self.sandbox_status(id).await)?.metadata.unwrap_or_default().uid;
+        let mut of_pod = messages::own(&self.options.node);
+        of_pod.insert(messages::POD_UID.to_owned(), uid.clone());
+        // All sandboxes of a pod share its cgroup, and systemd ends what runs in a slice that is removed.
+        let is_last = self.list_sandboxes(of_pod).await?.iter().all(|sandbox| sandbox.id == id);
+        self.remove_sandbox_alone(id).await?;
+        match is_last {
+            true => self.remove_cgroup(&uid).await,
+            false => Ok(()),
+        }
     }
 
     async fn start_container(

@@ -1,0 +1,61 @@
+//! The cgroups that the agent makes around the runtime's own.
+
+use std::path::{Path, PathBuf};
+
+use keelstone_agent::{
+    cgroups::{is_unified, Driver, Qos},
+    runtime::{Runtime, SandboxSpec},
+};
+use serde_json::json;
+
+use super::{
+    agent::{shell, World},
+    bed::Bed,
+};
+
+fn folder(controller: &str, cgroup: &str) -> PathBuf {
+    let hierarchy = if is_unified() { "" } else { controller };
+    Path::new("/sys/fs/cgroup").join(hierarchy).join(cgroup.trim_start_matches('/'))
+}
+
+/// The number in a cgroup's file, which has one name in version 1 and another in version 2.
+fn number(cgroup: &str, controller: &str, files: [&str; 2]) -> Option<u64> {
+    let file = folder(controller, cgroup).join(files[usize::from(is_unified())]);
+    std::fs::read_to_string(file).ok()?.trim().parse().ok()
+}
+
+/// With systemd the removal of a pod's cgroup ends all that runs in it. Here the kernel would refuse it, so both
+/// sandboxes are stopped.
+#[tokio::test]
+async fn a_pods_cgroup_goes_with_its_last_sandbox() {
+    let Some(bed) = Bed::new() else { return };
+    let spec = bed.sandbox("twice");
+    let cgroup = Driver::Cgroupfs.of_pod(&bed.containerd.cgroup_parent(), Qos::BestEffort, &spec.pod.uid);
+    let mut sandboxes = Vec::new();
+    for attempt in 0..2 {
+        let id = bed.runtime.start_sandbox(&SandboxSpec { attempt, ..spec.clone() }).await.unwrap();
+        bed.runtime.stop_sandbox(&id).await.unwrap();
+        sandboxes.push(id);
+    }
+    for (id, stays) in sandboxes.iter().zip([true, false]) {
+        bed.runtime.remove_sandbox(id).await.unwrap();
+        assert_eq!(folder("memory", &cgroup).exists(), stays);
+    }
+}
+
+#[tokio::test]
+async fn pods_together_have_what_is_not_reserved_and_best_effort_weighs_least() {
+    let Some(world) = World::new() else { return };
+    let mut config = world.config();
+    config.settings.reserved = vec!["cpu=1,memory=1Gi".parse().unwrap()];
+    let _agent = world.agent_with(config, Default::default()).await;
+    for name in ["one", "two"] {
+        world.pod(name, json!({"containers": [shell("sleep 1000")]}));
+        world.phase(name, "Running").await;
+    }
+    let of = |class| Driver::Cgroupfs.of_class(&world.bed.containerd.cgroup_parent(), class);
+    let weight = |class| number(&of(class), "cpu", ["cpu.shares", "cpu.weight"]);
+    let [all, least] = if is_unified() { [313, 1] } else { [8 * 1024, 2] };
+    assert_eq!((weight(Qos::Guaranteed), weight(Qos::BestEffort)), (Some(all), Some(least)));
+    assert_eq!(number(&of(Qos::Guaranteed), "memory", ["memory.limit_in_bytes", "memory.max"]), Some(7 << 30));
+}
