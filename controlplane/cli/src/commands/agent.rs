@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
+use k8s_openapi::api::core::v1::Taint;
 use keelstone_agent::{
     cgroups::Driver,
     runtime::{
@@ -8,7 +9,7 @@ use keelstone_agent::{
         process::ProcessRuntime,
         HollowMachine, HollowRuntime, Runtime,
     },
-    Agent, AgentClock, AgentConfig, Capacity, Logind, Reserved, Settings, ShutdownSettings, Threshold,
+    Agent, AgentClock, AgentConfig, Capacity, Logind, NodeOptions, Reserved, Settings, ShutdownSettings, Threshold,
 };
 use keelstone_client::ClusterPin;
 use keelstone_controllers::load_balancer::plan::ANNOUNCES;
@@ -19,6 +20,12 @@ use super::{
     node_services::{self, NodeServices, Parts},
 };
 use crate::{kubeconfig::Credentials, Failure};
+
+/// Where log collectors look for the logs of pods, and for links to them.
+const POD_LOGS: &str = "/var/log/pods";
+const CONTAINER_LOGS: &str = "/var/log/containers";
+/// Below that of any container, so that the kernel kills the agent, and with it the node's DNS, last.
+const OOM_SCORE_ADJ: i32 = -999;
 
 #[derive(Args)]
 pub struct AgentArguments {
@@ -37,9 +44,13 @@ pub struct AgentArguments {
     /// The kubeconfig with the API servers and this node's client certificate.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The directory for volumes, logs and the state of the `process` runtime.
+    /// The directory for volumes, records and the state of the `process` runtime.
     #[arg(long)]
     pub root_dir: PathBuf,
+    /// The directory for the logs of pods [default: /var/log/pods; ROOT-DIR/logs with --cgroup-parent or a runtime other
+    /// than `cri`].
+    #[arg(long)]
+    pod_logs_dir: Option<PathBuf>,
     /// The container runtime: cri, process (host processes in their own namespaces) or hollow (simulated, for scale
     /// tests).
     #[arg(long, default_value = "cri")]
@@ -47,12 +58,15 @@ pub struct AgentArguments {
     /// The socket of the CRI runtime.
     #[arg(long, default_value = "/run/containerd/containerd.sock")]
     runtime_socket: PathBuf,
-    /// The parent cgroup of the node's pods, for `cri`.
+    /// The parent cgroup of the node's pods, for `cri`. Nodes that share a machine need one each.
     #[arg(long, default_value = "")]
     cgroup_parent: String,
     /// The cgroup driver, cgroupfs or systemd, if the runtime does not report its own.
     #[arg(long, default_value = "cgroupfs")]
     cgroup_driver: String,
+    /// The agent's own oom_score_adj, for `cri` [default: -999; unchanged with --cgroup-parent].
+    #[arg(long, allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(-1000..=1000))]
+    oom_score_adj: Option<i32>,
     /// The node's pod CIDR, as a.b.c.0/24.
     #[arg(long, default_value = "10.88.1.0/24")]
     pod_cidr: String,
@@ -102,6 +116,15 @@ pub struct AgentArguments {
     /// Labels of the node: key=value,...
     #[arg(long, value_delimiter = ',')]
     node_labels: Vec<String>,
+    /// Taints of the Node when the agent creates it: key=value:effect,...
+    #[arg(long, value_delimiter = ',', value_parser = keelstone_agent::parse_taint)]
+    register_with_taints: Vec<Taint>,
+    /// external: a cloud controller manager initialises the Node and sets its addresses.
+    #[arg(long, value_parser = ["external", ""], hide_possible_values = true)]
+    cloud_provider: Option<String>,
+    /// The machine's ID at its cloud provider, as spec.providerID of the Node when the agent creates it.
+    #[arg(long)]
+    provider_id: Option<String>,
     /// The longest interval between updates of the node's status, in seconds.
     #[arg(long, default_value_t = 10)]
     node_status_period_s: u64,
@@ -122,7 +145,35 @@ pub struct AgentArguments {
     memory_bytes: u64,
 }
 
+impl AgentArguments {
+    /// Whether the node is the only one of its machine. Others leave the machine's folders and priorities alone.
+    fn has_the_machine(&self) -> bool {
+        self.runtime == "cri" && self.cgroup_parent.trim_matches('/').is_empty()
+    }
+
+    fn options(&self) -> NodeOptions {
+        let mut options = NodeOptions::default();
+        options.pod_logs_dir = self.pod_logs_dir.clone().or_else(|| self.has_the_machine().then(|| POD_LOGS.into()));
+        let has_links = self.has_the_machine() || options.pod_logs_dir == Some(POD_LOGS.into());
+        options.container_logs_dir = has_links.then(|| CONTAINER_LOGS.into());
+        options.external_cloud_provider = self.cloud_provider.as_deref() == Some("external");
+        options.provider_id = self.provider_id.clone().filter(|id| !id.is_empty());
+        options.taints.clone_from(&self.register_with_taints);
+        options
+    }
+
+    /// The containers of the runtime `process` are the agent's children, and would inherit it.
+    fn oom_score_adj(&self) -> Option<i32> {
+        self.oom_score_adj.or(self.has_the_machine().then_some(OOM_SCORE_ADJ)).filter(|_| self.runtime == "cri")
+    }
+}
+
 pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
+    if let Some(score) = arguments.oom_score_adj() {
+        if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
+            tracing::warn!(score, %error, "without CAP_SYS_RESOURCE the kernel may kill the agent before its pods");
+        }
+    }
     let env = Env::os();
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =
@@ -133,7 +184,7 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     let client = credentials.agent_client(&env, config.lease_renew_period)?;
     let runtime = runtime(&env, &arguments).await?;
     node_services::start(&env, parts, &arguments, &credentials)?;
-    let agent = Agent::start(env, config, client, runtime).await?;
+    let agent = Agent::start_with(env, config, arguments.options(), client, runtime).await?;
     tracing::info!(node = %arguments.name, port = agent.port(), runtime = %arguments.runtime, "the agent serves");
     asked_to_stop().await
 }
@@ -255,7 +306,48 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
 
 #[cfg(test)]
 mod tests {
+    use clap::{Command, FromArgMatches};
+
     use super::*;
+
+    fn parse(flags: &str) -> Result<AgentArguments, clap::Error> {
+        let line = format!("agent --name n --address 192.0.2.1 --kubeconfig k --root-dir r {flags}");
+        let matches = AgentArguments::augment_args(Command::new("agent")).try_get_matches_from(line.split_whitespace());
+        AgentArguments::from_arg_matches(&matches?)
+    }
+
+    #[test]
+    fn only_a_node_that_has_its_machine_takes_its_log_folders_and_priority() {
+        for (flags, pods, links, score) in [
+            ("", Some(POD_LOGS), true, Some(-999)),
+            ("--pod-logs-dir /mnt/logs --oom-score-adj -5", Some("/mnt/logs"), true, Some(-5)),
+            ("--cgroup-parent /w1", None, false, None),
+            ("--cgroup-parent /w1 --pod-logs-dir /w1/logs", Some("/w1/logs"), false, None),
+            (
+                "--cgroup-parent /w1 --pod-logs-dir /var/log/pods/ --oom-score-adj=-999",
+                Some(POD_LOGS),
+                true,
+                Some(-999),
+            ),
+            ("--runtime process --oom-score-adj=-999", None, false, None),
+        ] {
+            let arguments = parse(flags).unwrap();
+            let options = arguments.options();
+            let found = (options.pod_logs_dir, options.container_logs_dir.is_some(), arguments.oom_score_adj());
+            assert_eq!(found, (pods.map(PathBuf::from), links, score), "{flags}");
+        }
+    }
+
+    #[test]
+    fn the_flags_for_clouds_are_the_kubelets() {
+        let flags =
+            "--cloud-provider=external --provider-id=aws:///a/i-1 --register-with-taints=a=b:NoSchedule,c:NoExecute";
+        let options = parse(flags).unwrap().options();
+        assert!(options.external_cloud_provider);
+        assert_eq!((options.provider_id.as_deref(), options.taints.len()), (Some("aws:///a/i-1"), 2));
+        assert!(!parse("--cloud-provider=").unwrap().options().external_cloud_provider);
+        assert!(parse("--cloud-provider=aws").is_err() && parse("--register-with-taints=a=b").is_err());
+    }
 
     #[test]
     fn only_sysctls_of_a_pods_own_namespaces_may_be_allowed() {

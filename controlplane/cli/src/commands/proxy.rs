@@ -44,7 +44,7 @@ pub struct ProxyArguments {
     /// The listen address for /metrics; empty disables it.
     #[arg(long, default_value = "127.0.0.1:10249")]
     metrics_bind_address: String,
-    /// Removes the proxy's nftables rules and exits. Otherwise they stay when the proxy stops.
+    /// Removes the proxy's nftables and iptables rules and exits. Otherwise they stay when the proxy stops.
     #[arg(long)]
     cleanup: bool,
 }
