@@ -14,6 +14,8 @@ pub const TOKEN_S_MAX: i64 = 1 << 32;
 pub const CLOCK_LEEWAY_S: i64 = 60;
 /// The lifetime in seconds of the token that is projected into pods: an hour and a little more.
 pub const POD_TOKEN_S: i64 = 3607;
+/// The lifetime in seconds that such a token is signed for, so that programs which read it only once keep working: a year.
+pub const POD_TOKEN_EXTENDED_S: i64 = 365 * 24 * 3600;
 /// How long a pod stays on a node that is not ready or not reachable, in seconds, unless it says otherwise.
 pub const TOLERATION_S_DEFAULT: i64 = 300;
 /// How often, 100 ms apart, admission polls for the service account `default` of a new namespace.

@@ -4,7 +4,7 @@ use keelstone_env::Identity;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 
 use super::{
-    bootstrap_token, secret_token,
+    bootstrap_token, secret_token, service_account,
     token_use::{Day, TokenUses},
     Issuers, StaticTokens, TokenError, TokenIssuer, TokenWebhook,
 };
@@ -105,6 +105,12 @@ impl Authenticator {
             return Ok(User::anonymous());
         }
         Err(ApiStatus::unauthorized(""))
+    }
+
+    /// The seconds for which a pod has not renewed the token in the header that authenticated `user`, if that token is good
+    /// only because it was extended.
+    pub fn stale_token_s(authorization: Option<&str>, user: &User, now_s: i64) -> Option<i64> {
+        service_account::stale_s(authorization.and_then(bearer_token)?, user, now_s)
     }
 
     /// The user of a bearer token, and for which of `audiences` it is good (TokenReview asks for this).

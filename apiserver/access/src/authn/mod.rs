@@ -6,6 +6,7 @@ mod bootstrap_token;
 mod claims;
 mod impersonation;
 mod jwt;
+mod key;
 mod secret_token;
 mod service_account;
 mod static_tokens;

@@ -8,16 +8,19 @@ use keelstone_machinery::{
 };
 use serde_json::{json, Value};
 
-use super::{Audience, BoundObject, Claims, KubernetesClaims, TokenError, TokenKeys};
+use super::{token_key::decode_json, Audience, BoundObject, Claims, KubernetesClaims, TokenError, TokenKeys};
 use crate::{
-    constants::{CLOCK_LEEWAY_S, TOKEN_S_DEFAULT, TOKEN_S_MAX, TOKEN_S_MIN},
+    constants::{CLOCK_LEEWAY_S, POD_TOKEN_EXTENDED_S, POD_TOKEN_S, TOKEN_S_DEFAULT, TOKEN_S_MAX, TOKEN_S_MIN},
     Listed, Lister, User,
 };
 
 /// Issues and judges service account tokens.
 pub struct TokenIssuer {
     issuer: String,
+    /// Other issuers whose tokens are accepted.
+    old_issuers: Vec<String>,
     api_audiences: Vec<String>,
+    extends_pod_tokens: bool,
     pub(super) keys: TokenKeys,
 }
 
@@ -38,7 +41,19 @@ impl TokenIssuer {
     /// `api_audiences` are the audiences that this API server answers to; empty: the issuer alone.
     pub fn new(issuer: &str, api_audiences: Vec<String>, keys: TokenKeys) -> Self {
         let api_audiences = if api_audiences.is_empty() { vec![issuer.to_owned()] } else { api_audiences };
-        Self { issuer: issuer.to_owned(), api_audiences, keys }
+        Self { issuer: issuer.to_owned(), old_issuers: Vec::new(), api_audiences, extends_pod_tokens: false, keys }
+    }
+
+    /// Accepts tokens that name one of these issuers as well.
+    #[must_use]
+    pub fn with_old_issuers(self, old_issuers: Vec<String>) -> Self {
+        Self { old_issuers, ..self }
+    }
+
+    /// If `extended`, the token that admission gives to pods is signed for a year, and says in `warnafter` when it was to end.
+    #[must_use]
+    pub fn with_extended_pod_tokens(self, extended: bool) -> Self {
+        Self { extends_pod_tokens: extended, ..self }
     }
 
     pub fn issuer(&self) -> &str {
@@ -61,7 +76,7 @@ impl TokenIssuer {
             "jwks_uri": jwks_uri,
             "response_types_supported": ["id_token"],
             "subject_types_supported": ["public"],
-            "id_token_signing_alg_values_supported": ["ES256"],
+            "id_token_signing_alg_values_supported": self.keys.algorithms(),
         })
     }
 
@@ -92,16 +107,25 @@ impl TokenIssuer {
         let kubernetes = self.bind(spec, input)?;
         let account = &input.service_account;
         let (namespace, name) = (meta_text(account, "namespace"), meta_text(account, "name"));
-        let claims = Claims {
+        let is_extended = self.extends_pod_tokens
+            && expiration_s == POD_TOKEN_S
+            && kubernetes.pod.is_some()
+            && audiences.iter().all(|audience| self.api_audiences.contains(audience));
+        // The answer names this end in any case, so that the node renews the token in time.
+        let end_s = input.now_s + expiration_s;
+        let mut claims = json!(Claims {
             aud: Audience::Many(audiences.clone()),
-            exp: input.now_s + expiration_s,
+            exp: if is_extended { input.now_s + POD_TOKEN_EXTENDED_S } else { end_s },
             iat: input.now_s,
             nbf: input.now_s,
             iss: self.issuer.clone(),
             jti: input.token_id.clone(),
             sub: User::service_account(namespace, name, "").name,
             kubernetes,
-        };
+        });
+        if is_extended {
+            claims["kubernetes.io"]["warnafter"] = json!(end_s);
+        }
         let mut answer = request.clone();
         answer["apiVersion"] = json!("authentication.k8s.io/v1");
         answer["kind"] = json!("TokenRequest");
@@ -111,8 +135,8 @@ impl TokenIssuer {
         answer["spec"]["audiences"] = json!(audiences);
         answer["spec"]["expirationSeconds"] = json!(expiration_s);
         answer["status"] = json!({
-            "token": self.keys.sign(&claims),
-            "expirationTimestamp": meta::rfc3339_from_unix(claims.exp),
+            "token": self.keys.sign_any(&claims),
+            "expirationTimestamp": meta::rfc3339_from_unix(end_s),
         });
         Ok(answer)
     }
@@ -171,7 +195,8 @@ impl TokenIssuer {
         lister: &Arc<dyn Lister>,
         now_s: i64,
     ) -> Result<(User, Vec<String>), TokenError> {
-        let claims = self.keys.verify(token, &self.issuer)?;
+        let is_own = |claims: &Claims| claims.iss == self.issuer || self.old_issuers.contains(&claims.iss);
+        let claims = self.keys.verify_any(token, is_own)?;
         if now_s > claims.exp.saturating_add(CLOCK_LEEWAY_S) {
             return Err(TokenError::Expired);
         }
@@ -196,6 +221,14 @@ impl TokenIssuer {
         }
         Ok((user_of(&claims), common))
     }
+}
+
+/// The seconds by which an extended token has outlived its `warnafter`. It verifies nothing: `user` is whom the token
+/// has authenticated.
+pub(super) fn stale_s(token: &str, user: &User, now_s: i64) -> Option<i64> {
+    user.extra.get("authentication.kubernetes.io/pod-name")?;
+    let claims: Value = decode_json(token.split('.').nth(1)?).ok()?;
+    Some(now_s.saturating_sub(claims["kubernetes.io"]["warnafter"].as_i64()?)).filter(|stale_s| *stale_s > 0)
 }
 
 /// An object that a finalizer keeps counts as gone soon after its `deletionTimestamp`, which for a pod is the end of its

@@ -18,6 +18,8 @@ use p256::{
 };
 use serde_json::{json, Value};
 
+use crate::token_keys::{forged, recorded};
+
 const KEY: &str = include_str!("../token-key.pem");
 const NOW: i64 = 1_800_000_000;
 const OWN: &str = "https://kubernetes.default.svc";
@@ -42,7 +44,11 @@ impl Publisher for Shop {
                 Ok(json!({"issuer": "https://login.example", "jwks_uri": "https://login.example/keys?p=1"}))
             }
             "https://login.example/keys?p=1" if self.has_no_keys.load(Ordering::Relaxed) => Ok(json!({"keys": []})),
-            "https://login.example/keys?p=1" => Ok(TokenKeys::from_pem(KEY).unwrap().jwks()),
+            "https://login.example/keys?p=1" => {
+                let mut set = TokenKeys::from_pem(KEY).unwrap().jwks();
+                set["keys"].as_array_mut().unwrap().extend(recorded().iter().map(|one| one["jwk"].clone()));
+                Ok(set)
+            }
             other => Err(format!("{other}: not found")),
         }
     }
@@ -231,4 +237,15 @@ fn anonymous_requests_come_in_at_some_paths_alone() {
     assert!(!allowed("anonymous: {enabled: false}", "/livez"));
     let some = "anonymous: {enabled: true, conditions: [{path: /livez}]}";
     assert!(allowed(some, "/livez") && !allowed(some, "/livez/ping"));
+}
+
+#[tokio::test]
+async fn an_issuer_may_sign_with_rsa_and_on_each_curve() {
+    let issuers = Issuers::new(Arc::new(Shop::default()), parse(&issuer(SIMPLE)).unwrap());
+    for one in recorded() {
+        let token = one["token"].as_str().unwrap();
+        let user = issuers.authenticate(token, NOW).await.unwrap();
+        assert_eq!(user.unwrap().name, "login:system:serviceaccount:n:robot");
+        assert!(issuers.authenticate(&forged(token), NOW).await.unwrap().is_err(), "{}", one["jwk"]);
+    }
 }

@@ -6,4 +6,5 @@ mod nodes;
 mod pod_security;
 mod policies;
 mod rbac;
+mod token_keys;
 mod tokens;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use keelstone_access::{
     authn::{Authenticator, AuthnConfig, StaticTokens, TokenError, TokenIssuer, TokenKeys, TokenRequestInput},
-    constants::{CLOCK_LEEWAY_S, TOKEN_BYTES_MAX, TOKEN_S_MAX, TOKEN_S_MIN},
+    constants::{CLOCK_LEEWAY_S, POD_TOKEN_EXTENDED_S, POD_TOKEN_S, TOKEN_BYTES_MAX, TOKEN_S_MAX, TOKEN_S_MIN},
     FixedLister, Lister,
 };
 use keelstone_env::Identity;
@@ -15,7 +15,7 @@ const KEY: &str = include_str!("../token-key.pem");
 const NOW: i64 = 1_800_000_000;
 
 fn issuer() -> TokenIssuer {
-    TokenIssuer::new("https://issuer", Vec::new(), TokenKeys::from_pem(KEY).unwrap())
+    TokenIssuer::new("https://issuer", Vec::new(), TokenKeys::from_pem(KEY).unwrap()).with_extended_pod_tokens(true)
 }
 
 fn account(uid: &str) -> Value {
@@ -62,6 +62,24 @@ async fn a_token_lives_until_it_expires() {
     assert_eq!(authenticate(&token, &lister, NOW + 601 + CLOCK_LEEWAY_S).await, Err(TokenError::Expired));
     assert_eq!(authenticate(&token, &lister, NOW - CLOCK_LEEWAY_S).await, Ok(name));
     assert_eq!(authenticate(&token, &lister, NOW - CLOCK_LEEWAY_S - 1).await, Err(TokenError::NotYetValid));
+}
+
+#[tokio::test]
+async fn only_the_default_token_of_a_pod_is_extended() {
+    let lister = lister(&[("serviceaccounts", account("u1")), ("pods", pod("p1")), ("secrets", pod("p1"))]);
+    for (kind, seconds, audiences, lives_s) in [
+        ("Pod", POD_TOKEN_S, vec![], POD_TOKEN_EXTENDED_S),
+        ("Pod", POD_TOKEN_S, vec!["https://issuer"], POD_TOKEN_EXTENDED_S),
+        ("Pod", POD_TOKEN_S, vec!["https://issuer", "vault"], POD_TOKEN_S),
+        ("Pod", POD_TOKEN_S + 1, vec![], POD_TOKEN_S + 1),
+        ("Secret", POD_TOKEN_S, vec![], POD_TOKEN_S),
+    ] {
+        let spec = json!({"boundObjectRef": {"kind": kind}, "expirationSeconds": seconds, "audiences": audiences});
+        let token = request_token(&json!({"spec": spec}), Some(&pod("p1"))).unwrap();
+        let last_s = NOW + lives_s + CLOCK_LEEWAY_S;
+        assert!(authenticate(&token, &lister, last_s).await.is_ok(), "{spec}");
+        assert_eq!(authenticate(&token, &lister, last_s + 1).await, Err(TokenError::Expired), "{spec}");
+    }
 }
 
 #[tokio::test]

@@ -139,6 +139,14 @@ impl AuthenticationConfig {
     /// # Errors
     /// All faults of the file, in one message.
     pub fn parse(text: &str, own_issuer: &str) -> Result<Self, String> {
+        Self::parse_beside(text, &[own_issuer.to_owned()])
+    }
+
+    /// As [`AuthenticationConfig::parse`], for a cluster that accepts its own tokens under several issuers.
+    ///
+    /// # Errors
+    /// All faults of the file, in one message.
+    pub fn parse_beside(text: &str, own_issuers: &[String]) -> Result<Self, String> {
         let document = Document::deserialize(document::parse(text)?).map_err(|error| error.to_string())?;
         let (group, versions) = ("apiserver.config.k8s.io", ["v1", "v1beta1", "v1alpha1"]);
         document::check_kind(&document.api_version, &document.kind, group, &versions, "AuthenticationConfiguration")?;
@@ -150,7 +158,7 @@ impl AuthenticationConfig {
         let mut issuers: Vec<IssuerConfig> = Vec::new();
         for (index, jwt) in document.jwt.into_iter().enumerate() {
             let at = all.index(index);
-            let issuer = jwt.read(own_issuer, &at, &mut causes);
+            let issuer = jwt.read(own_issuers, &at, &mut causes);
             if issuers.iter().any(|other| other.url == issuer.url) {
                 causes.duplicate(&at.child("issuer").child("url"), issuer.url.as_str());
             }
@@ -179,7 +187,7 @@ impl AnonymousFields {
 }
 
 impl Jwt {
-    fn read(self, own_issuer: &str, at: &Path, causes: &mut Causes) -> IssuerConfig {
+    fn read(self, own_issuers: &[String], at: &Path, causes: &mut Causes) -> IssuerConfig {
         let issuer = at.child("issuer");
         let IssuerFields { url, discovery_url, certificate_authority, audiences, audience_match_policy } = self.issuer;
         if url.is_empty() {
@@ -187,8 +195,8 @@ impl Jwt {
         } else {
             check_url(&url, &issuer.child("url"), causes);
         }
-        if url == own_issuer {
-            let text = format!("URL must not overlap with disallowed issuers: [{own_issuer}]");
+        if own_issuers.contains(&url) {
+            let text = format!("URL must not overlap with disallowed issuers: [{}]", own_issuers.join(" "));
             causes.invalid(&issuer.child("url"), url.as_str(), &text);
         }
         let discovery_at = issuer.child("discoveryURL");

@@ -1,0 +1,177 @@
+//! Single keys that sign and verify JSON Web Tokens: their PEM, their algorithm and their JSON Web Key.
+
+use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
+use keelstone_pki::KeyKind;
+use p256::{
+    ecdsa::signature::{Signer, Verifier},
+    pkcs8::{DecodePrivateKey, EncodePublicKey},
+    SecretKey,
+};
+use ring::{
+    rand::SystemRandom,
+    signature::{self, RsaKeyPair, RsaPublicKeyComponents, UnparsedPublicKey},
+};
+use rustls::sign::public_key_to_spki;
+use rustls_pki_types::{alg_id, pem::PemObject, PrivateKeyDer};
+use serde_json::{json, Value};
+use sha2::{Digest, Sha256};
+use x509_parser::{certificate::X509Certificate, prelude::FromDer, public_key, x509::SubjectPublicKeyInfo};
+
+/// The sizes of RSA keys whose signatures ring verifies.
+const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
+
+/// A key whose signatures need no randomness: ECDSA with the nonces of RFC 6979, or RSA with the padding of PKCS #1.
+pub enum PrivateKey {
+    Es256(p256::ecdsa::SigningKey),
+    Rs256(Box<RsaKeyPair>),
+}
+
+impl PrivateKey {
+    /// The first private key of a PEM text: PKCS #8, PKCS #1 or SEC 1.
+    pub fn from_pem(pem: &str) -> Result<Self, String> {
+        let ec = |secret: SecretKey| Self::Es256(secret.into());
+        let rsa = |pair| Self::Rs256(Box::new(pair));
+        let read = match PrivateKeyDer::from_pem_slice(pem.as_bytes()) {
+            Ok(PrivateKeyDer::Sec1(key)) => SecretKey::from_sec1_der(key.secret_sec1_der()).ok().map(ec),
+            Ok(PrivateKeyDer::Pkcs1(key)) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok().map(rsa),
+            Ok(PrivateKeyDer::Pkcs8(key)) => {
+                let der = key.secret_pkcs8_der();
+                SecretKey::from_pkcs8_der(der).ok().map(ec).or_else(|| RsaKeyPair::from_pkcs8(der).ok().map(rsa))
+            }
+            _ => None,
+        };
+        read.ok_or_else(|| "a private key in PEM is needed, EC on P-256 or RSA of 2048 to 4096 bits".into())
+    }
+
+    pub fn public(&self) -> Result<PublicKey, String> {
+        match self {
+            Self::Es256(key) => {
+                let der = key.verifying_key().to_public_key_der().map_err(|error| error.to_string())?;
+                PublicKey::from_der(der.as_bytes())
+            }
+            Self::Rs256(pair) => PublicKey::from_pkcs1(pair.public().as_ref()),
+        }
+    }
+
+    pub fn sign(&self, message: &[u8]) -> Vec<u8> {
+        match self {
+            Self::Es256(key) => Signer::<p256::ecdsa::Signature>::sign(key, message).to_bytes().to_vec(),
+            Self::Rs256(pair) => {
+                let mut signature = vec![0; pair.public().modulus_len()];
+                // ring asks for a source of randomness, from which this padding draws nothing.
+                let signed = pair.sign(&signature::RSA_PKCS1_SHA256, &SystemRandom::new(), message, &mut signature);
+                signed.expect("a key that ring has checked signs into a buffer of its size");
+                signature
+            }
+        }
+    }
+}
+
+/// A key that verifies tokens, with the one algorithm that Kubernetes uses for its kind.
+#[derive(PartialEq, Eq)]
+pub struct PublicKey {
+    /// The SHA-256 of the key in DER, as Kubernetes forms it.
+    pub id: String,
+    numbers: Numbers,
+}
+
+/// Points are uncompressed, as in SEC 1.
+#[derive(PartialEq, Eq)]
+enum Numbers {
+    P256(Vec<u8>),
+    P384(Vec<u8>),
+    P521(Vec<u8>),
+    Rsa { n: Vec<u8>, e: Vec<u8> },
+}
+
+impl PublicKey {
+    /// The keys of all public keys, private keys and certificates in a PEM text; at least one.
+    pub fn all_in_pem(text: &str) -> Result<Vec<Self>, String> {
+        let read = |block: &pem::Pem| match block.tag() {
+            "PUBLIC KEY" => Some(Self::from_der(block.contents())),
+            "RSA PUBLIC KEY" => Some(Self::from_pkcs1(block.contents())),
+            "CERTIFICATE" => Some(match X509Certificate::from_der(block.contents()) {
+                Ok((_, certificate)) => Self::from_der(certificate.public_key().raw),
+                Err(error) => Err(format!("a certificate cannot be read: {error}")),
+            }),
+            tag if tag.ends_with("PRIVATE KEY") => Some(match PrivateKey::from_pem(&pem::encode(block)) {
+                Ok(key) => key.public(),
+                Err(_) => Err("a private key cannot be read: give its public key (openssl pkey -pubout)".into()),
+            }),
+            _ => None,
+        };
+        let blocks = pem::parse_many(text).map_err(|error| error.to_string())?;
+        let keys: Vec<Self> = blocks.iter().filter_map(read).collect::<Result<_, _>>()?;
+        Some(keys).filter(|keys| !keys.is_empty()).ok_or_else(|| "there is no key or certificate in PEM".into())
+    }
+
+    fn from_pkcs1(der: &[u8]) -> Result<Self, String> {
+        Self::from_der(&public_key_to_spki(&alg_id::RSA_ENCRYPTION, der))
+    }
+
+    /// Reads a `SubjectPublicKeyInfo`.
+    fn from_der(der: &[u8]) -> Result<Self, String> {
+        let read = || {
+            let (_, info) = SubjectPublicKeyInfo::from_der(der).ok()?;
+            let point = Some(info.subject_public_key.data.to_vec()).filter(|point| point.first() == Some(&4));
+            let unsigned = |number: &[u8]| number.iter().copied().skip_while(|byte| *byte == 0).collect::<Vec<_>>();
+            match (keelstone_pki::PublicKey::from_der(der)?.kind, info.parsed().ok()?) {
+                (KeyKind::P256, _) => point.map(Numbers::P256),
+                (KeyKind::P384, _) => point.map(Numbers::P384),
+                (KeyKind::P521, _) => point.map(Numbers::P521),
+                (_, public_key::PublicKey::RSA(key)) => {
+                    let (n, e) = (unsigned(key.modulus), unsigned(key.exponent));
+                    RSA_BITS.contains(&(n.len() * 8)).then_some(Numbers::Rsa { n, e })
+                }
+                _ => None,
+            }
+        };
+        let numbers = read().ok_or("a public key must be EC on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits")?;
+        Ok(Self { id: URL_SAFE_NO_PAD.encode(Sha256::digest(der)), numbers })
+    }
+
+    /// The `alg` of its tokens.
+    pub fn algorithm(&self) -> &'static str {
+        match self.numbers {
+            Numbers::P256(_) => "ES256",
+            Numbers::P384(_) => "ES384",
+            Numbers::P521(_) => "ES512",
+            Numbers::Rsa { .. } => "RS256",
+        }
+    }
+
+    pub fn has_signed(&self, message: &[u8], signed: &[u8]) -> bool {
+        let ec = |algorithm, point| UnparsedPublicKey::new(algorithm, point).verify(message, signed).is_ok();
+        match &self.numbers {
+            // Every request of a pod comes here, and ring's arithmetic is several times as fast as that of the signing key.
+            Numbers::P256(point) => ec(&signature::ECDSA_P256_SHA256_FIXED, point),
+            Numbers::P384(point) => ec(&signature::ECDSA_P384_SHA384_FIXED, point),
+            Numbers::P521(point) => verify_es512(point, message, signed),
+            Numbers::Rsa { n, e } => {
+                RsaPublicKeyComponents { n, e }.verify(&signature::RSA_PKCS1_2048_8192_SHA256, message, signed).is_ok()
+            }
+        }
+    }
+
+    /// The JSON Web Key (RFC 7517).
+    pub fn jwk(&self) -> Value {
+        let (alg, kid, text) = (self.algorithm(), &self.id, |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
+        let (curve, point) = match &self.numbers {
+            Numbers::P256(point) => ("P-256", point),
+            Numbers::P384(point) => ("P-384", point),
+            Numbers::P521(point) => ("P-521", point),
+            Numbers::Rsa { n, e } => {
+                return json!({"use": "sig", "kty": "RSA", "kid": kid, "alg": alg, "n": text(n), "e": text(e)})
+            }
+        };
+        let (x, y) = point[1..].split_at(point.len() / 2);
+        json!({"use": "sig", "kty": "EC", "kid": kid, "crv": curve, "alg": alg, "x": text(x), "y": text(y)})
+    }
+}
+
+/// Verifies a signature of ES512, which neither ring nor jsonwebtoken knows, with a point in the form of SEC 1.
+pub fn verify_es512(point: &[u8], message: &[u8], signed: &[u8]) -> bool {
+    use p521::ecdsa::{Signature, VerifyingKey};
+    let verify = || VerifyingKey::from_sec1_bytes(point)?.verify(message, &Signature::from_slice(signed)?);
+    verify().is_ok()
+}

@@ -1,0 +1,55 @@
+//! Keys of service account tokens, against what PyJWT has made (`tests/token-keys/record.py`).
+
+use keelstone_access::authn::{TokenError, TokenKeys};
+use serde_json::{json, Value};
+
+const EC_KEY: &str = include_str!("../token-key.pem");
+const RSA_KEY: &str = include_str!("../token-keys/rsa.key");
+const ISSUER: &str = "https://login.example";
+
+/// For RS256, ES256, ES384 and ES512: a public key as `pem` and as `jwk`, and a `token`.
+pub fn recorded() -> Vec<Value> {
+    serde_json::from_str(include_str!("../token-keys/keys.json")).unwrap()
+}
+
+/// The token with one letter of its signature changed.
+pub fn forged(token: &str) -> String {
+    let (start, end) = token.split_at(token.len() - 10);
+    format!("{start}{}{}", if end.starts_with('A') { 'B' } else { 'A' }, &end[1..])
+}
+
+#[test]
+fn tokens_of_further_keys_are_accepted_and_the_keys_published() {
+    let (mut keys, recorded) = (TokenKeys::from_pem(EC_KEY).unwrap(), recorded());
+    let tokens = || recorded.iter().map(|one| one["token"].as_str().unwrap());
+    assert!(tokens().all(|token| keys.verify(token, ISSUER).is_err()));
+    let file: String = recorded.iter().map(|one| one["pem"].as_str().unwrap()).collect();
+    // Keys that are known already count once.
+    keys.accept_also(&format!("{EC_KEY}{file}{RSA_KEY}")).unwrap();
+    for token in tokens() {
+        assert_eq!(keys.verify(token, ISSUER).unwrap().sub, "system:serviceaccount:n:robot");
+        assert_eq!(keys.verify(&forged(token), ISSUER), Err(TokenError::Signature));
+    }
+    let published: Vec<Value> = recorded.iter().map(|one| one["jwk"].clone()).collect();
+    assert_eq!(keys.jwks()["keys"].as_array().unwrap()[1..], published);
+}
+
+#[test]
+fn an_rsa_key_signs_the_same_bytes_as_another_library() {
+    let (keys, recorded) = (TokenKeys::from_pem(RSA_KEY).unwrap(), recorded());
+    let token = recorded[0]["token"].as_str().unwrap();
+    assert_eq!(keys.sign(&keys.verify(token, ISSUER).unwrap()), token);
+    assert_eq!(keys.jwks(), json!({"keys": [recorded[0]["jwk"]]}));
+}
+
+#[test]
+fn a_file_without_a_usable_key_is_refused() {
+    assert!(TokenKeys::from_pem(recorded()[0]["pem"].as_str().unwrap()).is_err(), "a public key signs nothing");
+    let mut keys = TokenKeys::from_pem(EC_KEY).unwrap();
+    let empty = |tag: &str| format!("{EC_KEY}-----BEGIN {tag}-----\nMAA=\n-----END {tag}-----\n");
+    for text in
+        ["no key".into(), empty("PUBLIC KEY"), empty("RSA PUBLIC KEY"), empty("CERTIFICATE"), empty("PRIVATE KEY")]
+    {
+        assert!(matches!(keys.accept_also(&text), Err(TokenError::Key(_))), "{text}");
+    }
+}
