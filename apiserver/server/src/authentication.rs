@@ -1,21 +1,20 @@
-//! Authentication by other services: OIDC issuers, whose configuration file is reloaded when it changes, and
+//! The sources of tokens: this cluster's issuer, OIDC issuers, whose configuration file is reloaded when it changes, and
 //! the token webhook.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
-use keelstone_access::authn::{AuthenticationConfig, Issuers, Publisher, TokenWebhook};
+use keelstone_access::authn::{AuthenticationConfig, Issuers, TokenError, TokenIssuer, TokenKeys, TokenWebhook};
 use keelstone_env::Env;
-use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::{
     config::ApiServerConfig,
-    constants::{ISSUER_TIMEOUT, TOKEN_WEBHOOK_TIMEOUT},
+    constants::TOKEN_WEBHOOK_TIMEOUT,
     files,
+    issuer_client::IssuerClient,
     server::StartError,
     state::State,
-    webhook::{kubeconfig, Asker, Client, Target},
+    webhook::{kubeconfig, Asker, Client},
 };
 
 /// The settings of webhook token authentication (TokenReview).
@@ -29,17 +28,23 @@ pub struct TokenWebhookConfig {
     pub kept_time: Duration,
 }
 
-struct Fetcher(Arc<Client>);
-
-#[async_trait]
-impl Publisher for Fetcher {
-    async fn fetch(&self, url: &str, authority: &str) -> Result<Value, String> {
-        let mut target = Target::read(&serde_json::json!({"url": url}))?;
-        authority.trim().clone_into(&mut target.ca);
-        let host_and_path = url.split_once("://").map_or(url, |(_, rest)| rest);
-        let path = host_and_path.find('/').map_or("/", |begin| &host_and_path[begin..]);
-        self.0.get(&target, path, ISSUER_TIMEOUT).await
+/// The issuer of this cluster's service account tokens.
+///
+/// # Errors
+/// The reason why a key cannot be used.
+pub fn own_issuer(config: &ApiServerConfig) -> Result<TokenIssuer, StartError> {
+    let wrong_key = |error: TokenError| StartError::Config(error.to_string());
+    let mut keys = TokenKeys::from_pem(&config.service_account_key).map_err(wrong_key)?;
+    for old in &config.service_account_old_keys {
+        keys.accept_also(old).map_err(wrong_key)?;
     }
+    let audiences = match config.api_audiences.is_empty() {
+        true => config.service_account_issuers(),
+        false => config.api_audiences.clone(),
+    };
+    Ok(TokenIssuer::new(&config.service_account_issuer, audiences, keys)
+        .with_old_issuers(config.service_account_old_issuers.clone())
+        .with_extended_pod_tokens(config.extend_pod_tokens))
 }
 
 /// The issuers that the configuration names; `None` if there is no file.
@@ -49,10 +54,10 @@ impl Publisher for Fetcher {
 pub fn issuers(env: &Env, config: &ApiServerConfig, client: &Arc<Client>) -> Result<Option<Arc<Issuers>>, StartError> {
     let Some(file) = &config.authentication_file else { return Ok(None) };
     let named = files::text(env, file).and_then(|text| {
-        let named = AuthenticationConfig::parse(&text, &config.service_account_issuer);
+        let named = AuthenticationConfig::parse_beside(&text, &config.service_account_issuers());
         named.map_err(|why| format!("{}: {why}", file.display()))
     });
-    let fetcher = Arc::new(Fetcher(client.clone()));
+    let fetcher = Arc::new(IssuerClient { client: client.clone(), proxy: config.issuer_proxy.clone() });
     Ok(Some(Arc::new(Issuers::new(fetcher, named.map_err(StartError::Config)?))))
 }
 
@@ -78,7 +83,7 @@ pub async fn follow(state: Arc<State>, stop: watch::Receiver<bool>) {
         None => Ok(String::new()),
     };
     let take = |state: &State, text: String| {
-        let named = AuthenticationConfig::parse(&text, &state.config.service_account_issuer)?;
+        let named = AuthenticationConfig::parse_beside(&text, &state.config.service_account_issuers())?;
         state.authenticator.issuers().into_iter().for_each(|issuers| issuers.replace(named.clone()));
         Ok(())
     };

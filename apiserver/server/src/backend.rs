@@ -74,22 +74,27 @@ impl Backend {
     /// # Errors
     /// The reason if there is none.
     pub async fn connect(&self, env: &Env) -> Result<BoxedIo, String> {
-        let connecting = async {
-            let io = env.net().connect(&self.host, self.port).await?;
-            let Some(tls) = &self.tls else { return Ok(io) };
-            let stream = tls.connect(io, self.server_name.as_ref().unwrap_or(&self.host)).await?;
-            let shown = stream.peer.map(|peer| peer.common_name);
-            match &self.common_name {
-                Some(name) if shown.as_ref() != Some(name) => Err(std::io::Error::other(format!(
-                    "the certificate there is not that of {name} but of {}",
-                    shown.as_deref().unwrap_or("nobody")
-                ))),
-                _ => Ok(stream.io),
-            }
-        };
+        let connecting = async { self.handshake(env.net().connect(&self.host, self.port).await?).await };
         match timeout(BACKEND_CONNECT_TIMEOUT, connecting).await {
             Ok(connected) => connected.map_err(|error: std::io::Error| error.to_string()),
             Err(_) => Err("no answer".into()),
+        }
+    }
+
+    /// Begins TLS on a connection to this backend, if it has TLS.
+    ///
+    /// # Errors
+    /// The handshake's, or that the certificate has another common name.
+    pub async fn handshake(&self, io: BoxedIo) -> std::io::Result<BoxedIo> {
+        let Some(tls) = &self.tls else { return Ok(io) };
+        let stream = tls.connect(io, self.server_name.as_ref().unwrap_or(&self.host)).await?;
+        let shown = stream.peer.map(|peer| peer.common_name);
+        match &self.common_name {
+            Some(name) if shown.as_ref() != Some(name) => Err(std::io::Error::other(format!(
+                "the certificate there is not that of {name} but of {}",
+                shown.as_deref().unwrap_or("nobody")
+            ))),
+            _ => Ok(stream.io),
         }
     }
 

@@ -2,13 +2,14 @@ use std::{net::Ipv4Addr, path::PathBuf};
 
 use ipnet::{IpNet, Ipv6Net};
 use keelstone_access::{admission::AdmissionConfig, authz::AuthorizationConfig};
-use keelstone_env::{ClientTls, ServerTls};
+use keelstone_env::{ClientTls, ServerTls, TlsFiles};
 use keelstone_storage::Encryption;
 
 use crate::{
     audit::{AuditConfig, AuditWebhookConfig},
     authentication::TokenWebhookConfig,
     constants::{READS_IN_FLIGHT_MAX, WRITES_IN_FLIGHT_MAX},
+    issuer_client::HttpsProxy,
     perturb::Plan,
     version::BuildInfo,
 };
@@ -22,6 +23,8 @@ pub struct ApiServerConfig {
     pub listen: Option<String>,
     /// `None` serves without TLS (tests): then no client can show a certificate.
     pub tls: Option<ServerTls>,
+    /// The files that `tls` comes from, if any. They are read again when they change, as are the other `_files`.
+    pub tls_files: Option<TlsFiles>,
     /// The address under which clients and other masters reach this one; shown by `/api` and listed in the
     /// `kubernetes` Service.
     pub advertise_host: String,
@@ -32,6 +35,8 @@ pub struct ApiServerConfig {
     pub anonymous: bool,
     /// A file in kube-apiserver's format (`AuthenticationConfiguration`) that names issuers whose tokens are accepted.
     pub authentication_file: Option<PathBuf>,
+    /// The proxy through which those issuers are reached.
+    pub issuer_proxy: Option<HttpsProxy>,
     /// The webhook that is asked about tokens that no other authenticator accepts.
     pub token_webhook: Option<TokenWebhookConfig>,
     /// The authorizers that decide on requests, unless a file names them.
@@ -40,11 +45,17 @@ pub struct ApiServerConfig {
     pub authorization_file: Option<PathBuf>,
     /// The `iss` of service account tokens.
     pub service_account_issuer: String,
-    /// EC private key on P-256 that signs service account tokens; the same on all masters.
+    /// Other issuers whose service account tokens are accepted.
+    pub service_account_old_issuers: Vec<String>,
+    /// Where discovery says that the public keys are; `None`: at this server's advertised address.
+    pub service_account_jwks_uri: Option<String>,
+    /// The private key that signs service account tokens, EC on P-256 or RSA; the same on all masters.
     pub service_account_key: String,
-    /// Older keys whose tokens are still accepted.
+    /// Other keys whose tokens are accepted: each text has public keys, private keys or certificates.
     pub service_account_old_keys: Vec<String>,
-    /// Audiences that this API server answers to; empty: the issuer.
+    /// The token that admission gives to pods is signed for a year in place of an hour.
+    pub extend_pod_tokens: bool,
+    /// Audiences that this API server answers to; empty: the issuers.
     pub api_audiences: Vec<String>,
     /// The addresses of Services.
     pub service_cidr: ServiceCidr,
@@ -62,9 +73,11 @@ pub struct ApiServerConfig {
     pub encryption: Encryption,
     /// How this server shows itself to node agents when it fetches logs; `None`: logs cannot be fetched.
     pub node_client: Option<ClientTls>,
+    pub node_client_files: Option<TlsFiles>,
     /// How this server shows itself to aggregated API servers, with `ca` as the authority of that certificate; `None`: with
     /// the certificate of `node_client`.
     pub front_proxy: Option<ClientTls>,
+    pub front_proxy_files: Option<TlsFiles>,
     /// The plan of the requests that are disturbed on purpose; `None`: none are.
     pub perturbation: Option<Plan>,
     /// The audit log of requests; `None`: no log is written.
@@ -93,6 +106,17 @@ impl ApiServerConfig {
         Ok(())
     }
 
+    /// The issuers whose service account tokens are accepted; the first signs.
+    pub fn service_account_issuers(&self) -> Vec<String> {
+        std::iter::once(&self.service_account_issuer).chain(&self.service_account_old_issuers).cloned().collect()
+    }
+
+    /// How this server shows itself to aggregated API servers, and the files of that.
+    pub(crate) fn aggregation_client(&self) -> Option<(&ClientTls, Option<&TlsFiles>)> {
+        let front_proxy = self.front_proxy.as_ref().map(|tls| (tls, self.front_proxy_files.as_ref()));
+        front_proxy.or(self.node_client.as_ref().map(|tls| (tls, self.node_client_files.as_ref())))
+    }
+
     pub(crate) fn service_ranges(&self) -> Vec<IpNet> {
         let first = IpNet::new(Ipv4Addr::from(self.service_cidr.base).into(), self.service_cidr.bits);
         first.into_iter().chain(self.service_cidr_ipv6.map(IpNet::V6)).collect()
@@ -104,17 +128,22 @@ impl ApiServerConfig {
             name: name.into(),
             listen: None,
             tls: None,
+            tls_files: None,
             advertise_host: "127.0.0.1".into(),
             advertise_port: 0,
             static_tokens: String::new(),
             anonymous: true,
             authentication_file: None,
+            issuer_proxy: None,
             token_webhook: None,
             authorization: AuthorizationConfig::default(),
             authorization_file: None,
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
+            service_account_old_issuers: Vec::new(),
+            service_account_jwks_uri: None,
             service_account_key: service_account_key.into(),
             service_account_old_keys: Vec::new(),
+            extend_pod_tokens: true,
             api_audiences: Vec::new(),
             service_cidr: ServiceCidr::default(),
             service_cidr_ipv6: None,
@@ -125,7 +154,9 @@ impl ApiServerConfig {
             admission: AdmissionConfig::default(),
             encryption: Encryption::default(),
             node_client: None,
+            node_client_files: None,
             front_proxy: None,
+            front_proxy_files: None,
             perturbation: None,
             audit: None,
             audit_webhook: None,

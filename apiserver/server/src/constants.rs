@@ -188,6 +188,8 @@ pub const CONFIGURATION_POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub const CONFIGURATION_LOOK: Duration = CONFIGURATION_POLL_INTERVAL;
 /// An issuer that does not answer within this time publishes nothing.
 pub const ISSUER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Redirects that are followed to one document of an issuer; after more, it publishes nothing.
+pub const ISSUER_REDIRECTS_MAX: usize = 10;
 /// How long a webhook has to say whose a token is.
 pub const TOKEN_WEBHOOK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a webhook has to take audit events, and how often they are sent at most.

@@ -6,8 +6,8 @@ use futures::FutureExt;
 use http::{header, HeaderMap, Method, Request, Response};
 use hyper::upgrade::OnUpgrade;
 use keelstone_access::{
-    authn::{impersonated_user, impersonation_checks},
-    user::ALL_UNAUTHENTICATED,
+    authn::{impersonated_user, impersonation_checks, Authenticator},
+    user::{ALL_UNAUTHENTICATED, ANONYMOUS},
     Attributes, User,
 };
 use keelstone_env::Identity;
@@ -44,8 +44,8 @@ use crate::{
 pub enum Caller {
     /// A component in this process, which needs no authentication.
     InProcess(User),
-    /// A network client, with its client certificate.
-    Connection { certificate: Option<Identity> },
+    /// A network client, with its verified client certificate. `is_untrusted`: it showed one that failed verification.
+    Connection { certificate: Option<Identity>, is_untrusted: bool },
 }
 
 /// Answers one request. Never fails: every error becomes a Status.
@@ -188,11 +188,16 @@ async fn authenticate_and_impersonate(state: &State, caller: &Caller, context: &
 async fn authenticate(state: &State, caller: &Caller, context: &Context) -> ApiResult<User> {
     match caller {
         Caller::InProcess(user) => Ok(user.clone()),
-        Caller::Connection { certificate } => {
+        Caller::Connection { certificate, is_untrusted } => {
             let authorization = authorization(&context.headers)?;
             let authenticator = &state.authenticator;
             let user = authenticator.authenticate(certificate.as_ref(), authorization, context.now_unix_s).await?;
             authenticator.check_anonymous(&user, &context.info.path)?;
+            // A token may stand in for a bad certificate, but who shows bad credentials is not anonymous.
+            if *is_untrusted && user.name == ANONYMOUS {
+                return Err(ApiStatus::unauthorized(""));
+            }
+            note_stale_token(state, context, authorization, &user);
             let has_slot = |connection: &Arc<Connection>| connection.settle(certificate.as_ref());
             let is_within_limit =
                 user.in_group(ALL_UNAUTHENTICATED) || context.connection.as_ref().is_none_or(has_slot);
@@ -205,6 +210,16 @@ async fn authenticate(state: &State, caller: &Caller, context: &Context) -> ApiR
             }
             Ok(user)
         }
+    }
+}
+
+/// Tells the metrics and the audit log of a pod that does not read its renewed token.
+fn note_stale_token(state: &State, context: &Context, authorization: Option<&str>, user: &User) {
+    let Some(stale_s) = Authenticator::stale_token_s(authorization, user, context.now_unix_s) else { return };
+    state.metrics.record_stale_token();
+    if let Some(trail) = &context.trail {
+        let said = format!("subject: {}, seconds after warning threshold: {stale_s}", user.name);
+        trail.annotate("authentication.k8s.io/stale-token", &said);
     }
 }
 

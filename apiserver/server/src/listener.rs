@@ -3,12 +3,12 @@
 use std::{pin::pin, sync::Arc};
 
 use http_body_util::BodyExt;
-use hyper::{body::Incoming, service::service_fn, Request, Version};
+use hyper::{body::Incoming, service::service_fn, Request, StatusCode, Version};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
-use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream};
+use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
 use tokio::{
     sync::{watch, Notify},
     time::{sleep, timeout},
@@ -90,17 +90,24 @@ async fn connection(
 ) {
     let first_request = Arc::new(Notify::new());
     let mut closing = pin!(closing(&state, &first_request));
-    let stream = match tls {
-        None => TlsStream { io, peer: None, alpn: None },
+    let (stream, untrusted) = match tls {
+        None => (TlsStream { io, peer: None, alpn: None }, None),
         Some(tls) => tokio::select! {
             biased;
             () = &mut closing => return,
-            accepted = tls.accept(io) => match accepted {
+            accepted = tls.accept_untrusted(io) => match accepted {
                 Ok(stream) => stream,
                 Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
             },
         },
     };
+    if let Some(Untrusted(why)) = &untrusted {
+        tracing::debug!(%why, "a client's certificate is not trusted");
+    }
+    let is_untrusted = untrusted.is_some();
+    // The certificate may become good, by the clock or by a new authority, and only another handshake would find that.
+    let refused = Arc::new(Notify::new());
+    let certificate_is_refused = refused.clone();
     let _awaited = (stream.alpn.as_deref() != Some("h2")).then_some(awaited);
     let certificate = stream.peer;
     let late = Arc::new(Notify::new());
@@ -112,13 +119,16 @@ async fn connection(
         requested.notify_one();
         permit.begin(certificate.as_ref());
         request.extensions_mut().insert(permit.clone());
-        let (state, late) = (served.clone(), late.clone());
-        let caller = Caller::Connection { certificate: certificate.clone() };
+        let (state, late, refused) = (served.clone(), late.clone(), refused.clone());
+        let caller = Caller::Connection { certificate: certificate.clone(), is_untrusted };
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
             let is_http1 = request.version() < Version::HTTP_2;
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
             let mut response = serve(state.clone(), caller, request).await;
+            if is_untrusted && response.status() == StatusCode::UNAUTHORIZED {
+                refused.notify_one();
+            }
             if is_http1 {
                 state.drain.close_after(&mut response);
             }
@@ -140,6 +150,7 @@ async fn connection(
         tokio::select! {
             biased;
             () = closing => connection.as_mut().graceful_shutdown(),
+            () = certificate_is_refused.notified() => connection.as_mut().graceful_shutdown(),
             outcome = &mut connection => return outcome,
         }
         // Followed logs do not end by themselves.

@@ -45,6 +45,7 @@ pub struct Labels {
 struct Inner {
     requests: BTreeMap<(Labels, u16), u64>,
     durations: BTreeMap<Labels, Histogram>,
+    stale_tokens: u64,
 }
 
 /// Counters under the names that operators' dashboards use.
@@ -61,6 +62,11 @@ impl Metrics {
         *inner.requests.entry((labels, code)).or_default() += 1;
     }
 
+    /// Counts a request with a pod's token that is good only because it was extended.
+    pub fn record_stale_token(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).stale_tokens += 1;
+    }
+
     fn collect(&self, scrape: &mut Scrape) {
         let inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let requests = scrape.counter("apiserver_request_total", "Requests by their status code.");
@@ -70,6 +76,9 @@ impl Metrics {
         let durations =
             scrape.histogram("apiserver_request_duration_seconds", "How long requests took, without watches.");
         inner.durations.iter().for_each(|(labels, histogram)| durations.sample(&labels.pairs(), histogram));
+        let stale =
+            scrape.counter("serviceaccount_stale_tokens_total", "Requests of pods with a token past its warnafter.");
+        stale.sample(&[], inner.stale_tokens);
     }
 }
 

@@ -81,5 +81,6 @@ fn root(state: &State) -> Value {
 
 fn jwks_uri(state: &State) -> String {
     let config = &state.config;
-    format!("https://{}:{}{JWKS}", config.advertise_host, config.advertise_port)
+    let own = || format!("https://{}:{}{JWKS}", config.advertise_host, config.advertise_port);
+    config.service_account_jwks_uri.clone().unwrap_or_else(own)
 }

@@ -5,11 +5,11 @@ use std::{
 
 use keelstone_access::{
     admission::Admission,
-    authn::{Authenticator, AuthnConfig, StaticTokens, TokenIssuer, TokenKeys},
+    authn::{Authenticator, AuthnConfig, StaticTokens},
     authz::{Authorizer, Rbac},
     Lister, User,
 };
-use keelstone_env::{Env, Listener};
+use keelstone_env::{following_acceptor, following_connector, Env, Listener};
 use keelstone_registry::{Registry, Resource};
 use keelstone_storage::Cacher;
 use keelstone_store_client::EtcdKv;
@@ -90,7 +90,7 @@ impl ApiServer {
             config.advertise_port = listener.port();
         }
         let tls = match &config.tls {
-            Some(tls) => Some(env.tls().server(tls).map_err(StartError::Tls)?),
+            Some(tls) => Some(following_acceptor(&env, tls, config.tls_files.as_ref()).map_err(StartError::Tls)?),
             None => None,
         };
         let state = Arc::new(build(env, config, kv, resources)?);
@@ -149,12 +149,7 @@ fn build(
     }
     let lister: Arc<dyn Lister> = Arc::new(CacheLister::new(registry.clone()));
     let tokens = StaticTokens::parse(&config.static_tokens).map_err(StartError::Config)?;
-    let wrong_key = |error: keelstone_access::authn::TokenError| StartError::Config(error.to_string());
-    let mut keys = TokenKeys::from_pem(&config.service_account_key).map_err(wrong_key)?;
-    for old in &config.service_account_old_keys {
-        keys.accept_also(old).map_err(wrong_key)?;
-    }
-    let issuer = Arc::new(TokenIssuer::new(&config.service_account_issuer, config.api_audiences.clone(), keys));
+    let issuer = Arc::new(authentication::own_issuer(&config)?);
     let authn = AuthnConfig { tokens, issuer, anonymous: config.anonymous };
     let client = Arc::new(Client::new(env.clone(), lister.clone()));
     let issuers = authentication::issuers(&env, &config, &client)?;
@@ -162,7 +157,7 @@ fn build(
     let authorizer = Authorizer::new(lister::observed_by_nodes(&cacher), lister.clone());
     authorization::begin(&env, &config, &client, &authorizer)?;
     let node_tls = match &config.node_client {
-        Some(tls) => Some(env.tls().client(tls).map_err(StartError::Tls)?),
+        Some(tls) => Some(following_connector(&env, tls, config.node_client_files.as_ref()).map_err(StartError::Tls)?),
         None => None,
     };
     let audit = audit(&env, &config, &client)?;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use keelstone_env::TlsFiles;
 use keelstone_machinery::status::ApiResult;
 use serde_json::{json, Map, Value};
 
 use crate::{
     bootstrap::{ApiCaller, SYSTEM_MAPS},
-    config::ApiServerConfig,
+    files,
     state::State,
 };
 
@@ -20,7 +21,7 @@ const END: &str = "-----END CERTIFICATE-----";
 /// # Errors
 /// The API's.
 pub async fn publish(state: &State, caller: &ApiCaller) -> ApiResult<()> {
-    let own = own(&state.config);
+    let own = own(state).await;
     let Some(known) = state.lister.get("", "configmaps", NAMESPACE, NAME) else {
         let map = json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME, "namespace": NAMESPACE}, "data": own,
@@ -44,13 +45,22 @@ pub async fn publish(state: &State, caller: &ApiCaller) -> ApiResult<()> {
     }
 }
 
-fn own(config: &ApiServerConfig) -> Map<String, Value> {
-    let mut data = Map::new();
-    let Some(ca) = config.tls.as_ref().and_then(|tls| tls.client_ca.clone()) else { return data };
+/// The authorities as they are in their file now; `configured` if there is none, or if it cannot be read.
+async fn authorities(state: &State, of: Option<&TlsFiles>, configured: &str) -> String {
+    let Some(file) = of.and_then(|files| files.ca.clone()) else { return configured.to_owned() };
+    let env = state.env.clone();
+    state.env.offload(move || files::text(&env, &file)).await.unwrap_or_else(|_| configured.to_owned())
+}
+
+async fn own(state: &State) -> Map<String, Value> {
+    let (config, mut data) = (&state.config, Map::new());
+    let Some(ca) = config.tls.as_ref().and_then(|tls| tls.client_ca.as_ref()) else { return data };
+    let mut ca = authorities(state, config.tls_files.as_ref(), ca).await;
     data.insert("client-ca-file".into(), json!(ca));
-    let ca = config.front_proxy.as_ref().map_or(ca, |proxy| proxy.ca.clone());
-    let identity =
-        config.front_proxy.as_ref().or(config.node_client.as_ref()).and_then(|client| client.identity.as_ref());
+    if let Some(proxy) = &config.front_proxy {
+        ca = authorities(state, config.front_proxy_files.as_ref(), &proxy.ca).await;
+    }
+    let identity = config.aggregation_client().and_then(|(client, _)| client.identity.as_ref());
     let shown =
         identity.and_then(|(certificate, _)| keelstone_pki::certificates(certificate.as_bytes()).into_iter().next());
     let name = shown.and_then(Result::ok).map(|certificate| certificate.common_name);

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use keelstone_env::{ClientTls, TlsConnector};
+use keelstone_env::{ClientTls, TlsConnector, TlsFiles};
 use serde_json::{json, Value};
 use tokio::sync::OnceCell;
 
@@ -60,9 +60,12 @@ impl Remote {
 
     /// This server shows its certificate: by that the other one believes whose requests these are.
     async fn connector(&self, state: &State, target: &Target) -> Result<Arc<dyn TlsConnector>, String> {
-        let client = state.config.front_proxy.as_ref().or(state.config.node_client.as_ref());
-        let identity = client.and_then(|client| client.identity.clone());
-        let tls = state.env.tls();
+        let client = state.config.aggregation_client();
+        let identity = client.and_then(|(client, _)| client.identity.clone());
+        // The authority is the APIService's own.
+        let files = client.and_then(|(_, files)| files).map(|files| TlsFiles { ca: None, ..files.clone() });
+        let env = state.env.with_tls_files(files.as_ref());
+        let tls = env.tls();
         let made = if self.is_unverified {
             tls.unverified_as(identity.as_ref())
         } else {

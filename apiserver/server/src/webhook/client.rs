@@ -7,12 +7,12 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use http::{header, Method, Request, StatusCode};
+use http::{header, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use keelstone_access::Lister;
-use keelstone_env::{ClientTls, Env, TlsConnector};
+use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
 use keelstone_machinery::status::ApiStatus;
 use serde_json::Value;
 use tokio::{sync::Semaphore, time::timeout};
@@ -50,6 +50,13 @@ pub struct Client {
     calls: Semaphore,
 }
 
+/// The answer to a GET.
+pub enum Got {
+    Json(Value),
+    /// With its `Location`.
+    Redirect(String),
+}
+
 /// Why a call has no answer that can be used.
 struct Failed {
     why: String,
@@ -75,7 +82,7 @@ impl Client {
     /// The reason in the words of Kubernetes' client, with the URL.
     pub async fn post(&self, target: &Target, review: &Value, within: Duration) -> Result<Value, String> {
         let body = Bytes::from(serde_json::to_vec(review).map_err(|error| error.to_string())?);
-        let body = self.successful(target, &path(target, within), Some(&body), within).await?;
+        let body = self.successful(target, &path(target, within), &body, within).await?;
         serde_json::from_slice(&body).map_err(|error| format!("couldn't get version/kind; json parse error: {error}"))
     }
 
@@ -84,35 +91,35 @@ impl Client {
     /// # Errors
     /// As [`Client::post`].
     pub async fn tell(&self, target: &Target, body: &Bytes, within: Duration) -> Result<(), String> {
-        self.successful(target, &path(target, within), Some(body), within).await.map(drop)
+        self.successful(target, &path(target, within), body, within).await.map(drop)
     }
 
-    /// The JSON at a path of a target.
+    /// The JSON at a path of a target, or where to ask instead. The caller bounds the time.
     ///
     /// # Errors
     /// The reason, with the URL.
-    pub async fn get(&self, target: &Target, path: &str, within: Duration) -> Result<Value, String> {
-        let body = self.successful(target, path, None, within).await?;
-        serde_json::from_slice(&body).map_err(|error| format!("{}: {error}", target.url(path)))
+    pub async fn get(&self, target: &Target, path: &str) -> Result<Got, String> {
+        let failed = |why: String| format!("Get {:?}: {why}", target.url(path));
+        let answer = self.answer(target, path, None).await.map_err(failed)?;
+        let location = answer.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
+        match (answer.status().as_u16(), location) {
+            (301..=303 | 307 | 308, Some(location)) => Ok(Got::Redirect(location.to_owned())),
+            (200..=299, _) => {
+                serde_json::from_slice(answer.body()).map(Got::Json).map_err(|why| failed(why.to_string()))
+            }
+            _ => Err(failed(refusal(answer.status(), answer.body()))),
+        }
     }
 
-    async fn successful(
-        &self,
-        target: &Target,
-        path: &str,
-        body: Option<&Bytes>,
-        within: Duration,
-    ) -> Result<Bytes, String> {
-        let answer = timeout(within, self.answer(target, path, body)).await;
-        let (code, answer) = answer.unwrap_or_else(|_| Err("context deadline exceeded".into())).map_err(|why| {
-            let verb = if body.is_some() { "Post" } else { "Get" };
-            format!("{verb} {:?}: {why}", target.url(path))
-        })?;
-        code.is_success().then_some(()).ok_or_else(|| refusal(code, &answer))?;
+    async fn successful(&self, target: &Target, path: &str, body: &Bytes, within: Duration) -> Result<Bytes, String> {
+        let answer = timeout(within, self.answer(target, path, Some(body))).await;
+        let answer = answer.unwrap_or_else(|_| Err("context deadline exceeded".into()));
+        let (head, answer) = answer.map_err(|why| format!("Post {:?}: {why}", target.url(path)))?.into_parts();
+        head.status.is_success().then_some(()).ok_or_else(|| refusal(head.status, &answer))?;
         Ok(answer)
     }
 
-    async fn answer(&self, target: &Target, path: &str, body: Option<&Bytes>) -> Result<(StatusCode, Bytes), String> {
+    async fn answer(&self, target: &Target, path: &str, body: Option<&Bytes>) -> Result<Response<Bytes>, String> {
         // It is never closed.
         let _call = self.calls.acquire().await.map_err(|error| error.to_string())?;
         let addresses = target.addresses(&self.env, &self.lister).await?;
@@ -143,7 +150,7 @@ impl Client {
         target: &Target,
         path: &str,
         body: Option<&Bytes>,
-    ) -> Result<(StatusCode, Bytes), Failed> {
+    ) -> Result<Response<Bytes>, Failed> {
         let request = Request::builder()
             .method(if body.is_some() { Method::POST } else { Method::GET })
             .uri(path)
@@ -162,10 +169,10 @@ impl Client {
             let was_closed = error.is_canceled() || error.is_closed() || error.is_incomplete_message();
             Failed { why: if was_closed { "EOF".into() } else { error.to_string() }, was_closed }
         })?;
-        let code = answer.status();
-        let body = read(answer.into_body()).await?;
+        let (head, body) = answer.into_parts();
+        let body = read(body).await?;
         self.rest(key, link);
-        Ok((code, body))
+        Ok(Response::from_parts(head, body))
     }
 
     /// A connection that was kept.
@@ -195,7 +202,14 @@ impl Client {
             server_name: Some(key.server_name.clone()),
             common_name: None,
         };
-        let io = backend.connect(&self.env).await?;
+        let io = match &target.proxy {
+            Some(proxy) => {
+                let tunnel = Box::pin(self.tunnel(proxy, &backend)).await;
+                let tunnel = tunnel.map_err(|why| format!("the proxy {}: {why}", proxy.authority))?;
+                backend.handshake(tunnel).await.map_err(|error| error.to_string())?
+            }
+            None => backend.connect(&self.env).await?,
+        };
         let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|error| error.to_string())?;
         self.env.spawn(async move {
             if let Err(error) = connection.await {
@@ -204,6 +218,23 @@ impl Client {
         });
         link.ready().await.map_err(|error| error.to_string())?;
         Ok(link)
+    }
+
+    /// A connection to `backend` that a proxy has opened. The proxy's own certificate, if it has one, must be of an authority of
+    /// this machine.
+    async fn tunnel(&self, proxy: &Target, backend: &Backend) -> Result<BoxedIo, String> {
+        let (host, port) = proxy.addresses(&self.env, &self.lister).await?.pop().ok_or("it has no address")?;
+        let tls = if proxy.is_plain { None } else { Some(self.tls(&Trust::default(), proxy).await?) };
+        let mut request = Request::connect(backend.authority()).header(header::HOST, backend.authority());
+        if !proxy.authorization.is_empty() {
+            request = request.header(header::PROXY_AUTHORIZATION, &proxy.authorization);
+        }
+        let request = request.body(crate::body::empty()).map_err(|error| error.to_string())?;
+        let answer = Backend { host, port, tls, server_name: None, common_name: None }.send(&self.env, request).await?;
+        if !answer.status().is_success() {
+            return Err(format!("it answers {}", answer.status()));
+        }
+        Ok(Box::new(TokioIo::new(hyper::upgrade::on(answer).await.map_err(|error| error.to_string())?)))
     }
 
     async fn tls(&self, trust: &Trust, target: &Target) -> Result<Arc<dyn TlsConnector>, String> {

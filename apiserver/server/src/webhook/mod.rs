@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub use admission::AdmissionInput;
 pub use asker::Asker;
-pub use client::Client;
+pub use client::{Client, Got};
 use configurations::Configurations;
 pub use keelstone_access::admission::Rounds;
 use keelstone_access::Lister;

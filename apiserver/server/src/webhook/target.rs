@@ -30,6 +30,8 @@ pub struct Target {
     pub authorization: String,
     /// Without TLS.
     pub is_plain: bool,
+    /// The HTTP proxy that tunnels to it; its `authorization` is sent as `Proxy-Authorization`.
+    pub proxy: Option<Box<Target>>,
     destination: Destination,
 }
 

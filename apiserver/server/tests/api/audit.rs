@@ -26,7 +26,7 @@ rules:
 - {level: Request, nonResourceURLs: [/version]}
 ";
 
-fn config(path: PathBuf) -> AuditConfig {
+pub fn config(path: PathBuf) -> AuditConfig {
     AuditConfig {
         policy: Policy::parse(POLICY).unwrap(),
         files: Files { path, bytes_max: 0, kept_max: 0, days_max: 0, compress: false },
@@ -37,7 +37,7 @@ fn config(path: PathBuf) -> AuditConfig {
     }
 }
 
-fn lines(path: &Path) -> Vec<Value> {
+pub fn lines(path: &Path) -> Vec<Value> {
     let text = Env::os().disk().read(path).unwrap();
     text.split(|byte| *byte == b'\n').filter(|l| !l.is_empty()).map(|l| serde_json::from_slice(l).unwrap()).collect()
 }

@@ -86,21 +86,32 @@ async fn callers_are_who_they_prove_to_be() {
         let healthy = get(&address, "/healthz").body(Full::default()).unwrap();
         assert_eq!(text(send(&env, &address, &nobody, healthy).await).await, (200, "ok".into()));
     }
-    // A certificate of another authority is no certificate.
-    let stranger = Pki::new();
-    let mut tls = stranger.client(Some(("root", "system:masters")), "http/1.1");
-    tls.ca = pki.ca.clone();
+    running.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_certificate_of_another_authority_names_nobody_and_a_token_may_stand_in() {
+    let (env, pki) = (Env::os(), Pki::new());
+    let running = start(&env, &pki).await;
+    let address = running.address().unwrap().to_owned();
+    let stranger = |alpn| ClientTls { ca: pki.ca.clone(), ..Pki::new().client(Some(("root", "system:masters")), alpn) };
+    for tls in ["h2", "http/1.1"].map(stranger) {
+        let bearer = get(&address, "/api/v1/pods").header("authorization", "Bearer secret");
+        let (code, status) = text(send(&env, &address, &tls, bearer.body(Full::default()).unwrap()).await).await;
+        assert!(code == 403 && status.contains("User \\\"alice\\\" cannot list"), "{status}");
+        // Not even what anonymous users may read.
+        let bare = get(&address, "/healthz").body(Full::default()).unwrap();
+        assert_eq!(send(&env, &address, &tls, bare).await.status(), 401);
+    }
+    // The server ends the connection, so that the client's next try has its certificate verified again.
     let io = env.net().connect("127.0.0.1", address.rsplit_once(':').unwrap().1.parse().unwrap()).await.unwrap();
-    let refused = match env.tls().client(&tls).unwrap().connect(io, "127.0.0.1").await {
-        Err(_) => true,
-        Ok(stream) => {
-            let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream.io)).await;
-            let (mut sender, connection) = handshake.unwrap();
-            env.spawn(connection);
-            sender.send_request(get(&address, pods).body(Full::<Bytes>::default()).unwrap()).await.is_err()
-        }
-    };
-    assert!(refused);
+    let io = env.tls().client(&stranger("h2")).unwrap().connect(io, "127.0.0.1").await.unwrap().io;
+    let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(io));
+    let (mut sender, connection) = handshake.await.unwrap();
+    let connection = env.spawn(connection);
+    let refused = sender.send_request(get(&address, "/api").body(Full::<Bytes>::default()).unwrap()).await.unwrap();
+    assert_eq!(text(refused).await.0, 401);
+    assert!(tokio::time::timeout(Duration::from_secs(20), connection).await.is_ok());
     running.shutdown().await;
 }
 
