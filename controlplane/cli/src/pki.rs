@@ -103,6 +103,8 @@ impl Pki {
         if !subject.alt_names.is_empty() {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
+        // Strict verifiers, such as Python from 3.13 on, demand it.
+        params.use_authority_key_identifier_extension = true;
         set_validity(&mut params);
         let authority_key = KeyPair::from_pem(&self.read(&format!("{}.key", subject.authority.file()))?)?;
         let issuer = Issuer::new(parameters(subject.authority), authority_key);

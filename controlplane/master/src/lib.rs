@@ -13,7 +13,7 @@ use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServ
 use keelstone_client::{CancellationToken, Client, ClusterPin, SharedObjects, TcpOptions, TcpTransport};
 use keelstone_controllers::ControllersConfig;
 use keelstone_engine::Engine;
-use keelstone_env::{ClientTls, Env};
+use keelstone_env::{ClientTls, Env, TlsFiles};
 use keelstone_runtime::Parts;
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_store_server::{RunningStore, StoreConfig, StoreServer};
@@ -63,6 +63,14 @@ pub struct MasterConfig {
     pub controllers: ControllersConfig,
 }
 
+/// The files that `scheduler_tls` and `controllers_tls` come from. They are read again when they change.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ClientFiles {
+    pub scheduler: Option<TlsFiles>,
+    pub controllers: Option<TlsFiles>,
+}
+
 /// A master at work. Dropping it does not stop it: [`Master::shutdown`] does.
 pub struct Master {
     store: RunningStore,
@@ -86,6 +94,19 @@ impl Master {
     /// # Errors
     /// An address or key that cannot be used.
     pub async fn start_on(env: Env, config: MasterConfig, store: RunningStore) -> Result<Self, MasterError> {
+        Self::start_following(env, config, store, ClientFiles::default()).await
+    }
+
+    /// As [`Master::start_on`], with clients that follow their files.
+    ///
+    /// # Errors
+    /// An address, key or file that cannot be used.
+    pub async fn start_following(
+        env: Env,
+        config: MasterConfig,
+        store: RunningStore,
+        files: ClientFiles,
+    ) -> Result<Self, MasterError> {
         let name = config.api.name.clone();
         let api = ApiServer::start(env.clone(), config.api, store.kv()).await?;
         let stop = CancellationToken::new();
@@ -101,13 +122,13 @@ impl Master {
             pinned: pin(&api, cluster.clone()).boxed().shared(),
         };
         let objects = SharedObjects::default();
-        let component = |tls, name| {
+        let component = |tls, files, name| {
             let options = TcpOptions { tls, cluster: cluster.clone(), ..TcpOptions::new(config.masters.clone()) };
-            let transport = TcpTransport::new(&env, options).map(TcpTransport::preferring_first);
+            let transport = TcpTransport::new(&env.with_tls_files(files), options).map(TcpTransport::preferring_first);
             transport.map(|transport| Client::new(env.clone(), transport).named(name).sharing(&objects))
         };
-        let scheduler_client = component(config.scheduler_tls, SCHEDULER)?;
-        let controllers_client = component(config.controllers_tls, CONTROLLERS)?;
+        let scheduler_client = component(config.scheduler_tls, files.scheduler.as_ref(), SCHEDULER)?;
+        let controllers_client = component(config.controllers_tls, files.controllers.as_ref(), CONTROLLERS)?;
         let (scheduler, controllers) = (config.scheduler, config.controllers);
         let parts = vec![
             candidate.stand(SCHEDULER, scheduler_client, move |context, informers| {

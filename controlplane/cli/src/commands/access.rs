@@ -7,10 +7,10 @@ use std::{
 
 use clap::Args;
 use keelstone_access::{
-    authn::AuthenticationConfig,
+    authn::{AuthenticationConfig, StaticTokens},
     authz::{AuthorizationConfig, WebhookFlags},
 };
-use keelstone_apiserver::{ApiServerConfig, TokenWebhookConfig};
+use keelstone_apiserver::{ApiServerConfig, HttpsProxy, TokenWebhookConfig};
 
 use super::{duration, read};
 use crate::Failure;
@@ -22,6 +22,9 @@ pub struct AccessArguments {
     /// An AuthenticationConfiguration file: JWT (OIDC) issuers and anonymous access (docs/guides/access.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
+    /// A file of bearer tokens that never expire, with lines token,user,uid,"group1,group2"; read at the start.
+    #[arg(long)]
+    token_auth_file: Option<PathBuf>,
     /// Authenticates the bootstrap tokens in kube-system, for the TLS bootstrapping of kubelets.
     #[arg(long)]
     enable_bootstrap_token_auth: bool,
@@ -60,10 +63,14 @@ pub struct AccessArguments {
 impl AccessArguments {
     pub fn apply(&self, config: &mut ApiServerConfig) -> Result<(), Failure> {
         // The API server reads these files itself, but only once the master's store runs.
-        let issuer = &config.service_account_issuer;
-        check(self.authentication_config.as_deref(), |text| AuthenticationConfig::parse(text, issuer))?;
+        let issuers = config.service_account_issuers();
+        check(self.authentication_config.as_deref(), |text| AuthenticationConfig::parse_beside(text, &issuers))?;
         check(self.authorization_config.as_deref(), AuthorizationConfig::parse)?;
         config.authentication_file.clone_from(&self.authentication_config);
+        let no_proxy = variable("NO_PROXY").unwrap_or_default();
+        config.issuer_proxy = variable("HTTPS_PROXY").map(|url| HttpsProxy::new(&url, &no_proxy));
+        check(self.token_auth_file.as_deref(), StaticTokens::parse)?;
+        config.static_tokens = self.token_auth_file.as_deref().map(read).transpose()?.unwrap_or_default();
         config.bootstrap_tokens = self.enable_bootstrap_token_auth;
         let webhook = self.authentication_token_webhook_config_file.clone();
         config.token_webhook = webhook.map(|connection| TokenWebhookConfig {
@@ -84,6 +91,11 @@ impl AccessArguments {
             self.enable_admission_plugins.iter().any(|name| name == DENY_EXTERNAL_IPS);
         Ok(())
     }
+}
+
+/// A variable of the environment, or else its twin in lower case.
+fn variable(name: &str) -> Option<String> {
+    [name, &name.to_lowercase()].into_iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
 }
 
 fn check<T>(file: Option<&Path>, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<(), Failure> {

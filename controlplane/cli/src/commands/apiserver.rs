@@ -1,12 +1,13 @@
 use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
-use keelstone_apiserver::{ApiServer, ApiServerConfig};
-use keelstone_env::{ClientTls, Env};
+use keelstone_apiserver::ApiServer;
+use keelstone_env::{ClientTls, Env, TlsFiles};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
 use super::{
-    access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, encryption, perturbation, read, PkiFolder,
+    access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, encryption, perturbation, read,
+    tokens::TokenArguments, PkiFolder,
 };
 use crate::Failure;
 
@@ -45,6 +46,8 @@ pub struct ApiserverArguments {
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
+    #[command(flatten)]
+    tokens: TokenArguments,
     /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
@@ -58,14 +61,12 @@ pub struct ApiserverArguments {
 pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     let env = Env::os();
     let pki = PkiFolder(&arguments.pki_dir);
-    let mut config = ApiServerConfig::new(&arguments.name, &pki.text("sa.key")?);
+    let mut config = arguments.tokens.config(&arguments.name, &pki)?;
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
     config.build = crate::version::build();
     config.listen = Some(arguments.listen.clone());
-    config.tls = Some(pki.server(&arguments.name, "ca", false)?);
-    config.node_client = Some(pki.client("kubelet-client", "ca")?);
-    config.front_proxy = pki.front_proxy()?;
+    pki.secure(&mut config)?;
     config.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     config.node_port_range = arguments.service_node_port_range;
     admission(&mut config.admission, arguments.admission_control_config_file.as_deref())?;
@@ -76,7 +77,9 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     config.perturbation = perturbation(arguments.perturbation.as_deref())?;
     let mut store = GrpcKvOptions::new(arguments.etcd_servers.clone());
     store.tls = store_tls(&arguments)?;
-    let kv = Arc::new(GrpcKv::new(&env, store)?);
+    let files =
+        TlsFiles { certificate: arguments.etcd_cert_file, key: arguments.etcd_key_file, ca: arguments.etcd_ca_file };
+    let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&files)), store)?);
     let server = ApiServer::start(env, config, kv).await?;
     tracing::info!(api = server.address(), "the API server serves");
     asked_to_stop().await?;

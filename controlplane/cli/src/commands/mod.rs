@@ -17,13 +17,14 @@ pub mod proxy;
 pub mod server;
 pub mod store;
 mod store_tools;
+mod tokens;
 
 use std::{future::Future, path::Path, time::Duration};
 
 use keelstone_access::admission::AdmissionConfig;
-use keelstone_apiserver::{perturb::Plan, Encryption};
+use keelstone_apiserver::{perturb::Plan, ApiServerConfig, Encryption};
 use keelstone_controllers::AuthorityFiles;
-use keelstone_env::{ClientTls, ServerTls};
+use keelstone_env::{ClientTls, ServerTls, TlsFiles};
 use keelstone_store_server::{flags::parse_duration, RunningStore};
 
 use crate::{kubeconfig::Credentials, Failure};
@@ -89,10 +90,23 @@ impl PkiFolder<'_> {
         Ok(Some(AuthorityFiles { certificate: self.text(&format!("{name}.crt"))?, key: self.text(&key)? }))
     }
 
-    /// What an API server shows to aggregated API servers, if the folder has it.
-    pub fn front_proxy(&self) -> Result<Option<ClientTls>, Failure> {
-        let is_there = self.0.join("front-proxy-client.crt").exists();
-        is_there.then(|| self.client("front-proxy-client", "front-proxy-ca")).transpose()
+    /// Gives an API server its certificates and their files. The one for aggregated API servers is optional.
+    pub fn secure(&self, api: &mut ApiServerConfig) -> Result<(), Failure> {
+        api.tls = Some(self.server(&api.name, "ca", false)?);
+        api.tls_files = Some(self.files(&api.name, "ca"));
+        api.node_client = Some(self.client("kubelet-client", "ca")?);
+        api.node_client_files = Some(self.files("kubelet-client", "ca"));
+        if self.0.join("front-proxy-client.crt").exists() {
+            api.front_proxy = Some(self.client("front-proxy-client", "front-proxy-ca")?);
+            api.front_proxy_files = Some(self.files("front-proxy-client", "front-proxy-ca"));
+        }
+        Ok(())
+    }
+
+    /// The files of a server's or a client's side.
+    pub fn files(&self, name: &str, ca: &str) -> TlsFiles {
+        let path = |name: &str, ending: &str| Some(self.0.join(format!("{name}.{ending}")));
+        TlsFiles { certificate: path(name, "crt"), key: path(name, "key"), ca: path(ca, "crt") }
     }
 
     /// A server's side; clients may show a certificate of `ca`.

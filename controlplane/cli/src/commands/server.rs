@@ -1,13 +1,12 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::Args;
-use keelstone_apiserver::ApiServerConfig;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
-use keelstone_master::{Election, Master, MasterConfig, MasterError};
+use keelstone_master::{ClientFiles, Election, Master, MasterConfig, MasterError};
 use keelstone_store_server::{PeerTls, StoreConfig, StoreServer};
 
 use super::{
@@ -21,7 +20,9 @@ use super::{
     node_services::pod_routes,
     perturbation, stop_within,
     store::{initial_members, log_dir, open_state},
-    store_ended, PkiFolder,
+    store_ended,
+    tokens::TokenArguments,
+    PkiFolder,
 };
 use crate::Failure;
 
@@ -106,6 +107,8 @@ pub struct ServerArguments {
     admission_control_config_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArguments,
+    #[command(flatten)]
+    tokens: TokenArguments,
     /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
@@ -132,11 +135,15 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let masters = config.masters.clone();
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
-    let master = Master::start_on(env.clone(), config, store.map_err(MasterError::Store)?).await?;
+    let (pki, mut files) = (PkiFolder(&arguments.pki_dir), ClientFiles::default());
+    files.scheduler = Some(pki.files("scheduler", "ca"));
+    files.controllers = Some(pki.files("controller-manager", "ca"));
+    let master =
+        Master::start_following(env.clone(), config, store.map_err(MasterError::Store)?, files.clone()).await?;
     if let Some(tls) = nodes {
         let options = TcpOptions::new(masters).tls(tls);
         let pinned = master.pin(options.cluster.clone());
-        let client = Client::tcp(&env, options)?.named("keelstone-routes");
+        let client = Client::tcp(&env.with_tls_files(files.scheduler.as_ref()), options)?.named("keelstone-routes");
         let own = master.api().address().and_then(|address| address.parse::<SocketAddr>().ok());
         let (routes_env, cluster_cidr) = (env.clone(), arguments.node_ipam.cluster_cidr());
         env.spawn(async move {
@@ -164,14 +171,12 @@ fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
 
 fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     let pki = PkiFolder(&arguments.pki_dir);
-    let mut api = ApiServerConfig::new(&arguments.name, &pki.text("sa.key")?);
+    let mut api = arguments.tokens.config(&arguments.name, &pki)?;
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
     api.build = crate::version::build();
     api.listen = Some(arguments.listen.clone());
-    api.tls = Some(pki.server(&arguments.name, "ca", false)?);
-    api.node_client = Some(pki.client("kubelet-client", "ca")?);
-    api.front_proxy = pki.front_proxy()?;
+    pki.secure(&mut api)?;
     api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     api.node_port_range = arguments.service_node_port_range;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
@@ -185,6 +190,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     api.perturbation = perturbation(arguments.perturbation.as_deref())?;
     let mut masters = vec![arguments.listen.clone()];
     masters.extend(arguments.masters.iter().filter(|m| **m != arguments.listen).cloned());
+    let account_key = Some(AccountKey(api.service_account_key.clone()));
     Ok(MasterConfig {
         store: store_config(arguments, &pki)?,
         api,
@@ -206,7 +212,7 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
             root_ca: pki.text("ca.crt")?,
             authority: pki.authority("ca")?,
             load_balancer: arguments.load_balancer.config(),
-            account_key: Some(AccountKey(pki.text("sa.key")?)),
+            account_key,
             pod_ranges: arguments.node_ipam.ranges()?,
             ..ControllersConfig::default()
         },
@@ -232,6 +238,8 @@ fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<Stor
     store.client_tls = Some(pki.server(&own, "store-ca", true)?);
     store.peer_tls =
         Some(PeerTls { server: pki.server(&own, "store-ca", true)?, client: pki.client(&own, "store-ca")? });
+    store.client_tls_files = Some(pki.files(&own, "store-ca"));
+    store.peer_tls_files = Some(pki.files(&own, "store-ca"));
     Ok(store)
 }
 

@@ -6,6 +6,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod credentials;
 mod damage;
 mod identity;
 mod masters;

@@ -1,0 +1,66 @@
+//! The flags of kube-apiserver that configure service account tokens.
+
+use std::path::{Path, PathBuf};
+
+use clap::{builder::NonEmptyStringValueParser, ArgAction, Args};
+use keelstone_access::authn::{TokenError, TokenKeys};
+use keelstone_apiserver::ApiServerConfig;
+
+use super::{read, PkiFolder};
+use crate::Failure;
+
+#[derive(Args)]
+pub struct TokenArguments {
+    /// The issuer (iss) of service account tokens. If repeated, the first signs and all are accepted (docs/guides/access.md)
+    /// [default: https://kubernetes.default.svc.cluster.local].
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    service_account_issuer: Vec<String>,
+    /// The https URL at which others fetch the public keys, as OIDC discovery tells them [default: that of this API server].
+    #[arg(long, value_parser = https_url)]
+    service_account_jwks_uri: Option<String>,
+    /// The private key that signs service account tokens: EC on P-256 (ES256) or RSA (RS256) [default: sa.key in --pki-dir].
+    #[arg(long)]
+    service_account_signing_key_file: Option<PathBuf>,
+    /// A PEM file with further keys or certificates whose service account tokens are accepted; may be repeated.
+    #[arg(long)]
+    service_account_key_file: Vec<PathBuf>,
+    /// Signs the tokens of 3607 s that pods get by default for a year, for programs that never read theirs again.
+    #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true")]
+    service_account_extend_token_expiration: bool,
+    /// The audiences of which a token must name one to be good for the API [default: the issuers].
+    #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    api_audiences: Vec<String>,
+}
+
+impl TokenArguments {
+    /// The defaults of an API server, with these flags.
+    pub fn config(&self, name: &str, pki: &PkiFolder<'_>) -> Result<ApiServerConfig, Failure> {
+        let wrong = |file: &Path, why: TokenError| Failure::Usage(format!("{}: {why}", file.display()));
+        let signing = self.service_account_signing_key_file.clone().unwrap_or_else(|| pki.0.join("sa.key"));
+        let mut config = ApiServerConfig::new(name, &read(&signing)?);
+        // The API server reads the keys too, but only once the master's store runs, and it does not know their files.
+        let mut keys = TokenKeys::from_pem(&config.service_account_key).map_err(|why| wrong(&signing, why))?;
+        for file in &self.service_account_key_file {
+            let text = read(file)?;
+            keys.accept_also(&text).map_err(|why| wrong(file, why))?;
+            config.service_account_old_keys.push(text);
+        }
+        let issuers = &self.service_account_issuer;
+        if let Some((_, twice)) = issuers.iter().enumerate().find(|(at, issuer)| issuers[..*at].contains(issuer)) {
+            return Err(Failure::Usage(format!("--service-account-issuer names {twice} twice")));
+        }
+        if let Some((first, others)) = issuers.split_first() {
+            config.service_account_issuer.clone_from(first);
+            config.service_account_old_issuers = others.to_vec();
+        }
+        config.service_account_jwks_uri.clone_from(&self.service_account_jwks_uri);
+        config.extend_pod_tokens = self.service_account_extend_token_expiration;
+        config.api_audiences.clone_from(&self.api_audiences);
+        Ok(config)
+    }
+}
+
+fn https_url(text: &str) -> Result<String, String> {
+    let is_https = text.parse().is_ok_and(|url: http::Uri| url.scheme_str() == Some("https"));
+    is_https.then(|| text.to_owned()).ok_or_else(|| "not a URL like https://example.com/openid/v1/jwks".to_owned())
+}
