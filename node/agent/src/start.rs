@@ -22,7 +22,7 @@ use crate::{
 impl Worker {
     pub(crate) async fn start_sandbox(&self, pod: &Arc<Pod>, attempt: u32) -> Result<(), RuntimeError> {
         let started = match self.sandbox(pod, attempt).await {
-            Ok(spec) => self.shared.runtime.start_sandbox(&spec).await,
+            Ok(spec) => self.shared.runtime.start_sandbox_of(pod, &spec).await,
             Err(error) => Err(error),
         };
         let mut memory = lock(&self.memory);

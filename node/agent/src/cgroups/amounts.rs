@@ -28,7 +28,7 @@ fn of_pod(spec: &PodSpec, side: Side, resource: &str) -> Option<i128> {
 }
 
 /// The overhead of the pod beside its containers.
-fn overhead(spec: &PodSpec, resource: &str) -> i128 {
+pub(super) fn overhead(spec: &PodSpec, resource: &str) -> i128 {
     let overhead = spec.overhead.as_ref().and_then(|o| o.get(resource));
     overhead.and_then(|q| Quantity::parse(&q.0).ok()).map_or(0, |q| i128::from(q.milli()))
 }
@@ -53,9 +53,13 @@ fn sum(spec: &PodSpec, side: Side, resource: &str) -> i128 {
     whole.max(most)
 }
 
+/// The pod's own amount, or else that of its containers together; without the overhead.
+pub(super) fn total(spec: &PodSpec, side: Side, resource: &str) -> i128 {
+    of_pod(spec, side, resource).unwrap_or_else(|| sum(spec, side, resource))
+}
+
 pub fn requested(spec: &PodSpec, resource: &str) -> i128 {
-    let asked = of_pod(spec, Side::Requests, resource).unwrap_or_else(|| sum(spec, Side::Requests, resource));
-    asked + overhead(spec, resource)
+    total(spec, Side::Requests, resource) + overhead(spec, resource)
 }
 
 /// `None` if some container may have all.

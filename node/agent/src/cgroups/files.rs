@@ -39,7 +39,16 @@ pub fn huge_page_sizes() -> Vec<String> {
     let folders = fs::read_dir("/sys/kernel/mm/hugepages").into_iter().flatten().flatten();
     let names = folders.map(|f| f.file_name().to_string_lossy().into_owned());
     let sizes = names.filter_map(|n| n.strip_prefix("hugepages-")?.strip_suffix("kB")?.parse::<u64>().ok());
-    sizes.map(|kib| if kib >= 1 << 20 { format!("{}GB", kib >> 20) } else { format!("{}MB", kib >> 10) }).collect()
+    sizes.map(huge_page_name).collect()
+}
+
+/// A size of pages as it stands in the names of the kernel's files.
+pub fn huge_page_name(kib: u64) -> String {
+    match kib {
+        0..1024 => format!("{kib}KB"),
+        1024..1_048_576 => format!("{}MB", kib >> 10),
+        _ => format!("{}GB", kib >> 20),
+    }
 }
 
 /// Makes the cgroup, if it is missing, with these limits.
@@ -175,6 +184,11 @@ mod tests {
         }
         found.sort();
         found
+    }
+
+    #[test]
+    fn sizes_of_huge_pages_have_the_kernels_names() {
+        assert_eq!([64, 1024, 2048, 512 << 10, 1 << 20].map(huge_page_name), ["64KB", "1MB", "2MB", "512MB", "1GB"]);
     }
 
     #[test]

@@ -113,13 +113,30 @@ pub fn limits_of(spec: &PodSpec, container: &Container) -> Limits {
     }
 }
 
+/// The requests and limits of a pod's containers together, by which a runtime sizes a virtual machine.
+pub(crate) fn of_containers(spec: &PodSpec) -> Limits {
+    let limit = |resource| amounts::total(spec, amounts::Side::Limits, resource);
+    Limits {
+        cpu_shares: cpu_shares(amounts::total(spec, amounts::Side::Requests, "cpu")),
+        cpu_quota_us: cpu_quota_us(limit("cpu")),
+        memory_bytes: bytes(limit("memory")),
+    }
+}
+
+/// What the sandbox itself takes, if the pod's RuntimeClass says so.
+pub(crate) fn of_overhead(spec: &PodSpec) -> Option<Limits> {
+    let [cpu, memory] = ["cpu", "memory"].map(|resource| amounts::overhead(spec, resource));
+    let limits = Limits { cpu_shares: cpu_shares(cpu), cpu_quota_us: cpu_quota_us(cpu), memory_bytes: bytes(memory) };
+    spec.overhead.is_some().then_some(limits)
+}
+
 /// Huge pages that a container may have, by their size as the runtime's contract names it (`2MB`).
 pub fn huge_page_limits(spec: &PodSpec, container: &Container) -> BTreeMap<String, u64> {
     let of = |resources: Option<&ResourceRequirements>| -> Vec<(String, u64)> {
         let limits = resources.and_then(|r| r.limits.as_ref()).into_iter().flatten();
         let huge = limits.filter_map(|(name, amount)| {
             let size = Quantity::parse(name.strip_prefix("hugepages-")?).ok()?.units();
-            let name = if size >= 1 << 30 { format!("{}GB", size >> 30) } else { format!("{}MB", size >> 20) };
+            let name = files::huge_page_name(u64::try_from(size).ok()? >> 10);
             Some((name, u64::try_from(Quantity::parse(&amount.0).ok()?.units()).ok()?))
         });
         huge.collect()

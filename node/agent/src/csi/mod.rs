@@ -220,7 +220,8 @@ impl Csi {
         volume.pods().insert(pod.uid().to_owned());
         record.targets.insert(pod.uid().to_owned(), wish.target(pod.uid()));
         let trace = record.found.published.entry(pod.uid().to_owned()).or_default();
-        if *trace == Trace::Yes {
+        let is_ready = *trace == Trace::Yes;
+        if is_ready {
             *trace = Trace::Perhaps;
         }
         let driver = self.driver(&wish.driver)?;
@@ -230,6 +231,10 @@ impl Csi {
                 Step::Stage => self.stage(&driver, record, pod, wish, &context).await?,
                 _ => self.publish(&driver, record, pod, wish, &context, about).await?,
             }
+        }
+        // Only a mount that was whole before is known to belong to the group: any earlier call may have ended unclear.
+        if !is_ready && request::is_given_to_group(about, wish, driver.can) {
+            self.give_to_group(record, pod, wish).await?;
         }
         drop(held);
         self.grow(pod, wish, &driver).await;
@@ -275,16 +280,17 @@ impl Csi {
             request::publish(wish, driver.can, pod, group(pod), context, secrets, more),
             Step::Publish(pod.uid().into()),
         );
-        let was_there = record.found.published.get(pod.uid()) != Some(&Trace::No);
-        self.act(record, &step, driver.publish(request)).await?;
-        if !was_there && request::is_given_to_group(about, wish, driver.can) {
-            let (path, pod, read_only) = (self.paths.own(&target), pod.clone(), wish.read_only);
-            let given = self.env.offload(move || ownership::give_to_pod(&path, &pod, read_only)).await;
-            given.map_err(|error| {
-                record.found.published.insert(record_key(&step), Trace::Perhaps);
-                format!("applyFSGroup failed for vol {}: {error}", wish.handle)
-            })?;
-        }
+        self.act(record, &step, driver.publish(request)).await
+    }
+
+    /// Applies the pod's `fsGroup`. Until that is done the mount does not count as made.
+    async fn give_to_group(&self, record: &mut Record, pod: &Arc<Pod>, wish: &Wish) -> Result<(), String> {
+        let step = Step::Publish(pod.uid().into());
+        record.found.begin(&step);
+        let (path, pod, read_only) = (self.paths.own(&wish.target(pod.uid())), pod.clone(), wish.read_only);
+        let given = self.env.offload(move || ownership::give_to_pod(&path, &pod, read_only)).await;
+        given.map_err(|error| format!("applyFSGroup failed for vol {}: {error}", wish.handle))?;
+        record.found.done(&step);
         Ok(())
     }
 
@@ -430,13 +436,6 @@ impl Csi {
     /// The pod is gone.
     pub fn forget(&self, pod: &str) {
         self.tokens.forget(pod);
-    }
-}
-
-fn record_key(step: &Step) -> String {
-    match step {
-        Step::Publish(pod) | Step::Unpublish(pod) => pod.clone(),
-        Step::Stage | Step::Unstage => String::new(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Devices of the node that plug-ins offer to containers (graphics processors, network cards) under names of their own, which
 //! pods ask for as they ask for memory.
 
+mod authority;
 mod given;
 mod register;
 
@@ -20,7 +21,7 @@ use keelstone_plugin_api::device::{
     device_plugin_client::DevicePluginClient, AllocateRequest, ContainerAllocateRequest, ContainerAllocateResponse,
     ContainerPreferredAllocationRequest, DevicePluginOptions, PreStartContainerRequest, PreferredAllocationRequest,
 };
-pub use register::serve_forever;
+pub use register::{connect, disconnect, serve_forever};
 use serde::{Deserialize, Serialize};
 use tonic::{transport::Channel, Response, Status};
 
@@ -42,6 +43,8 @@ struct State {
     saved: Saved,
     /// By the name of the resource.
     plugins: BTreeMap<String, Plugin>,
+    /// By resource, the socket of its plug-in and the task that follows it. One that registers takes the place of the last.
+    followed: BTreeMap<String, (PathBuf, tokio::task::JoinHandle<()>)>,
 }
 
 /// The state that outlives the agent.
@@ -78,7 +81,7 @@ impl Devices {
     pub fn new(env: &Env, root: &Path) -> Self {
         let file = root.join("devices.json");
         let saved = env.disk().read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
-        let state = State { saved: saved.unwrap_or_default(), plugins: BTreeMap::new() };
+        let state = State { saved: saved.unwrap_or_default(), ..State::default() };
         Self { env: env.clone(), file, state: Mutex::new(state), giving: tokio::sync::Mutex::default() }
     }
 

@@ -1,24 +1,25 @@
-//! How device plug-ins come: they register at the node's socket, and then say at their own what devices there are, for as long
+//! How device plug-ins come: they register at the node's socket or as other [`crate::plugins`] do, and then say at their own what devices there are, for as long
 //! as they are there.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: unix sockets are beyond Env's network
 
 use std::{
     collections::BTreeMap,
     fs, io,
+    os::unix::fs::FileTypeExt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use keelstone_plugin_api::device::{
     device_plugin_client::DevicePluginClient,
     registration_server::{Registration, RegistrationServer},
-    Empty, RegisterRequest,
+    DevicePluginOptions, Empty, RegisterRequest,
 };
-use tokio::{net::UnixListener, task::JoinHandle};
+use tokio::net::UnixListener;
 use tonic::{transport::Server, Request, Response, Status};
 
-use super::Plugin;
+use super::{authority, call, Plugin};
 use crate::{agent::Shared, constants::PLUGIN_RETRY_S_MAX, socket};
 
 const FOLDER: &str = "device-plugins";
@@ -30,13 +31,11 @@ const HEALTHY: &str = "Healthy";
 struct Door {
     shared: Arc<Shared>,
     dir: PathBuf,
-    /// By resource: a plug-in that registers takes the place of the last one.
-    followed: Mutex<BTreeMap<String, JoinHandle<()>>>,
 }
 
 impl Drop for Door {
     fn drop(&mut self) {
-        self.followed.lock().unwrap_or_else(PoisonError::into_inner).values().for_each(JoinHandle::abort);
+        self.shared.devices.state().followed.values().for_each(|(_, task)| task.abort());
     }
 }
 
@@ -50,21 +49,46 @@ fn is_extended(resource: &str) -> bool {
 impl Registration for Door {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<Empty>, Status> {
         let RegisterRequest { version, endpoint, resource_name: resource, options } = request.into_inner();
-        if version != VERSION {
-            return Err(Status::invalid_argument(format!("version {version} is not supported: it is {VERSION} here")));
-        }
-        if !is_extended(&resource) {
-            return Err(Status::invalid_argument(format!("{resource:?} is no name of an extended resource")));
-        }
         if endpoint.is_empty() || endpoint.contains('/') {
             return Err(Status::invalid_argument(format!("{endpoint:?} is no name of a socket beside {SOCKET}")));
         }
-        let client = DevicePluginClient::new(socket::channel(&self.dir.join(endpoint)));
-        let plugin = Plugin { client, options: options.unwrap_or_default(), devices: BTreeMap::new() };
-        let task = self.shared.env.spawn(follow(self.shared.clone(), resource.clone(), plugin));
-        let mut followed = self.followed.lock().unwrap_or_else(PoisonError::into_inner);
-        followed.insert(resource, task).iter().for_each(JoinHandle::abort);
-        Ok(Response::new(Empty {}))
+        let connected = connect(&self.shared, &resource, &[version], &self.dir.join(endpoint), options);
+        connected.map(|()| Response::new(Empty {})).map_err(Status::invalid_argument)
+    }
+}
+
+/// Takes on the plug-in at a socket. `options` count only if it does not tell them there.
+///
+/// # Errors
+/// If the node has none of its versions, or the resource is none that a plug-in may offer.
+pub fn connect(
+    shared: &Arc<Shared>,
+    resource: &str,
+    versions: &[String],
+    socket: &Path,
+    options: Option<DevicePluginOptions>,
+) -> Result<(), String> {
+    if !versions.iter().any(|version| version == VERSION) {
+        return Err(format!("version {} is not supported: it is {VERSION} here", versions.join(", ")));
+    }
+    if !is_extended(resource) {
+        return Err(format!("{resource:?} is no name of an extended resource"));
+    }
+    let client = DevicePluginClient::new(socket::channel(socket));
+    let plugin = Plugin { client, options: options.unwrap_or_default(), devices: BTreeMap::new() };
+    let task = shared.env.spawn(follow(shared.clone(), resource.to_owned(), plugin));
+    let earlier = shared.devices.state().followed.insert(resource.to_owned(), (socket.to_owned(), task));
+    earlier.iter().for_each(|(_, task)| task.abort());
+    Ok(())
+}
+
+/// Forgets the plug-in whose socket has gone, unless another has taken its place.
+pub fn disconnect(shared: &Shared, resource: &str, socket: &Path) {
+    let mut state = shared.devices.state();
+    if let Some((_, task)) = state.followed.get(resource).filter(|(at, _)| at == socket) {
+        task.abort();
+        state.plugins.remove(resource);
+        shared.csi.in_use.changed();
     }
 }
 
@@ -76,6 +100,9 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
         if let Err(error) = devices.save().await {
             tracing::warn!(resource, %error, "a kind of device cannot be noted");
         }
+    }
+    if let Ok(options) = call(plugin.client.get_device_plugin_options(Empty {})).await {
+        plugin.options = options;
     }
     let mut told = match plugin.client.list_and_watch(Empty {}).await {
         Ok(told) => told.into_inner(),
@@ -92,17 +119,18 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     shared.csi.in_use.changed();
 }
 
-/// Listens at the node's socket. That it is made anew tells plug-ins to register again.
+/// Listens at the node's socket. Some plug-ins register again when that is made anew, others when their own has gone: so all
+/// sockets of the folder are removed.
 fn listen(dir: &Path) -> io::Result<UnixListener> {
     fs::create_dir_all(dir)?;
-    let own = dir.join(SOCKET);
-    match fs::remove_file(&own) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => {
-            let (path, _open) = socket::short(&own)?;
-            UnixListener::bind(path)
+    for entry in fs::read_dir(dir)?.flatten() {
+        if entry.file_name() == SOCKET || entry.file_type().is_ok_and(|kind| kind.is_socket()) {
+            // Its plug-in may have been quicker; what is still in the way fails the bind.
+            let _ = fs::remove_file(entry.path());
         }
     }
+    let (path, _open) = socket::short(&dir.join(SOCKET))?;
+    UnixListener::bind(path)
 }
 
 pub async fn serve_forever(shared: Arc<Shared>) {
@@ -110,12 +138,13 @@ pub async fn serve_forever(shared: Arc<Shared>) {
     loop {
         match listen(&dir) {
             Ok(listener) => {
+                let env = shared.env.clone();
                 let incoming = async_stream::stream! {
                     loop {
-                        yield listener.accept().await.map(|(stream, _)| stream);
+                        yield listener.accept().await.map(|(stream, _)| authority::mended(&env, stream));
                     }
                 };
-                let door = Door { shared: shared.clone(), dir: dir.clone(), followed: Mutex::default() };
+                let door = Door { shared: shared.clone(), dir: dir.clone() };
                 let served = Server::builder().add_service(RegistrationServer::new(door)).serve_with_incoming(incoming);
                 if let Err(error) = served.await {
                     tracing::warn!(%error, "device plug-ins cannot register");

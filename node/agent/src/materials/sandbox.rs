@@ -1,7 +1,5 @@
 //! The sandbox that the containers of a pod share.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{Container, ContainerPort, Pod};
 use keelstone_client::Object;
 
@@ -42,7 +40,7 @@ pub fn sandbox_spec(shared: &Shared, pod: &Pod, attempt: u32) -> Result<SandboxS
         dns_options: resolver.options,
         sysctls: security.sysctls.unwrap_or_default().into_iter().map(|s| (s.name, s.value)).collect(),
         labels: pod.metadata.labels.clone().unwrap_or_default(),
-        annotations: BTreeMap::new(),
+        annotations: pod.metadata.annotations.clone().unwrap_or_default(),
         log_dir: shared.logs.of_pod(pod),
         port_mappings: port_mappings(&spec.containers),
         cgroup: PodCgroup::of(pod),

@@ -11,6 +11,10 @@ use crate::{
 pub struct Memory {
     pub total_bytes: u64,
     free_bytes: u64,
+    /// The pages of programs and of files.
+    used_bytes: u64,
+    /// Caches that the kernel drops when memory is needed.
+    reclaimable_bytes: u64,
     /// Files in memory that nobody has used lately.
     idle_files_bytes: u64,
     pub swap_used_bytes: u64,
@@ -26,21 +30,28 @@ impl Memory {
         Self {
             total_bytes: of("MemTotal"),
             free_bytes: of("MemFree"),
+            used_bytes: ["AnonPages", "Buffers", "Cached", "SwapCached"]
+                .map(of)
+                .into_iter()
+                .fold(0, u64::saturating_add),
+            reclaimable_bytes: of("SReclaimable"),
             idle_files_bytes: of("Inactive(file)"),
             swap_used_bytes: of("SwapTotal").saturating_sub(of("SwapFree")),
         }
     }
 
+    /// As the kubelet counts: without the kernel's own memory.
     pub fn used_bytes(&self) -> u64 {
-        self.total_bytes.saturating_sub(self.free_bytes)
+        self.used_bytes
     }
 
     pub fn working_set_bytes(&self) -> u64 {
         self.used_bytes().saturating_sub(self.idle_files_bytes)
     }
 
+    /// The memory that pods can still get. The kubelet counts all of the kernel's own as available, and so may evict too late.
     pub fn available_bytes(&self) -> u64 {
-        self.total_bytes.saturating_sub(self.working_set_bytes())
+        self.free_bytes.saturating_add(self.idle_files_bytes).saturating_add(self.reclaimable_bytes)
     }
 }
 
@@ -65,9 +76,9 @@ mod tests {
     #[test]
     fn the_kernels_table_is_read() {
         let text = "MemTotal: 100 kB\nMemFree: 20 kB\nInactive: 50 kB\nInactive(file): 30 kB\nSwapTotal: 9 kB\n\
-                    SwapFree: 4 kB\n";
+                    SwapFree: 4 kB\nAnonPages: 25 kB\nBuffers: 2 kB\nCached: 37 kB\nSwapCached: 1 kB\nSReclaimable: 10 kB\n";
         let memory = Memory::parse(text);
-        assert_eq!((memory.working_set_bytes(), memory.available_bytes()), (50 << 10, 50 << 10));
+        assert_eq!((memory.working_set_bytes(), memory.available_bytes()), (35 << 10, 60 << 10));
         assert_eq!(memory.swap_used_bytes, 5 << 10);
     }
 }

@@ -18,11 +18,12 @@ use tonic::{transport::Channel, Status};
 use crate::{
     agent::Shared,
     constants::{PLUGINS_MAX, PLUGINS_POLL_S, PLUGIN_CALL_S_MAX, PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX},
-    socket,
+    devices, socket,
 };
 
 const STORAGE: &str = "CSIPlugin";
-const DEVICES: &str = "DRAPlugin";
+const CLAIMS: &str = "DRAPlugin";
+const DEVICES: &str = "DevicePlugin";
 /// Folders below `plugins_registry` that count too.
 const DEPTH_MAX: usize = 3;
 
@@ -76,6 +77,8 @@ async fn leave(shared: &Shared, driver: Option<Registered>) {
     let Some(Registered { kind, name, endpoint }) = driver else { return };
     tracing::info!(kind, driver = name, "a driver has left the node");
     if kind == DEVICES {
+        devices::disconnect(shared, &name, &shared.csi.paths.own(&endpoint));
+    } else if kind == CLAIMS {
         shared.claims.uninstall(&name, &shared.csi.paths.own(&endpoint));
     } else if let Err(error) = shared.csi.uninstall(&name).await {
         tracing::warn!(driver = name, %error, "the API still shows a storage driver that has left the node");
@@ -115,7 +118,7 @@ async fn register(shared: Arc<Shared>, path: PathBuf, driver: Arc<Mutex<Option<R
     }
 }
 
-async fn take_on(shared: &Shared, path: &Path, driver: &Mutex<Option<Registered>>) -> Result<String, String> {
+async fn take_on(shared: &Arc<Shared>, path: &Path, driver: &Mutex<Option<Registered>>) -> Result<String, String> {
     let mut client = RegistrationClient::new(socket::channel(path));
     let info = within(client.get_info(InfoRequest {})).await?.into_inner();
     // Without a socket of its own it serves at this one.
@@ -128,6 +131,10 @@ async fn take_on(shared: &Shared, path: &Path, driver: &Mutex<Option<Registered>
     };
     let taken = match kind.as_str() {
         DEVICES => {
+            note();
+            devices::connect(shared, &name, &versions, &shared.csi.paths.own(&endpoint), None)
+        }
+        CLAIMS => {
             note();
             shared.claims.install(&name, &shared.csi.paths.own(&endpoint), &versions)
         }

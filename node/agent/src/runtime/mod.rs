@@ -329,6 +329,11 @@ pub trait Runtime: Send + Sync + 'static {
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError>;
 
+    /// As [`Self::start_sandbox`], for a runtime that sizes the sandbox by its pod.
+    async fn start_sandbox_of(&self, _pod: &Pod, spec: &SandboxSpec) -> Result<String, RuntimeError> {
+        self.start_sandbox(spec).await
+    }
+
     /// Kills what runs in a sandbox and releases its network; logs and exit codes stay. Idempotent.
     async fn stop_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
 

@@ -10,20 +10,31 @@ use keelstone_plugin_api::device::{
     ListAndWatchResponse, PreStartContainerRequest, PreStartContainerResponse, PreferredAllocationRequest,
     PreferredAllocationResponse, RegisterRequest,
 };
-use serde_json::json;
-use tokio::net::{UnixListener, UnixStream};
+use keelstone_plugin_api::registration::{
+    registration_server::{Registration, RegistrationServer},
+    InfoRequest, PluginInfo, RegistrationStatus, RegistrationStatusResponse,
+};
+use prost::Message;
+use serde_json::{json, Value};
+use tokio::{
+    io::AsyncWriteExt,
+    net::{UnixListener, UnixStream},
+};
 use tonic::{
     transport::{Channel, Endpoint, Server},
     Request, Response, Status,
 };
 
-use super::{odd_runtime::Odd, Arc, Env, HollowRuntime, World, NODE};
+use super::{drivers::agent, odd_runtime::Odd, Arc, Env, HollowRuntime, World, NODE};
 
 const RESOURCE: &str = "example.com/gpu";
 
 /// Two devices, of which one is broken.
 #[derive(Clone, Default)]
-struct Plugin(Arc<Mutex<Vec<Vec<String>>>>);
+struct Plugin {
+    allocated: Arc<Mutex<Vec<Vec<String>>>>,
+    prepared: Arc<Mutex<Vec<Vec<String>>>>,
+}
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -32,7 +43,7 @@ impl DevicePlugin for Plugin {
     type ListAndWatchStream = Pin<Box<dyn Stream<Item = Result<ListAndWatchResponse, Status>> + Send>>;
 
     async fn get_device_plugin_options(&self, _: Request<Empty>) -> Answer<DevicePluginOptions> {
-        Ok(Response::new(DevicePluginOptions::default()))
+        Ok(Response::new(DevicePluginOptions { pre_start_required: true, ..DevicePluginOptions::default() }))
     }
 
     async fn list_and_watch(&self, _: Request<Empty>) -> Answer<Self::ListAndWatchStream> {
@@ -54,15 +65,58 @@ impl DevicePlugin for Plugin {
 
     async fn allocate(&self, request: Request<AllocateRequest>) -> Answer<AllocateResponse> {
         let ids = request.into_inner().container_requests.remove(0).devices_ids;
-        self.0.lock().unwrap().push(ids.clone());
+        self.allocated.lock().unwrap().push(ids.clone());
         let envs = [("GPU".to_owned(), ids.join(","))].into();
         let one = ContainerAllocateResponse { envs, ..ContainerAllocateResponse::default() };
         Ok(Response::new(AllocateResponse { container_responses: vec![one] }))
     }
 
-    async fn pre_start_container(&self, _: Request<PreStartContainerRequest>) -> Answer<PreStartContainerResponse> {
+    async fn pre_start_container(
+        &self,
+        request: Request<PreStartContainerRequest>,
+    ) -> Answer<PreStartContainerResponse> {
+        self.prepared.lock().unwrap().push(request.into_inner().devices_ids);
         Ok(Response::new(PreStartContainerResponse {}))
     }
+}
+
+#[tonic::async_trait]
+impl Registration for Plugin {
+    async fn get_info(&self, _: Request<InfoRequest>) -> Answer<PluginInfo> {
+        let (r#type, name, supported_versions) = ("DevicePlugin".into(), RESOURCE.into(), vec!["v1beta1".into()]);
+        Ok(Response::new(PluginInfo { r#type, name, endpoint: String::new(), supported_versions }))
+    }
+
+    async fn notify_registration_status(&self, _: Request<RegistrationStatus>) -> Answer<RegistrationStatusResponse> {
+        Ok(Response::new(RegistrationStatusResponse {}))
+    }
+}
+
+impl Plugin {
+    fn serve(socket: &Path) -> Self {
+        let (plugin, listener) = (Self::default(), UnixListener::bind(socket).unwrap());
+        let incoming = async_stream::stream! {
+            loop {
+                yield listener.accept().await.map(|(stream, _)| stream);
+            }
+        };
+        let server = Server::builder().add_service(DevicePluginServer::new(plugin.clone()));
+        tokio::spawn(server.add_service(RegistrationServer::new(plugin.clone())).serve_with_incoming(incoming));
+        plugin
+    }
+}
+
+fn register(version: &str) -> RegisterRequest {
+    RegisterRequest {
+        version: version.into(),
+        endpoint: "gpu.sock".into(),
+        resource_name: RESOURCE.into(),
+        options: None,
+    }
+}
+
+fn offered(world: &World) -> Value {
+    world.api.get("nodes", "", NODE).unwrap_or_default()["status"]["allocatable"][RESOURCE].clone()
 }
 
 async fn dial(socket: &Path) -> Channel {
@@ -83,21 +137,8 @@ async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;
     let dir = world.dir.path().join("kubelet/device-plugins");
     world.until("plug-ins can register", || dir.join("kubelet.sock").exists()).await;
-    let (plugin, listener) = (Plugin::default(), UnixListener::bind(dir.join("gpu.sock")).unwrap());
-    let incoming = async_stream::stream! {
-        loop {
-            yield listener.accept().await.map(|(stream, _)| stream);
-        }
-    };
-    let server = Server::builder().add_service(DevicePluginServer::new(plugin.clone()));
-    tokio::spawn(server.serve_with_incoming(incoming));
+    let plugin = Plugin::serve(&dir.join("gpu.sock"));
     let mut node = RegistrationClient::new(dial(&dir.join("kubelet.sock")).await);
-    let register = |version: &str| RegisterRequest {
-        version: version.into(),
-        endpoint: "gpu.sock".into(),
-        resource_name: RESOURCE.into(),
-        options: None,
-    };
     assert!(node.register(register("v2")).await.is_err());
     node.register(register("v1beta1")).await.unwrap();
     let status = || world.api.get("nodes", "", NODE).unwrap_or_default()["status"].clone();
@@ -113,5 +154,56 @@ async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     world.until("the second pod is told why it waits", refused).await;
     world.delete_within("first", 1);
     world.phase("second", "Running").await;
-    assert_eq!(*plugin.0.lock().unwrap(), [["b"], ["b"]]);
+    assert_eq!(*plugin.allocated.lock().unwrap(), [["b"], ["b"]]);
+    assert_eq!(*plugin.prepared.lock().unwrap(), [["b"], ["b"]], "it has asked for that only at its own socket");
+}
+
+/// As grpc-go calls when it is given a bare path, which tonic cannot be made to do.
+#[tokio::test]
+async fn a_plug_in_registers_that_names_the_sockets_path_as_authority() {
+    let world = World::new();
+    let _agent = agent(&world).await;
+    let dir = world.dir.path().join("kubelet/device-plugins");
+    world.until("plug-ins can register", || dir.join("kubelet.sock").exists()).await;
+    Plugin::serve(&dir.join("gpu.sock"));
+    let sized = |first: u8, bytes: &[u8]| [&[first, u8::try_from(bytes.len()).unwrap()], bytes].concat();
+    let frame = |kind: u8, flags: u8, stream: u8, body: &[u8]| {
+        [&[0, 0, u8::try_from(body.len()).unwrap(), kind, flags, 0, 0, 0, stream], body].concat()
+    };
+    // POST, http, then :path, :authority and content-type by their numbers in HPACK's static table.
+    let fields = [
+        vec![0x83, 0x86],
+        sized(0x45, b"/v1beta1.Registration/Register"),
+        sized(0x41, b"%2Fvar%2Flib%2Fkubelet%2Fdevice-plugins%2Fkubelet.sock"),
+        sized(0x5f, b"application/grpc"),
+    ];
+    let message = [vec![0; 3], sized(0, &register("v1beta1").encode_to_vec())].concat();
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    let call = [preface, frame(4, 0, 0, &[]), frame(1, 4, 1, &fields.concat()), frame(0, 1, 1, &message)].concat();
+    let mut node = UnixStream::connect(dir.join("kubelet.sock")).await.unwrap();
+    node.write_all(&call).await.unwrap();
+    world.until("the node offers it", || offered(&world) == "1").await;
+}
+
+#[tokio::test]
+async fn a_plug_in_comes_and_goes_by_the_folder_of_all_plug_ins() {
+    let world = World::new();
+    let _agent = agent(&world).await;
+    let socket = world.dir.path().join("kubelet/plugins_registry/gpu.sock");
+    Plugin::serve(&socket);
+    world.until("the node offers it", || offered(&world) == "1").await;
+    std::fs::remove_file(socket).unwrap();
+    world.until("the node has none", || offered(&world) == "0").await;
+}
+
+#[tokio::test]
+async fn a_new_agent_removes_the_sockets_of_plug_ins_so_that_they_register_again() {
+    let world = World::new();
+    let dir = world.dir.path().join("kubelet/device-plugins");
+    std::fs::create_dir_all(&dir).unwrap();
+    std::fs::write(dir.join("notes"), "").unwrap();
+    Plugin::serve(&dir.join("gpu.sock"));
+    let _agent = agent(&world).await;
+    world.until("plug-ins can register", || dir.join("kubelet.sock").exists()).await;
+    assert_eq!(["gpu.sock", "notes"].map(|name| dir.join(name).exists()), [false, true]);
 }

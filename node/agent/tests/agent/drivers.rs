@@ -166,6 +166,30 @@ async fn a_call_whose_end_is_not_known_is_made_again() {
 }
 
 #[tokio::test]
+async fn a_volume_is_given_to_the_pods_group_also_after_a_call_whose_end_is_not_known() {
+    let world = World::new();
+    let storage = Storage::new(&world).await;
+    storage.driver.fail("publish", Code::Aborted);
+    world.api.put(
+        "csidrivers",
+        json!({"metadata": {"name": NAME}, "spec": {"fsGroupPolicy": "File", "volumeLifecycleModes": ["Persistent"]}}),
+    );
+    let _agent = agent(&world).await;
+    claim(&world);
+    let mut spec = pod();
+    spec["securityContext"] = json!({"fsGroup": nix::unistd::getegid().as_raw()});
+    world.pod("a", spec);
+    // This driver only pretends to mount.
+    let uid = world.api.get("pods", "default", "a").unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    let mount = world.dir.path().join(format!("kubelet/pods/{uid}/volumes/kubernetes.io~csi/pv/mount"));
+    std::fs::create_dir_all(&mount).unwrap();
+    attach(&world).await;
+    world.phase("a", "Running").await;
+    assert_eq!(storage.calls(), ["stage v", "publish v", "publish v"]);
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&mount.metadata().unwrap()) & 0o2070, 0o2070);
+}
+
+#[tokio::test]
 async fn a_pod_that_ended_keeps_no_volume_and_one_of_its_own_ends_with_it() {
     let world = World::new();
     let storage = Storage::new(&world).await;

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use keelstone_agent::{
     cgroups::{is_unified, Driver, Qos},
-    runtime::{Runtime, SandboxSpec},
+    runtime::{cri::pb, Runtime, SandboxSpec},
 };
-use serde_json::json;
+use serde_json::{json, Value};
 
 use super::{
-    agent::{shell, World},
-    bed::Bed,
+    agent::{shell, with, World},
+    bed::{Bed, WORKER},
 };
 
 fn folder(controller: &str, cgroup: &str) -> PathBuf {
@@ -58,4 +58,30 @@ async fn pods_together_have_what_is_not_reserved_and_best_effort_weighs_least() 
     let [all, least] = if is_unified() { [313, 1] } else { [8 * 1024, 2] };
     assert_eq!((weight(Qos::Guaranteed), weight(Qos::BestEffort)), (Some(all), Some(least)));
     assert_eq!(number(&of(Qos::Guaranteed), "memory", ["memory.limit_in_bytes", "memory.max"]), Some(7 << 30));
+}
+
+#[tokio::test]
+async fn the_runtime_is_told_the_pods_annotations_and_size() {
+    let Some(world) = World::new() else { return };
+    let _agent = world.agent().await;
+    let limits = json!({"resources": {"limits": {"cpu": "1", "memory": "64Mi"}}});
+    let spec =
+        json!({"nodeName": WORKER, "containers": [with(shell("sleep 1000"), limits)], "overhead": {"memory": "16Mi"}});
+    let annotations = json!({"example.com/tuning": "high", "keelstone.io/first-user-id": "65536"});
+    let metadata = json!({"name": "sized", "namespace": "default", "annotations": annotations});
+    world.api.put("pods", json!({"metadata": metadata, "spec": spec}));
+    world.phase("sized", "Running").await;
+
+    let socket = world.bed.containerd.socket();
+    let connect = tower::service_fn(move |_| {
+        let socket = socket.clone();
+        async move { tokio::net::UnixStream::connect(socket).await.map(hyper_util::rt::TokioIo::new) }
+    });
+    let channel = tonic::transport::Endpoint::from_static("http://localhost").connect_with_connector_lazy(connect);
+    let request = pb::PodSandboxStatusRequest { pod_sandbox_id: world.bed.one("sized").await.id, verbose: true };
+    let status = pb::runtime_service_client::RuntimeServiceClient::new(channel).pod_sandbox_status(request).await;
+    let info: Value = serde_json::from_str(&status.unwrap().into_inner().info["info"]).unwrap();
+    assert_eq!(info["config"]["annotations"], json!({"example.com/tuning": "high"}));
+    let memory = |of: &str| info["config"]["linux"][of]["memory_limit_in_bytes"].as_u64();
+    assert_eq!([memory("resources"), memory("overhead")], [Some(64 << 20), Some(16 << 20)]);
 }

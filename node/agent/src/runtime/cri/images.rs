@@ -4,15 +4,11 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 
-use super::{call, error, gone_is_fine, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
+use super::{call, error, gone_is_fine, messages::image_spec, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
 use crate::{
     images::{Credential, Image, ImageStore},
     runtime::SandboxSpec,
 };
-
-fn named(image: &str) -> Option<pb::ImageSpec> {
-    Some(pb::ImageSpec { image: image.to_owned() })
-}
 
 fn seen(image: pb::Image) -> Image {
     let names = image.repo_tags.into_iter().chain(image.repo_digests).collect();
@@ -33,7 +29,7 @@ impl ImageStore for CriRuntime {
     ) -> Result<String, RuntimeError> {
         let auth = credential.map(|c| pb::AuthConfig { username: c.user.clone(), password: c.password.clone() });
         let sandbox_config = Some(self.sandbox_config(sandbox, None).await?);
-        let request = pb::PullImageRequest { image: named(name), auth, sandbox_config };
+        let request = pb::PullImageRequest { image: Some(image_spec(name, name)), auth, sandbox_config };
         match self.images.clone().pull_image(request).await {
             Ok(pulled) => Ok(pulled.into_inner().image_ref),
             // An error that the runtime itself returns is about the registry, even if its code says "unavailable".
@@ -56,7 +52,7 @@ impl ImageStore for CriRuntime {
     }
 
     async fn remove(&self, id: &str) -> Result<(), RuntimeError> {
-        let request = pb::RemoveImageRequest { image: named(id) };
+        let request = pb::RemoveImageRequest { image: Some(image_spec(id, "")) };
         gone_is_fine(call(CALL, self.images.clone().remove_image(request)).await).map(drop)
     }
 

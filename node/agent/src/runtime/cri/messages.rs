@@ -122,6 +122,8 @@ pub fn sandbox(spec: &SandboxSpec, node: &str, cgroup: &str, first_user: Option<
     labels.extend(pod_labels(&spec.pod));
     labels.extend(own(node));
     let mut annotations = spec.annotations.clone();
+    // The agent takes this one for its own word, so a pod must not set it.
+    annotations.remove(users::FIRST_USER);
     annotations.extend(first_user.map(|first| (users::FIRST_USER.to_owned(), first.to_string())));
     pb::PodSandboxConfig {
         metadata: Some(pb::PodSandboxMetadata {
@@ -153,6 +155,11 @@ pub fn sandbox(spec: &SandboxSpec, node: &str, cgroup: &str, first_user: Option<
             ..Default::default()
         }),
     }
+}
+
+/// An image by its name or id, and by the name that the pod has for it; that is empty where no pod is concerned.
+pub fn image_spec(image: &str, in_pod: &str) -> pb::ImageSpec {
+    pb::ImageSpec { image: image.to_owned(), user_specified_image: in_pod.to_owned() }
 }
 
 fn port(mapping: &PortMapping) -> pb::PortMapping {
@@ -188,7 +195,7 @@ fn mount(mount: &Mount, machine: &Machine, first_user: Option<u32>) -> pb::Mount
             Recursive::IfPossible => machine.features.recursive_read_only,
             Recursive::Must => true,
         },
-        image: mount.image.as_ref().map(|image| pb::ImageSpec { image: image.name.clone() }),
+        image: mount.image.as_ref().map(|image| image_spec(&image.name, &image.name)),
         image_sub_path: mount.image.as_ref().map(|image| image.sub_path.clone()).unwrap_or_default(),
         uid_mappings: users.uids,
         gid_mappings: users.gids,
@@ -249,7 +256,7 @@ pub fn container(
     let envs = spec.env.iter().map(|(key, value)| pb::KeyValue { key: key.clone(), value: value.clone() });
     pb::ContainerConfig {
         metadata: Some(pb::ContainerMetadata { name: spec.name.clone(), attempt: spec.attempt }),
-        image: Some(pb::ImageSpec { image: image.to_owned() }),
+        image: Some(image_spec(image, &spec.image)),
         command: spec.command.clone(),
         args: spec.args.clone(),
         working_dir: spec.working_dir.clone(),
@@ -403,6 +410,14 @@ mod tests {
         ] {
             assert_eq!(image.non_root_violation(&asks(user)).as_deref(), Some(said));
         }
+    }
+
+    #[test]
+    fn a_container_names_its_image_also_as_the_pod_does() {
+        let spec = ContainerSpec { image: "nginx".into(), ..ContainerSpec::default() };
+        let (sandbox, user, machine) = Default::default();
+        let image = container(&sandbox, &spec, "sha256:1", &user, &machine, None).image.unwrap();
+        assert_eq!([image.image, image.user_specified_image], ["sha256:1", "nginx"]);
     }
 
     #[test]

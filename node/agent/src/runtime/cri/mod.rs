@@ -251,7 +251,7 @@ impl CriRuntime {
     }
 
     async fn image_status(&self, image: &str) -> Result<Option<pb::Image>, RuntimeError> {
-        let image = Some(pb::ImageSpec { image: image.to_owned() });
+        let image = Some(messages::image_spec(image, ""));
         let request = pb::ImageStatusRequest { image, verbose: false };
         Ok(call(QUICK_CALL, self.images.clone().image_status(request)).await?.image)
     }
@@ -419,11 +419,19 @@ impl Runtime for CriRuntime {
     }
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError> {
+        self.start_sandbox_of(&Pod::default(), spec).await
+    }
+
+    async fn start_sandbox_of(&self, pod: &Pod, spec: &SandboxSpec) -> Result<String, RuntimeError> {
         let (env, log_dir) = (self.env.clone(), spec.log_dir.clone());
         let made = self.env.offload(move || env.disk().create_dir_all(&log_dir)).await;
         made.map_err(|e| RuntimeError::Failed(format!("log folder: {e}")))?;
         let first_user = self.promise_users(spec).await?;
-        let config = self.sandbox_config(spec, first_user).await?;
+        let mut config = self.sandbox_config(spec, first_user).await?;
+        if let (Some(linux), Some(pod)) = (&mut config.linux, &pod.spec) {
+            linux.resources = Some(messages::resources(&cgroups::of_containers(pod)));
+            linux.overhead = Some(cgroups::of_overhead(pod).as_ref().map(messages::resources).unwrap_or_default());
+        }
         if let Err(error) = self.set_cgroup(&spec.pod.uid, &spec.cgroup).await {
             tracing::warn!(%error, "a pod has no limits as a whole");
         }
