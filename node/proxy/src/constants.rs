@@ -49,3 +49,7 @@ pub const ANNOUNCE_FIRST_MS: u64 = 500;
 pub const ANNOUNCE_RETRY_MS: u64 = 2_000;
 /// A node that starts records no event about its policies for so long: its masters may be starting too.
 pub const START_GRACE_S: u64 = 30;
+/// The kernel's table of connections gets so many entries for each processor, within the two bounds, as with kube-proxy.
+pub(crate) const CONNTRACK_ENTRIES_PER_CORE: usize = 32_768;
+pub(crate) const CONNTRACK_ENTRIES_MIN: usize = 131_072;
+pub(crate) const CONNTRACK_ENTRIES_MAX: usize = 1_048_576;
