@@ -1,4 +1,10 @@
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Taint;
@@ -200,7 +206,7 @@ fn config(arguments: &AgentArguments, credentials: &Credentials, parts: &Parts) 
         let (key, value) = label.split_once('=').ok_or_else(|| Failure::Usage(format!("{label} is not key=value")))?;
         labels.insert(key.to_owned(), value.to_owned());
     }
-    let machine = machine();
+    let machine = machine(&arguments.root_dir);
     let or = |given: u64, machine: u64| if given == 0 { machine } else { given };
     Ok(AgentConfig {
         node_name: arguments.name.clone(),
@@ -261,16 +267,22 @@ fn sysctl_of_a_pod(text: &str) -> Result<String, String> {
     }
 }
 
-fn machine() -> Capacity {
+/// The size of the file system in which a folder lies, or will lie.
+fn disk_bytes(folder: &Path) -> u64 {
+    let folder = std::path::absolute(folder).unwrap_or_default();
+    let found = folder.ancestors().find_map(|path| nix::sys::statvfs::statvfs(path).ok());
+    found.map_or(0, |disk| disk.blocks().saturating_mul(disk.fragment_size()))
+}
+
+fn machine(root_dir: &Path) -> Capacity {
     let cores = std::thread::available_parallelism().map_or(1, |n| n.get() as u64);
     let memory = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let total =
         memory.lines().find_map(|l| l.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<u64>().ok());
-    let disk = nix::sys::statvfs::statvfs("/").map_or(0, |s| s.blocks().saturating_mul(s.fragment_size()));
     Capacity {
         cpu_millis: cores * 1000,
         memory_bytes: total.unwrap_or(0) * 1024,
-        ephemeral_storage_bytes: disk,
+        ephemeral_storage_bytes: disk_bytes(root_dir),
         pods: keelstone_agent::constants::PODS_MAX,
     }
 }
@@ -336,6 +348,13 @@ mod tests {
             let found = (options.pod_logs_dir, options.container_logs_dir.is_some(), arguments.oom_score_adj());
             assert_eq!(found, (pods.map(PathBuf::from), links, score), "{flags}");
         }
+    }
+
+    #[test]
+    fn ephemeral_storage_is_the_disk_of_the_agents_folder() {
+        let of = |root: &str| machine(root.as_ref()).ephemeral_storage_bytes;
+        assert_eq!(of("/proc/not/made/yet"), 0);
+        assert!(of("not/made/yet") > 0);
     }
 
     #[test]
