@@ -7,12 +7,15 @@
 mod balancer;
 mod commands;
 mod etcd;
+mod host;
 mod kubeconfig;
 mod machines;
 mod manual;
 mod pki;
+mod preflight;
 mod private;
 mod probe;
+mod reset;
 mod up;
 mod version;
 
@@ -40,6 +43,10 @@ enum Command {
     Kill(up::KillArguments),
     /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
+    /// Checks whether this machine can run a master or a worker, and names what is missing or in the way.
+    Preflight(preflight::PreflightArguments),
+    /// Uninstalls the master and the worker of this machine, with their pods, network rules, keys and data.
+    Reset(reset::ResetArguments),
     /// Runs a master: store member, API server, scheduler and controllers.
     // A unit's own flags come first, the administrator's after them.
     #[command(args_override_self = true)]
@@ -55,6 +62,7 @@ enum Command {
     /// Runs a standalone controller manager.
     ControllerManager(commands::leading::ControllersArguments),
     /// Runs the node agent, Keelstone's kubelet.
+    #[command(args_override_self = true)]
     Agent(Box<commands::agent::AgentArguments>),
     /// Runs hollow nodes, which only simulate their containers, for scale tests.
     Hollow(commands::hollow::HollowArguments),
@@ -78,6 +86,9 @@ enum Command {
         /// The directory for the pages, such as /usr/local/share/man/man1.
         dir: std::path::PathBuf,
     },
+    /// Ends the pods of this node; run by systemd at a shutdown.
+    #[command(hide = true)]
+    StopPods,
     /// Supervises one container of the `process` runtime; started by the agent.
     #[command(hide = true)]
     ContainerShim { dir: std::path::PathBuf },
@@ -147,6 +158,9 @@ fn dispatch() -> u8 {
         Command::Status(arguments) => up::status(&arguments),
         Command::Kill(arguments) => up::kill(&arguments),
         Command::Machines(arguments) => machines::run(arguments),
+        Command::Preflight(arguments) => run(preflight::run(arguments)),
+        Command::Reset(arguments) => run(reset::run(arguments)),
+        Command::StopPods => host::pods::run(),
         Command::Server(arguments) => serve(commands::server::run(*arguments)),
         Command::Store(arguments) => run(commands::store::run_tool(arguments)),
         Command::Apiserver(arguments) => serve(commands::apiserver::run(*arguments)),

@@ -5,11 +5,13 @@ use keelstone_access::authz::removed;
 use serde_json::{json, Map, Value};
 
 use super::plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT};
+use crate::host::{AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT};
 
-pub const SERVER_UNIT: &str = "keelstone-server.service";
-pub const AGENT_UNIT: &str = "keelstone-agent.service";
-pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
-pub const POD_NETWORK: &str = "10-keelstone.conflist";
+/// The units as the package has them, without the flags of a machine.
+const SERVER: &str = include_str!("../../units/keelstone-server.service");
+const AGENT: &str = include_str!("../../units/keelstone-agent.service");
+const INGRESS: &str = include_str!("../../units/keelstone-ingress.service");
+pub const PODS: &str = include_str!("../../units/keelstone-pods.service");
 pub const ENCRYPTION: &str = "encryption.yaml";
 pub const REMOVED_WORKERS: &str = "removed-workers.json";
 const MASTER_DATA: &str = "/var/lib/keelstone/master";
@@ -20,6 +22,23 @@ if [ -f pki/ca.crt ] && [ -f /etc/keelstone/pki/ca.crt ] && ! cmp -s pki/ca.crt 
   exit 1
 fi
 ";
+
+/// The new program judges the machine before it replaces the one that runs.
+const PREFLIGHT: &str = "\
+program=keelstone
+if [ -f keelstone ]; then
+  chmod +x keelstone
+  program=./keelstone
+elif ! command -v keelstone >/dev/null; then
+  echo \"the program keelstone is missing: install its package, or put it into this folder\" >&2
+  exit 1
+elif [ -f /usr/bin/keelstone ] && [ -f /usr/local/bin/keelstone ] && ! cmp -s /usr/bin/keelstone /usr/local/bin/keelstone; then
+  echo \"/usr/local/bin/keelstone hides the package's /usr/bin/keelstone: remove one of them\" >&2
+  exit 1
+fi
+$program preflight --fix \"$@\"";
+/// How long `install` waits for an agent to listen.
+const AGENT_START_S_MAX: u32 = 300;
 
 /// The files of the folder `pki` that a master needs.
 pub fn master_keys(plan: &Plan, name: &str) -> Vec<String> {
@@ -67,15 +86,13 @@ pub fn server_unit(plan: &Plan, master: &Machine) -> String {
     flags.push(("--cluster-cidr", plan.cluster_cidr.to_string()));
     flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
     flags.extend(plan.load_balancer_range.iter().map(|range| ("--load-balancer-range", range.clone())));
-    unit(&format!("Keelstone's master {}", master.name), "", "", "server", &flags)
+    unit(SERVER, &master.name, &flags)
 }
 
 pub fn ingress_unit(worker: &Machine) -> String {
     unit(
-        &format!("Keelstone's Ingresses on {}", worker.name),
-        "",
-        "",
-        "ingress",
+        INGRESS,
+        &worker.name,
         &[
             ("--name", worker.name.clone()),
             ("--address", worker.address.to_string()),
@@ -86,10 +103,8 @@ pub fn ingress_unit(worker: &Machine) -> String {
 
 pub fn agent_unit(plan: &Plan, worker: &Worker) -> String {
     unit(
-        &format!("Keelstone's node {}", worker.machine.name),
-        "Wants=containerd.service\nAfter=containerd.service\n",
-        "# Containers outlive the agent, which finds them again.\nKillMode=process\n",
-        "agent",
+        AGENT,
+        &worker.machine.name,
         &[
             ("--name", worker.machine.name.clone()),
             ("--address", worker.machine.address.to_string()),
@@ -103,17 +118,17 @@ pub fn agent_unit(plan: &Plan, worker: &Worker) -> String {
     )
 }
 
-/// The administrator's own flags are in a file that no installation writes.
-fn unit(description: &str, order: &str, more: &str, command: &str, flags: &[(&str, String)]) -> String {
+/// A packaged unit with the name and the flags of a machine. The administrator's own flags follow them, from a file that no
+/// installation writes.
+fn unit(packaged: &str, name: &str, flags: &[(&str, String)]) -> String {
     let flags: String =
         flags.iter().map(|(flag, value)| format!(" \\\n  {flag} {value}").trim_end().to_owned()).collect();
-    format!(
-        "[Unit]\nDescription={description}\nWants=network-online.target\nAfter=network-online.target\n{order}\
-         StartLimitIntervalSec=0\n\n\
-         [Service]\nEnvironment=FLAGS=\nEnvironmentFile=-/etc/keelstone/{command}.flags\n\
-         ExecStart=/usr/local/bin/keelstone {command}{flags} \\\n  $FLAGS\nRestart=always\nRestartSec=1\nLimitNOFILE=1048576\n{more}\n\
-         [Install]\nWantedBy=multi-user.target\n"
-    )
+    let line = |line: &str| match line.split_once('=') {
+        Some(("Description", _)) => format!("{line} {name}\n"),
+        Some(("ExecStart", _)) => line.replacen(" $", &format!("{flags} \\\n  $"), 1) + "\n",
+        _ => format!("{line}\n"),
+    };
+    packaged.lines().map(line).collect()
 }
 
 /// The network of a worker's pods, for containerd. Routes join it with the pod networks of the other workers.
@@ -121,9 +136,9 @@ pub fn pod_network(worker: &Worker) -> String {
     let everywhere = if worker.pod_cidr.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" };
     let network = json!({
         "cniVersion": "0.4.0",
-        "name": "keelstone",
+        "name": POD_NETWORK_NAME,
         "plugins": [
-            {"type": "bridge", "bridge": "keelstone0", "isGateway": true, "hairpinMode": true,
+            {"type": "bridge", "bridge": POD_BRIDGE, "isGateway": true, "hairpinMode": true,
              "ipam": {"type": "host-local", "ranges": [[{"subnet": worker.pod_cidr.to_string()}]], "routes": [{"dst": everywhere}]}},
             {"type": "portmap", "capabilities": {"portMappings": true}},
         ],
@@ -167,32 +182,39 @@ pub fn install_master(plan: &Plan, master: &Machine) -> String {
         master.name
     );
     let keys = move_keys("pki", "cp -r pki /etc/keelstone/", "-r pki");
-    install(&format!("master {}", master.name), SAME_CLUSTER, &format!("{known}{keys}{join}"), &[SERVER_UNIT], &wait)
+    let check = format!("{SAME_CLUSTER}{PREFLIGHT} {SERVER_UNIT}\n");
+    install(&format!("master {}", master.name), &check, &format!("{known}{keys}{join}"), &[SERVER_UNIT], &wait)
 }
 
-pub fn install_worker(plan: &Plan, name: &str) -> String {
+pub fn install_worker(plan: &Plan, worker: &Machine) -> String {
+    let Machine { name, address } = worker;
     let (kubeconfigs, units) = match plan.serves_ingresses(name) {
         true => ("node.kubeconfig services.kubeconfig ingress.kubeconfig", &[AGENT_UNIT, INGRESS_UNIT][..]),
         false => ("node.kubeconfig services.kubeconfig", &[AGENT_UNIT][..]),
     };
     let mut place =
         move_keys("node.kubeconfig", &format!("install -m 0600 {kubeconfigs} /etc/keelstone/"), "-f ./*.kubeconfig");
-    place += &format!("install -D -m 0644 -t /etc/cni/net.d {POD_NETWORK}\n");
+    place += &format!("install -m 0644 {PODS_UNIT} /etc/systemd/system/\n");
     if plan.ingress && !plan.serves_ingresses(name) {
         place += &format!(
             "[ ! -f /etc/systemd/system/{INGRESS_UNIT} ] || systemctl disable --now {INGRESS_UNIT}\n\
              rm -f /etc/systemd/system/{INGRESS_UNIT} /etc/keelstone/ingress.kubeconfig\n"
         );
     }
-    install(
-        &format!("worker {name}"),
-        "for program in containerd runc nft ip /usr/lib/cni/bridge; do\n  command -v \"$program\" >/dev/null || {\n    \
-         echo \"$program is missing: apt-get install containerd runc nftables iproute2 containernetworking-plugins\" >&2\n    \
-         exit 1\n  }\ndone\n",
-        &place,
-        units,
-        "",
-    )
+    let check = format!(
+        "{PREFLIGHT} --kubeconfig node.kubeconfig --pod-network {POD_NETWORK} --images images \\\n  {}\n",
+        units.join(" ")
+    );
+    let socket = if address.is_ipv6() { format!("'[{address}]'") } else { address.to_string() };
+    let wait = format!(
+        "# systemd would start an agent that fails again and again. This process must come to listen.\n\
+         pid=$(systemctl show --value --property MainPID {AGENT_UNIT})\n\
+         for _ in $(seq {AGENT_START_S_MAX}); do\n  [ \"$pid\" != 0 ] && [ -e \"/proc/$pid\" ] || break\n  \
+         ! ss -Hlntp src {socket} | grep -q \"pid=$pid,\" || {{ echo \"{name} runs\"; exit 0; }}\n  sleep 1\ndone\n\
+         journalctl --no-pager --lines 20 --unit {AGENT_UNIT} >&2\n\
+         echo \"{name} does not start: journalctl -u {AGENT_UNIT}\" >&2\nexit 1\n"
+    );
+    install(&format!("worker {name}"), &check, &place, units, &wait)
 }
 
 /// Copies the keys to /etc/keelstone and removes them from the machine's folder, if `first` of them is still there: an
@@ -208,7 +230,8 @@ fn install(what: &str, check: &str, place: &str, units: &[&str], wait: &str) -> 
     let units = units.join(" ");
     format!(
         "#!/bin/sh\n# Installs {what} on this machine, or what has changed of it. Run it as root. The program `keelstone` is taken\n\
-         # from this folder, if it is here.\nset -eu\ncd \"$(dirname \"$0\")\"\n{check}\
+         # from this folder, if it is here. Arguments go to `keelstone preflight`: --ignore CHECKS.\nset -eu\n\
+         cd \"$(dirname \"$0\")\"\n# As systemd looks for programs.\nPATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:$PATH\n{check}\
          [ ! -f keelstone ] || install -m 0755 keelstone /usr/local/bin/\n\
          install -d -m 0700 /etc/keelstone /var/lib/keelstone\n{place}\
          install -m 0644 {units} /etc/systemd/system/\n\
@@ -256,7 +279,7 @@ mod tests {
             install_master(&plan, master),
             agent_unit(&plan, worker),
             pod_network(worker),
-            install_worker(&plan, "w1"),
+            install_worker(&plan, &worker.machine),
             next_steps("cluster", &change, true),
             encryption(&[0; 32]),
         ];
@@ -291,8 +314,8 @@ mod tests {
             server_unit(&plan, &plan.masters[0]),
             server_unit(&plan, &plan.masters[2]),
             install_master(&plan, &plan.masters[2]),
-            install_worker(&plan, "w2"),
-            install_worker(&plan, "w3"),
+            install_worker(&plan, &plan.nodes[0].machine),
+            install_worker(&plan, &plan.nodes[1].machine),
             ingress_unit(&plan.nodes[0].machine),
             next_steps("cluster", &change, false),
             removed_workers(&plan),

@@ -22,6 +22,7 @@ use keelstone_proxy::IpNet;
 
 use self::plan::{Machine, Plan, PlanRequest};
 use crate::{
+    host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
     kubeconfig::Kubeconfig,
     pki::{Pki, PkiError},
     private,
@@ -153,11 +154,6 @@ fn check_keys(dir: &Path, plan: &Plan) -> Result<(), Failure> {
     }
 }
 
-/// What was not there counts as removed.
-fn unless_missing(removed: std::io::Result<()>) -> std::io::Result<()> {
-    removed.or_else(|error| if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
 fn named(machines: &[Machine]) -> Vec<(&str, IpAddr)> {
     machines.iter().map(|machine| (machine.name.as_str(), machine.address)).collect()
 }
@@ -181,7 +177,7 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         for name in files::master_keys(plan, &master.name) {
             write(&own.join("pki").join(&name), &pki.read(&name)?, 0o600)?;
         }
-        write(&own.join(files::SERVER_UNIT), &files::server_unit(plan, master), 0o644)?;
+        write(&own.join(SERVER_UNIT), &files::server_unit(plan, master), 0o644)?;
         write(&own.join("install"), &files::install_master(plan, master), 0o755)?;
     }
     for worker in &plan.nodes {
@@ -189,17 +185,18 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         let own = dir.join(name);
         write(&own.join("node.kubeconfig"), &kubeconfig(name, &masters)?, 0o600)?;
         write(&own.join("services.kubeconfig"), &kubeconfig(&services_file(name), &masters)?, 0o600)?;
-        write(&own.join(files::POD_NETWORK), &files::pod_network(worker), 0o644)?;
-        write(&own.join(files::AGENT_UNIT), &files::agent_unit(plan, worker), 0o644)?;
+        write(&own.join(POD_NETWORK), &files::pod_network(worker), 0o644)?;
+        write(&own.join(AGENT_UNIT), &files::agent_unit(plan, worker), 0o644)?;
+        write(&own.join(PODS_UNIT), files::PODS, 0o644)?;
         if plan.serves_ingresses(name) {
             write(&own.join("ingress.kubeconfig"), &kubeconfig(&ingress_file(name), &masters)?, 0o600)?;
-            write(&own.join(files::INGRESS_UNIT), &files::ingress_unit(&worker.machine), 0o644)?;
+            write(&own.join(INGRESS_UNIT), &files::ingress_unit(&worker.machine), 0o644)?;
         } else {
-            for file in ["ingress.kubeconfig", files::INGRESS_UNIT] {
+            for file in ["ingress.kubeconfig", INGRESS_UNIT] {
                 unless_missing(fs::remove_file(own.join(file)))?;
             }
         }
-        write(&own.join("install"), &files::install_worker(plan, name), 0o755)?;
+        write(&own.join("install"), &files::install_worker(plan, &worker.machine), 0o755)?;
     }
     Ok(())
 }

@@ -1,9 +1,10 @@
 //! Pure: the commands that the user types after a call, in an order that keeps the quorum.
 
 use super::{
-    files::{store_member, AGENT_UNIT, INGRESS_UNIT, REMOVED_WORKERS, SERVER_UNIT},
+    files::{store_member, REMOVED_WORKERS},
     plan::{Change, Leaving, Machine, Plan},
 };
+use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
 
 pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     let Change { plan, leaving, arriving, returning, .. } = change;
@@ -26,7 +27,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
         )
     }));
     paragraphs.push(format!(
-        "Each machine has a folder in {dir}. Put the program `keelstone` into each, or into /usr/local/bin there, and install\n\
+        "Each machine has a folder in {dir}. Put the program `keelstone` into each, or install its package there, and install\n\
          one after the other:\n"
     ));
     let mut others = plan.machines();
@@ -55,20 +56,27 @@ fn apply_removed(dir: &str) -> String {
 fn leave(dir: &str, plan: &Plan, leaving: &Leaving) -> String {
     let Machine { name, address } = leaving.machine();
     let stop = |unit: &str| format!("ssh root@{address} systemctl disable --now {unit}");
+    // A reset would also take away the machine's other role.
+    let reset = plan.machines().iter().all(|other| other.address != *address);
+    let reset = reset.then(|| format!("ssh root@{address} keelstone reset"));
     let steps = match leaving {
         Leaving::Master(_) => {
             let store = store_member(plan.masters.iter(), &format!("{dir}/pki"));
-            vec![format!("{store} \\\n    remove {name}"), stop(SERVER_UNIT)]
+            vec![format!("{store} \\\n    remove {name}"), reset.unwrap_or_else(|| stop(SERVER_UNIT))]
         }
         Leaving::Worker(_) => {
-            let mut steps = vec![stop(AGENT_UNIT)];
-            steps.extend(plan.ingress.then(|| format!("{}    # if it has one", stop(INGRESS_UNIT))));
-            steps.extend([apply_removed(dir), format!("kubectl --kubeconfig {dir}/kubeconfig delete node {name}")]);
+            let kubectl = format!("kubectl --kubeconfig {dir}/kubeconfig");
+            let mut steps = vec![format!("{kubectl} drain {name} --ignore-daemonsets --delete-emptydir-data")];
+            let ingress =
+                (plan.ingress && reset.is_none()).then(|| format!("{}    # if it has one", stop(INGRESS_UNIT)));
+            steps.push(reset.unwrap_or_else(|| stop(AGENT_UNIT)));
+            steps.extend(ingress);
+            steps.extend([apply_removed(dir), format!("{kubectl} delete node {name}")]);
             steps
         }
     };
     format!(
-        "{name} leaves the cluster (nothing can be stopped on a machine that is lost):\n\n  {}\n",
+        "{name} leaves the cluster (of a machine that is lost, nothing can be drained or stopped):\n\n  {}\n",
         steps.join("\n  ")
     )
 }

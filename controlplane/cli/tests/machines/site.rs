@@ -10,35 +10,8 @@ use tempfile::TempDir;
 
 use crate::common::{Running, KEELSTONE};
 
-/// Gives a machine its own view of these folders and installs it as a user would. What stands in for systemd starts what the
-/// unit files name.
-const BOOT: &str = r#"set -eu
-for folder in etc var usr/local; do
-  mkdir -p "$OWN/$folder" "$OWN/overlay/$folder"
-  mount -t overlay overlay -o "lowerdir=/$folder,upperdir=$OWN/$folder,workdir=$OWN/overlay/$folder" "/$folder"
-done
-# The namespaces of its pods go with the machine.
-mount -t tmpfs netns /run/netns
-cat >/usr/local/bin/systemctl <<'END'
-#!/bin/sh
-[ "$1" = restart ] && [ -z "${NO_START:-}" ] || exit 0
-shift
-for unit in "$@"; do
-  command=$(sed -n '/^ExecStart=/,/[^\\]$/p' "/etc/systemd/system/$unit" | sed 's/^ExecStart=//; s/\\$//' | tr '\n' ' ')
-  FLAGS=$MORE
-  eval "$command" &
-done
-END
-chmod +x /usr/local/bin/systemctl
-PATH="/usr/local/bin:$PATH"
-# A worker is started by a second installation: as at an upgrade, its folder has no keys then.
-if [ -f "$FOLDER/node.kubeconfig" ]; then
-  NO_START=1 "$FOLDER/install"
-  rm "$FOLDER/keelstone"
-fi
-"$FOLDER/install"
-exec sleep infinity
-"#;
+/// Gives a machine its own files and installs it as a user would.
+const BOOT: &str = include_str!("boot");
 
 pub struct Site {
     dir: TempDir,

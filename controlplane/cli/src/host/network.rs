@@ -1,0 +1,69 @@
+//! The machine's routes, addresses and packet filter, as `ip` and `nft` list them.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use serde_json::Value;
+
+use super::POD_BRIDGE;
+
+/// The routing protocol that marks the routes to the pods of other nodes.
+pub const ROUTE_PROTOCOL: &str = "75";
+/// The interfaces that a worker makes.
+pub const INTERFACES: [&str; 2] = [POD_BRIDGE, "keelstone-dns"];
+/// The tables of nftables that a worker makes, in each address family.
+pub const TABLES: [&str; 3] = ["keelstone", "keelstone-policy", "keelstone-pods"];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    pub to: IpNet,
+    pub interface: String,
+    pub is_ours: bool,
+}
+
+/// A chain at a hook of the kernel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Chain {
+    /// With its family: `inet filter`.
+    pub table: String,
+    pub name: String,
+    pub hook: String,
+    pub drops: bool,
+}
+
+/// The entries of a list in JSON, at `pointer` in the program's output; none if the program fails.
+pub fn listed(program: &str, arguments: &[&str], pointer: &str) -> Vec<Value> {
+    let output = keelstone_programs::run(program, arguments, "").unwrap_or_default();
+    let all: Value = serde_json::from_str(&output).unwrap_or_default();
+    all.pointer(pointer).and_then(Value::as_array).cloned().unwrap_or_default()
+}
+
+pub fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+pub fn routes() -> Vec<Route> {
+    let of_family = |(family, everywhere): (&str, &'static str)| {
+        listed("ip", &["-json", "-Numeric", family, "route"], "").into_iter().filter_map(move |route| {
+            let to = text(&route["dst"]).replace("default", everywhere);
+            // A single address is listed without its length.
+            let to = to.parse().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
+            let interface = text(&route["dev"]);
+            let is_ours = route["protocol"] == ROUTE_PROTOCOL || INTERFACES.contains(&interface.as_str());
+            Some(Route { to, interface, is_ours })
+        })
+    };
+    [("-4", "0.0.0.0/0"), ("-6", "::/0")].into_iter().flat_map(of_family).collect()
+}
+
+pub fn chains() -> Vec<Chain> {
+    let all = listed("nft", &["--json", "list", "chains"], "/nftables");
+    let hooked = all.iter().map(|entry| &entry["chain"]).filter(|chain| chain["hook"].is_string());
+    let chain = |chain: &Value| Chain {
+        table: format!("{} {}", text(&chain["family"]), text(&chain["table"])),
+        name: text(&chain["name"]),
+        hook: text(&chain["hook"]),
+        drops: chain["policy"] == "drop",
+    };
+    hooked.map(chain).collect()
+}

@@ -1,0 +1,150 @@
+//! `keelstone preflight`: whether this machine can run a master or a worker.
+//!
+//! [`facts`] reads the machine, [`judge`] is pure and names what is missing or in the way, and [`check`] reports it and
+//! mends what belongs to Keelstone. Whatever installs a [`Service`] calls [`check`] first.
+
+mod facts;
+mod judge;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+
+use self::judge::{Check, Finding, Mend, Severity};
+use crate::{
+    host::{self, service::Service},
+    private, Failure,
+};
+
+#[derive(Args)]
+pub struct PreflightArguments {
+    /// Unit files, as `keelstone machines` writes them; their flags say what is needed [default: the installed ones].
+    units: Vec<PathBuf>,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Args, Default)]
+pub struct Options {
+    /// Also prepares the machine: starts containerd, imports --images, installs --pod-network, and gives the agent
+    /// containerd's cgroup driver.
+    #[arg(long)]
+    pub fix: bool,
+    /// Checks whose errors count as warnings.
+    #[arg(long, value_delimiter = ',', value_name = "CHECKS")]
+    pub ignore: Vec<Check>,
+    /// The CNI configuration that --fix puts where containerd looks for one.
+    #[arg(long, value_name = "FILE", requires = "fix")]
+    pub pod_network: Option<PathBuf>,
+    /// A directory of image archives (*.tar) that --fix imports into containerd, if it exists.
+    #[arg(long, value_name = "DIR", requires = "fix")]
+    pub images: Option<PathBuf>,
+    /// The kubeconfig with which a worker's masters are called [default: the agent's].
+    #[arg(long)]
+    pub kubeconfig: Option<PathBuf>,
+}
+
+pub async fn run(arguments: PreflightArguments) -> Result<(), Failure> {
+    host::require_root("it reads the keys and the packet filter")?;
+    let mut services = arguments.units.iter().map(|unit| host::read_unit(unit)).collect::<Result<Vec<_>, _>>()?;
+    if services.is_empty() {
+        for unit in [host::SERVER_UNIT, host::AGENT_UNIT, host::INGRESS_UNIT] {
+            services.extend(host::installed(unit)?);
+        }
+    }
+    if services.is_empty() {
+        return Err(Failure::Usage("nothing is installed here: name the unit files of this machine's folder".into()));
+    }
+    check(&services, &arguments.options).await
+}
+
+/// Prints what speaks against running these services here. Nothing of Keelstone is installed unless all is well.
+pub async fn check(services: &[Service], options: &Options) -> Result<(), Failure> {
+    let mut findings: Vec<Finding> = Vec::new();
+    let mut mends = Vec::new();
+    for service in services {
+        println!("checking this machine for `keelstone {}`", service.command);
+        if options.fix && judge::has_containers(service) {
+            prepare_runtime(service, options.images.as_deref())?;
+        }
+        let facts = facts::gather(service, options).await;
+        let verdict = judge::judge(service, &facts);
+        mends.extend(verdict.mends);
+        for mut finding in verdict.findings {
+            if options.ignore.contains(&finding.check) {
+                finding.severity = Severity::Warning;
+            }
+            if !findings.contains(&finding) {
+                println!("{finding}");
+                findings.push(finding);
+            }
+        }
+    }
+    let mut failed: Vec<String> = findings
+        .iter()
+        .filter(|found| found.severity == Severity::Error)
+        .map(|found| found.check.to_string())
+        .collect();
+    failed.dedup();
+    if !failed.is_empty() {
+        let names = failed.join(",");
+        return Err(Failure::Failed(format!("this machine is not ready: mend the errors, or pass --ignore {names}")));
+    }
+    mends.iter().try_for_each(|mend| apply(mend, options))?;
+    println!("this machine is ready");
+    Ok(())
+}
+
+/// What must happen before containerd can be judged. If it cannot be started, the checks say so.
+fn prepare_runtime(agent: &Service, images: Option<&Path>) -> Result<(), Failure> {
+    let socket = agent.value("runtime-socket");
+    if !Path::new(&socket).exists() && host::systemctl(&["start", host::RUNTIME_UNIT]).is_ok() {
+        println!("started {}", host::RUNTIME_UNIT);
+    }
+    let Some(images) = images.filter(|_| Path::new(&socket).exists()) else { return Ok(()) };
+    for archive in archives(images) {
+        println!("importing {archive}");
+        keelstone_programs::run("ctr", &["--address", &socket, "-n", "k8s.io", "images", "import", &archive], "")?;
+    }
+    Ok(())
+}
+
+fn archives(folder: &Path) -> Vec<String> {
+    let names = host::names_in(folder).into_iter().filter(|name| name.ends_with(".tar"));
+    names.map(|name| folder.join(name).display().to_string()).collect()
+}
+
+fn apply(mend: &Mend, options: &Options) -> Result<(), Failure> {
+    match (mend, &options.pod_network) {
+        (Mend::PodNetwork(folder), Some(file)) => put(&folder.join(host::POD_NETWORK), &crate::commands::read(file)?),
+        (Mend::PodNetwork(_), None) => Ok(()),
+        (Mend::CgroupDriver(driver), _) if options.fix => {
+            private::folder(Path::new(host::CONFIG_DIR))?;
+            let text = format!("{}=\"--cgroup-driver {driver}\"\n", judge::RUNTIME_FLAGS);
+            put(&Path::new(host::CONFIG_DIR).join("runtime.flags"), &text)
+        }
+        (Mend::CgroupDriver(driver), _) => Err(Failure::Failed(format!(
+            "containerd has the cgroup driver {driver}, and the agent another: pass --fix, then restart the agent"
+        ))),
+    }
+}
+
+/// Writes a file that all may read, in one step: containerd watches its folder.
+fn put(path: &Path, text: &str) -> Result<(), Failure> {
+    let part = path.with_extension("part");
+    let write = || {
+        private::with_usual_umask(|| fs::create_dir_all(path.parent().unwrap_or(path)))?;
+        fs::write(&part, text)?;
+        fs::set_permissions(&part, fs::Permissions::from_mode(0o644))?;
+        fs::rename(&part, path)
+    };
+    write().map_err(|error| Failure::Failed(format!("{}: {error}", path.display())))?;
+    println!("wrote {}", path.display());
+    Ok(())
+}

@@ -1,0 +1,158 @@
+use std::io::ErrorKind;
+
+use super::judge::*;
+use crate::host::{
+    containerd::Config,
+    network::{Chain, Route},
+    service::Service,
+};
+
+const AGENT: &str = "--name w1 --address 10.0.0.21 --kubeconfig k --root-dir r --cluster-cidr 10.88.0.0/16";
+
+fn agent(flags: &str) -> Service {
+    let unit = format!("EnvironmentFile=f\nExecStart=keelstone agent {AGENT} $RUNTIME_FLAGS $FLAGS");
+    Service::of_unit(&unit, |_| Some(format!("FLAGS={flags}"))).unwrap()
+}
+
+fn route(to: &str, is_ours: bool) -> Route {
+    Route { to: to.parse().unwrap(), interface: "eth0".into(), is_ours }
+}
+
+fn names(all: &str) -> Vec<String> {
+    all.split(' ').map(str::to_owned).collect()
+}
+
+/// Debian 12 with its own containerd.
+fn debian() -> Facts {
+    let config = Config {
+        cni_config_dir: "/etc/cni/net.d".into(),
+        cni_plugin_dirs: vec!["/usr/lib/cni".into()],
+        sandbox_image: "pause:3.6".into(),
+        ..Config::default()
+    };
+    let runtime = RuntimeFacts {
+        containerd: Some(config),
+        cni_plugins: [("/usr/lib/cni".into(), names("bridge host-local loopback portmap"))].into(),
+        ..RuntimeFacts::default()
+    };
+    Facts {
+        cgroup_controllers: names("cpu memory pids"),
+        routes: vec![route("0.0.0.0/0", false), route("10.0.0.0/24", false), route("10.88.2.0/24", true)],
+        runtime: Some(runtime),
+        ..Facts::default()
+    }
+}
+
+fn runtime(facts: &mut Facts) -> &mut RuntimeFacts {
+    facts.runtime.as_mut().unwrap()
+}
+
+fn containerd(facts: &mut Facts) -> &mut Config {
+    runtime(facts).containerd.as_mut().unwrap()
+}
+
+fn verdict(flags: &str, change: impl Fn(&mut Facts)) -> Verdict {
+    let mut facts = debian();
+    change(&mut facts);
+    judge(&agent(flags), &facts)
+}
+
+fn said(flags: &str, change: impl Fn(&mut Facts)) -> String {
+    verdict(flags, change).findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n")
+}
+
+fn chain(table: &str, name: &str, hook: &str) -> Chain {
+    Chain { table: table.into(), name: name.into(), hook: hook.into(), drops: true }
+}
+
+fn unbound(address: &str, why: ErrorKind) -> Vec<(Listener, ErrorKind)> {
+    vec![(Listener { address: address.parse().unwrap(), has_udp: false }, why)]
+}
+
+#[test]
+fn each_obstacle_is_one_line_with_the_next_step() {
+    type Change = fn(&mut Facts);
+    let cases: [(Change, &str); 17] = [
+        (
+            |f| f.missing_programs = vec![("nft", "nftables")],
+            "error [programs]: nft is missing: apt-get install nftables",
+        ),
+        (|f| f.missing_modules = vec!["br_netfilter"], "error [modules]: the kernel lacks the module br_netfilter"),
+        (|f| f.cgroup_controllers = names("cpu pids"), "error [cgroups]: the cgroup controller memory is off"),
+        (|f| f.unbound = unbound("10.0.0.21:10250", ErrorKind::AddrInUse), "error [ports]: port 10250 is in use"),
+        (|f| f.unbound = unbound("10.0.0.21:1", ErrorKind::AddrNotAvailable), "error [address]: this machine does not"),
+        (|f| f.built_unix_s = Some(24 * 3600 + 1), "error [clock]: the clock is at least 24 hours behind"),
+        (|f| f.is_clock_synchronized = Some(false), "warning [clock]: the clock is not synchronized"),
+        (|f| f.routes.push(route("10.88.0.0/16", false)), "error [ranges]: the route to 10.88.0.0/16 on eth0"),
+        (|f| f.routes.push(route("10.96.0.0/12", false)), "warning [ranges]: the route to 10.96.0.0/12 on eth0"),
+        (|f| f.chains = vec![chain("ip filter", "INPUT", "input")], "let TCP 10250, 10256, and all from the pods, in"),
+        (|f| f.chains = vec![chain("inet filter", "forward", "forward")], "inet filter drops forwarded packets"),
+        (|f| f.silent_masters = names("10.0.0.11:6443"), "warning [masters]: no answer from 10.0.0.11:6443"),
+        (
+            |f| *runtime(f) = RuntimeFacts { silence: Some("no".into()), ..Default::default() },
+            "install containerd runc",
+        ),
+        (
+            |f| (containerd(f).is_cri_disabled, runtime(f).silence) = (true, Some("no".into())),
+            "out of disabled_plugins",
+        ),
+        (
+            |f| containerd(f).cni_plugin_dirs = vec!["/opt/cni/bin".into()],
+            "/opt/cni/bin: set its bin_dir to /usr/lib/cni",
+        ),
+        (|f| runtime(f).cni_configs = names("10-containerd-net.conflist"), "takes /etc/cni/net.d/10-containerd-net"),
+        (|f| runtime(f).has_archives = true, "warning [images]: no pod starts without the image pause:3.6"),
+    ];
+    for (change, expected) in cases {
+        let said = said("--pod-routes", change);
+        assert!(said.contains(expected) && said.lines().count() == 1, "{expected}: {said}");
+    }
+}
+
+#[test]
+fn what_does_no_harm_is_not_named() {
+    let harmless = |facts: &mut Facts| {
+        facts.built_unix_s = Some(24 * 3600);
+        facts.chains = vec![chain("ip filter", "FORWARD", "forward")];
+        runtime(facts).cni_configs = names("05-old.conflist.bak 10-keelstone.conflist 87-podman.conflist");
+    };
+    assert_eq!(said("--pod-routes", harmless), "");
+}
+
+#[test]
+fn another_cni_plugin_is_welcome_without_our_routes_and_stops_no_upgrade() {
+    let calico = |facts: &mut Facts| {
+        runtime(facts).cni_configs = names("10-calico.conflist");
+        runtime(facts).cni_plugins.clear();
+        facts.routes.push(route("10.88.3.0/26", false));
+    };
+    assert_eq!(said("", calico), "");
+    let upgrade = said("--pod-routes", |facts| {
+        calico(facts);
+        facts.is_running = true;
+        facts.unbound = unbound("10.0.0.21:10250", ErrorKind::AddrInUse);
+    });
+    assert!(upgrade.lines().count() == 2 && !upgrade.contains("error"), "{upgrade}");
+}
+
+#[test]
+fn the_agent_follows_containerd_unless_its_administrator_has_chosen() {
+    let other = |facts: &mut Facts| {
+        containerd(facts).has_systemd_cgroups = true;
+        containerd(facts).cni_config_dir = "/elsewhere".into();
+    };
+    assert_eq!(verdict("", other).mends, [Mend::CgroupDriver("systemd"), Mend::PodNetwork("/elsewhere".into())]);
+    assert_eq!(said("--cgroup-driver systemd", other), "");
+    assert!(said("--cgroup-driver cgroupfs", other)
+        .starts_with("error [cgroups]: containerd has the cgroup driver systemd"));
+}
+
+#[test]
+fn a_service_needs_only_what_its_flags_ask_for() {
+    let ports = |service: &Service| listeners(service).iter().map(|one| one.address.port()).collect::<Vec<_>>();
+    let master = Service::new("server", "--name m1 --initial-cluster m10=10.0.0.2:1,m1=10.0.0.1:2380 --pod-routes");
+    assert_eq!((ports(&master), programs(&master).len(), modules(&master).len()), (vec![6443, 2379, 2380], 1, 0));
+    assert_eq!((ports(&agent("")), modules(&agent("")).len()), (vec![10250, 10256, 53], 2));
+    let bare = agent("--service-proxy none --runtime process --port 1");
+    assert_eq!((ports(&bare), programs(&bare).len(), modules(&bare).len()), (vec![1], 0, 0));
+}

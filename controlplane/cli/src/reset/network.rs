@@ -1,0 +1,72 @@
+//! Removes what masters and workers have put into the kernel's network.
+
+use keelstone_programs::{ip, run};
+use keelstone_proxy::constants::ADDRESS_S;
+use serde_json::Value;
+
+use super::iptables;
+use crate::{
+    host::{
+        self,
+        network::{listed, routes, text, INTERFACES, ROUTE_PROTOCOL, TABLES},
+        service::Service,
+    },
+    Failure,
+};
+
+pub fn remove_routes() -> Result<(), Failure> {
+    for route in routes().iter().filter(|route| route.is_ours && !INTERFACES.contains(&route.interface.as_str())) {
+        ip(&["route", "del", &route.to.to_string(), "proto", ROUTE_PROTOCOL])?;
+        println!("removed the route to {}", route.to);
+    }
+    Ok(())
+}
+
+/// Removes a worker's tables, rules, interfaces and announced addresses.
+pub async fn remove_workers(agent: &Service) -> Result<(), Failure> {
+    if host::has_program("nft") {
+        println!("removing the rules of Services and network policies");
+        keelstone_proxy::clean_up().await?;
+    }
+    for entry in listed("nft", &["--json", "list", "tables"], "/nftables") {
+        let (family, name) = (text(&entry["table"]["family"]), text(&entry["table"]["name"]));
+        if TABLES.contains(&name.as_str()) {
+            run("nft", &["delete", "table", &family, &name], "")?;
+            println!("removed the table {family} {name}");
+        }
+    }
+    for program in ["iptables", "ip6tables"].into_iter().filter(|program| host::has_program(program)) {
+        // It fails on a kernel without this family.
+        let changes = iptables::removal(&run(&format!("{program}-save"), &[], "").unwrap_or_default());
+        if !changes.is_empty() {
+            run(&format!("{program}-restore"), &["--wait", "--noflush"], &changes)?;
+            println!("removed the pods' host ports from {program}");
+        }
+    }
+    let bridge = agent.value("bridge");
+    let is_ours = |name: &str| INTERFACES.contains(&name) || name == bridge;
+    for interface in listed("ip", &["-json", "address"], "") {
+        let name = text(&interface["ifname"]);
+        let is_pods = interface["master"] == host::POD_BRIDGE && name.starts_with("veth");
+        if is_ours(&name) || is_pods {
+            // A pod's interface goes by itself, some time after its network namespace.
+            ip(&["link", "del", &name]).or_else(|error| if is_pods { Ok(String::new()) } else { Err(error) })?;
+            println!("removed the interface {name}");
+            continue;
+        }
+        for address in interface["addr_info"].as_array().into_iter().flatten().filter(|one| is_announced(one)) {
+            let address = format!("{}/{}", text(&address["local"]), address["prefixlen"]);
+            ip(&["address", "del", &address, "dev", &name])?;
+            println!("removed the load balancer's address {address}");
+        }
+    }
+    Ok(())
+}
+
+/// A load balancer's address has no network, is never a source, and ends soon unless it is renewed.
+fn is_announced(address: &Value) -> bool {
+    let bits = if address["family"] == "inet" { 32 } else { 128 };
+    address["prefixlen"] == bits
+        && address["preferred_life_time"] == 0
+        && address["valid_life_time"].as_u64().is_some_and(|seconds| seconds <= ADDRESS_S)
+}
