@@ -73,6 +73,14 @@ where: ## where a behaviour is decided, what you can set, and how to try it: WOR
 release: deps-build ## builds the optimised program for machines of your own, and prints its path
 	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
 
+# The program that is packed; by default the optimised one, which is built first.
+PROGRAM ?=
+PACKED = $(or $(PROGRAM),$(CARGO_TARGET_DIR)/release/keelstone)
+
+package: $(if $(PROGRAM),,release) ## packs it as a Debian package and a .tar.gz, and prints their paths (PROGRAM=path: another build)
+	@$(SCRIPTS)/deps package
+	@$(SCRIPTS)/package $(PACKED) $(CARGO_TARGET_DIR)/package
+
 build: deps-build ## builds everything, tests too
 	@$(ROCKS) && cargo build --workspace --all-targets
 
@@ -216,6 +224,16 @@ e2e-long: deps build-chaos ## kubectl and Helm on real containers: TABLES="kinds
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
+
+DRIVERS ?= cgroupfs systemd
+
+e2e-machines: deps-build $(if $(PROGRAM),,release) ## the package on a virtual Debian machine: DRIVERS="cgroupfs systemd" KEEP=1 ONLY='part of a title' PROGRAM=path (root)
+	@$(SCRIPTS)/deps package machines
+	@$(call programs,keelstone-chaos)
+	@chaos/e2e/machines/run $(PACKED) $(BIN)/keelstone-chaos $(DIR)/machines $(DRIVERS)
+
+e2e-machines-down: ## ends the machines that KEEP=1 has left running
+	@chaos/e2e/machines/run --down $(DIR)/machines
 
 # A comma within an argument of a call.
 , := ,

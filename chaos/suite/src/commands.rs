@@ -52,6 +52,8 @@ enum Command {
     Mixed(mixed::MixedArguments),
     /// Every kubectl version through every command.
     KubectlE2e(E2eArguments),
+    /// A table of shell snippets and what they must say, here and with these variables; it starts no cluster.
+    Cases(e2e::here::CasesArguments),
     /// Figures; all of them on a cluster of its own, unless one is asked for.
     Bench(BenchArguments),
 }
@@ -204,6 +206,7 @@ fn run(command: Command) -> Outcome<()> {
             };
             block_on(e2e::run(&keelstone, &options))
         }
+        Command::Cases(arguments) => block_on(e2e::here::run(&arguments)),
         Command::Bench(arguments) => bench(arguments),
     }
 }

@@ -1,7 +1,9 @@
 //! Every kubectl version through the commands of daily work, against a real cluster.
 
 mod cases;
+pub mod here;
 mod runner;
+mod shell;
 
 use std::{
     path::{Path, PathBuf},
