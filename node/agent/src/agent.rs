@@ -25,6 +25,7 @@ use crate::{
     options::NodeOptions,
     plugins,
     pod::{add_second_family, asked, lock, status, with_given, Failure},
+    pod_resources,
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
     server,
@@ -548,6 +549,7 @@ impl Agent {
                 Ok(()) => {
                     tasks.push(env.spawn(plugins::follow_forever(shared.clone())));
                     tasks.push(env.spawn(devices::serve_forever(shared.clone())));
+                    tasks.push(env.spawn(pod_resources::serve_forever(shared.clone())));
                 }
                 Err(error) => {
                     tracing::warn!(folder = %folder.display(), %error, "the plugin folder cannot be prepared: no CSI, DRA or device plugin can register")

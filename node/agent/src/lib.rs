@@ -33,6 +33,7 @@ mod offer;
 mod options;
 mod plugins;
 pub mod pod;
+mod pod_resources;
 mod probes;
 mod resize;
 mod retry;
@@ -56,6 +57,8 @@ pub use eviction::signals::{Threshold, DEFAULT as EVICTION_DEFAULT};
 pub use node_status::architecture;
 pub use offer::Reserved;
 pub use options::{parse_taint, NodeOptions};
+#[doc(hidden)]
+pub use pod_resources::pb as pod_resources_api;
 pub use runtime::{Runtime, RuntimeError};
 pub use shutdown::{Logind, Power, ShutdownSettings};
 

@@ -48,6 +48,9 @@ impl Driver {
         let device = |device: keelstone_plugin_api::dra::Device| Device {
             requests: device.request_names,
             cdi_ids: device.cdi_device_ids,
+            pool: device.pool_name,
+            name: device.device_name,
+            share_id: device.share_id,
         };
         Ok(devices.into_iter().map(device).collect())
     }

@@ -5,12 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_plugin_api::dra::Claim;
 use serde::{Deserialize, Serialize};
 
+use crate::pod_resources::pb::{CdiDevice, ClaimResource, DynamicResource};
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Device {
     /// The claim's requests that it is for; none: all of them.
     pub requests: Vec<String>,
     /// The CDI ids of the devices that the runtime gives to containers.
     pub cdi_ids: Vec<String>,
+    /// Its pool and name; empty in what earlier releases have noted.
+    #[serde(default)]
+    pub pool: String,
+    #[serde(default)]
+    pub name: String,
+    pub share_id: Option<String>,
+}
+
+impl Device {
+    /// An empty request stands for all.
+    fn is_for(&self, request: &str) -> bool {
+        request.is_empty() || self.requests.is_empty() || self.requests.iter().any(|name| name == request)
+    }
 }
 
 /// A claim that a pod of this node uses, or is about to.
@@ -39,9 +54,37 @@ impl Held {
 
     /// The devices of one request, or of all if it is empty.
     pub fn cdi_ids<'h>(&'h self, request: &'h str) -> impl Iterator<Item = &'h String> {
-        let of_request = move |device: &&Device| {
-            request.is_empty() || device.requests.is_empty() || device.requests.iter().any(|name| name == request)
-        };
-        self.drivers.values().flatten().flatten().filter(of_request).flat_map(|device| &device.cdi_ids)
+        let all = self.drivers.values().flatten().flatten();
+        all.filter(move |device| device.is_for(request)).flat_map(|device| &device.cdi_ids)
+    }
+
+    /// The devices of these requests, as monitoring programs are told of them.
+    pub fn listed(&self, requests: &[&str]) -> DynamicResource {
+        let all =
+            self.drivers.iter().flat_map(|(driver, all)| all.iter().flatten().map(move |device| (driver, device)));
+        let own = all.filter(|(_, device)| requests.iter().any(|request| device.is_for(request)));
+        let listed = own.map(|(driver, device)| ClaimResource {
+            cdi_devices: device.cdi_ids.iter().map(|id| CdiDevice { name: id.clone() }).collect(),
+            driver_name: driver.clone(),
+            pool_name: device.pool.clone(),
+            device_name: device.name.clone(),
+            share_id: device.share_id.clone(),
+        });
+        DynamicResource {
+            claim_name: self.name.clone(),
+            claim_namespace: self.namespace.clone(),
+            claim_resources: listed.collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_device_that_an_earlier_release_has_noted_is_read() {
+        let device: Device = serde_json::from_str(r#"{"requests": ["big"], "cdi_ids": ["d/gpu=1"]}"#).unwrap();
+        assert!(device.is_for("big") && !device.is_for("small") && device.name.is_empty());
     }
 }

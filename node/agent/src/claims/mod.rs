@@ -30,7 +30,9 @@ pub use pod_claims::is_claimed;
 use pod_claims::PodClaim;
 use tokio::time::Instant;
 
-use crate::{constants::DRIVER_RETURN_S_MAX, materials::MaterialError, objects::Objects};
+use crate::{
+    constants::DRIVER_RETURN_S_MAX, materials::MaterialError, objects::Objects, pod_resources::pb::DynamicResource,
+};
 
 pub struct Claims {
     env: Env,
@@ -134,6 +136,16 @@ impl Claims {
         let mut seen = BTreeSet::new();
         ids.retain(|id| seen.insert(id.clone()));
         Ok(ids)
+    }
+
+    /// The claims of which a container has been given devices.
+    pub fn of_container(&self, pod: &Pod, container: &Container) -> Vec<DynamicResource> {
+        let (claims, state) = (pod_claims::claims(pod).unwrap_or_default(), self.state());
+        let listed = claims.iter().filter_map(|claim| {
+            let held = state.held.values().find(|held| is_of(held, pod, claim))?;
+            Some(held.listed(&pod_claims::requests(pod, container, claim)))
+        });
+        listed.filter(|claim| !claim.claim_resources.is_empty()).collect()
     }
 
     fn has(&self, pod: &Pod, claim: &PodClaim<'_>, live: bool) -> bool {

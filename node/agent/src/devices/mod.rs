@@ -21,11 +21,13 @@ use keelstone_plugin_api::device::{
     device_plugin_client::DevicePluginClient, AllocateRequest, ContainerAllocateRequest, ContainerAllocateResponse,
     ContainerPreferredAllocationRequest, DevicePluginOptions, PreStartContainerRequest, PreferredAllocationRequest,
 };
-pub use register::{connect, disconnect, serve_forever};
+pub use register::{connect, disconnect, listen, serve_forever};
 use serde::{Deserialize, Serialize};
 use tonic::{transport::Channel, Response, Status};
 
-use crate::{claims::is_claimed, constants::DEVICE_CALL_S_MAX, materials::MaterialError};
+use crate::{
+    claims::is_claimed, constants::DEVICE_CALL_S_MAX, materials::MaterialError, pod_resources::pb::ContainerDevices,
+};
 
 /// The plug-ins' additions to a container that gets their devices.
 pub type Extras = Vec<ContainerAllocateResponse>;
@@ -97,6 +99,34 @@ impl Devices {
             devices.map_or((0, 0), |all| (all.len(), all.values().filter(|is_healthy| **is_healthy).count()))
         };
         state.saved.resources.iter().map(|resource| (resource.clone(), count(resource))).collect()
+    }
+
+    /// The devices that can be used, given or not.
+    pub fn healthy(&self) -> Vec<ContainerDevices> {
+        let listed = |(resource, plugin): (&String, &Plugin)| {
+            let healthy = plugin.devices.iter().filter(|(_, is_healthy)| **is_healthy);
+            ContainerDevices {
+                resource_name: resource.clone(),
+                device_ids: healthy.map(|(id, _)| id.clone()).collect(),
+            }
+        };
+        self.state().plugins.iter().map(listed).collect()
+    }
+
+    /// The devices that a container has been given.
+    pub fn of_container(&self, pod: &str, container: &str) -> Vec<ContainerDevices> {
+        let listed = |grant: &Grant| ContainerDevices {
+            resource_name: grant.resource.clone(),
+            device_ids: grant.devices.iter().cloned().collect(),
+        };
+        self.state()
+            .saved
+            .given
+            .0
+            .iter()
+            .filter(|grant| grant.pod == pod && grant.container == container)
+            .map(listed)
+            .collect()
     }
 
     /// The extras that a container gets with the devices that it asks for. `is_here`: the pod still needs its devices.

@@ -11,12 +11,14 @@ use std::{
     time::Duration,
 };
 
+use futures::Stream;
+use keelstone_env::Env;
 use keelstone_plugin_api::device::{
     device_plugin_client::DevicePluginClient,
     registration_server::{Registration, RegistrationServer},
     DevicePluginOptions, Empty, RegisterRequest,
 };
-use tokio::net::UnixListener;
+use tokio::{io::DuplexStream, net::UnixListener};
 use tonic::{transport::Server, Request, Response, Status};
 
 use super::{authority, call, Plugin};
@@ -119,9 +121,9 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     shared.csi.in_use.changed();
 }
 
-/// Listens at the node's socket. Some plug-ins register again when that is made anew, others when their own has gone: so all
+/// Listens at the node's socket in a folder. Some plug-ins register again when that is made anew, others when their own has gone: so all
 /// sockets of the folder are removed.
-fn listen(dir: &Path) -> io::Result<UnixListener> {
+pub fn listen(env: &Env, dir: &Path) -> io::Result<impl Stream<Item = io::Result<DuplexStream>>> {
     fs::create_dir_all(dir)?;
     for entry in fs::read_dir(dir)?.flatten() {
         if entry.file_name() == SOCKET || entry.file_type().is_ok_and(|kind| kind.is_socket()) {
@@ -130,20 +132,19 @@ fn listen(dir: &Path) -> io::Result<UnixListener> {
         }
     }
     let (path, _open) = socket::short(&dir.join(SOCKET))?;
-    UnixListener::bind(path)
+    let (listener, env) = (UnixListener::bind(path)?, env.clone());
+    Ok(async_stream::stream! {
+        loop {
+            yield listener.accept().await.map(|(stream, _)| authority::mended(&env, stream));
+        }
+    })
 }
 
 pub async fn serve_forever(shared: Arc<Shared>) {
     let dir = shared.csi.paths.dir().join(FOLDER);
     loop {
-        match listen(&dir) {
-            Ok(listener) => {
-                let env = shared.env.clone();
-                let incoming = async_stream::stream! {
-                    loop {
-                        yield listener.accept().await.map(|(stream, _)| authority::mended(&env, stream));
-                    }
-                };
+        match listen(&shared.env, &dir) {
+            Ok(incoming) => {
                 let door = Door { shared: shared.clone(), dir: dir.clone() };
                 let served = Server::builder().add_service(RegistrationServer::new(door)).serve_with_incoming(incoming);
                 if let Err(error) = served.await {

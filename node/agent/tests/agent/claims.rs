@@ -164,6 +164,14 @@ async fn devices_are_made_ready_once_and_taken_back_after_the_last_pod() {
     let given: Vec<_> = runtime.specs.lock().unwrap().iter().map(|spec| spec.cdi_devices.clone()).collect();
     assert_eq!(given, [vec!["d.example/gpu=big", "d.example/gpu=small"], vec!["d.example/gpu=small"]]);
     assert_eq!(driver.calls(), ["prepare default/shared"]);
+    let of_b = keelstone_agent::pod_resources_api::GetPodResourcesRequest {
+        pod_name: "b".into(),
+        pod_namespace: "default".into(),
+    };
+    let told = super::devices::lister(&world).await.get(of_b).await.unwrap().into_inner().pod_resources.unwrap();
+    let devices = told.containers[0].dynamic_resources.iter().flat_map(|claim| &claim.claim_resources);
+    let devices: Vec<_> = devices.map(|d| [&d.driver_name, &d.pool_name, &d.device_name]).collect();
+    assert_eq!(devices, [[NAME, "pool", "small"]]);
 
     // One pod is deleted for good while the agent is away; what it had is known all the same.
     drop(first);

@@ -3,6 +3,7 @@
 use std::{path::Path, pin::Pin, sync::Mutex};
 
 use futures::Stream;
+use keelstone_agent::pod_resources_api::{self as pb, pod_resources_lister_client::PodResourcesListerClient};
 use keelstone_plugin_api::device::{
     device_plugin_server::{DevicePlugin, DevicePluginServer},
     registration_client::RegistrationClient,
@@ -128,6 +129,11 @@ async fn dial(socket: &Path) -> Channel {
     Endpoint::from_static("http://localhost").connect_with_connector(connect).await.unwrap()
 }
 
+/// A client of the socket `pod-resources`.
+pub async fn lister(world: &World) -> PodResourcesListerClient<Channel> {
+    PodResourcesListerClient::new(dial(&world.dir.path().join("kubelet/pod-resources/kubelet.sock")).await)
+}
+
 #[tokio::test]
 async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     let world = World::new();
@@ -149,6 +155,12 @@ async fn a_device_is_offered_and_given_to_one_pod_at_a_time() {
     world.pod("first", pod.clone());
     world.phase("first", "Running").await;
     assert!(specs.lock().unwrap()[0].env.contains(&("GPU".to_owned(), "b".to_owned())));
+    let mut lister = lister(&world).await;
+    let healthy = [pb::ContainerDevices { resource_name: RESOURCE.into(), device_ids: vec!["b".into()] }];
+    let pods = lister.list(pb::ListPodResourcesRequest {}).await.unwrap().into_inner().pod_resources;
+    assert_eq!((pods[0].name.as_str(), &pods[0].containers[0].devices[..]), ("first", &healthy[..]));
+    let offered = lister.get_allocatable_resources(pb::AllocatableResourcesRequest {}).await.unwrap();
+    assert_eq!(offered.into_inner().devices, healthy);
     world.pod("second", pod);
     let refused = || world.events().iter().any(|event| event.contains("1 requested, 0 available"));
     world.until("the second pod is told why it waits", refused).await;
