@@ -18,7 +18,7 @@ use keelstone_checkers::{
 };
 use keelstone_world::EPOCH_UNIX_S;
 
-use super::Worker;
+use super::{workloads::odd, Worker};
 use crate::clock::moment_us;
 
 /// The end of the id of an invented container.
@@ -60,7 +60,8 @@ pub fn running(workers: &[Worker]) -> Vec<Running> {
     running_at(workers, turmoil::sim_elapsed().unwrap_or_default())
 }
 
-/// (13) At this moment no two pods of one name run.
+/// (13) At this moment no two pods of one name run. Odd pods do not count: a forged `deletionTimestamp` frees a name at
+/// once, as a forced deletion does.
 ///
 /// # Errors
 /// Two that do.
@@ -72,7 +73,8 @@ pub fn check_identities(workers: &[Worker], now: Duration) -> Result<(), Violati
         start_us: now_us,
         end_us: now_us,
     };
-    identity::check(&running_at(workers, now).into_iter().map(ran).collect::<Vec<_>>())
+    let sound = running_at(workers, now).into_iter().filter(|running| running.pod.namespace != odd::NAMESPACE);
+    identity::check(&sound.map(ran).collect::<Vec<_>>())
 }
 
 /// The containers of each pod at this moment.

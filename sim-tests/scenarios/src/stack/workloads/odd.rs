@@ -29,7 +29,7 @@ use crate::{constants::LIVENESS_TIME_MAX, effort::Effort, simulation::Shared, st
 
 pub const NAME: &str = "odd";
 const INVARIANT: &str = "served beside odd objects (21)";
-const NAMESPACE: &str = "odd";
+pub const NAMESPACE: &str = "odd";
 /// Every odd object's name begins with this; no other object of the cluster has such a name.
 const PREFIX: &str = "odd-";
 /// By objects of these it is judged whether all is as it should be, so that one odd one among them harms most: they are
