@@ -158,6 +158,11 @@ impl Controller {
         self.source(store, |object: &T| vec![object.key()], true, Duration::ZERO)
     }
 
+    /// Begins only once the store has synced; its changes cause no reconciliation.
+    pub fn reads<T: Object>(self, store: &Store<T>) -> Self {
+        self.watch_mapped(store, |_| Vec::new())
+    }
+
     /// Watches only those objects of the store that concern the controller.
     pub fn watch_some<T: Object>(
         self,

@@ -30,6 +30,10 @@ impl History {
         Self { client: client.clone(), revisions }
     }
 
+    pub fn store(&self) -> &Store<ControllerRevision> {
+        &self.revisions
+    }
+
     /// The owner's revisions, oldest first.
     pub fn of<T: Object>(&self, owner: &T) -> Vec<Arc<ControllerRevision>> {
         let mut all = self.revisions.by_index(pods::BY_CONTROLLER, owner.uid());
@@ -70,7 +74,10 @@ impl History {
         let last = all.last().map_or(0, |revision| number(revision));
         let wanted = revision(owner, template, last.saturating_add(1));
         let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
-        let same = all.iter().find(|revision| revision.data == wanted.data);
+        // Kubernetes' controllers may have written the same template in other words.
+        let same = all
+            .iter()
+            .find(|revision| revision.data == wanted.data || self::template(revision).as_ref() == Some(template));
         let known = match same {
             Some(revision) => Some((**revision).clone()),
             None => match api.create(&wanted).await {

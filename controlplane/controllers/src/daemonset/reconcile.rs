@@ -45,11 +45,13 @@ impl DaemonSetController {
         let pods = OwnedPods::new(&client, informers, "daemonset-controller");
         let (env, all) = (client.env().clone(), pods.store().clone());
         let history = History::new(&client, informers);
+        let revisions = history.store().clone();
         let (of_pod, of_node) = (sets.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), nodes: nodes.clone(), pods, history, failed: Mutex::default() };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
+            .reads(&revisions)
             .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&nodes, move |_: &Node| of_node.keys())
     }

@@ -47,12 +47,14 @@ impl StatefulSetController {
         let pods = OwnedPods::new(&client, informers, "statefulset-controller");
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), sets.clone());
         let history = History::new(&client, informers);
+        let revisions = history.store().clone();
         let claims = informers.store::<PersistentVolumeClaim>();
         let (all_claims, of_claim) = (claims.clone(), sets.clone());
         let this = Self { client, sets: sets.clone(), claims, pods, history };
         Controller::new(&env, Arc::new(this))
             .workers(CONTROLLER_WORKERS)
             .watch(&sets)
+            .reads(&revisions)
             .watch_mapped(&all, move |pod| owners_of(pod, &of_pod, |set| selector::of(&set.spec.selector)))
             .watch_mapped(&all_claims, move |claim| {
                 // A claim is named after its pod, and that after its set.

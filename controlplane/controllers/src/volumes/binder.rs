@@ -65,6 +65,7 @@ impl ClaimBinder {
         Controller::new(this.client.env(), this.clone())
             .workers(CONTROLLER_WORKERS)
             .watch(&claims)
+            .reads(&this.nodes)
             .watch_mapped(&this.volumes, move |volume| match volume.spec.as_ref().and_then(|s| s.claim_ref.as_ref()) {
                 None => unbound(&of_volume),
                 Some(claim) => vec![object_key(

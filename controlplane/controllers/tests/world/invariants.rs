@@ -264,3 +264,34 @@ async fn an_owner_that_is_deleted_between_two_versions_takes_its_dependents_alon
     world.delete("herds", "", "h", DeleteOptions::default()).await;
     until_collected(&world).await;
 }
+
+/// Kubernetes' controllers name a revision otherwise than ours, and wrote a null into its template up to 1.33.
+#[tokio::test(start_paused = true)]
+async fn a_revision_of_kubernetes_controllers_starts_no_rollout() {
+    let world = World::start().await;
+    let labels = json!({"app": "a"});
+    for (resource, kind) in [("daemonsets", "DaemonSet"), ("statefulsets", "StatefulSet")] {
+        let spec = json!({"selector": {"matchLabels": labels}, "template": crate::kinds::template(&labels)});
+        let set = json!({"metadata": {"name": resource, "namespace": "default"}, "spec": spec});
+        let mut set = world.create(resource, set).await.unwrap().0;
+        let mut template = set["spec"]["template"].take();
+        template["$patch"] = "replace".into();
+        template["metadata"]["creationTimestamp"] = Value::Null;
+        let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": resource, "uid": set["metadata"]["uid"], "controller": true});
+        let metadata = json!({"name": format!("{resource}-old"), "namespace": "default", "ownerReferences": [owner]});
+        let revision = json!({"metadata": metadata, "revision": 1, "data": {"spec": {"template": template}}});
+        world.create("controllerrevisions", revision).await.unwrap();
+    }
+    let cold = |path: &str| path.starts_with("/apis/apps/v1/controllerrevisions?");
+    let first = world.controllers_through("one", ControllersConfig::default(), Arc::new(cold));
+    sleep(Duration::from_secs(20)).await;
+    let old = ["daemonsets-old", "statefulsets-old"];
+    assert_eq!(world.names("controllerrevisions", "default").await, old, "while the cache lacks the revisions");
+    first.cancel();
+    world.controllers(ControllersConfig::default());
+    let revision = || async {
+        world.get("statefulsets", "default", "statefulsets").await.unwrap()["status"]["updateRevision"].clone()
+    };
+    world.until("the set has a status", || async { revision().await.is_string() }).await;
+    assert_eq!(world.names("controllerrevisions", "default").await, old);
+}
