@@ -235,6 +235,10 @@ e2e-machines: deps-build $(if $(PROGRAM),,release) ## the package on a virtual D
 e2e-machines-down: ## ends the machines that KEEP=1 has left running
 	@chaos/e2e/machines/run --down $(DIR)/machines
 
+e2e-import: deps ## a cluster that kubeadm has made moves in, and all its objects are compared (root, Go, micromamba)
+	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
+		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
+
 # A comma within an argument of a call.
 , := ,
 

@@ -8,6 +8,7 @@ mod balancer;
 mod commands;
 mod etcd;
 mod host;
+mod import;
 mod kubeconfig;
 mod machines;
 mod manual;
@@ -43,6 +44,8 @@ enum Command {
     Kill(up::KillArguments),
     /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
+    /// Turns the etcd snapshot and the authorities of a kubeadm cluster into the keys and install scripts of its new masters.
+    Import(import::ImportArguments),
     /// Checks whether this machine can run a master or a worker, and names what is missing or in the way.
     Preflight(preflight::PreflightArguments),
     /// Uninstalls the master and the worker of this machine, with their pods, network rules, keys and data.
@@ -158,6 +161,7 @@ fn dispatch() -> u8 {
         Command::Status(arguments) => up::status(&arguments),
         Command::Kill(arguments) => up::kill(&arguments),
         Command::Machines(arguments) => machines::run(arguments),
+        Command::Import(arguments) => run(import::run(arguments)),
         Command::Preflight(arguments) => run(preflight::run(arguments)),
         Command::Reset(arguments) => run(reset::run(arguments)),
         Command::StopPods => host::pods::run(),

@@ -9,10 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
-};
+use keelstone_env::Env;
+use keelstone_pki::{AuthorityError, Request, RequestError, Terms};
+use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use time::{Duration, OffsetDateTime};
 
 use crate::private;
@@ -25,6 +24,10 @@ const BACKDATED_HOURS: i64 = 1;
 pub enum PkiError {
     #[error("cannot make a certificate")]
     Rcgen(#[from] rcgen::Error),
+    #[error("cannot ask for a certificate")]
+    Request(#[from] RequestError),
+    #[error("cannot sign a certificate")]
+    Authority(#[from] AuthorityError),
     #[error("cannot keep {path}")]
     Io { path: PathBuf, source: io::Error },
 }
@@ -81,6 +84,13 @@ impl Pki {
         Ok(pki)
     }
 
+    /// Puts the files of another cluster's authorities and keys into the folder, where [`Self::open`] then finds them.
+    pub fn adopt(dir: &Path, files: &[(&str, String)]) -> Result<(), PkiError> {
+        private::folder(dir).map_err(|source| PkiError::Io { path: dir.into(), source })?;
+        let pki = Self { dir: dir.to_owned() };
+        files.iter().try_for_each(|(name, text)| pki.write(name, text))
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
@@ -98,20 +108,24 @@ impl Pki {
         }
         let mut params = CertificateParams::new(subject.alt_names.to_vec())?;
         params.distinguished_name = name(subject.common_name, subject.organizations);
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        if !subject.alt_names.is_empty() {
-            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
-        }
-        // Strict verifiers, such as Python from 3.13 on, demand it.
-        params.use_authority_key_identifier_extension = true;
-        set_validity(&mut params);
-        let authority_key = KeyPair::from_pem(&self.read(&format!("{}.key", subject.authority.file()))?)?;
-        let issuer = Issuer::new(parameters(subject.authority), authority_key);
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &issuer)?;
+        let request = Request::from_der(params.serialize_request(&key)?.der())?;
+        let mut usages = vec!["digital signature", "key encipherment", "client auth"];
+        usages.extend((!subject.alt_names.is_empty()).then_some("server auth"));
+        let file = subject.authority.file();
+        let authority =
+            keelstone_pki::Authority::new(&self.read(&format!("{file}.crt"))?, &self.read(&format!("{file}.key"))?)?;
+        let (mut serial, (not_before, not_after)) = ([0; 16], validity());
+        Env::os().random().fill(&mut serial);
+        let terms = Terms {
+            usages: &usages,
+            serial: u128::from_be_bytes(serial),
+            not_before_unix_s: not_before.unix_timestamp(),
+            not_after_unix_s: not_after.unix_timestamp().min(authority.not_after_unix_s()),
+        };
+        let certificate = authority.sign(&request, &terms)?;
         self.write(&key_file, &key.serialize_pem())?;
-        self.write(&crt, &certificate.pem())
+        self.write(&crt, &certificate)
     }
 
     /// Lets the next [`Self::ensure`] make the certificates of a machine anew.
@@ -144,13 +158,12 @@ impl Pki {
     }
 }
 
-/// An authority's parameters. Its name and key are all that a signed certificate refers to.
 fn parameters(authority: Authority) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = name(&format!("keelstone-{}", authority.file()), &[]);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    set_validity(&mut params);
+    (params.not_before, params.not_after) = validity();
     params
 }
 
@@ -163,15 +176,14 @@ fn name(common_name: &str, organizations: &[&str]) -> DistinguishedName {
     name
 }
 
-fn set_validity(params: &mut CertificateParams) {
+fn validity() -> (OffsetDateTime, OffsetDateTime) {
     let now = OffsetDateTime::now_utc();
-    params.not_before = now - Duration::hours(BACKDATED_HOURS);
-    params.not_after = now + Duration::days(VALID_DAYS);
+    (now - Duration::hours(BACKDATED_HOURS), now + Duration::days(VALID_DAYS))
 }
 
 #[cfg(test)]
 mod tests {
-    use keelstone_env::{ClientTls, Env, ServerTls};
+    use keelstone_env::{ClientTls, ServerTls};
 
     use super::*;
 

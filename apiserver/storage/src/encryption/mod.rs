@@ -4,8 +4,13 @@ mod keys;
 
 use std::sync::Arc;
 
-use keelstone_machinery::{codec, gvk::GroupResource};
+use bytes::Bytes;
+use keelstone_env::Random;
+use keelstone_machinery::{codec, gvk::GroupResource, meta};
 use serde::Deserialize;
+use serde_json::Value;
+
+use crate::{envelope, StorageConfig};
 
 pub(crate) use keys::key_name;
 pub use keys::Keys;
@@ -44,7 +49,7 @@ enum DocumentProvider {
     AesCbc(DocumentKeys),
     SecretBox(DocumentKeys),
     Identity {},
-    Kms(serde_json::Value),
+    Kms(Value),
 }
 
 #[derive(Deserialize)]
@@ -81,6 +86,18 @@ impl Encryption {
     pub fn keys(&self, resource: &GroupResource) -> Option<Arc<Keys>> {
         let rule = self.0.iter().find(|rule| rule.resources.iter().any(|pattern| names(pattern, resource)))?;
         Some(rule.keys.clone())
+    }
+
+    /// The key and the value under which API servers with these rules store an object that has no resourceVersion. For
+    /// tools that fill a store which does not run.
+    pub fn seal(&self, random: &dyn Random, resource: &GroupResource, object: &Value) -> (String, Bytes) {
+        let root = StorageConfig::new(resource.clone()).root();
+        let key = match (meta::namespace(object), meta::name(object)) {
+            ("", name) => format!("{root}{name}"),
+            (namespace, name) => format!("{root}{namespace}/{name}"),
+        };
+        let value = envelope::seal(self.keys(resource).as_deref(), random, &key, object);
+        (key, value)
     }
 
     /// The names in the rules that mean none of the `built_in` resources, and cannot mean a custom one: the group of that

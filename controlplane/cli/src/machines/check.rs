@@ -73,6 +73,10 @@ fn check_machines(plan: &Plan) -> Result<(), String> {
 /// Addresses that have two uses, each in the user's words.
 fn overlaps(plan: &Plan) -> Result<Vec<String>, String> {
     let (pods, mut found) = (plan.cluster_cidr, Vec::new());
+    if plan.imported.is_some() {
+        // Its ranges are in its flags, which `keelstone preflight` checks on each machine.
+        return Ok(found);
+    }
     if pods.contains(&SERVICE_RANGE) || SERVICE_RANGE.contains(&pods) {
         found.push(format!("--cluster-cidr {pods} overlaps the Services' range {SERVICE_RANGE}: choose another"));
     }

@@ -13,6 +13,8 @@ const AGENT: &str = include_str!("../../units/keelstone-agent.service");
 const INGRESS: &str = include_str!("../../units/keelstone-ingress.service");
 pub const PODS: &str = include_str!("../../units/keelstone-pods.service");
 pub const ENCRYPTION: &str = "encryption.yaml";
+/// The objects of an imported cluster, from which its first masters begin.
+pub const SNAPSHOT: &str = "snapshot.db";
 pub const REMOVED_WORKERS: &str = "removed-workers.json";
 const MASTER_DATA: &str = "/var/lib/keelstone/master";
 /// Keeps the folder of another cluster from overwriting the keys without which this master's data cannot be read.
@@ -67,11 +69,13 @@ pub fn removed_workers(plan: &Plan) -> String {
     format!("{:#}\n", json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": names}))
 }
 
-pub fn server_unit(plan: &Plan, master: &Machine) -> String {
-    let founds = plan.founds(master);
+fn initial_cluster(plan: &Plan, master: &Machine) -> String {
     // The masters that begin the cluster do not wait for masters that join later.
-    let members = plan.masters.iter().filter(|m| !founds || plan.founds(m));
-    let members: Vec<String> = members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect();
+    let members = plan.masters.iter().filter(|m| !plan.founds(master) || plan.founds(m));
+    members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect::<Vec<_>>().join(",")
+}
+
+pub fn server_unit(plan: &Plan, master: &Machine) -> String {
     let servers: Vec<String> = plan.masters.iter().map(|m| m.at(API_PORT)).collect();
     let mut flags = vec![
         ("--name", master.name.clone()),
@@ -79,11 +83,14 @@ pub fn server_unit(plan: &Plan, master: &Machine) -> String {
         ("--pki-dir", "/etc/keelstone/pki".into()),
         ("--listen", master.at(API_PORT)),
         ("--listen-store-client", master.at(STORE_CLIENT_PORT)),
-        ("--initial-cluster", members.join(",")),
+        ("--initial-cluster", initial_cluster(plan, master)),
     ];
-    flags.extend((!founds).then(|| ("--initial-cluster-state", "existing".to_owned())));
-    flags.extend([("--masters", servers.join(",")), ("--pod-routes", String::new())]);
-    flags.push(("--cluster-cidr", plan.cluster_cidr.to_string()));
+    flags.extend((!plan.founds(master)).then(|| ("--initial-cluster-state", "existing".to_owned())));
+    flags.push(("--masters", servers.join(",")));
+    match &plan.imported {
+        None => flags.extend([("--pod-routes", String::new()), ("--cluster-cidr", plan.cluster_cidr.to_string())]),
+        Some(imported) => flags.extend(imported.flags.iter().map(|(flag, value)| (flag.as_str(), value.clone()))),
+    }
     flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
     flags.extend(plan.load_balancer_range.iter().map(|range| ("--load-balancer-range", range.clone())));
     unit(SERVER, &master.name, &flags)
@@ -183,7 +190,26 @@ pub fn install_master(plan: &Plan, master: &Machine) -> String {
     );
     let keys = move_keys("pki", "cp -r pki /etc/keelstone/", "-r pki");
     let check = format!("{SAME_CLUSTER}{PREFLIGHT} {SERVER_UNIT}\n");
-    install(&format!("master {}", master.name), &check, &format!("{known}{keys}{join}"), &[SERVER_UNIT], &wait)
+    install(
+        &format!("master {}", master.name),
+        &check,
+        &format!("{known}{keys}{join}{}", restore(plan, master)),
+        &[SERVER_UNIT],
+        &wait,
+    )
+}
+
+/// Without the snapshot, a first master of an imported cluster would begin an empty one.
+fn restore(plan: &Plan, master: &Machine) -> String {
+    if plan.imported.is_none() || !plan.founds(master) {
+        return String::new();
+    }
+    format!(
+        "[ -e {MASTER_DATA} ] || keelstone store snapshot restore {SNAPSHOT} --for-server --data-dir {MASTER_DATA} \\\n    \
+         --name {} --initial-cluster {}\nrm -f {SNAPSHOT}\n",
+        master.name,
+        initial_cluster(plan, master)
+    )
 }
 
 pub fn install_worker(plan: &Plan, worker: &Machine) -> String {

@@ -20,7 +20,11 @@ use clap::Args;
 use keelstone_env::Env;
 use keelstone_proxy::IpNet;
 
-use self::plan::{Machine, Plan, PlanRequest};
+use self::plan::{Change, Plan, PlanRequest};
+pub use self::{
+    files::{ENCRYPTION, SNAPSHOT},
+    plan::{Imported, Machine},
+};
 use crate::{
     host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
     kubeconfig::Kubeconfig,
@@ -67,7 +71,7 @@ pub struct MachinesArguments {
     ingress_workers: Option<Vec<String>>,
 }
 
-fn machine(text: &str) -> Result<Machine, String> {
+pub fn machine(text: &str) -> Result<Machine, String> {
     let (name, address) = text.split_once('=').ok_or("it is name=address")?;
     let address = address.parse().map_err(|_| format!("{address} is no address"))?;
     Ok(Machine { name: name.to_owned(), address })
@@ -91,6 +95,7 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
         load_balancer_range: arguments.load_balancer_range,
         ingress,
         ingress_workers: arguments.ingress_workers,
+        imported: None,
     };
     match &known {
         Some(plan) => check_keys(&dir, plan)?,
@@ -98,26 +103,61 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
     }
     let is_new = known.is_none();
     let change = plan::join(known, request).map_err(Failure::Usage)?;
+    write_cluster(&dir, &change, is_new)
+}
+
+/// The plan of a new cluster that `keelstone import` fills.
+pub fn plan_import(
+    dir: &Path,
+    masters: Vec<Machine>,
+    endpoint: Option<String>,
+    imported: Imported,
+) -> Result<Change, Failure> {
+    if dir.join(PLAN).exists() {
+        return Err(Failure::Usage(format!(
+            "{} holds a cluster already: move it away, or choose another --dir",
+            dir.display()
+        )));
+    }
+    // An import that was broken off may have left certificates for other addresses.
+    let moved = masters.iter().map(|master| master.name.clone()).collect();
+    let request = PlanRequest { masters, endpoint, imported: Some(imported), ..PlanRequest::default() };
+    Ok(Change { moved, ..plan::join(None, request).map_err(Failure::Usage)? })
+}
+
+/// An EncryptionConfiguration with a new key for Secrets.
+pub fn new_encryption() -> String {
+    let mut key = [0; 32];
+    Env::os().random().fill(&mut key);
+    files::encryption(&key)
+}
+
+/// Writes the certificates and the machines' folders, then the plan, and prints the next steps.
+pub fn write_cluster(dir: &Path, change: &Change, is_new: bool) -> Result<(), Failure> {
     let (plan, leaving) = (&change.plan, &change.leaving);
-    private::folder(&dir)?;
+    private::folder(dir)?;
     let pki = Pki::open(&dir.join("pki"))?;
-    if is_new && !pki.path(files::ENCRYPTION).exists() {
-        let mut key = [0; 32];
-        Env::os().random().fill(&mut key);
-        pki.write(files::ENCRYPTION, &files::encryption(&key))?;
+    if is_new && !pki.path(ENCRYPTION).exists() {
+        pki.write(ENCRYPTION, &new_encryption())?;
     }
     for name in change.moved.iter().chain(leaving.iter().map(|leaving| &leaving.machine().name)) {
         pki.forget(name)?;
     }
-    let hosts: Vec<String> = plan.endpoint.iter().filter_map(|e| Some(e.rsplit_once(':')?.0.to_owned())).collect();
+    let mut hosts: Vec<String> = plan.endpoint.iter().filter_map(|e| Some(e.rsplit_once(':')?.0.to_owned())).collect();
+    hosts.extend(plan.imported.iter().flat_map(|imported| imported.hosts.clone()));
     let workers = plan.workers();
     Cluster::certificates(&pki, &hosts, &named(&plan.masters), &named(&workers))?;
-    write_all(&dir, &pki, plan)?;
-    fs::write(&file, plan.to_json())?;
+    write_all(dir, &pki, plan)?;
+    for master in plan.masters.iter().filter(|_| is_new && plan.imported.is_some()) {
+        let own = dir.join(&master.name).join(SNAPSHOT);
+        unless_missing(fs::remove_file(&own))?;
+        fs::hard_link(dir.join(SNAPSHOT), own)?;
+    }
+    fs::write(dir.join(PLAN), plan.to_json())?;
     for leaving in leaving {
         unless_missing(fs::remove_dir_all(dir.join(&leaving.machine().name)))?;
     }
-    print!("{}", steps::next_steps(&dir.display().to_string(), &change, is_new));
+    print!("{}", steps::next_steps(&dir.display().to_string(), change, is_new));
     Ok(())
 }
 
@@ -144,7 +184,7 @@ fn check_is_new(dir: &Path, request: &PlanRequest) -> Result<(), Failure> {
 
 /// Keys that were made anew would lock the machines out of their own cluster.
 fn check_keys(dir: &Path, plan: &Plan) -> Result<(), Failure> {
-    let needed = ["ca.crt", "store-ca.crt", "sa.key"].into_iter().chain(plan.encrypted.then_some(files::ENCRYPTION));
+    let needed = ["ca.crt", "store-ca.crt", "sa.key"].into_iter().chain(plan.encrypted.then_some(ENCRYPTION));
     match needed.map(|name| dir.join("pki").join(name)).find(|path| !path.exists()) {
         Some(path) => Err(Failure::Usage(format!(
             "{} is missing: take it from a backup, or from /etc/keelstone/pki on a master",

@@ -73,6 +73,17 @@ pub struct Plan {
     /// The names of workers that have left, whose certificates the masters refuse.
     #[serde(default)]
     pub removed_workers: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub imported: Option<Imported>,
+}
+
+/// The settings of a cluster that came from kubeadm. Its nodes keep their kubelets and their network plug-in.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Imported {
+    /// The masters' flags, in place of those for the pods' network; a value may be empty.
+    pub flags: Vec<(String, String)>,
+    /// Further names in the masters' certificates.
+    pub hosts: Vec<String>,
 }
 
 /// Ranges of addresses as people write them.
@@ -102,6 +113,7 @@ pub struct PlanRequest {
     pub load_balancer_range: Option<String>,
     pub ingress: bool,
     pub ingress_workers: Option<Vec<String>>,
+    pub imported: Option<Imported>,
 }
 
 /// The changes that a call makes.
@@ -208,6 +220,12 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
     plan.load_balancer_range = request.load_balancer_range.or(plan.load_balancer_range);
     plan.ingress |= request.ingress || request.ingress_workers.is_some();
     plan.ingress_workers = request.ingress_workers.or(plan.ingress_workers);
+    plan.imported = plan.imported.or(request.imported);
+    if plan.imported.is_some() && !workers.is_empty() {
+        return Err(
+            "this cluster came from kubeadm, and its network plug-in is not ours: add nodes with `kubeadm join`".into(),
+        );
+    }
     moved.extend(plan.take_workers(workers)?);
     let mut returning: Vec<String> = plan.workers().into_iter().map(|worker| worker.name).collect();
     returning.retain(|name| plan.removed_workers.remove(name));
@@ -233,6 +251,7 @@ impl Plan {
             ingress_workers: None,
             encrypted: true,
             removed_workers: BTreeSet::new(),
+            imported: None,
         }
     }
 

@@ -14,6 +14,11 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
             "{dir} holds a new cluster. Keep a copy of {dir}/pki with your backups: no Secret can be read without it.\n"
         ));
     }
+    if let Some(endpoint) = plan.endpoint.as_ref().filter(|_| is_new && plan.imported.is_some()) {
+        paragraphs.push(format!(
+            "Kubelets and users know the API as {endpoint}: that address must lead to the new masters.\n"
+        ));
+    }
     if plan.masters.len().is_multiple_of(2) {
         let count = plan.masters.len();
         paragraphs.push(format!("{count} masters survive no more losses than {}: add or remove one.\n", count - 1));

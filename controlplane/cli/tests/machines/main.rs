@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod keys;
+mod kubeadm;
 mod reset;
 mod site;
 mod typos;

@@ -1,0 +1,93 @@
+//! `keelstone import`: makes the folder of a cluster from the etcd snapshot and the authorities of a kubeadm cluster.
+//!
+//! [`kubeadm`] takes the settings from the static pods, [`decrypt`], [`object`] and [`definition`] read what
+//! kube-apiserver has stored; all are pure. [`snapshot`] writes the objects as masters store them.
+
+mod decrypt;
+mod definition;
+mod kubeadm;
+mod object;
+mod snapshot;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use keelstone_apiserver::Encryption;
+
+use self::{decrypt::Keys, kubeadm::ControlPlane};
+use crate::{
+    commands::{credentials, read},
+    machines::{self, Imported, Machine, ENCRYPTION, SNAPSHOT},
+    pki::Pki,
+    private, Failure,
+};
+
+/// The folder that the paths in kubeadm's static pods begin with.
+const KUBEADM_DIR: &str = "/etc/kubernetes";
+
+#[derive(Args)]
+pub struct ImportArguments {
+    /// The file that `etcdctl snapshot save` wrote after all kube-apiservers had stopped.
+    snapshot: PathBuf,
+    /// A copy of /etc/kubernetes of one of kubeadm's masters, with its `manifests`.
+    #[arg(long, default_value = KUBEADM_DIR)]
+    from: PathBuf,
+    /// The directory for the new cluster's keys and the machines' files, as for `keelstone machines`.
+    #[arg(long, default_value = "cluster")]
+    dir: PathBuf,
+    /// A master as name=address; kubeadm's masters may stay the masters.
+    #[arg(long = "master", required = true, value_parser = machines::machine)]
+    masters: Vec<Machine>,
+    /// Leaves out the objects that cannot be imported, where the command would otherwise name them and fail.
+    #[arg(long)]
+    skip_unreadable: bool,
+}
+
+pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
+    let ImportArguments { snapshot, from, dir, masters, skip_unreadable } = arguments;
+    let manifest = |part: &str| read(&from.join(format!("manifests/{part}.yaml")));
+    let old = ControlPlane::parse(
+        &manifest("kube-apiserver")?,
+        &manifest("kube-controller-manager")?,
+        &manifest("kube-scheduler")?,
+    )
+    .map_err(|why| Failure::Usage(format!("{}/manifests: {why}", from.display())))?;
+    let copy_of =
+        |path: &str| read(&Path::new(path).strip_prefix(KUBEADM_DIR).map_or(path.into(), |rest| from.join(rest)));
+    let endpoint = credentials(&from.join("admin.conf"))?.masters.into_iter().next();
+    let hosts = kubeadm::hosts(&copy_of(&old.serving_certificate)?);
+    let change = machines::plan_import(&dir, masters, endpoint, Imported { flags: old.flags, hosts })?;
+
+    let old_encryption = old.encryption.as_deref().map(copy_of).transpose()?;
+    let encryption = old_encryption.clone().unwrap_or_else(machines::new_encryption);
+    let refused = |why| Failure::Usage(format!("--encryption-provider-config of kube-apiserver: {why}"));
+    let new_keys = Encryption::parse(&encryption).map_err(refused)?;
+    let old_keys = old_encryption.as_deref().map(Keys::parse).transpose().map_err(refused)?.unwrap_or_default();
+
+    let keys = old.keys.iter().map(|(name, path)| Ok((*name, copy_of(path)?)));
+    let keys = keys.chain([Ok((ENCRYPTION, encryption))]).collect::<Result<Vec<_>, Failure>>()?;
+    keep_keys(&dir, &keys)?;
+    snapshot::convert(&snapshot, &dir.join(SNAPSHOT), &old_keys, &new_keys, skip_unreadable).await?;
+    if !old.other_flags.is_empty() {
+        println!(
+            "\nThese flags are not taken over. Where `keelstone server` has one like it, give it to all masters in\n\
+             /etc/keelstone/server.flags before you install them:\n\n  {}",
+            old.other_flags.join("\n  ")
+        );
+    }
+    println!();
+    machines::write_cluster(&dir, &change, true)
+}
+
+/// An import that was broken off may have left the same authority in the folder; another one is not overwritten.
+fn keep_keys(dir: &Path, keys: &[(&str, String)]) -> Result<(), Failure> {
+    let folder = dir.join("pki");
+    if fs::read_to_string(folder.join("ca.crt")).is_ok_and(|there| !keys.contains(&("ca.crt", there))) {
+        return Err(Failure::Usage(format!("{} holds another authority: choose another --dir", folder.display())));
+    }
+    private::folder(dir)?;
+    Ok(Pki::adopt(&folder, keys)?)
+}
