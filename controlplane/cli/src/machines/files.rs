@@ -205,8 +205,8 @@ fn restore(plan: &Plan, master: &Machine) -> String {
         return String::new();
     }
     format!(
-        "[ -e {MASTER_DATA} ] || keelstone store snapshot restore {SNAPSHOT} --for-server --data-dir {MASTER_DATA} \\\n    \
-         --name {} --initial-cluster {}\nrm -f {SNAPSHOT}\n",
+        "[ -e {MASTER_DATA}/store ] || keelstone store snapshot restore {SNAPSHOT} --for-server \\\n    \
+         --data-dir {MASTER_DATA} --name {} --initial-cluster {}\nrm -f {SNAPSHOT}\n",
         master.name,
         initial_cluster(plan, master)
     )
@@ -321,6 +321,16 @@ mod tests {
         };
         let plan = plan::join(Some(first().plan), request).unwrap().plan;
         assert!(!install_master(&plan, &plan.masters[0]).contains("join"));
+    }
+
+    #[test]
+    fn only_the_first_masters_of_an_imported_cluster_begin_from_its_snapshot() {
+        let mut plan = first().plan;
+        (plan.imported, plan.joining) = (Some(plan::Imported::default()), vec!["m3".into()]);
+        let restores = |master: usize| install_master(&plan, &plan.masters[master]).contains("snapshot restore");
+        assert_eq!([0, 1, 2].map(restores), [true, true, false]);
+        // A folder that is there without a store, such as a mounted disk, must not pass for the master's data.
+        assert!(install_master(&plan, &plan.masters[0]).contains(&format!("[ -e {MASTER_DATA}/store ] ||")));
     }
 
     /// A master that comes while two machines leave, load balancers and Ingresses.
