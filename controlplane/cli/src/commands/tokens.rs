@@ -12,7 +12,7 @@ use crate::Failure;
 #[derive(Args)]
 pub struct TokenArguments {
     /// The issuer (iss) of service account tokens. If repeated, the first signs and all are accepted (docs/guides/access.md)
-    /// [default: https://kubernetes.default.svc.cluster.local].
+    /// [default: `https://kubernetes.default.svc.cluster.local`].
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     service_account_issuer: Vec<String>,
     /// The https URL at which others fetch the public keys, as OIDC discovery tells them [default: that of this API server].
