@@ -1,6 +1,7 @@
 //! The JSON gateway: the same requests to a real etcd's and to this store's; status and JSON must be equal.
 
 use keelstone_etcd_api::ApiError;
+use keelstone_store_server::constants::{GRPC_OVERHEAD_BYTES, REQUEST_BYTES_MAX};
 use serde_json::Value;
 
 use crate::{
@@ -147,7 +148,9 @@ async fn requests_are_answered_as_by_etcds_gateway() {
 async fn bounds_metadata_and_origins() {
     let cluster = Cluster::start(1).await;
     let address = &cluster.endpoints()[0];
-    let large = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "A".repeat(8 << 20));
+    // One byte beyond the bound, and no more: the member closes the connection under a client that still writes.
+    let mut large = r#"{"key":"YQ==","value":""#.to_owned();
+    large += &"A".repeat(2 * (REQUEST_BYTES_MAX + GRPC_OVERHEAD_BYTES) + 1 - large.len());
     let refused = post(address, "/v3/kv/put", &large).await;
     assert_eq!((refused.status, &refused.json()[0]["code"]), (429, &8.into()), "{}", refused.body);
     let larger = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "A".repeat(2_200_000));
