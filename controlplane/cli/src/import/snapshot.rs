@@ -42,6 +42,9 @@ pub async fn convert(
     new: &Encryption,
     skip_unreadable: bool,
 ) -> Result<(), Failure> {
+    if to.canonicalize().is_ok_and(|to| from.canonicalize().is_ok_and(|from| from == to)) {
+        return Err(Failure::Usage(format!("{} would be overwritten: move it out of --dir", from.display())));
+    }
     let env = Env::os();
     println!("reading {}", from.display());
     let file = EtcdFile::open(&**env.disk(), from, false).map_err(|error| Failure::Usage(error.to_string()))?;
@@ -144,6 +147,13 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn the_old_snapshot_is_never_overwritten() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let refusal = convert(file.path(), file.path(), &Keys::default(), &Encryption::default(), false).await;
+        assert!(matches!(refusal, Err(Failure::Usage(said)) if said.contains("would be overwritten")));
+    }
 
     #[test]
     fn objects_are_left_out_only_on_request_and_the_first_are_named() {
