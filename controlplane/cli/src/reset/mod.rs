@@ -11,6 +11,7 @@ use std::{
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use clap::Args;
@@ -27,6 +28,8 @@ const UNITS: [&str; 4] = [INGRESS_UNIT, AGENT_UNIT, PODS_UNIT, SERVER_UNIT];
 const LOG_DIRS: [&str; 2] = ["/var/log/pods", "/var/log/containers"];
 /// Where the CNI plug-ins and their caller keep what they have handed out.
 const CNI_STATE_DIR: &str = "/var/lib/cni";
+/// How long a reset waits for a runtime that is starting.
+const RUNTIME_START_S_MAX: u32 = 120;
 
 #[derive(Args)]
 pub struct ResetArguments {
@@ -157,7 +160,16 @@ async fn remove_pods(agent: &Service, force: bool) -> Result<(), Failure> {
 
 async fn remove_sandboxes(agent: &Service) -> Result<(), keelstone_agent::RuntimeError> {
     let runtime = host::runtime(agent, &agent.value("name"));
-    for sandbox in runtime.observe().await? {
+    let mut sandboxes = runtime.observe().await;
+    for _ in 0..RUNTIME_START_S_MAX {
+        // containerd answers so until it has read its sandboxes, some seconds after systemd calls it started.
+        if !sandboxes.as_ref().is_err_and(|error| error.to_string().contains("not initialized yet")) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        sandboxes = runtime.observe().await;
+    }
+    for sandbox in sandboxes? {
         runtime.remove_sandbox(&sandbox.id).await?;
         println!("removed a sandbox of the pod {}/{}", sandbox.pod.namespace, sandbox.pod.name);
     }
