@@ -168,6 +168,9 @@ disabled_plugins = [
 ]
 [grpc]
   address = "{socket}"
+# containerd 2 turns it on, with one socket for the whole machine: of two that start at once, one would exit.
+[plugins."io.containerd.nri.v1.nri"]
+  disable = true
 [plugins."io.containerd.grpc.v1.cri"]
   # Without it, a machine that withholds CAP_SYS_RESOURCE cannot start sandboxes.
   restrict_oom_score_adj = true
