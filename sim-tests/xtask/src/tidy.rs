@@ -30,6 +30,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("raft", &["mvcc", "wal", "etcd-api", "madsim"]),
     ("store-client", &["etcd-api"]),
     ("backup", &["mvcc", "etcd-api"]),
+    ("offsite", &["backup", "mvcc", "engine", "etcd-api", "store-client"]),
     ("store-server", &["raft", "mvcc", "backup", "engine", "engine-rocks", "store-client", "etcd-api"]),
     ("machinery", &[]),
     ("storage", &["machinery", "store-client", "etcd-api"]),
