@@ -190,6 +190,16 @@ impl SegmentReader {
         self.sealed
     }
 
+    /// Where the next frame begins: its offset in bytes, and its number.
+    pub fn position(&self) -> (u64, u32) {
+        (self.offset, self.frames)
+    }
+
+    /// Skips to a [`SegmentReader::position`] that an earlier reader of this file reached.
+    pub fn skip_to(&mut self, (offset, frames): (u64, u32)) {
+        (self.offset, self.frames) = (offset.min(self.length), frames);
+    }
+
     /// The next frame; `None` at the end.
     ///
     /// # Errors
