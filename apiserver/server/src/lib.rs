@@ -66,6 +66,7 @@ pub use keelstone_storage::Encryption;
 pub use local::LocalService;
 pub use server::{ApiServer, RunningApiServer, StartError};
 pub use version::BuildInfo;
+pub use webhook::authorities::of_this_machine as machine_authorities;
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

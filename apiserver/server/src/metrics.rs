@@ -100,7 +100,9 @@ pub fn render(state: &State) -> String {
             .gauge("keelstone_storage_objects_to_encrypt", "Stored objects that are not encrypted with the first key.");
         cache.objects_to_encrypt.into_iter().for_each(|count| to_encrypt.sample(&labels, count));
     }
-    scrape.finish() + &state.companions.get().map(|companions| companions.metrics()).unwrap_or_default()
+    let text = scrape.finish() + &state.companions.get().map(|companions| companions.metrics()).unwrap_or_default();
+    let reporters = state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    reporters.iter().fold(text, |text, metrics| text + &metrics())
 }
 
 impl Labels {

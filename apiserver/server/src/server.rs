@@ -186,6 +186,7 @@ fn build(
         node_tls,
         usage: usage::Figures::default(),
         companions: OnceLock::new(),
+        reporters: Default::default(),
         cluster_uid: OnceLock::new(),
         bootstrapped: AtomicBool::new(false),
         drain: Drain::default(),
@@ -229,6 +230,11 @@ impl RunningApiServer {
     /// Has `/healthz` and `/metrics` tell of what else runs in this process. Only the first call counts.
     pub fn accompany(&self, companions: Arc<dyn Companions>) {
         let _ = self.state.companions.set(companions);
+    }
+
+    /// Adds what `metrics` returns, in the Prometheus text form, to `/metrics`.
+    pub fn report(&self, metrics: impl Fn() -> String + Send + 'static) {
+        self.state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(Box::new(metrics));
     }
 
     /// True if `/readyz` would say that the server is ready.

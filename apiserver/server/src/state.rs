@@ -73,6 +73,8 @@ pub struct State {
     pub usage: usage::Figures,
     /// The other components that run in this process.
     pub companions: OnceLock<Arc<dyn Companions>>,
+    /// Further parts of `/metrics`.
+    pub reporters: std::sync::Mutex<Vec<Box<dyn Fn() -> String + Send>>>,
     /// See [`crate::cluster_uid`].
     pub cluster_uid: OnceLock<String>,
     /// True once the objects that must exist at the start have been seen to exist.

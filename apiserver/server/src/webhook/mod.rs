@@ -3,7 +3,7 @@
 
 mod admission;
 mod asker;
-mod authorities;
+pub mod authorities;
 mod client;
 mod configurations;
 mod convert;
