@@ -5,7 +5,8 @@ use std::{io, net::IpAddr};
 
 use keelstone_programs::ip;
 
-const INTERFACE: &str = "keelstone-dns";
+/// The interface that has the addresses of cluster DNS.
+pub const INTERFACE: &str = "keelstone-dns";
 
 /// Creates the interface if it is missing, and gives it exactly these addresses.
 ///

@@ -30,6 +30,7 @@ mod writer;
 mod zone;
 
 pub use forward::Resolvers;
+pub use interface::INTERFACE;
 pub use run::{run, run_without_udp, DnsConfig};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.

@@ -1,4 +1,11 @@
-//! Bounds and periods of this crate.
+//! Names, bounds and periods of this crate.
+
+/// The table of nftables for Services, in each address family ...
+pub const SERVICES_TABLE: &str = "keelstone";
+/// ... that for network policies ...
+pub const POLICY_TABLE: &str = "keelstone-policy";
+/// ... and that which gives the packets of pods their node's address.
+pub const PODS_TABLE: &str = "keelstone-pods";
 
 /// Changes are collected for so long after a table was written. One that comes later is written at once.
 pub const COLLECT_MS: u64 = 1_000;
@@ -47,6 +54,8 @@ pub const ADDRESS_RENEW_S: u64 = 30;
 pub const ANNOUNCE_FIRST_MS: u64 = 500;
 /// An address that could not be announced is tried again after this long.
 pub const ANNOUNCE_RETRY_MS: u64 = 2_000;
+/// Packets read at a time in search of other machines' announcements. More wait in the kernel's queue, which drops the rest.
+pub(crate) const ANNOUNCEMENTS_READ_MAX: usize = 1_024;
 /// A node that starts records no event about its policies for so long: its masters may be starting too.
 pub const START_GRACE_S: u64 = 30;
 /// The kernel's table of connections gets so many entries for each processor, within the two bounds, as with kube-proxy.

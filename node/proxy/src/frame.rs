@@ -65,7 +65,7 @@ pub fn frame(family: Family) -> Frame {
     ] {
         declarations += &format!("chain {chain} {{ type {hook}; }}\n");
     }
-    Frame { table: format!("{ip} keelstone"), declarations, numbered: NUMBERED }
+    Frame { table: format!("{ip} {}", crate::constants::SERVICES_TABLE), declarations, numbered: NUMBERED }
 }
 
 /// The rules of the fixed chains.

@@ -1,6 +1,7 @@
-use std::net::IpAddr;
+use std::{io, net::IpAddr};
 
 use ipnet::IpNet;
+use keelstone_programs::ip;
 
 /// An interface of the node, as `ip -o` shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,8 +16,13 @@ pub struct Interface {
 pub struct Interfaces(Vec<Interface>);
 
 impl Interfaces {
+    /// The machine's interfaces. Blocks.
+    pub fn list() -> io::Result<Self> {
+        Ok(Self::read(&ip(&["-o", "address", "show"])?, &ip(&["-o", "link", "show"])?))
+    }
+
     /// Reads what `ip -o address show` and `ip -o link show` print.
-    pub fn read(addresses: &str, links: &str) -> Self {
+    fn read(addresses: &str, links: &str) -> Self {
         let mut all: Vec<Interface> = links.lines().filter_map(link).collect();
         for line in addresses.lines() {
             // `2: eth0    inet 10.0.0.5/24 brd 10.0.0.255 scope global eth0 ...`
@@ -35,6 +41,12 @@ impl Interfaces {
         let own = networks.clone().filter(|(net, _)| net.prefix_len() < net.max_prefix_len() && net.contains(address));
         let nodes = || networks.filter(|(net, _)| node.contains(&net.addr())).map(|(_, interface)| interface).next();
         own.max_by_key(|(net, _)| net.prefix_len()).map(|(_, interface)| interface).or_else(nodes)
+    }
+
+    /// Whether an interface has `address` with a network, which no announced address has.
+    pub fn is_own(&self, address: &IpAddr) -> bool {
+        let mut all = self.0.iter().flat_map(|interface| &interface.addresses);
+        all.any(|net| net.addr() == *address && *net != single(address))
     }
 
     /// The interfaces that have `address` alone, without a network.
@@ -89,5 +101,6 @@ mod tests {
         let with: Vec<&Interface> = interfaces.with(&held).collect();
         assert_eq!((with.len(), with[0].index, with[0].hardware), (1, 2, [2, 0x4b, 10, 87, 1, 0xff]));
         assert_eq!(interfaces.with(&node[0]).count(), 0, "the node's own address has a network");
+        assert!(interfaces.is_own(&node[0]) && !interfaces.is_own(&held));
     }
 }

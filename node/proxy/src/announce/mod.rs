@@ -3,17 +3,21 @@
 //! The node takes the addresses on its own interface, and the kernel answers neighbours that ask for them. They are
 //! lent for [`ADDRESS_S`] and renewed: the addresses of a node whose proxy is gone end by
 //! themselves, long after another node has taken over, but not while the proxy only restarts.
+//!
+//! [`FloatingAddress`] has the same means for one address whose holders take turns by themselves.
 
+mod floating;
 mod held;
 mod interface;
+mod kernel;
 mod neighbours;
 
 use std::{collections::BTreeSet, io, net::IpAddr, time::Duration};
 
+pub use floating::FloatingAddress;
 use held::{Held, Step};
 use interface::Interfaces;
 use keelstone_env::Env;
-use keelstone_programs::{ip, run as run_program};
 use tokio::{sync::watch, time::sleep_until};
 
 use crate::constants::{ADDRESS_S, ANNOUNCE_RETRY_MS};
@@ -56,23 +60,14 @@ pub async fn run(env: Env, mut wanted: watch::Receiver<Announced>) {
 }
 
 fn carry_out(step: &Step, node: &[IpAddr]) -> io::Result<()> {
-    let interfaces = Interfaces::read(&ip(&["-o", "address", "show"])?, &ip(&["-o", "link", "show"])?);
-    let mut commands = String::new();
+    let interfaces = Interfaces::list()?;
     for address in &step.take {
         let interface =
             interfaces.of(address, node).ok_or_else(|| io::Error::other(format!("{address}: no network")))?;
-        // Without a preferred time the kernel never takes it for connections of the node's own.
-        let flags = if address.is_ipv4() { "" } else { " nodad" };
-        let one = interface::single(address);
-        let name = &interface.name;
-        commands += &format!("address replace {one} dev {name} valid_lft {ADDRESS_S} preferred_lft 0{flags}\n");
+        kernel::lend(interface, address, ADDRESS_S as u32)?;
     }
-    run_program("ip", &["-batch", "-"], &commands)?;
     for address in &step.leave {
-        for interface in interfaces.with(address) {
-            // It may have ended just now.
-            let _ = ip(&["address", "del", &interface::single(address).to_string(), "dev", &interface.name]);
-        }
+        interfaces.with(address).try_for_each(|interface| kernel::take_back(interface, address))?;
     }
     for address in &step.announce {
         if let Some(interface) = interfaces.of(address, node) {

@@ -1,5 +1,5 @@
 //! Tells all neighbours of an interface that an address is there: by gratuitous ARP (RFC 5227), and by unsolicited
-//! neighbour advertisements (RFC 4861, 7.2.6).
+//! neighbour advertisements (RFC 4861, 7.2.6). Reads the same announcements of other machines.
 
 use std::{
     io,
@@ -21,6 +21,8 @@ const REQUEST_AND_REPLY: [u16; 2] = [1, 2];
 const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
 /// Replace what you know.
 const OVERRIDE: u8 = 0x20;
+/// An answer to a question.
+const SOLICITED: u8 = 0x40;
 const TARGET_HARDWARE_ADDRESS: u8 = 2;
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 /// Proves that the sender is on the link.
@@ -44,6 +46,41 @@ pub fn tell(interface: &Interface, address: &IpAddr) -> io::Result<()> {
             socket.send_to(&advertisement(interface.hardware, *address), &to.into()).map(drop)
         }
     }
+}
+
+/// A socket that receives the packets among which an address of this family is announced. It does not block.
+pub fn listen(interface: &Interface, address: &IpAddr) -> io::Result<Socket> {
+    let socket = match address {
+        IpAddr::V4(_) => {
+            let socket = Socket::new(Domain::PACKET, Type::RAW, None)?;
+            socket.bind(&link_address(interface.index))?;
+            socket
+        }
+        IpAddr::V6(_) => {
+            let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
+            socket.bind_device(Some(interface.name.as_bytes()))?;
+            socket
+        }
+    };
+    socket.set_nonblocking(true)?;
+    Ok(socket)
+}
+
+/// The hardware address that a packet of [`listen`] announces for `address`. A kernel's own questions and answers are no
+/// announcements: it sends them also when the process that held the address is dead.
+pub fn announcer(packet: &[u8], address: &IpAddr) -> Option<[u8; 6]> {
+    let hardware = match address {
+        IpAddr::V4(address) => {
+            let (sender, target) = (packet.get(28..32)?, packet.get(38..42)?);
+            packet.get(22..28).filter(|_| sender == address.octets() && target == sender)
+        }
+        IpAddr::V6(address) => {
+            let is_for_it = packet.get(8..24)? == address.octets();
+            let is_unasked = packet[0] == NEIGHBOUR_ADVERTISEMENT && packet[4] & SOLICITED == 0;
+            packet.get(26..32).filter(|_| is_for_it && is_unasked)
+        }
+    };
+    hardware?.try_into().ok()
 }
 
 /// An Ethernet frame with an ARP packet in which sender and target are the same.
@@ -98,5 +135,20 @@ mod tests {
         assert_eq!(message.len(), 32);
         assert_eq!(message[8..10], [0xfd, 0]);
         assert_eq!(message[24..], [2, 1, 2, 0, 0, 0, 0, 7]);
+    }
+
+    #[test]
+    fn only_an_announcement_of_the_address_names_a_holder() {
+        let (hardware, v4, v6) = ([2, 0, 0, 0, 0, 7], Ipv4Addr::new(192, 0, 2, 1), "fd00::1".parse().unwrap());
+        // The byte that makes it a question for another address, or an answer.
+        for (mut packet, address, other, at) in
+            [(arp(hardware, v4, 1), v4.into(), "192.0.2.2", 41), (advertisement(hardware, v6), v6.into(), "fd00::2", 4)]
+        {
+            assert_eq!(announcer(&packet, &address), Some(hardware));
+            assert_eq!(announcer(&packet, &other.parse().unwrap()), None);
+            assert!((0..packet.len()).all(|length| announcer(&packet[..length], &address).is_none()));
+            packet[at] |= SOLICITED;
+            assert_eq!(announcer(&packet, &address), None);
+        }
     }
 }

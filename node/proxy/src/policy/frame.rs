@@ -1,4 +1,5 @@
 use crate::{
+    constants::POLICY_TABLE,
     family::Family,
     table::{Frame, Part},
 };
@@ -13,7 +14,7 @@ pub fn frame(family: Family) -> Frame {
     }
     declarations += &format!("set loops {{ type {address} . {address}; }}\n");
     declarations += "chain forward { type filter hook forward priority -5; }\n";
-    Frame { table: format!("{} keelstone-policy", family.name()), declarations, numbered: &[] }
+    Frame { table: format!("{} {POLICY_TABLE}", family.name()), declarations, numbered: &[] }
 }
 
 /// The rules of the fixed chains.

@@ -12,6 +12,7 @@ use std::{net::IpAddr, time::Duration};
 use ipnet::IpNet;
 use keelstone_client::{Client, Informer, InformerOptions};
 
+pub use self::plan::MARK;
 use self::plan::{Neighbour, Routes};
 use crate::{
     constants::CHECK_INTERVAL_MS,

@@ -109,7 +109,7 @@ pub fn changes(found: &Routes, desired: &Routes) -> String {
 }
 
 pub fn table(family: Family) -> String {
-    format!("{} keelstone-pods", family.name())
+    format!("{} {}", family.name(), crate::constants::PODS_TABLE)
 }
 
 /// Gives the node's address to what its pods send out of the cluster, in one transaction. `None`: it has none.
