@@ -103,7 +103,7 @@ fn pods(config: &ProxyConfig, family: Family) -> Vec<[String; 2]> {
         PodTraffic::From(all) => {
             ranges(all, family).map(|range| ["-s", "-d"].map(|o| format!("{o} {range}"))).collect()
         }
-        PodTraffic::Through(name) if is_name(name) => {
+        PodTraffic::Through(name) if !name.is_empty() && is_name(name) => {
             vec![["-i", "-o"].map(|o| format!("{o} {}", name.replace('*', "+")))]
         }
         PodTraffic::Through(_) => Vec::new(),
@@ -169,13 +169,26 @@ impl Table<'_> {
 
     /// What the rules of [`Self::opening`] do not get past.
     fn obstacle(&self, family: Family, config: &ProxyConfig) -> Option<String> {
-        let mut before = self.rules("FORWARD").into_iter().take_while(|rule| *rule != "-j KEELSTONE-FORWARD");
-        if let Some(rule) = before.find(|rule| rule.starts_with("-j DROP") || rule.starts_with("-j REJECT")) {
-            return Some(format!("the rule `-A FORWARD {rule}` ends all traffic: accept the pods' range before it"));
+        let pods = pods(config, family);
+        let accepts_pods = |rule: &str| pods.iter().any(|[from, _]| rule == format!("{from} -j ACCEPT"));
+        for hook in HOOKS {
+            let jump = format!("-j KEELSTONE-{hook}");
+            let rules = self.rules(hook).into_iter().map(|rule| (rule, uncommented(rule)));
+            let mut before = rules.take_while(|(_, bare)| *bare != jump && !accepts_pods(bare));
+            if let Some((rule, _)) = before.find(|(_, bare)| bare == "-j DROP" || bare.starts_with("-j REJECT")) {
+                return Some(format!("the rule `-A {hook} {rule}` ends all traffic: accept the pods' range before it"));
+            }
         }
-        let is_closed = self.has("-P FORWARD DROP") && pods(config, family).is_empty();
+        let is_closed = self.has("-P FORWARD DROP") && pods.is_empty();
         is_closed.then(|| "the policy of FORWARD is DROP, and the pods' range is unknown: give --cluster-cidr".into())
     }
+}
+
+/// A rule without its comment, which is listed last among the matches.
+fn uncommented(rule: &str) -> String {
+    let ends =
+        rule.split_once("-m comment --comment ").and_then(|(matches, rest)| Some((matches, rest.rsplit_once(" -j ")?)));
+    ends.map_or_else(|| rule.to_owned(), |(matches, (_, target))| format!("{matches}-j {target}"))
 }
 
 #[cfg(test)]
@@ -202,6 +215,11 @@ mod tests {
         assert!(obstacle("-P FORWARD DROP\n", &["fd00::/64"]).contains("--cluster-cidr"));
         assert!(obstacle("-A FORWARD -j REJECT --reject-with x\n", &["10.88.0.0/16"]).contains("-j REJECT"));
         assert_eq!(obstacle("-P FORWARD DROP\n-A FORWARD -i eth1 -j DROP\n", &["10.88.0.0/16"]), "");
+        // As RHEL ends its chains: cluster DNS is cut off too.
+        let last = "-A INPUT -m comment --comment \"the -j rest\" -j DROP\n";
+        assert!(obstacle(last, &["10.88.0.0/16"]).contains("`-A INPUT -m comment"));
+        let mended = "-A FORWARD -s 10.88.0.0/16 -m comment --comment pods -j ACCEPT\n-A FORWARD -j REJECT\n";
+        assert_eq!(obstacle(mended, &["10.88.0.0/16"]), "", "the advice was followed");
         let chain = |family, name, policy| serde_json::json!({"chain": {"family": family, "table": "filter", "name": name, "hook": "forward", "policy": policy}});
         let chains =
             [chain("ip", "FORWARD", "drop"), chain("inet", "forward", "drop"), chain("inet", "open", "accept")];
@@ -212,6 +230,6 @@ mod tests {
     fn an_interface_is_matched_only_by_a_name() {
         let of = |name: &str| pods(&ProxyConfig { pods: PodTraffic::Through(name.into()), ..config(&[]) }, Family::V4);
         assert_eq!(of("veth*"), [["-i veth+", "-o veth+"]]);
-        assert!(of("a\n-F").is_empty());
+        assert!(of("a\n-F").is_empty() && of("").is_empty());
     }
 }
