@@ -239,6 +239,14 @@ e2e-import: deps ## a cluster that kubeadm has made moves in, and all its object
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
 
+e2e-cloud: deps build-chaos ## three zones under Kubernetes' own cloud controllers, with a fake cloud; one zone is lost (root, Go)
+	@cd chaos/e2e/cloud/controller && CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(abspath $(BIN))/cloud-controller .
+	@CLOUD_CONTROLLER=$(abspath $(BIN))/cloud-controller chaos/e2e/on-bed chaos/e2e/cloud/cases.txt $(BIN)/keelstone-chaos $(DIR)/cloud $(BIN)/keelstone
+
+e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
+	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
+		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade
+
 # A comma within an argument of a call.
 , := ,
 
