@@ -10,10 +10,15 @@ use std::{
 use async_trait::async_trait;
 use tokio::time::Instant;
 
-use crate::{BoxedIo, ClientTls, Disk, Env, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, Untrusted};
+use crate::{
+    BoxedIo, ClientTls, Disk, Env, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, Untrusted,
+};
 
 /// The shortest interval between two checks of the TLS files for changes.
 pub const TLS_FILES_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a handshake waits for files that another one is reading; then it takes their last content.
+const READING_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// The files of one side. Whatever is not named stays as it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,18 +59,26 @@ impl TlsFiles {
 /// then on; connections that exist go on. While the files cannot be used (one of two is replaced, say), what
 /// was used before stays in use and the log says so.
 ///
+/// Clients' certificates that the revocation lists in `X.crl` beside the CA file `X.crt` name are not trusted, and their
+/// connections are ended.
+///
 /// # Errors
 /// If the files cannot be used now.
 pub fn following_acceptor(env: &Env, base: &ServerTls, files: Option<&TlsFiles>) -> io::Result<Arc<dyn TlsAcceptor>> {
     let Some(files) = files else { return env.tls().server(base) };
     let (tls, base) = (Arc::clone(env.tls()), base.clone());
+    let revocations = files.ca.as_deref().map(|ca| Revocations::beside(env, ca)).transpose()?;
     let build = move |texts: &Texts| {
-        tls.server(&ServerTls {
+        let config = ServerTls {
             certificate: texts.certificate.clone().unwrap_or_else(|| base.certificate.clone()),
             key: texts.key.clone().unwrap_or_else(|| base.key.clone()),
             client_ca: texts.ca.clone().or_else(|| base.client_ca.clone()),
             ..base.clone()
-        })
+        };
+        match &revocations {
+            Some(revocations) => tls.server_with_revocations(&config, revocations),
+            None => tls.server(&config),
+        }
     };
     Ok(Arc::new(Following::new(env, files, build)?))
 }
@@ -123,6 +136,8 @@ struct Following<T: ?Sized> {
     files: TlsFiles,
     build: Build<T>,
     state: Mutex<State<T>>,
+    /// Held while the files are read. After a long rest, `current` may be older than a whole rotation.
+    reading: tokio::sync::Mutex<()>,
 }
 
 struct State<T: ?Sized> {
@@ -140,7 +155,13 @@ impl<T: ?Sized + Send + Sync + 'static> Following<T> {
     ) -> io::Result<Self> {
         let texts = files.read(&**env.disk())?;
         let state = State { current: build(&texts)?, texts, checked: env.now() };
-        Ok(Self { env: env.clone(), files: files.clone(), build: Box::new(build), state: Mutex::new(state) })
+        Ok(Self {
+            env: env.clone(),
+            files: files.clone(),
+            build: Box::new(build),
+            state: Mutex::new(state),
+            reading: tokio::sync::Mutex::new(()),
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
@@ -148,6 +169,9 @@ impl<T: ?Sized + Send + Sync + 'static> Following<T> {
     }
 
     async fn current(&self) -> Arc<T> {
+        let Ok(_reading) = tokio::time::timeout(READING_WAIT_MAX, self.reading.lock()).await else {
+            return Arc::clone(&self.state().current);
+        };
         let now = self.env.now();
         {
             let mut state = self.state();

@@ -17,6 +17,7 @@ mod contain;
 mod disk;
 mod env;
 pub mod fault;
+mod followed_files;
 mod following;
 mod grpc;
 mod net;
@@ -26,11 +27,13 @@ mod one_task;
 #[cfg(not(madsim))]
 mod os;
 mod random;
+mod revocation;
 mod tls;
 
 pub use contain::{contain, contained, Panicked};
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode};
 pub use env::{Env, WallClock};
+pub use followed_files::{follow_files, unusable_file, FileContents};
 pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES_INTERVAL};
 #[cfg(madsim)]
 pub use grpc::Tasks;
@@ -42,4 +45,5 @@ pub use one_task::{one_task, Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_
 #[cfg(not(madsim))]
 pub use os::{process_stats, ProcessStats};
 pub use random::Random;
+pub use revocation::Revocations;
 pub use tls::{ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted};

@@ -2,7 +2,7 @@ use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 
-use crate::BoxedIo;
+use crate::{BoxedIo, Revocations};
 
 /// The identity in the other side's verified certificate. Kubernetes reads the common name as the user and the
 /// organizations as groups (API document "Authenticating", X509 client certificates).
@@ -57,6 +57,15 @@ pub struct TlsStream {
 pub trait Tls: Send + Sync + 'static {
     /// Prepares a server's side once; fails on PEM that cannot be used.
     fn server(&self, config: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>>;
+    /// As [`Tls::server`], for a server that trusts no revoked certificate, and ends the connections of one that gets
+    /// revoked. A world without serial numbers has none.
+    fn server_with_revocations(
+        &self,
+        config: &ServerTls,
+        _revocations: &Revocations,
+    ) -> io::Result<Arc<dyn TlsAcceptor>> {
+        self.server(config)
+    }
     /// Prepares a client's side once; fails on PEM that cannot be used.
     fn client(&self, config: &ClientTls) -> io::Result<Arc<dyn TlsConnector>>;
     /// A client's side that accepts every server: only for questions whose answers are trusted with nothing, such as

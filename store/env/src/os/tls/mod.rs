@@ -17,7 +17,8 @@ use self::{
     verify::{Anybody, Bundle, ClientAuthorities, ClientVerifier, Demand},
 };
 use crate::{
-    BoxedIo, ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted,
+    BoxedIo, ClientTls, Identity, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion,
+    Untrusted,
 };
 
 /// TLS 1.2 and 1.3 by rustls, with ring as the only provider.
@@ -25,27 +26,15 @@ pub struct RustlsTls;
 
 impl Tls for RustlsTls {
     fn server(&self, config: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>> {
-        let authorities = config.client_ca.as_deref().map(ClientAuthorities::new).transpose()?.map(Arc::new);
-        let own = own(&config.certificate, &config.key)?;
-        // Each has its own cache of sessions, so a session whose certificate was not verified resumes at no other.
-        let acceptor = |demand| -> io::Result<tokio_rustls::TlsAcceptor> {
-            let builder = ServerConfig::builder_with_provider(provider());
-            let builder = builder.with_protocol_versions(&versions(config.only_version)).map_err(invalid)?;
-            let builder = match authorities.clone() {
-                None => builder.with_no_client_auth(),
-                Some(authorities) => builder.with_client_cert_verifier(Arc::new(ClientVerifier(authorities, demand))),
-            };
-            let mut server = builder.with_cert_resolver(own.clone());
-            server.alpn_protocols = alpn(&config.alpn);
-            Ok(Arc::new(server).into())
-        };
-        Ok(Arc::new(match (&authorities, config.client_certificate_required) {
-            (Some(authorities), false) => RustlsAcceptor {
-                strict: acceptor(Demand::TrustedCertificateOrNone)?,
-                lenient: Some((acceptor(Demand::KeyOnly)?, Arc::clone(authorities))),
-            },
-            _ => RustlsAcceptor { strict: acceptor(Demand::TrustedCertificate)?, lenient: None },
-        }))
+        server(config, None)
+    }
+
+    fn server_with_revocations(
+        &self,
+        config: &ServerTls,
+        revocations: &Revocations,
+    ) -> io::Result<Arc<dyn TlsAcceptor>> {
+        server(config, Some(revocations))
     }
 
     fn client(&self, config: &ClientTls) -> io::Result<Arc<dyn TlsConnector>> {
@@ -58,6 +47,33 @@ impl Tls for RustlsTls {
         let client = client(Arc::new(Anybody), identity)?;
         Ok(Arc::new(RustlsConnector { connector: Arc::new(client).into(), verifies: false }))
     }
+}
+
+fn server(config: &ServerTls, revocations: Option<&Revocations>) -> io::Result<Arc<dyn TlsAcceptor>> {
+    let authorities = config.client_ca.as_deref().map(|pem| ClientAuthorities::new(pem, revocations.cloned()));
+    let authorities = authorities.transpose()?.map(Arc::new);
+    let own = own(&config.certificate, &config.key)?;
+    // Each has its own cache of sessions, so a session whose certificate was not verified resumes at no other.
+    let acceptor = |demand| -> io::Result<tokio_rustls::TlsAcceptor> {
+        let builder = ServerConfig::builder_with_provider(provider());
+        let builder = builder.with_protocol_versions(&versions(config.only_version)).map_err(invalid)?;
+        let builder = match authorities.clone() {
+            None => builder.with_no_client_auth(),
+            Some(authorities) => builder.with_client_cert_verifier(Arc::new(ClientVerifier(authorities, demand))),
+        };
+        let mut server = builder.with_cert_resolver(own.clone());
+        server.alpn_protocols = alpn(&config.alpn);
+        Ok(Arc::new(server).into())
+    };
+    let revocations = revocations.cloned();
+    Ok(Arc::new(match (&authorities, config.client_certificate_required) {
+        (Some(authorities), false) => RustlsAcceptor {
+            strict: acceptor(Demand::TrustedCertificateOrNone)?,
+            lenient: Some((acceptor(Demand::KeyOnly)?, Arc::clone(authorities))),
+            revocations,
+        },
+        _ => RustlsAcceptor { strict: acceptor(Demand::TrustedCertificate)?, lenient: None, revocations },
+    }))
 }
 
 fn client(verifier: Arc<dyn ServerCertVerifier>, identity: Option<&(String, String)>) -> io::Result<ClientConfig> {
@@ -73,6 +89,18 @@ struct RustlsAcceptor {
     strict: tokio_rustls::TlsAcceptor,
     /// Where certificates are optional: the handshake that leaves their verification to these authorities.
     lenient: Option<(tokio_rustls::TlsAcceptor, Arc<ClientAuthorities>)>,
+    revocations: Option<Revocations>,
+}
+
+impl RustlsAcceptor {
+    /// The connection of a trusted client. It is of use until its certificate is revoked, also if it has resumed a
+    /// session, for which no certificate is verified.
+    fn guarded(&self, stream: tokio_rustls::server::TlsStream<BoxedIo>) -> BoxedIo {
+        match (&self.revocations, stream.get_ref().1.peer_certificates().map(<[_]>::to_vec)) {
+            (Some(revocations), Some(chain)) => revocations.guard(Box::new(stream), &chain),
+            _ => Box::new(stream),
+        }
+    }
 }
 
 #[async_trait]
@@ -82,7 +110,7 @@ impl TlsAcceptor for RustlsAcceptor {
         let session = stream.get_ref().1;
         let peer = session.peer_certificates().and_then(|chain| identity(chain.first()?));
         let alpn = agreed(session.alpn_protocol());
-        Ok(TlsStream { io: Box::new(stream), peer, alpn })
+        Ok(TlsStream { io: self.guarded(stream), peer, alpn })
     }
 
     async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
@@ -97,7 +125,8 @@ impl TlsAcceptor for RustlsAcceptor {
             },
         };
         let alpn = agreed(session.alpn_protocol());
-        Ok((TlsStream { io: Box::new(stream), peer, alpn }, untrusted))
+        let io = if untrusted.is_none() { self.guarded(stream) } else { Box::new(stream) };
+        Ok((TlsStream { io, peer, alpn }, untrusted))
     }
 }
 

@@ -24,6 +24,7 @@ use super::{
     certificates, invalid,
     signatures::{algorithms, is_signed, provider, verify_tls12, verify_tls13},
 };
+use crate::Revocations;
 
 /// The certificates of a CA file. As a verifier it checks servers.
 #[derive(Debug)]
@@ -163,13 +164,14 @@ impl ServerCertVerifier for Anybody {
 pub struct ClientAuthorities {
     bundle: Bundle,
     chains: Arc<dyn ClientCertVerifier>,
+    revocations: Option<Revocations>,
 }
 
 impl ClientAuthorities {
-    pub fn new(pem: &str) -> io::Result<Self> {
+    pub fn new(pem: &str, revocations: Option<Revocations>) -> io::Result<Self> {
         let bundle = Bundle::new(pem)?;
         let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&bundle.roots), provider());
-        Ok(Self { bundle, chains: chains.build().map_err(invalid)? })
+        Ok(Self { bundle, chains: chains.build().map_err(invalid)?, revocations })
     }
 
     pub fn verify(
@@ -178,6 +180,9 @@ impl ClientAuthorities {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
+        if self.revocations.as_ref().is_some_and(|revoked| revoked.covers(intermediates.iter().chain([leaf]))) {
+            return Err(CertificateError::Revoked.into());
+        }
         let Err(refusal) = self.chains.verify_client_cert(leaf, intermediates, now) else { return Ok(()) };
         let parsed = parse(leaf)?;
         if parsed.version() == X509Version::V1 && parsed.extensions().is_empty() {
