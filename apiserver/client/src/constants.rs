@@ -79,3 +79,6 @@ pub const PROBE_TIMEOUT_MS: u64 = 2_000;
 pub(crate) const RETURN_INTERVAL_MS: u64 = 250;
 /// The number of failed probes in a row after which the transport fails over to another master.
 pub const PROBE_FAILURES_MIN: u32 = 2;
+/// The time that open requests have after the list of masters has changed. Then their connections are closed, so that
+/// watches begin anew at a master that is probed.
+pub(crate) const FORMER_MASTERS_GRACE_MS: u64 = 5_000;

@@ -37,6 +37,7 @@ pub use query::Query;
 pub use store::{parse_version, Index, Store, StoreEvent, Subscription};
 pub use tokio_util::sync::CancellationToken;
 pub use transport::{
-    Body, BoxError, ClusterPin, Credentials, InProcess, TcpOptions, TcpTransport, Transport, TransportError,
+    Body, BoxError, ChangingTransport, ClusterPin, Credentials, InProcess, TcpOptions, TcpTransport, Transport,
+    TransportError,
 };
 pub use watch::WatchEvent;

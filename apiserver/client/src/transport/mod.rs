@@ -1,5 +1,6 @@
 //! How requests reach an API server.
 
+mod changing;
 mod cluster_pin;
 mod in_process;
 mod master;
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use thiserror::Error;
 
+pub use changing::ChangingTransport;
 pub use cluster_pin::ClusterPin;
 pub use in_process::InProcess;
 pub use tcp::{Credentials, TcpOptions, TcpTransport};

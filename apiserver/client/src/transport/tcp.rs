@@ -171,6 +171,11 @@ impl TcpTransport {
         &self.shared.masters[self.shared.current.load(Ordering::Relaxed)].address
     }
 
+    /// Closes all connections, those in use too.
+    pub(super) fn disconnect(&self) {
+        self.shared.masters.iter().for_each(|master| master.disconnect());
+    }
+
     /// Starts to probe, once, if there is a choice of masters.
     fn probe(&self) {
         let shared = &self.shared;
