@@ -5,7 +5,7 @@ use std::{
 
 use keelstone_access::{
     admission::Admission,
-    authn::{Authenticator, AuthnConfig, StaticTokens},
+    authn::{Authenticator, AuthnConfig, StaticTokens, TokenKeys},
     authz::{Authorizer, Rbac},
     Lister, User,
 };
@@ -235,6 +235,24 @@ impl RunningApiServer {
     /// Adds what `metrics` returns, in the Prometheus text form, to `/metrics`.
     pub fn report(&self, metrics: impl Fn() -> String + Send + 'static) {
         self.state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(Box::new(metrics));
+    }
+
+    /// Signs and verifies service account tokens with the latest of `keys`, in place of those of the configuration.
+    pub fn follow_token_keys(&self, mut keys: watch::Receiver<Arc<TokenKeys>>) {
+        let (issuer, mut stop) = (self.state.authenticator.issuer().clone(), self.state.stop.subscribe());
+        issuer.replace_keys(keys.borrow_and_update().clone());
+        self.state.env.spawn(async move {
+            let following = async {
+                while keys.changed().await.is_ok() {
+                    issuer.replace_keys(keys.borrow_and_update().clone());
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = stop.wait_for(|stopped| *stopped) => {}
+                () = following => {}
+            }
+        });
     }
 
     /// True if `/readyz` would say that the server is ready.

@@ -145,7 +145,7 @@ impl Authenticator {
         }
         if found.is_none() {
             let used = |secret: &serde_json::Value| self.uses.note(secret, Day::of(now_s));
-            found = secret_token::authenticate(&self.config.issuer.keys, token, &self.lister, now_s, used).await?;
+            found = secret_token::authenticate(&self.config.issuer.keys(), token, &self.lister, now_s, used).await?;
         }
         if let (None, Some(issuers)) = (&found, &self.issuers) {
             let known = issuers.authenticate(token, now_s).await;

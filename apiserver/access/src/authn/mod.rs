@@ -19,7 +19,7 @@ pub use bootstrap_token::BootstrapToken;
 pub use claims::{Audience, BoundObject, Claims, KubernetesClaims};
 pub use impersonation::{impersonated_user, impersonation_checks};
 pub use jwt::{Anonymous, AuthenticationConfig, Issuers, Publisher};
-pub use secret_token::secret_token;
+pub use secret_token::{resigned_secret_token, secret_token};
 pub use service_account::{TokenIssuer, TokenRequestInput};
 pub use static_tokens::StaticTokens;
 pub use token_key::{TokenError, TokenKeys};

@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use keelstone_machinery::{
     field::{Causes, Path},
@@ -21,7 +21,7 @@ pub struct TokenIssuer {
     old_issuers: Vec<String>,
     api_audiences: Vec<String>,
     extends_pod_tokens: bool,
-    pub(super) keys: TokenKeys,
+    keys: RwLock<Arc<TokenKeys>>,
 }
 
 /// The inputs that a token request needs beside its body.
@@ -41,6 +41,7 @@ impl TokenIssuer {
     /// `api_audiences` are the audiences that this API server answers to; empty: the issuer alone.
     pub fn new(issuer: &str, api_audiences: Vec<String>, keys: TokenKeys) -> Self {
         let api_audiences = if api_audiences.is_empty() { vec![issuer.to_owned()] } else { api_audiences };
+        let keys = RwLock::new(Arc::new(keys));
         Self { issuer: issuer.to_owned(), old_issuers: Vec::new(), api_audiences, extends_pod_tokens: false, keys }
     }
 
@@ -56,6 +57,15 @@ impl TokenIssuer {
         Self { extends_pod_tokens: extended, ..self }
     }
 
+    /// Signs and verifies with these keys from now on.
+    pub fn replace_keys(&self, keys: Arc<TokenKeys>) {
+        *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys;
+    }
+
+    pub(super) fn keys(&self) -> Arc<TokenKeys> {
+        Arc::clone(&self.keys.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
     pub fn issuer(&self) -> &str {
         &self.issuer
     }
@@ -66,7 +76,7 @@ impl TokenIssuer {
 
     /// `/openid/v1/jwks`.
     pub fn jwks(&self) -> Value {
-        self.keys.jwks()
+        self.keys().jwks()
     }
 
     /// `/.well-known/openid-configuration`; `jwks_uri` is where [`TokenIssuer::jwks`] is served.
@@ -76,7 +86,7 @@ impl TokenIssuer {
             "jwks_uri": jwks_uri,
             "response_types_supported": ["id_token"],
             "subject_types_supported": ["public"],
-            "id_token_signing_alg_values_supported": self.keys.algorithms(),
+            "id_token_signing_alg_values_supported": self.keys().algorithms(),
         })
     }
 
@@ -135,7 +145,7 @@ impl TokenIssuer {
         answer["spec"]["audiences"] = json!(audiences);
         answer["spec"]["expirationSeconds"] = json!(expiration_s);
         answer["status"] = json!({
-            "token": self.keys.sign_any(&claims),
+            "token": self.keys().sign_any(&claims),
             "expirationTimestamp": meta::rfc3339_from_unix(end_s),
         });
         Ok(answer)
@@ -196,7 +206,7 @@ impl TokenIssuer {
         now_s: i64,
     ) -> Result<(User, Vec<String>), TokenError> {
         let is_own = |claims: &Claims| claims.iss == self.issuer || self.old_issuers.contains(&claims.iss);
-        let claims = self.keys.verify_any(token, is_own)?;
+        let claims = self.keys().verify_any(token, is_own)?;
         if now_s > claims.exp.saturating_add(CLOCK_LEEWAY_S) {
             return Err(TokenError::Expired);
         }

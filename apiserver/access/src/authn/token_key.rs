@@ -107,10 +107,18 @@ impl TokenKeys {
             return Err(TokenError::Foreign);
         }
         let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Signature)?;
-        let wanted_key = header["kid"].as_str();
+        // Before 1.16 Kubernetes wrote an empty `kid`.
+        let wanted_key = header["kid"].as_str().filter(|id| !id.is_empty());
         let mut keys = self.verifying.iter().filter(fits).filter(|key| wanted_key.is_none_or(|id| id == key.id));
         let matches = keys.any(|key| key.has_signed(signed.as_bytes(), &signature));
         matches.then_some(claims).ok_or(TokenError::Signature)
+    }
+
+    /// Whether the key that signs now has signed this token.
+    pub(super) fn is_current(&self, token: &str) -> bool {
+        let Some((signed, signature)) = token.rsplit_once('.') else { return false };
+        let signature = URL_SAFE_NO_PAD.decode(signature).unwrap_or_default();
+        self.verifying[0].has_signed(signed.as_bytes(), &signature)
     }
 
     /// The public keys as a JSON Web Key Set (RFC 7517).

@@ -73,9 +73,6 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
         let mut lists = availability::Lists::default();
         loop {
             if state.is_bootstrapped() {
-                if let Err(error) = authentication::publish(&state, &caller).await {
-                    tracing::info!(%error, "what other API servers need to know cannot be written yet");
-                }
                 if let Err(error) = own::register(&state, &caller).await {
                     tracing::info!(%error, "this server's own APIServices cannot be written yet");
                 }
@@ -87,6 +84,7 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
     tokio::select! {
         biased;
         _ = stop.wait_for(|stopping| *stopping) => {}
+        () = authentication::keep_published(&state, &caller) => {}
         () = work => {}
     }
 }
