@@ -22,6 +22,7 @@ pub mod endpointslice_mirroring;
 pub mod garbage_collector;
 pub mod horizontal_pod_autoscaler;
 pub mod job;
+mod keys;
 pub mod load_balancer;
 pub mod namespace;
 pub mod node_ipam;
@@ -45,4 +46,5 @@ mod token_secrets;
 pub mod volumes;
 
 pub use config::{AccountKey, AuthorityFiles, ControllersConfig};
-pub use run::{run, run_with};
+pub use keys::{KeyFiles, Keys};
+pub use run::{run, run_following, run_with};

@@ -6,6 +6,7 @@ use keelstone_access::authn::TokenKeys;
 use keelstone_client::Client;
 use keelstone_pki::Authority;
 use keelstone_runtime::{Controller, LeaderContext, SharedInformers};
+use tokio::sync::watch;
 
 use crate::{
     attach::AttachController,
@@ -24,6 +25,7 @@ use crate::{
     garbage_collector::GarbageCollector,
     horizontal_pod_autoscaler::HorizontalPodAutoscalers,
     job::JobController,
+    keys::Keys,
     load_balancer::LoadBalancerController,
     namespace::NamespaceController,
     node_ipam::NodeIpam,
@@ -56,6 +58,17 @@ pub async fn run(context: LeaderContext, config: ControllersConfig) {
 
 /// [`run`] with informers that show all that was written before the term, such as a promoted standby's.
 pub async fn run_with(context: LeaderContext, informers: SharedInformers, config: ControllersConfig) {
+    let (_, keys) = watch::channel(Keys::of(&config));
+    run_following(context, informers, config, keys).await;
+}
+
+/// [`run_with`], with the latest of `keys` in place of those of `config`.
+pub async fn run_following(
+    context: LeaderContext,
+    informers: SharedInformers,
+    config: ControllersConfig,
+    keys: watch::Receiver<Keys>,
+) {
     let client = &context.client;
     let stop = &context.stop;
     let nodes = NodeLifecycle::new(client, &informers, config.node_lifecycle.clone());
@@ -70,7 +83,21 @@ pub async fn run_with(context: LeaderContext, informers: SharedInformers, config
     all.push(reachability.run(stop).boxed());
     all.push(pod_gc.run(stop).boxed());
     all.push(collector.run(stop).boxed());
+    all.push(run_with_keys(&context, &informers, keys).boxed());
     join_all(all).await;
+}
+
+/// Runs the controllers that need keys, and starts them anew with each change. The others do not notice.
+async fn run_with_keys(context: &LeaderContext, informers: &SharedInformers, mut keys: watch::Receiver<Keys>) {
+    loop {
+        let controllers = with_keys(&context.client, informers, &keys.borrow_and_update()).into_iter();
+        let running = controllers.map(|controller| controller.measured(&context.metrics).run(&context.stop));
+        tokio::select! {
+            biased;
+            Ok(()) = keys.changed() => {}
+            _ = join_all(running) => return,
+        }
+    }
 }
 
 fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfig) -> Vec<Controller> {
@@ -101,34 +128,38 @@ fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfi
         ClaimKeeper::controller(client, informers),
         DeviceEviction::controller(client, informers),
         AttachController::controller(client, informers),
-        CertificateController::controller(client, informers, authority(config)),
         PodCertificateCleaner::controller(client, informers),
         ServiceCidrController::controller(client, informers),
         AttributesClassKeeper::controller(client, informers),
         BootstrapTokens::controller(client, informers),
         NodeTtl::controller(client, informers),
     ];
-    match config.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
-        Some(Ok(keys)) => all.push(TokenSecrets::controller(client, informers, keys, &config.root_ca)),
-        Some(Err(error)) => tracing::error!(%error, "Secrets get no tokens of service accounts"),
-        None => {}
-    }
     if !config.pod_ranges.is_empty() {
         all.push(NodeIpam::controller(client, informers, &config.pod_ranges));
     }
-    all.extend(AnchorPublisher::controller(client, informers, &config.root_ca));
     if !config.load_balancer.ranges.is_empty() {
         all.push(LoadBalancerController::controller(client, informers, &config.load_balancer));
     }
-    if !config.root_ca.is_empty() {
-        all.push(RootCaPublisher::controller(client, informers, &config.root_ca));
+    all
+}
+
+fn with_keys(client: &Client, informers: &SharedInformers, keys: &Keys) -> Vec<Controller> {
+    let mut all = vec![CertificateController::controller(client, informers, authority(keys))];
+    match keys.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
+        Some(Ok(signing)) => all.push(TokenSecrets::controller(client, informers, signing, &keys.root_ca)),
+        Some(Err(error)) => tracing::error!(%error, "Secrets get no tokens of service accounts"),
+        None => {}
+    }
+    all.extend(AnchorPublisher::controller(client, informers, &keys.root_ca));
+    if !keys.root_ca.is_empty() {
+        all.push(RootCaPublisher::controller(client, informers, &keys.root_ca));
     }
     all
 }
 
 /// The authority that signs certificates. If it cannot be read there is none: the other controllers go on.
-fn authority(config: &ControllersConfig) -> Option<Authority> {
-    let files = config.authority.as_ref()?;
+fn authority(keys: &Keys) -> Option<Authority> {
+    let files = keys.authority.as_ref()?;
     let read = Authority::new(&files.certificate, &files.key);
     read.inspect_err(|error| tracing::error!(%error, "certificates for nodes and users are not signed")).ok()
 }

@@ -11,7 +11,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use futures::FutureExt;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, Companions, RunningApiServer};
 use keelstone_client::{CancellationToken, Client, ClusterPin, SharedObjects, TcpOptions, TcpTransport};
-use keelstone_controllers::ControllersConfig;
+use keelstone_controllers::{ControllersConfig, KeyFiles};
 use keelstone_engine::Engine;
 use keelstone_env::{ClientTls, Env, TlsFiles};
 use keelstone_runtime::Parts;
@@ -63,12 +63,13 @@ pub struct MasterConfig {
     pub controllers: ControllersConfig,
 }
 
-/// The files that `scheduler_tls` and `controllers_tls` come from. They are read again when they change.
+/// The files that `scheduler_tls`, `controllers_tls` and the controllers' keys come from. They are read again when they change.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ClientFiles {
     pub scheduler: Option<TlsFiles>,
     pub controllers: Option<TlsFiles>,
+    pub controller_keys: KeyFiles,
 }
 
 /// A master at work. Dropping it does not stop it: [`Master::shutdown`] does.
@@ -130,12 +131,13 @@ impl Master {
         let scheduler_client = component(config.scheduler_tls, files.scheduler.as_ref(), SCHEDULER)?;
         let controllers_client = component(config.controllers_tls, files.controllers.as_ref(), CONTROLLERS)?;
         let (scheduler, controllers) = (config.scheduler, config.controllers);
+        let keys = files.controller_keys.follow(&env, &controllers)?;
         let parts = vec![
             candidate.stand(SCHEDULER, scheduler_client, move |context, informers| {
                 keelstone_scheduler::run_with(context, informers, scheduler.clone())
             }),
             candidate.stand(CONTROLLERS, controllers_client, move |context, informers| {
-                keelstone_controllers::run_with(context, informers, controllers.clone())
+                keelstone_controllers::run_following(context, informers, controllers.clone(), keys.clone())
             }),
         ];
         Ok(Self { store, api, stop, parts })

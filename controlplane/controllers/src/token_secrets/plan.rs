@@ -16,14 +16,22 @@ pub fn belongs_to(secret: &Secret, account: &ServiceAccount) -> bool {
     secret.annotation(ACCOUNT_UID).is_none_or(|uid| uid.is_empty() || uid == account.uid())
 }
 
-/// The Secret with the values that it lacks; `None` if it lacks none. A token is never replaced, the root certificates are.
-pub fn filled(secret: &Secret, account: &ServiceAccount, root_ca: &str, token: &dyn Fn() -> String) -> Option<Secret> {
+/// The Secret with the values that it lacks, and with these root certificates; `None` if it is so already. `token` is
+/// given the token that the Secret holds, if any, and returns another one if that is to be written.
+pub fn filled(
+    secret: &Secret,
+    account: &ServiceAccount,
+    root_ca: &str,
+    token: &dyn Fn(Option<&str>) -> Option<String>,
+) -> Option<Secret> {
     let mut filled = secret.clone();
     let data = filled.data.get_or_insert_default();
-    for (key, make) in [("token", token), ("namespace", &|| secret.namespace().to_owned())] {
-        if data.get(key).is_none_or(|value| value.0.is_empty()) {
-            data.insert(key.into(), ByteString(make().into()));
-        }
+    let held = data.get("token").filter(|value| !value.0.is_empty()).map(|value| String::from_utf8_lossy(&value.0));
+    if let Some(token) = token(held.as_deref()) {
+        data.insert("token".into(), ByteString(token.into()));
+    }
+    if data.get("namespace").is_none_or(|value| value.0.is_empty()) {
+        data.insert("namespace".into(), ByteString(secret.namespace().into()));
     }
     if !root_ca.is_empty() {
         data.insert("ca.crt".into(), ByteString(root_ca.into()));

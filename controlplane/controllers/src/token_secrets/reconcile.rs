@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
 use keelstone_access::{
     authn::{
-        secret_token,
+        resigned_secret_token, secret_token,
         token_use::{Day, INVALID_SINCE, TRACKING},
         BoundObject, TokenKeys,
     },
@@ -91,7 +91,10 @@ impl Reconciler for TokenSecrets {
         let api = self.client.namespaced::<Secret>(namespace);
         let written = match account.filter(|account| belongs_to(&secret, account)) {
             Some(account) => {
-                let token = || secret_token(&self.keys, namespace, bound(&account), bound(&*secret));
+                let token = |held: Option<&str>| match held {
+                    None => Some(secret_token(&self.keys, namespace, bound(&account), bound(&*secret))),
+                    Some(held) => resigned_secret_token(&self.keys, held, namespace, bound(&account), bound(&*secret)),
+                };
                 match filled(&secret, &account, &self.root_ca, &token) {
                     Some(filled) => api.update(&filled).await.map(drop),
                     None if unused::is_automatic(&secret, &account) => {
