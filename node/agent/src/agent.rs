@@ -479,7 +479,8 @@ impl Agent {
         client: Client,
         runtime: Arc<dyn Runtime>,
     ) -> std::io::Result<Self> {
-        let tls = config.server_tls.as_ref().map(|tls| env.tls().server(tls)).transpose()?;
+        let following = env.with_tls_files(options.tls_files.as_ref());
+        let tls = config.server_tls.as_ref().map(|tls| following.tls().server(tls)).transpose()?;
         let listener = env.net().bind(&format!("{}:{}", config.address, config.port)).await?;
         config.port = listener.port();
         let port = config.port;

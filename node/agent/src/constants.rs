@@ -72,6 +72,10 @@ pub const EXEC_BYTES_MAX: usize = 16 << 10;
 /// Files of ConfigMaps, Secrets, tokens and the pod's own fields are compared with their sources again after this time
 /// at most. The answer that they are compared with may be older, by `OBJECT_AGE_S_MAX`.
 pub const VOLUME_REFRESH_S: u64 = 40;
+/// A change of the node's certificate or CA file is the sign of a rotation. For `ROTATION_WATCH_S` after it, pods' files
+/// are refreshed at this shorter interval, and one token is renewed each time to learn which key signs.
+pub(crate) const ROTATION_REFRESH_S: u64 = 5;
+pub(crate) const ROTATION_WATCH_S: u64 = 300;
 /// Pods whose turn comes within this time share an answer of the API.
 pub const OBJECT_AGE_S_MAX: u64 = 10;
 /// A restart waits so long for new files, variables and credentials, then takes those of the last start.

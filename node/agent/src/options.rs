@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use k8s_openapi::api::core::v1::Taint;
+use keelstone_env::TlsFiles;
 use keelstone_machinery::validation::{label_value, qualified_name};
 
 /// The options that [`crate::Agent::start_with`] takes beside its configuration. With the defaults the agent keeps its
@@ -20,6 +21,9 @@ pub struct NodeOptions {
     pub provider_id: Option<String>,
     /// The taints of a new Node. One that exists keeps its own: a node may not change them.
     pub taints: Vec<Taint>,
+    /// The files that `server_tls` comes from. They are read again when they change, and the agent then expects the
+    /// pods' tokens and root certificates to change too.
+    pub tls_files: Option<TlsFiles>,
 }
 
 /// Reads a taint as `kubectl taint` takes it: `key=value:effect` or `key:effect`.

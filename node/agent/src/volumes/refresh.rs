@@ -6,11 +6,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
-use tokio::time::Instant;
+use keelstone_env::{follow_files, Env, TlsFiles};
+use tokio::{sync::watch, time::Instant};
 
 use crate::{
     agent::Shared,
-    constants::{VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
+    constants::{ROTATION_REFRESH_S, ROTATION_WATCH_S, VOLUME_REFRESHES_MAX, VOLUME_REFRESH_S},
     materials::{self, MaterialError},
     runtime::ContainerState,
 };
@@ -34,11 +35,43 @@ fn runs(shared: &Shared, pod: &Pod) -> bool {
     shared.sandboxes_of(pod.uid()).iter().flat_map(|s| &s.containers).any(ContainerState::is_running)
 }
 
+/// Notices the rotation of the cluster's keys by the node's own files.
+struct Rotation {
+    files: Option<watch::Receiver<()>>,
+    until: Instant,
+    next: Instant,
+}
+
+impl Rotation {
+    fn new(env: &Env, files: Option<&TlsFiles>) -> Self {
+        let paths = files.into_iter().flat_map(|files| files.ca.iter().chain(&files.certificate)).cloned().collect();
+        Self { files: follow_files(env, paths, |_| Ok(())).ok(), until: env.now(), next: env.now() }
+    }
+
+    /// Whether all pods have a turn now, beside their usual ones.
+    fn take_turn(&mut self, now: Instant) -> bool {
+        if let Some(files) = self.files.as_mut().filter(|files| files.has_changed().unwrap_or(false)) {
+            files.mark_unchanged();
+            self.until = now + Duration::from_secs(ROTATION_WATCH_S);
+        }
+        let is_turn = (self.next..self.until).contains(&now);
+        if is_turn {
+            self.next = now + Duration::from_secs(ROTATION_REFRESH_S);
+        }
+        is_turn
+    }
+}
+
 pub async fn refresh_forever(shared: Arc<Shared>) {
     let mut known: BTreeMap<String, Due> = BTreeMap::new();
+    let mut rotation = Rotation::new(&shared.env, shared.options.tls_files.as_ref());
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = shared.env.now();
+        if rotation.take_turn(now) {
+            shared.volumes.tokens.check_key();
+            known.clear();
+        }
         let pods: Vec<Arc<Pod>> = shared.pods().into_iter().filter(|pod| runs(&shared, pod)).collect();
         known.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
         let mut due = Vec::new();

@@ -1,8 +1,11 @@
-//! Service account tokens of pods, from the TokenRequest API: renewed before they end.
+//! Service account tokens of pods, from the TokenRequest API: renewed before they end, and when another key signs.
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc, Mutex,
+    },
     time::Duration,
 };
 
@@ -33,6 +36,13 @@ pub struct Token {
     ends_at: Instant,
 }
 
+impl Token {
+    /// The header, which names the key that has signed.
+    fn header(&self) -> &str {
+        self.text.split_once('.').map_or("", |(header, _)| header)
+    }
+}
+
 /// Pod uid, audience, path.
 type TokenKey = (String, String, String);
 
@@ -40,11 +50,26 @@ pub struct Tokens {
     env: Env,
     client: Client,
     known: Mutex<BTreeMap<TokenKey, Token>>,
+    /// The header of the token that came last.
+    latest_header: Mutex<String>,
+    /// See [`Tokens::check_key`].
+    renews_next: AtomicBool,
 }
 
 impl Tokens {
     pub fn new(env: &Env, client: &Client) -> Self {
-        Self { env: env.clone(), client: client.clone(), known: Mutex::default() }
+        Self {
+            env: env.clone(),
+            client: client.clone(),
+            known: Mutex::default(),
+            latest_header: Mutex::default(),
+            renews_next: AtomicBool::new(false),
+        }
+    }
+
+    /// Has the next token renewed before its time. If another key signs by now, all tokens of the old one follow.
+    pub fn check_key(&self) {
+        self.renews_next.store(true, Ordering::Relaxed);
     }
 
     /// A token bound to the pod. The one that is known stays until most of its life has passed, and longer if no other
@@ -62,11 +87,14 @@ impl Tokens {
         let key = (pod.uid().to_owned(), audience, wanted.path.clone());
         let known = self.known.lock().expect("no panic under this lock").get(&key).cloned();
         let now = self.env.now();
-        if let Some(token) = known.as_ref().filter(|t| now < t.renew_at) {
+        let is_early = self.renews_next.swap(false, Ordering::Relaxed);
+        let has_latest_key = |t: &Token| t.header() == *self.latest_header.lock().expect("no panic under this lock");
+        if let Some(token) = known.as_ref().filter(|t| now < t.renew_at && !is_early && has_latest_key(t)) {
             return Ok(token.clone());
         }
         match objects.retry_forbidden(|| self.request(pod, wanted)).await {
             Ok(token) => {
+                token.header().clone_into(&mut self.latest_header.lock().expect("no panic under this lock"));
                 self.known.lock().expect("no panic under this lock").insert(key, token.clone());
                 Ok(token)
             }
