@@ -63,7 +63,7 @@ down: ## stops that cluster; the data stays
 
 # The docs are built at a low priority, in the time that the tests leave while they wait.
 test: deps build lint-code build-tests ## all that CI runs; ends with what was skipped (COMPLETE=1: nothing may be)
-	@$(call with-summary,--jobs=2 BUILT=1 doc suites)
+	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python)
 
 where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
 	@$(SCRIPTS)/where "$$WORD"
@@ -90,7 +90,7 @@ build-sim: deps-build
 build-chaos: $(DEPS_UP)
 	@$(call programs,keelstone keelstone-chaos keelstone-skip)
 
-deps: ## installs the missing Debian packages of all three lists; starts no service
+deps: ## installs the missing Debian packages that `make test` needs; starts no service
 	@$(SCRIPTS)/deps
 
 deps-build: ## only those for building
@@ -100,7 +100,7 @@ deps-run: ## only those for running containers
 	@$(SCRIPTS)/deps run
 
 deps-test: ## only those for the tests
-	@$(SCRIPTS)/deps test
+	@$(SCRIPTS)/deps test python
 
 # The old name.
 install: deps
@@ -121,7 +121,13 @@ help: ## lists the targets
 fmt: ## formats the code
 	cargo fmt --all
 
-lint: lint-code doc ## formatting, clippy with the determinism bans, `deny` and `doc`
+lint: lint-code lint-python doc ## formatting, clippy with the determinism bans, `deny`, `doc`, and the types of the tests in Python
+
+# Debian's programs, so that all get the same verdict.
+lint-python:
+	@$(SCRIPTS)/deps python
+	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/guide
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/guide
 
 lint-code: deps-build deny
 	cargo fmt --all --check
@@ -235,6 +241,10 @@ e2e-machines: deps-build $(if $(PROGRAM),,release) ## the package on a virtual D
 e2e-machines-down: ## ends the machines that KEEP=1 has left running
 	@chaos/e2e/machines/run --down $(DIR)/machines
 
+e2e-guide: deps-run $(if $(PROGRAM),,release) ## follows docs/guides/cluster.md on machines made of namespaces: PROGRAM=path OLD=path KEEP=1 (root, micromamba)
+	@$(SCRIPTS)/deps package python
+	@chaos/e2e/guide/run guide $(PACKED) $(DIR)/guide
+
 e2e-import: deps ## a cluster that kubeadm has made moves in, and all its objects are compared (root, Go, micromamba)
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
@@ -270,6 +280,10 @@ chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; rep
 chaos-short: deps build-chaos ## the same with a minute of faults, as in `make test`
 	$(call with-kubectl,story)
 	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
+
+chaos-operator: deps-run $(if $(PROGRAM),,release) ## init, join, remove, rotate, restore and reset at wrong moments: SEED=n ACTS="a b" PROGRAM=path (root)
+	@$(SCRIPTS)/deps python
+	@chaos/e2e/guide/run nemesis $(PACKED) $(CHAOS)-commands $(SEED) $(ACTS)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
 chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
