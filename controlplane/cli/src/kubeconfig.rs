@@ -1,11 +1,17 @@
 //! Kubeconfig files (API document "Organizing Cluster Access Using kubeconfig Files").
 
-use std::time::Duration;
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_client::{Client, ClusterPin, TcpOptions, TcpTransport};
-use keelstone_env::{ClientTls, Env};
+use keelstone_client::{ChangingTransport, Client, ClusterPin, TcpOptions};
+use keelstone_env::{follow_files, unusable_file, ClientTls, Env, TlsFiles};
 use serde_json::{json, Value};
+use tokio::sync::watch;
 
 /// With a time-out factor of 1 a client leaves a master without a quorum within 5 s; an agent does within two
 /// periods of its lease.
@@ -55,41 +61,42 @@ pub struct Credentials {
     pub key: String,
     /// The cluster that all clients with these credentials stay with.
     pub cluster: ClusterPin,
+    /// Where `ca`, `certificate` and `key` come from, unless they are embedded. Clients follow these files.
+    pub files: TlsFiles,
+    /// The kubeconfig, whose servers clients follow.
+    pub source: Option<Source>,
 }
 
-impl Credentials {
-    /// A client that fails over among all masters of the kubeconfig.
-    ///
-    /// # Errors
-    /// If the certificates cannot be used.
-    pub fn client(&self, env: &Env) -> std::io::Result<Client> {
-        Client::tcp(env, self.options())
-    }
+/// A kubeconfig's file, which one task reads for all clients.
+#[derive(Clone, Debug)]
+pub struct Source {
+    path: PathBuf,
+    masters: Arc<OnceLock<watch::Receiver<Vec<String>>>>,
+}
 
-    /// A client for an agent that renews its lease with this period. Its node's grace period is several times
-    /// as long, so it has no need to fail over within seconds; and at rest the pings and probes of all agents
-    /// are most of a master's work.
-    ///
-    /// # Errors
-    /// As [`Credentials::client`].
-    pub fn agent_client(&self, env: &Env, lease_renew_period: Duration) -> std::io::Result<Client> {
-        let timeout_factor =
-            (lease_renew_period.as_secs() / RENEW_S_PER_TIMEOUT_FACTOR).min(AGENT_TIMEOUT_FACTOR_MAX) as u32;
-        Ok(Client::new(env.clone(), TcpTransport::with_timeout_factor(env, self.options(), timeout_factor)?)
-            .named("kubelet"))
+impl Source {
+    fn masters(&self, env: &Env) -> io::Result<watch::Receiver<Vec<String>>> {
+        if let Some(masters) = self.masters.get() {
+            return Ok(masters.clone());
+        }
+        let path = self.path.clone();
+        let masters = follow_files(env, vec![path.clone()], move |contents| {
+            let current = Current::parse(contents.text(&path)?).map_err(|why| unusable_file(&path, why))?;
+            Ok(current.masters())
+        })?;
+        Ok(self.masters.get_or_init(|| masters).clone())
     }
+}
 
-    fn options(&self) -> TcpOptions {
-        let tls = ClientTls {
-            ca: self.ca.clone(),
-            identity: Some((self.certificate.clone(), self.key.clone())),
-            alpn: vec!["h2".into(), "http/1.1".into()],
-        };
-        TcpOptions { cluster: self.cluster.clone(), ..TcpOptions::new(self.masters.clone()).tls(tls) }
-    }
+/// What a kubeconfig says for its current context.
+struct Current {
+    user: Value,
+    /// At least one, the current context's first.
+    clusters: Vec<Value>,
+}
 
-    /// Reads a kubeconfig with embedded data, as [`Kubeconfig::to_yaml`] writes it.
-    pub fn parse(text: &str) -> Result<Self, String> {
+impl Current {
+    fn parse(text: &str) -> Result<Self, String> {
         let config: Value = serde_yaml_ng::from_str(text).map_err(|e| format!("not a kubeconfig: {e}"))?;
         let list = |field: &str| config[field].as_array().cloned().unwrap_or_default();
         let current = config["current-context"].as_str().unwrap_or_default().to_owned();
@@ -98,25 +105,105 @@ impl Credentials {
         let user_name = context["context"]["user"].as_str().unwrap_or_default().to_owned();
         let user = list("users").into_iter().find(|u| u["name"] == user_name.as_str());
         let user = user.ok_or("the kubeconfig lacks the current context's user")?;
-        let decode = |value: &Value, what: &str| {
-            let text = value.as_str().ok_or(format!("the kubeconfig lacks {what}"))?;
-            let bytes = STANDARD.decode(text).map_err(|_| format!("{what} is not base64"))?;
-            String::from_utf8(bytes).map_err(|_| format!("{what} is not text"))
-        };
         let mut clusters = list("clusters");
+        if clusters.is_empty() {
+            return Err("the kubeconfig names no cluster".into());
+        }
         clusters.sort_by_key(|c| c["name"] != context["context"]["cluster"]);
-        let first = clusters.first().ok_or("the kubeconfig names no cluster")?;
-        let ca = decode(&first["cluster"]["certificate-authority-data"], "certificate-authority-data")?;
-        let masters = clusters
-            .iter()
-            .filter_map(|c| Some(c["cluster"]["server"].as_str()?.strip_prefix("https://")?.to_owned()))
-            .collect();
+        Ok(Self { user: user["user"].clone(), clusters: clusters.iter().map(|c| c["cluster"].clone()).collect() })
+    }
+
+    fn masters(&self) -> Vec<String> {
+        self.clusters.iter().filter_map(|c| Some(c["server"].as_str()?.strip_prefix("https://")?.to_owned())).collect()
+    }
+}
+
+/// The PEM text that `field` of `entry` embeds, or else that of the file which it names, with that file.
+fn pem(entry: &Value, field: &str, folder: &Path) -> Result<(String, Option<PathBuf>), String> {
+    let given = |name: &str| entry[name].as_str().filter(|text| !text.is_empty());
+    let embedded = format!("{field}-data");
+    if let Some(data) = given(&embedded) {
+        let bytes = STANDARD.decode(data).map_err(|_| format!("{embedded} is not base64"))?;
+        return Ok((String::from_utf8(bytes).map_err(|_| format!("{embedded} is not text"))?, None));
+    }
+    let file = folder.join(given(field).ok_or(format!("the kubeconfig lacks {embedded} or {field}"))?);
+    let text = std::fs::read_to_string(&file).map_err(|error| format!("{field} {}: {error}", file.display()))?;
+    Ok((text, Some(file)))
+}
+
+impl Credentials {
+    /// A client that fails over among all masters of the kubeconfig.
+    ///
+    /// # Errors
+    /// If the certificates cannot be used.
+    pub fn client(&self, env: &Env) -> io::Result<Client> {
+        self.client_with(env, 1)
+    }
+
+    /// A client for an agent that renews its lease with this period. Its node's grace period is several times
+    /// as long, so it has no need to fail over within seconds; and at rest the pings and probes of all agents
+    /// are most of a master's work.
+    ///
+    /// # Errors
+    /// As [`Credentials::client`].
+    pub fn agent_client(&self, env: &Env, lease_renew_period: Duration) -> io::Result<Client> {
+        let timeout_factor =
+            (lease_renew_period.as_secs() / RENEW_S_PER_TIMEOUT_FACTOR).min(AGENT_TIMEOUT_FACTOR_MAX) as u32;
+        Ok(self.client_with(env, timeout_factor)?.named("kubelet"))
+    }
+
+    fn client_with(&self, env: &Env, timeout_factor: u32) -> io::Result<Client> {
+        let masters = match &self.source {
+            Some(source) => source.masters(env)?,
+            None => watch::channel(self.masters.clone()).1,
+        };
+        let following = env.with_tls_files(self.tls_files());
+        Ok(Client::new(env.clone(), ChangingTransport::new(&following, self.options(), timeout_factor, masters)?))
+    }
+
+    /// The files to follow; `None` if all is embedded.
+    pub fn tls_files(&self) -> Option<&TlsFiles> {
+        Some(&self.files).filter(|files| **files != TlsFiles::default())
+    }
+
+    pub fn tls(&self) -> ClientTls {
+        ClientTls {
+            ca: self.ca.clone(),
+            identity: Some((self.certificate.clone(), self.key.clone())),
+            alpn: vec!["h2".into(), "http/1.1".into()],
+        }
+    }
+
+    fn options(&self) -> TcpOptions {
+        TcpOptions { cluster: self.cluster.clone(), ..TcpOptions::new(self.masters.clone()).tls(self.tls()) }
+    }
+
+    /// Reads a kubeconfig and the files that it names.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+        Ok(Self::parse(&text, path.parent().unwrap_or(path))?.following(path))
+    }
+
+    /// A pipe, as in `--kubeconfig <(...)`, can be read only once.
+    fn following(self, path: &Path) -> Self {
+        Self { source: path.is_file().then(|| Source { path: path.to_owned(), masters: Arc::default() }), ..self }
+    }
+
+    /// Relative paths count from `folder`.
+    fn parse(text: &str, folder: &Path) -> Result<Self, String> {
+        let current = Current::parse(text)?;
+        let (ca, ca_file) = pem(&current.clusters[0], "certificate-authority", folder)?;
+        let (certificate, certificate_file) = pem(&current.user, "client-certificate", folder)?;
+        let (key, key_file) = pem(&current.user, "client-key", folder)?;
+        let files = TlsFiles { certificate: certificate_file, key: key_file, ca: ca_file };
         Ok(Self {
-            masters,
+            masters: current.masters(),
             ca,
-            certificate: decode(&user["user"]["client-certificate-data"], "client-certificate-data")?,
-            key: decode(&user["user"]["client-key-data"], "client-key-data")?,
+            certificate,
+            key,
             cluster: ClusterPin::default(),
+            files,
+            source: None,
         })
     }
 }
@@ -131,15 +218,38 @@ mod tests {
             [("keelstone".to_owned(), "127.0.0.1:1".to_owned()), ("m1".to_owned(), "127.0.0.1:2".to_owned())];
         let written =
             Kubeconfig { ca: "CA", user: "admin", certificate: "CRT", key: "KEY", contexts: &contexts }.to_yaml();
-        let read = Credentials::parse(&written).unwrap();
+        let read = Credentials::parse(&written, Path::new("")).unwrap();
         assert_eq!(read.masters, ["127.0.0.1:1", "127.0.0.1:2"]);
         assert_eq!((read.ca.as_str(), read.certificate.as_str(), read.key.as_str()), ("CA", "CRT", "KEY"));
     }
 
     #[test]
+    fn named_files_count_from_the_kubeconfigs_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        let config = json!({
+            "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "m2", "user": "u"}}],
+            "clusters": [
+                {"name": "m1", "cluster": {"server": "https://a:1"}},
+                {"name": "m2", "cluster": {"server": "https://b:1", "certificate-authority": path("ca.crt")}},
+            ],
+            "users": [{"name": "u", "user": {"client-certificate": "node.pem", "client-key": "node.pem"}}],
+        });
+        std::fs::write(path("kubeconfig"), config.to_string()).unwrap();
+        std::fs::write(path("ca.crt"), "CA").unwrap();
+        let said = Credentials::read(&path("kubeconfig")).unwrap_err();
+        assert!(said.contains("client-certificate") && said.contains("node.pem"), "{said}");
+        std::fs::write(path("node.pem"), "BOTH").unwrap();
+        let read = Credentials::read(&path("kubeconfig")).unwrap();
+        assert_eq!([&read.ca, &read.certificate, &read.key], ["CA", "BOTH", "BOTH"]);
+        assert_eq!(read.masters, ["b:1", "a:1"]);
+        assert_eq!((read.files.key, read.files.ca), (Some(path("node.pem")), Some(path("ca.crt"))));
+    }
+
+    #[test]
     fn a_wrong_file_is_one_clear_line() {
         for (text, said) in [("a: [", "not a kubeconfig"), ("{}", "no current context")] {
-            assert!(Credentials::parse(text).unwrap_err().contains(said));
+            assert!(Credentials::parse(text, Path::new("")).unwrap_err().contains(said));
         }
     }
 }

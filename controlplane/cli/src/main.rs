@@ -5,7 +5,10 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // the outermost leaf
 
 mod balancer;
+#[allow(dead_code)] // until restore
+mod cluster;
 mod commands;
+mod config;
 mod etcd;
 mod host;
 mod import;
@@ -17,8 +20,10 @@ mod preflight;
 mod private;
 mod probe;
 mod reset;
+mod skew;
 mod up;
 mod version;
+mod virtual_ip;
 
 use std::future::Future;
 
@@ -42,6 +47,16 @@ enum Command {
     Status(up::ClusterArguments),
     /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
     Kill(up::KillArguments),
+    /// Makes this machine the first master of a new cluster, and prints the commands by which others join.
+    Init(cluster::commands::init::InitArguments),
+    /// Makes this machine a worker or a master of a cluster.
+    Join(cluster::commands::join::JoinArguments),
+    /// Prints a `keelstone join` command with a new token; run it on a master.
+    Token(cluster::commands::token::TokenArguments),
+    /// Takes a master or a worker out of the cluster and revokes its certificates; run it on a master.
+    Remove(cluster::commands::remove::RemoveArguments),
+    /// Lists this machine's certificates, or rotates those of the cluster.
+    Certs(cluster::commands::certs::CertsArguments),
     /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
     /// Turns the etcd snapshot and the authorities of a kubeadm cluster into the keys and install scripts of its new masters.
@@ -74,6 +89,7 @@ enum Command {
     /// Runs a node's cluster DNS server.
     Dns(Box<commands::dns::DnsArguments>),
     /// Runs a node's Ingress controller.
+    #[command(args_override_self = true)]
     Ingress(commands::ingress::IngressArguments),
     /// Runs the TCP load balancer in front of the API servers of a one-machine cluster.
     Balancer(commands::balancer::BalancerArguments),
@@ -142,7 +158,13 @@ fn dispatch() -> u8 {
         // A link of this name stands in for etcd in unit files, scripts and test beds.
         return etcd::run(&arguments.collect::<Vec<_>>());
     }
-    let command = Arguments::parse().command;
+    let (command, flags) = match parse(&arguments.collect::<Vec<_>>()) {
+        Ok(parsed) => parsed,
+        Err(mistakes) => {
+            mistakes.iter().for_each(|mistake| eprintln!("keelstone: {mistake}"));
+            return 2;
+        }
+    };
     if let Command::Store(store) = &command {
         if !store.names_a_tool() {
             return etcd::run(&store.arguments);
@@ -160,6 +182,11 @@ fn dispatch() -> u8 {
         Command::Down(arguments) => up::down(&arguments),
         Command::Status(arguments) => up::status(&arguments),
         Command::Kill(arguments) => up::kill(&arguments),
+        Command::Init(arguments) => run(cluster::commands::init::run(arguments)),
+        Command::Join(arguments) => run(cluster::commands::join::run(arguments)),
+        Command::Token(arguments) => run(cluster::commands::token::run(arguments)),
+        Command::Remove(arguments) => run(cluster::commands::remove::run(arguments)),
+        Command::Certs(arguments) => run(cluster::commands::certs::run(arguments)),
         Command::Machines(arguments) => machines::run(arguments),
         Command::Import(arguments) => run(import::run(arguments)),
         Command::Preflight(arguments) => run(preflight::run(arguments)),
@@ -184,13 +211,29 @@ fn dispatch() -> u8 {
     match ended {
         Ok(()) => 0,
         Err(Failure::Usage(text)) => {
-            eprintln!("keelstone: {text}");
+            eprintln!("keelstone: {}", flags.explain(&text));
             2
         }
         Err(Failure::Failed(text)) => {
             eprintln!("keelstone: {text}");
             1
         }
+    }
+}
+
+/// Reads the command line behind the program's name, with the files of `--config`.
+fn parse(words: &[String]) -> Result<(Command, config::Flags), Vec<String>> {
+    let flags = words.split_first().map(|(command, rest)| config::Flags::expand(command, rest)).unwrap_or_default();
+    if !flags.mistakes.is_empty() {
+        return Err(flags.mistakes);
+    }
+    if words.len() < 2 || flags.words == words[1..] {
+        return Ok((Arguments::parse().command, flags));
+    }
+    match Arguments::try_parse_from(["keelstone", &words[0]].into_iter().chain(flags.words.iter().map(String::as_str)))
+    {
+        Ok(arguments) => Ok((arguments.command, flags)),
+        Err(error) => Err(vec![flags.explain(&config::one_line(&error))]),
     }
 }
 

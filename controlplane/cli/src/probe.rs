@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use keelstone_env::{BoxedIo, Env, TlsConnector};
+use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
 use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -30,6 +30,27 @@ pub async fn get(
         exchange(env.net().connect(host, port).await?, tls, address, path).await
     };
     timeout(limit, answer).await?.map(|answer| (answer.code, answer.body))
+}
+
+/// GETs `path` from all addresses at once. Returns, in their order, the body of each that has answered 200 within `limit`.
+pub async fn get_all(
+    tls: Option<&ClientTls>,
+    addresses: &[String],
+    path: &'static str,
+    limit: Duration,
+) -> Vec<Option<String>> {
+    let env = Env::os();
+    let tls = tls.and_then(|tls| env.tls().client(&ClientTls { alpn: Vec::new(), ..tls.clone() }).ok());
+    let ask = |address: &String| {
+        let (env, tls, address) = (env.clone(), tls.clone(), address.clone());
+        tokio::spawn(async move { get(&env, &*tls?, &address, path, limit).await.ok() })
+    };
+    let asked: Vec<_> = addresses.iter().map(ask).collect();
+    let mut bodies = Vec::new();
+    for answer in asked {
+        bodies.push(answer.await.ok().flatten().filter(|(code, _)| *code == 200).map(|(_, body)| body));
+    }
+    bodies
 }
 
 /// An API server's answer.

@@ -25,7 +25,7 @@ use super::{
     asked_to_stop, credentials,
     node_services::{self, NodeServices, Parts},
 };
-use crate::{kubeconfig::Credentials, Failure};
+use crate::{kubeconfig::Credentials, skew, Failure};
 
 /// Where log collectors look for the logs of pods, and for links to them.
 const POD_LOGS: &str = "/var/log/pods";
@@ -35,6 +35,8 @@ const OOM_SCORE_ADJ: i32 = -999;
 
 #[derive(Args)]
 pub struct AgentArguments {
+    #[command(flatten)]
+    config: crate::config::ConfigArgument,
     /// The name of the node.
     #[arg(long)]
     pub name: String,
@@ -149,6 +151,8 @@ pub struct AgentArguments {
     /// The node's memory capacity in bytes; 0: the machine's.
     #[arg(long, default_value_t = 0)]
     memory_bytes: u64,
+    #[command(flatten)]
+    skew: skew::SkewArguments,
 }
 
 impl AgentArguments {
@@ -181,16 +185,22 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
         }
     }
     let env = Env::os();
+    crate::cluster::worker::start(&env, &arguments.kubeconfig)?;
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =
         ClusterPin::in_file(&env, pin.clone()).map_err(|e| Failure::Usage(format!("{}: {e}", pin.display())))?;
     let credentials = Credentials { cluster, ..credentials(&arguments.kubeconfig)? };
     let parts = arguments.services.parts(&arguments.runtime);
     let config = config(&arguments, &credentials, &parts)?;
+    let (folder, masters, tls) = (&arguments.root_dir, &credentials.masters, Some(credentials.tls()));
+    skew::Machine { role: skew::Role::Worker, folder, masters, tls }.check_start(&arguments.skew).await?;
     let client = credentials.agent_client(&env, config.lease_renew_period)?;
     let runtime = runtime(&env, &arguments).await?;
     node_services::start(&env, parts, &arguments, &credentials)?;
-    let agent = Agent::start_with(env, config, arguments.options(), client, runtime).await?;
+    let mut options = arguments.options();
+    options.tls_files = credentials.tls_files().cloned();
+    let agent = Agent::start_with(env, config, options, client, runtime).await?;
+    skew::note_start(&arguments.root_dir);
     tracing::info!(node = %arguments.name, port = agent.port(), runtime = %arguments.runtime, "the agent serves");
     asked_to_stop().await
 }

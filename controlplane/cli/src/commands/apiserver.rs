@@ -62,6 +62,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
     let env = Env::os();
     let pki = PkiFolder(&arguments.pki_dir);
     let mut config = arguments.tokens.config(&arguments.name, &pki)?;
+    let token_keys = arguments.tokens.follow(&env, &pki)?;
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
     config.build = crate::version::build();
@@ -81,6 +82,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
         TlsFiles { certificate: arguments.etcd_cert_file, key: arguments.etcd_key_file, ca: arguments.etcd_ca_file };
     let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&files)), store)?);
     let server = ApiServer::start(env, config, kv).await?;
+    server.follow_token_keys(token_keys);
     tracing::info!(api = server.address(), "the API server serves");
     asked_to_stop().await?;
     server.shutdown().await;

@@ -9,6 +9,8 @@ use crate::Failure;
 
 #[derive(Args)]
 pub struct IngressArguments {
+    #[command(flatten)]
+    config: crate::config::ConfigArgument,
     /// The kubeconfig, with a client certificate of the group `keelstone:ingress` or the user
     /// `system:keelstone-ingress`.
     #[arg(long)]

@@ -7,9 +7,9 @@ use std::{
 
 use clap::Args;
 use keelstone_client::{CancellationToken, LeaderConfig};
-use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig};
+use keelstone_controllers::{AccountKey, AuthorityFiles, ControllersConfig, KeyFiles};
 use keelstone_env::Env;
-use keelstone_runtime::{run_part, LeaderContext, Parts};
+use keelstone_runtime::{run_part, LeaderContext, Parts, SharedInformers};
 use keelstone_scheduler::{Profile, SchedulerConfig};
 
 use super::{
@@ -78,20 +78,27 @@ pub async fn controllers(arguments: ControllersArguments) -> Result<(), Failure>
         }
         _ => None,
     };
-    let root_ca = credentials(&arguments.leading.kubeconfig)?.ca;
+    let (own, mut files) = (credentials(&arguments.leading.kubeconfig)?, KeyFiles::default());
+    files.root_ca = own.files.ca;
+    files.authority = arguments.cluster_signing_cert_file.zip(arguments.cluster_signing_key_file);
+    files.account_key.clone_from(&arguments.service_account_private_key_file);
     let load_balancer = arguments.load_balancer.config();
     let account_key =
         arguments.service_account_private_key_file.as_deref().map(super::read).transpose()?.map(AccountKey);
     let pod_ranges = arguments.node_ipam.ranges()?;
     let chosen = ControllersConfig {
-        root_ca,
+        root_ca: own.ca,
         authority,
         load_balancer,
         account_key,
         pod_ranges,
         ..ControllersConfig::default()
     };
-    let work = |context| keelstone_controllers::run(context, chosen.clone());
+    let keys = files.follow(&Env::os(), &chosen)?;
+    let work = |context: LeaderContext| {
+        let informers = SharedInformers::new(&context.client);
+        keelstone_controllers::run_following(context, informers, chosen.clone(), keys.clone())
+    };
     stand(&arguments.leading, "kube-controller-manager", work).await
 }
 

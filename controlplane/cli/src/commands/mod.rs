@@ -70,7 +70,7 @@ pub fn encryption(path: Option<&Path>) -> Result<Encryption, Failure> {
 
 /// Reads a kubeconfig that a flag names.
 pub fn credentials(path: &Path) -> Result<Credentials, Failure> {
-    Credentials::parse(&read(path)?).map_err(|said| Failure::Usage(format!("{}: {said}", path.display())))
+    Credentials::read(path).map_err(|said| Failure::Usage(format!("{}: {said}", path.display())))
 }
 
 /// A folder of certificates as `keelstone up` lays it out.

@@ -24,7 +24,7 @@ use super::{
     tokens::TokenArguments,
     PkiFolder,
 };
-use crate::Failure;
+use crate::{skew, Failure};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
@@ -32,6 +32,8 @@ const ENGINE_UNFLUSHED_BYTES: usize = 16 << 20;
 
 #[derive(Args)]
 pub struct ServerArguments {
+    #[command(flatten)]
+    config: crate::config::ConfigArgument,
     /// This master's name; one of --initial-cluster.
     #[arg(long)]
     name: String,
@@ -49,6 +51,10 @@ pub struct ServerArguments {
     /// The address at which clients reach this API server [default: that of --listen].
     #[arg(long)]
     advertise_address: Option<String>,
+    /// An unused IP address of the masters' network, at which one master at a time also serves the API
+    /// (docs/guides/api-address.md); the same on all masters.
+    #[arg(long, value_name = "ADDRESS", value_parser = crate::virtual_ip::parse)]
+    virtual_ip: Option<std::net::IpAddr>,
     /// The listen address for etcd clients, as host:port.
     #[arg(long, default_value = "127.0.0.1:2379")]
     listen_store_client: String,
@@ -121,11 +127,27 @@ pub struct ServerArguments {
     /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
+    #[command(flatten)]
+    skew: skew::SkewArguments,
 }
 
-pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
+    let joined = crate::cluster::master::MasterKeys::open(&arguments.pki_dir)?;
+    if let Some(keys) = &joined {
+        keys.write_files(Env::os().unix_time_s())?;
+        // Masters have come and gone since the unit was written.
+        arguments.masters = keys.masters();
+    }
     let config = config(&arguments)?;
+    // The first is its own.
+    let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
+    let machine = skew::Machine { role: skew::Role::Master, folder: &arguments.data_dir, masters: others, tls };
+    machine.check_start(&arguments.skew).await?;
     let env = Env::os();
+    let token_keys = arguments.tokens.follow(&env, &PkiFolder(&arguments.pki_dir))?;
+    let open = |address| crate::virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
+    let mut virtual_ip = arguments.virtual_ip.map(open).transpose()?;
+    let api_env = virtual_ip.as_ref().map_or_else(|| env.clone(), |address| address.listening());
     let options = RocksOptions {
         cache_bytes: ENGINE_CACHE_BYTES,
         write_buffer_bytes: ENGINE_UNFLUSHED_BYTES,
@@ -138,8 +160,11 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
     let (pki, mut files) = (PkiFolder(&arguments.pki_dir), ClientFiles::default());
     files.scheduler = Some(pki.files("scheduler", "ca"));
     files.controllers = Some(pki.files("controller-manager", "ca"));
-    let master =
-        Master::start_following(env.clone(), config, store.map_err(MasterError::Store)?, files.clone()).await?;
+    files.controller_keys.root_ca = Some(pki.0.join("ca.crt"));
+    files.controller_keys.authority = Some((pki.0.join("ca.crt"), pki.0.join("ca.key")));
+    files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
+    let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
+    master.api().follow_token_keys(token_keys);
     if let Some(tls) = nodes {
         let options = TcpOptions::new(masters).tls(tls);
         let pinned = master.pin(options.cluster.clone());
@@ -151,14 +176,23 @@ pub async fn run(arguments: ServerArguments) -> Result<(), Failure> {
             pod_routes(&routes_env, client, own.iter().map(SocketAddr::ip).collect(), cluster_cidr);
         });
     }
+    if let Some(keys) = joined {
+        let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
+        keys.start(&env, master.store().kv(), arguments.backup_dir.as_deref(), encryption).await?;
+    }
     state.discard_damaged().await;
+    skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
     let ended = tokio::select! {
         biased;
         stopped = asked_to_stop() => stopped,
         ended = store_ended(master.store()) => ended,
+        Some(never) = async { Some(virtual_ip.as_mut()?.keep(&master).await) } => match never {},
     };
     stop_within(master.shutdown()).await;
+    if let Some(address) = virtual_ip {
+        address.release().await;
+    }
     ended
 }
 

@@ -1,10 +1,12 @@
 //! The flags of kube-apiserver that configure service account tokens.
 
-use std::path::{Path, PathBuf};
+use std::{path::PathBuf, sync::Arc};
 
 use clap::{builder::NonEmptyStringValueParser, ArgAction, Args};
-use keelstone_access::authn::{TokenError, TokenKeys};
+use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::ApiServerConfig;
+use keelstone_env::{follow_files, unusable_file, Env};
+use tokio::sync::watch;
 
 use super::{read, PkiFolder};
 use crate::Failure;
@@ -18,7 +20,8 @@ pub struct TokenArguments {
     /// The https URL at which others fetch the public keys, as OIDC discovery tells them [default: that of this API server].
     #[arg(long, value_parser = https_url)]
     service_account_jwks_uri: Option<String>,
-    /// The private key that signs service account tokens: EC on P-256 (ES256) or RSA (RS256) [default: sa.key in --pki-dir].
+    /// The private key that signs service account tokens: EC on P-256 (ES256) or RSA (RS256) [default: sa.key in --pki-dir;
+    /// the keys in sa.pub beside it are accepted too].
     #[arg(long)]
     service_account_signing_key_file: Option<PathBuf>,
     /// A PEM file with further keys or certificates whose service account tokens are accepted; may be repeated.
@@ -33,17 +36,37 @@ pub struct TokenArguments {
 }
 
 impl TokenArguments {
-    /// The defaults of an API server, with these flags.
+    pub fn signing_key_file(&self, pki: &PkiFolder<'_>) -> PathBuf {
+        self.service_account_signing_key_file.clone().unwrap_or_else(|| pki.0.join("sa.key"))
+    }
+
+    /// sa.pub belongs to sa.key: whoever has moved to another key by the flag has given up both.
+    fn public_keys_file(&self, pki: &PkiFolder<'_>) -> Option<PathBuf> {
+        self.service_account_signing_key_file.is_none().then(|| pki.0.join("sa.pub"))
+    }
+
+    /// The keys in the files, now and after each change.
+    pub fn follow(&self, env: &Env, pki: &PkiFolder<'_>) -> Result<watch::Receiver<Arc<TokenKeys>>, Failure> {
+        let (signing, named) = (self.signing_key_file(pki), self.service_account_key_file.clone());
+        let public = self.public_keys_file(pki);
+        let paths = [&signing].into_iter().chain(&public).chain(&named).cloned().collect();
+        let followed = follow_files(env, paths, move |contents| {
+            let mut keys = TokenKeys::from_pem(contents.text(&signing)?).map_err(|why| unusable_file(&signing, why))?;
+            for file in public.iter().filter(|file| !contents.lacks(file)).chain(&named) {
+                keys.accept_also(contents.text(file)?).map_err(|why| unusable_file(file, why))?;
+            }
+            Ok(Arc::new(keys))
+        });
+        followed.map_err(|error| Failure::Usage(error.to_string()))
+    }
+
+    /// The defaults of an API server, with these flags. [`Self::follow`] checks the keys.
     pub fn config(&self, name: &str, pki: &PkiFolder<'_>) -> Result<ApiServerConfig, Failure> {
-        let wrong = |file: &Path, why: TokenError| Failure::Usage(format!("{}: {why}", file.display()));
-        let signing = self.service_account_signing_key_file.clone().unwrap_or_else(|| pki.0.join("sa.key"));
-        let mut config = ApiServerConfig::new(name, &read(&signing)?);
-        // The API server reads the keys too, but only once the master's store runs, and it does not know their files.
-        let mut keys = TokenKeys::from_pem(&config.service_account_key).map_err(|why| wrong(&signing, why))?;
-        for file in &self.service_account_key_file {
-            let text = read(file)?;
-            keys.accept_also(&text).map_err(|why| wrong(file, why))?;
-            config.service_account_old_keys.push(text);
+        let mut config = ApiServerConfig::new(name, &read(&self.signing_key_file(pki))?);
+        // These serve from the server's first request until it follows the files.
+        let public = self.public_keys_file(pki).filter(|file| file.exists());
+        for file in public.iter().chain(&self.service_account_key_file) {
+            config.service_account_old_keys.push(read(file)?);
         }
         let issuers = &self.service_account_issuer;
         if let Some((_, twice)) = issuers.iter().enumerate().find(|(at, issuer)| issuers[..*at].contains(issuer)) {

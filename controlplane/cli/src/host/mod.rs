@@ -6,11 +6,15 @@ pub mod network;
 pub mod pods;
 pub mod service;
 
-use std::{fs, io, path::Path};
+use std::{fs, io, path::Path, time::Duration};
 
 use keelstone_agent::{
     cgroups::Driver,
-    runtime::cri::{CriOptions, CriRuntime},
+    runtime::{
+        cri::{CriOptions, CriRuntime},
+        SandboxState,
+    },
+    Runtime, RuntimeError,
 };
 use keelstone_env::Env;
 
@@ -21,6 +25,10 @@ use crate::Failure;
 pub const CONFIG_DIR: &str = "/etc/keelstone";
 /// The data of an installation.
 pub const DATA_DIR: &str = "/var/lib/keelstone";
+/// The continuous backup of a master that `init` or `join` has installed.
+pub const BACKUP_DIR: &str = "/var/lib/keelstone/backup";
+/// A backup from S3, while `restore` runs.
+pub const DOWNLOAD_DIR: &str = "/var/lib/keelstone/download";
 pub const UNIT_DIR: &str = "/etc/systemd/system";
 /// The package's units, which run what the files of flags say. Those in [`UNIT_DIR`] replace them.
 const PACKAGED_UNIT_DIR: &str = "/lib/systemd/system";
@@ -37,6 +45,9 @@ pub const POD_NETWORK_NAME: &str = "keelstone";
 pub const POD_BRIDGE: &str = "keelstone0";
 /// Where runtimes look for CNI configurations unless they are told otherwise.
 pub const CNI_CONFIG_DIR: &str = "/etc/cni/net.d";
+
+/// How long a command waits for a runtime that is starting.
+const RUNTIME_START_S_MAX: u32 = 120;
 
 /// Reads a unit file, with the files of variables that it names.
 pub fn read_unit(path: &Path) -> Result<Service, Failure> {
@@ -98,6 +109,17 @@ pub fn runtime(agent: &Service, node: &str) -> CriRuntime {
         cgroup_driver: if is_systemd { Driver::Systemd } else { Driver::Cgroupfs },
     };
     CriRuntime::new(Env::os(), options)
+}
+
+/// A runtime's sandboxes. containerd shows them only some seconds after systemd has called it started.
+pub async fn sandboxes(runtime: &CriRuntime) -> Result<Vec<SandboxState>, RuntimeError> {
+    for _ in 0..RUNTIME_START_S_MAX {
+        match runtime.observe().await {
+            Err(error) if error.is_starting() => tokio::time::sleep(Duration::from_secs(1)).await,
+            answer => return answer,
+        }
+    }
+    runtime.observe().await
 }
 
 /// The configuration of the containerd that runs here, as it is with its defaults and imports.

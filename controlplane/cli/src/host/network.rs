@@ -3,16 +3,18 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use keelstone_proxy::{
+    constants::{PODS_TABLE, POLICY_TABLE, SERVICES_TABLE},
+    routes::MARK,
+};
 use serde_json::Value;
 
 use super::POD_BRIDGE;
 
-/// The routing protocol that marks the routes to the pods of other nodes.
-pub const ROUTE_PROTOCOL: &str = "75";
 /// The interfaces that a worker makes.
-pub const INTERFACES: [&str; 2] = [POD_BRIDGE, "keelstone-dns"];
+pub const INTERFACES: [&str; 2] = [POD_BRIDGE, keelstone_dns::INTERFACE];
 /// The tables of nftables that a worker makes, in each address family.
-pub const TABLES: [&str; 3] = ["keelstone", "keelstone-policy", "keelstone-pods"];
+pub const TABLES: [&str; 3] = [SERVICES_TABLE, POLICY_TABLE, PODS_TABLE];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
@@ -49,11 +51,18 @@ pub fn routes() -> Vec<Route> {
             // A single address is listed without its length.
             let to = to.parse().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
             let interface = text(&route["dev"]);
-            let is_ours = route["protocol"] == ROUTE_PROTOCOL || INTERFACES.contains(&interface.as_str());
+            let is_ours = route["protocol"] == MARK || INTERFACES.contains(&interface.as_str());
             Some(Route { to, interface, is_ours })
         })
     };
     [("-4", "0.0.0.0/0"), ("-6", "::/0")].into_iter().flat_map(of_family).collect()
+}
+
+/// The machine's addresses, each with the length of its network's prefix.
+pub fn addresses() -> Vec<IpNet> {
+    let interfaces = listed("ip", &["-json", "address"], "");
+    let all = interfaces.iter().filter_map(|interface| interface["addr_info"].as_array()).flatten();
+    all.filter_map(|one| format!("{}/{}", text(&one["local"]), one["prefixlen"]).parse().ok()).collect()
 }
 
 pub fn chains() -> Vec<Chain> {

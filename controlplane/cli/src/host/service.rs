@@ -1,23 +1,26 @@
-//! Pure: the command of `keelstone` that a unit of systemd runs, and the values of its flags.
+//! The command of `keelstone` that a unit of systemd runs, and the values of its flags, with those of its `--config`.
 
 use std::collections::BTreeMap;
 
 use clap::{CommandFactory, Parser};
 
-use crate::Arguments;
+use crate::{
+    config::{self, Flags},
+    Arguments,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Service {
     /// `server`, `agent` or `ingress`.
     pub command: String,
-    flags: Vec<String>,
+    pub flags: Flags,
     /// The variables that the unit's command line uses, with their values.
     pub variables: BTreeMap<String, String>,
 }
 
 impl Service {
     pub fn new(command: &str, flags: &str) -> Self {
-        Self { command: command.to_owned(), flags: words(flags), variables: BTreeMap::new() }
+        Self { command: command.to_owned(), flags: Flags::expand(command, &words(flags)), variables: BTreeMap::new() }
     }
 
     /// Reads `ExecStart` of a unit file. `read` gives the text of an `EnvironmentFile`, if there is one.
@@ -44,28 +47,28 @@ impl Service {
         }
         match expanded.as_slice() {
             [program, command, flags @ ..] if program.ends_with("keelstone") => {
-                Ok(Self { command: command.clone(), flags: flags.to_vec(), variables })
+                Ok(Self { command: command.clone(), flags: Flags::expand(command, flags), variables })
             }
             _ => Err("its ExecStart runs no command of keelstone".into()),
         }
     }
 
     pub fn has_flags(&self) -> bool {
-        !self.flags.is_empty()
+        !self.flags.words.is_empty()
     }
 
     pub fn has(&self, flag: &str) -> bool {
-        self.flags.iter().any(|word| word.strip_prefix("--") == Some(flag))
+        self.flags.words.iter().any(|word| word.strip_prefix("--") == Some(flag))
     }
 
     /// Every value of a flag, or else its default. It does not matter whether the other flags are right: a machine with
     /// a mistyped one must be checked and reset too.
     pub fn values(&self, flag: &str) -> Vec<String> {
         let value = |(at, word): (usize, &String)| match word.strip_prefix("--")?.strip_prefix(flag)? {
-            "" => self.flags.get(at + 1).cloned(),
+            "" => self.flags.words.get(at + 1).cloned(),
             rest => rest.strip_prefix('=').map(str::to_owned),
         };
-        let given: Vec<String> = self.flags.iter().enumerate().filter_map(value).collect();
+        let given: Vec<String> = self.flags.words.iter().enumerate().filter_map(value).collect();
         if !given.is_empty() {
             return given;
         }
@@ -80,13 +83,18 @@ impl Service {
         self.values(flag).pop().unwrap_or_default()
     }
 
+    /// The items of a flag that repeats or takes a list with commas.
+    pub fn items(&self, flag: &str) -> Vec<String> {
+        self.values(flag).iter().flat_map(|list| list.split(',')).map(str::to_owned).collect()
+    }
+
     /// Why the command would refuse its flags, in one line.
     pub fn refusal(&self) -> Option<String> {
-        let line = ["keelstone", &self.command].into_iter().chain(self.flags.iter().map(String::as_str));
-        let said = Arguments::try_parse_from(line).err()?.to_string();
-        let lines = said.lines().take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"));
-        let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
-        Some(words.join(" ").trim_start_matches("error: ").replace(" tip:", ";"))
+        if !self.flags.mistakes.is_empty() {
+            return Some(self.flags.mistakes.join("; "));
+        }
+        let line = ["keelstone", &self.command].into_iter().chain(self.flags.words.iter().map(String::as_str));
+        Some(self.flags.explain(&config::one_line(&Arguments::try_parse_from(line).err()?)))
     }
 }
 
@@ -162,6 +170,15 @@ mod tests {
             "{refusal}"
         );
         assert_eq!([agent.value("runtime-socket"), agent.value("runtime")], ["/s", "cri"]);
+    }
+
+    #[test]
+    fn the_values_of_a_configuration_file_count_beside_its_mistakes() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "agent:\n  root-dir: /a b\n  pod-routes: false\n  prot: 1").unwrap();
+        let agent = agent(&format!("FLAGS=--config {}", file.path().display()));
+        assert_eq!((agent.value("root-dir").as_str(), agent.has("pod-routes")), ("/a b", false));
+        assert!(agent.refusal().unwrap().ends_with(":4: agent.prot: no such key; did you mean port?"));
     }
 
     #[test]

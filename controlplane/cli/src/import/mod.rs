@@ -89,5 +89,6 @@ fn keep_keys(dir: &Path, keys: &[(&str, String)]) -> Result<(), Failure> {
         return Err(Failure::Usage(format!("{} holds another authority: choose another --dir", folder.display())));
     }
     private::folder(dir)?;
-    Ok(Pki::adopt(&folder, keys)?)
+    let pki = Pki::create(&folder)?;
+    Ok(keys.iter().try_for_each(|(name, text)| pki.write(name, text))?)
 }

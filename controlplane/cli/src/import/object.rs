@@ -1,11 +1,14 @@
 //! Pure: reads a key and value of kube-apiserver's etcd as an object of one of our resources.
 
+use std::{collections::BTreeMap, sync::LazyLock};
+
 use keelstone_machinery::{
     codec,
     facts::Facts,
     gvk::{GroupResource, GroupVersionKind},
     meta,
 };
+use keelstone_registry::Resource;
 use serde_json::{json, Value};
 
 use super::{decrypt::Keys, definition};
@@ -14,6 +17,10 @@ pub const ROOT: &str = "/registry/";
 /// What kube-apiserver keeps for itself: no objects of the API.
 const INTERNAL: [&str; 3] = ["masterleases/", "peerserverleases/", "ranges/"];
 const PROTOBUF_MAGIC: &[u8] = b"k8s\0";
+
+static BUILT_IN: LazyLock<BTreeMap<GroupVersionKind, &'static dyn Resource>> = LazyLock::new(|| {
+    keelstone_resources::all().into_iter().map(|resource| (resource.info().gvk(), resource)).collect()
+});
 
 #[derive(Debug, PartialEq)]
 pub struct Object {
@@ -42,7 +49,7 @@ pub async fn read(path: &str, stored: &[u8], keys: &Keys) -> Result<Option<Objec
     }
     add_empty_status(&gvk, &mut value);
     // The keys of built-in kinds have many forms; those of custom kinds all begin with group and plural.
-    let built_in = keelstone_resources::all().into_iter().find(|resource| resource.info().gvk() == gvk);
+    let built_in = BUILT_IN.get(&gvk);
     let custom = path.strip_prefix(&format!("{}/", gvk.group)).and_then(|rest| rest.split_once('/'));
     match (built_in, custom) {
         (Some(resource), _) => match resource.conversion() {

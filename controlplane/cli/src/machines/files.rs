@@ -16,7 +16,8 @@ pub const ENCRYPTION: &str = "encryption.yaml";
 /// The objects of an imported cluster, from which its first masters begin.
 pub const SNAPSHOT: &str = "snapshot.db";
 pub const REMOVED_WORKERS: &str = "removed-workers.json";
-const MASTER_DATA: &str = "/var/lib/keelstone/master";
+pub const MASTER_DATA: &str = "/var/lib/keelstone/master";
+pub const WORKER_DATA: &str = "/var/lib/keelstone/node";
 /// Keeps the folder of another cluster from overwriting the keys without which this master's data cannot be read.
 const SAME_CLUSTER: &str = "\
 if [ -f pki/ca.crt ] && [ -f /etc/keelstone/pki/ca.crt ] && ! cmp -s pki/ca.crt /etc/keelstone/pki/ca.crt; then
@@ -75,7 +76,10 @@ fn initial_cluster(plan: &Plan, master: &Machine) -> String {
     members.map(|m| format!("{}={}", m.name, m.at(STORE_PEER_PORT))).collect::<Vec<_>>().join(",")
 }
 
-pub fn server_unit(plan: &Plan, master: &Machine) -> String {
+/// A flag with its value, which is empty for a switch.
+pub type Flag<'a> = (&'a str, String);
+
+pub fn server_unit(plan: &Plan, master: &Machine, more: &[Flag<'_>]) -> String {
     let servers: Vec<String> = plan.masters.iter().map(|m| m.at(API_PORT)).collect();
     let mut flags = vec![
         ("--name", master.name.clone()),
@@ -93,10 +97,10 @@ pub fn server_unit(plan: &Plan, master: &Machine) -> String {
     }
     flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
     flags.extend(plan.load_balancer_range.iter().map(|range| ("--load-balancer-range", range.clone())));
-    unit(SERVER, &master.name, &flags)
+    unit(SERVER, &master.name, &flags, more)
 }
 
-pub fn ingress_unit(worker: &Machine) -> String {
+pub fn ingress_unit(worker: &Machine, more: &[Flag<'_>]) -> String {
     unit(
         INGRESS,
         &worker.name,
@@ -105,10 +109,11 @@ pub fn ingress_unit(worker: &Machine) -> String {
             ("--address", worker.address.to_string()),
             ("--kubeconfig", "/etc/keelstone/ingress.kubeconfig".into()),
         ],
+        more,
     )
 }
 
-pub fn agent_unit(plan: &Plan, worker: &Worker) -> String {
+pub fn agent_unit(plan: &Plan, worker: &Worker, more: &[Flag<'_>]) -> String {
     unit(
         AGENT,
         &worker.machine.name,
@@ -117,19 +122,20 @@ pub fn agent_unit(plan: &Plan, worker: &Worker) -> String {
             ("--address", worker.machine.address.to_string()),
             ("--kubeconfig", "/etc/keelstone/node.kubeconfig".into()),
             ("--services-kubeconfig", "/etc/keelstone/services.kubeconfig".into()),
-            ("--root-dir", "/var/lib/keelstone/node".into()),
+            ("--root-dir", WORKER_DATA.into()),
             ("--pod-cidr", worker.pod_cidr.to_string()),
             ("--cluster-cidr", plan.cluster_cidr.to_string()),
             ("--pod-routes", String::new()),
         ],
+        more,
     )
 }
 
 /// A packaged unit with the name and the flags of a machine. The administrator's own flags follow them, from a file that no
 /// installation writes.
-fn unit(packaged: &str, name: &str, flags: &[(&str, String)]) -> String {
+fn unit(packaged: &str, name: &str, flags: &[Flag<'_>], more: &[Flag<'_>]) -> String {
     let flags: String =
-        flags.iter().map(|(flag, value)| format!(" \\\n  {flag} {value}").trim_end().to_owned()).collect();
+        flags.iter().chain(more).map(|(flag, value)| format!(" \\\n  {flag} {value}").trim_end().to_owned()).collect();
     let line = |line: &str| match line.split_once('=') {
         Some(("Description", _)) => format!("{line} {name}\n"),
         Some(("ExecStart", _)) => line.replacen(" $", &format!("{flags} \\\n  $"), 1) + "\n",
@@ -301,9 +307,9 @@ mod tests {
         let plan = change.plan.clone();
         let (master, worker) = (&plan.masters[0], &plan.nodes[0]);
         let texts = [
-            server_unit(&plan, master),
+            server_unit(&plan, master, &[]),
             install_master(&plan, master),
-            agent_unit(&plan, worker),
+            agent_unit(&plan, worker, &[]),
             pod_network(worker),
             install_worker(&plan, &worker.machine),
             next_steps("cluster", &change, true),
@@ -347,12 +353,12 @@ mod tests {
         let change = plan::join(Some(first().plan), request).unwrap();
         let plan = change.plan.clone();
         let texts = [
-            server_unit(&plan, &plan.masters[0]),
-            server_unit(&plan, &plan.masters[2]),
+            server_unit(&plan, &plan.masters[0], &[]),
+            server_unit(&plan, &plan.masters[2], &[]),
             install_master(&plan, &plan.masters[2]),
             install_worker(&plan, &plan.nodes[0].machine),
             install_worker(&plan, &plan.nodes[1].machine),
-            ingress_unit(&plan.nodes[0].machine),
+            ingress_unit(&plan.nodes[0].machine, &[]),
             next_steps("cluster", &change, false),
             removed_workers(&plan),
         ];

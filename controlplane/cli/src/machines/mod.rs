@@ -5,8 +5,8 @@
 //! [`steps`] that of the next commands; all are pure.
 
 mod check;
-mod files;
-mod plan;
+pub mod files;
+pub mod plan;
 mod steps;
 
 use std::{
@@ -28,10 +28,11 @@ pub use self::{
 use crate::{
     host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
     kubeconfig::Kubeconfig,
-    pki::{Pki, PkiError},
-    private,
-    up::{ingress_file, services_file, Cluster},
-    Failure,
+    pki::{
+        subjects::{self, ingress_file, services_file},
+        Pki, PkiError,
+    },
+    private, Failure,
 };
 
 /// The file in a cluster's folder that lists its machines.
@@ -54,6 +55,16 @@ pub struct MachinesArguments {
     /// A machine that leaves the cluster.
     #[arg(long = "remove", value_name = "NAME")]
     removed: Vec<String>,
+    #[command(flatten)]
+    network: NetworkFlags,
+    /// Only these workers serve Ingresses, and can read their certificates: w1,w2; none, if the flag has no value.
+    #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
+    ingress_workers: Option<Vec<String>>,
+}
+
+/// The addresses of a cluster.
+#[derive(Args)]
+pub struct NetworkFlags {
     /// The control plane endpoint: host:port of a load balancer, or a DNS name that resolves to all masters.
     #[arg(long)]
     endpoint: Option<String>,
@@ -66,9 +77,13 @@ pub struct MachinesArguments {
     /// Runs the Ingress controller on the workers.
     #[arg(long)]
     ingress: bool,
-    /// Only these workers serve Ingresses, and can read their certificates: w1,w2; none, if the flag has no value.
-    #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
-    ingress_workers: Option<Vec<String>>,
+}
+
+impl NetworkFlags {
+    pub fn request(self) -> PlanRequest {
+        let Self { endpoint, cluster_cidr, load_balancer_range, ingress } = self;
+        PlanRequest { endpoint, cluster_cidr, load_balancer_range, ingress, ..PlanRequest::default() }
+    }
 }
 
 pub fn machine(text: &str) -> Result<Machine, String> {
@@ -78,7 +93,7 @@ pub fn machine(text: &str) -> Result<Machine, String> {
 }
 
 pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
-    let MachinesArguments { dir, ingress, .. } = arguments;
+    let dir = arguments.dir;
     let file = dir.join(PLAN);
     let known = match fs::read_to_string(&file) {
         Ok(text) => Some(Plan::parse(&text).map_err(|why| Failure::Usage(format!("{}: {why}", file.display())))?),
@@ -90,12 +105,8 @@ pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
         workers: arguments.workers,
         replaced: arguments.replaced,
         removed: arguments.removed,
-        endpoint: arguments.endpoint,
-        cluster_cidr: arguments.cluster_cidr,
-        load_balancer_range: arguments.load_balancer_range,
-        ingress,
         ingress_workers: arguments.ingress_workers,
-        imported: None,
+        ..arguments.network.request()
     };
     match &known {
         Some(plan) => check_keys(&dir, plan)?,
@@ -143,10 +154,12 @@ pub fn write_cluster(dir: &Path, change: &Change, is_new: bool) -> Result<(), Fa
     for name in change.moved.iter().chain(leaving.iter().map(|leaving| &leaving.machine().name)) {
         pki.forget(name)?;
     }
-    let mut hosts: Vec<String> = plan.endpoint.iter().filter_map(|e| Some(e.rsplit_once(':')?.0.to_owned())).collect();
+    let mut hosts: Vec<String> = plan.endpoint_host().into_iter().collect();
     hosts.extend(plan.imported.iter().flat_map(|imported| imported.hosts.clone()));
     let workers = plan.workers();
-    Cluster::certificates(&pki, &hosts, &named(&plan.masters), &named(&workers))?;
+    subjects::all(&hosts, &named(&plan.masters), &named(&workers))
+        .iter()
+        .try_for_each(|subject| pki.ensure(subject))?;
     write_all(dir, &pki, plan)?;
     for master in plan.masters.iter().filter(|_| is_new && plan.imported.is_some()) {
         let own = dir.join(&master.name).join(SNAPSHOT);
@@ -217,7 +230,7 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         for name in files::master_keys(plan, &master.name) {
             write(&own.join("pki").join(&name), &pki.read(&name)?, 0o600)?;
         }
-        write(&own.join(SERVER_UNIT), &files::server_unit(plan, master), 0o644)?;
+        write(&own.join(SERVER_UNIT), &files::server_unit(plan, master, &[]), 0o644)?;
         write(&own.join("install"), &files::install_master(plan, master), 0o755)?;
     }
     for worker in &plan.nodes {
@@ -226,11 +239,11 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         write(&own.join("node.kubeconfig"), &kubeconfig(name, &masters)?, 0o600)?;
         write(&own.join("services.kubeconfig"), &kubeconfig(&services_file(name), &masters)?, 0o600)?;
         write(&own.join(POD_NETWORK), &files::pod_network(worker), 0o644)?;
-        write(&own.join(AGENT_UNIT), &files::agent_unit(plan, worker), 0o644)?;
+        write(&own.join(AGENT_UNIT), &files::agent_unit(plan, worker, &[]), 0o644)?;
         write(&own.join(PODS_UNIT), files::PODS, 0o644)?;
         if plan.serves_ingresses(name) {
             write(&own.join("ingress.kubeconfig"), &kubeconfig(&ingress_file(name), &masters)?, 0o600)?;
-            write(&own.join(INGRESS_UNIT), &files::ingress_unit(&worker.machine), 0o644)?;
+            write(&own.join(INGRESS_UNIT), &files::ingress_unit(&worker.machine, &[]), 0o644)?;
         } else {
             for file in ["ingress.kubeconfig", INGRESS_UNIT] {
                 unless_missing(fs::remove_file(own.join(file)))?;

@@ -162,6 +162,16 @@ impl Plan {
         self.nodes.iter().map(|worker| worker.machine.clone()).collect()
     }
 
+    pub fn worker(&self, name: &str) -> Result<&Worker, String> {
+        let found = self.nodes.iter().find(|worker| worker.machine.name == name);
+        found.ok_or_else(|| format!("the cluster has no worker {name}"))
+    }
+
+    /// The endpoint's name or address, for the masters' certificates.
+    pub fn endpoint_host(&self) -> Option<String> {
+        Some(self.endpoint.as_ref()?.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned())
+    }
+
     /// All masters, then all workers.
     pub fn machines(&self) -> Vec<Machine> {
         [self.masters.clone(), self.workers()].concat()

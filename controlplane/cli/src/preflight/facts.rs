@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use keelstone_agent::Runtime;
 use keelstone_env::{ClientTls, Env};
 use keelstone_programs::run;
 use time::{format_description::well_known::Rfc3339, OffsetDateTime};
@@ -49,6 +48,7 @@ pub async fn gather(service: &Service, options: &Options) -> Facts {
         now_unix_s: OffsetDateTime::from(Env::os().wall_now()).unix_timestamp(),
         built_unix_s: built.map(OffsetDateTime::unix_timestamp),
         is_clock_synchronized: synchronized().ok().map(|answer| answer.trim() == "yes"),
+        addresses: network::addresses(),
         routes: network::routes(),
         chains: network::chains(),
         silent_masters: if is_agent { silent_masters(service, options).await } else { Vec::new() },
@@ -64,9 +64,9 @@ fn bind(listener: &Listener) -> io::Result<()> {
 /// The masters that do not answer, each with the reason.
 async fn silent_masters(agent: &Service, options: &Options) -> Vec<String> {
     let given = options.kubeconfig.clone().filter(|given| given.exists());
-    let text = fs::read_to_string(given.unwrap_or_else(|| agent.value("kubeconfig").into())).unwrap_or_default();
+    let file = given.unwrap_or_else(|| agent.value("kubeconfig").into());
     // The agent says better what is wrong with the file.
-    let Ok(Credentials { masters, ca, certificate, key, .. }) = Credentials::parse(&text) else { return Vec::new() };
+    let Ok(Credentials { masters, ca, certificate, key, .. }) = Credentials::read(&file) else { return Vec::new() };
     let env = Env::os();
     let Ok(tls) = env.tls().client(&ClientTls { ca, identity: Some((certificate, key)), alpn: Vec::new() }) else {
         return Vec::new();
@@ -82,7 +82,7 @@ async fn silent_masters(agent: &Service, options: &Options) -> Vec<String> {
 async fn runtime(agent: &Service, options: &Options) -> RuntimeFacts {
     let socket = agent.value("runtime-socket");
     // Under a name that no node has: the sandboxes of an agent that runs are not ours to look after.
-    let silence = host::runtime(agent, "preflight_").observe().await.err().map(|error| error.to_string());
+    let silence = host::sandboxes(&host::runtime(agent, "preflight_")).await.err().map(|error| error.to_string());
     let is_same = |other: &Path| fs::canonicalize(other).ok() == fs::canonicalize(&socket).ok();
     let containerd = host::containerd().filter(|config| is_same(&config.socket));
     let config = containerd.clone().unwrap_or_default();

@@ -10,6 +10,7 @@ use std::{
 
 use clap::ValueEnum;
 use ipnet::IpNet;
+use keelstone_controllers::load_balancer::Range;
 
 use crate::host::{
     containerd,
@@ -24,6 +25,8 @@ pub const RUNTIME_FLAGS: &str = "RUNTIME_FLAGS";
 pub const CNI_PLUGIN_DIRS: [&str; 3] = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"];
 /// Those of our pod network, and the one that containerd calls by itself.
 const CNI_PLUGINS: [&str; 4] = ["bridge", "host-local", "portmap", "loopback"];
+/// The port at which masters serve joins. Those of `init` and `join` do, whose units have `--config`.
+const JOIN_PORT: u16 = 9345;
 /// A commit's date is by the clock of its author, which may be off as well.
 const CLOCK_BEHIND_BUILD_S_MAX: i64 = 24 * 3600;
 
@@ -39,6 +42,8 @@ pub enum Check {
     Ranges,
     Firewall,
     Masters,
+    Versions,
+    Quorum,
     Runtime,
     Cni,
     Images,
@@ -107,6 +112,7 @@ pub struct Facts {
     pub built_unix_s: Option<i64>,
     /// `None`: the machine cannot tell.
     pub is_clock_synchronized: Option<bool>,
+    pub addresses: Vec<IpNet>,
     pub routes: Vec<Route>,
     pub chains: Vec<Chain>,
     pub silent_masters: Vec<String>,
@@ -141,7 +147,7 @@ fn has_proxy(service: &Service) -> bool {
 pub fn programs(service: &Service) -> Vec<(&'static str, &'static str)> {
     let has_routes = service.has("pod-routes");
     let needs = [
-        (("ip", "iproute2"), has_routes || has_proxy(service)),
+        (("ip", "iproute2"), has_routes || has_proxy(service) || !service.value("virtual-ip").is_empty()),
         (("nft", "nftables"), has_proxy(service) || (has_routes && service.command == "agent")),
     ];
     needs.into_iter().filter_map(|(program, is_needed)| is_needed.then_some(program)).collect()
@@ -165,6 +171,9 @@ pub fn listeners(service: &Service) -> Vec<Listener> {
     };
     let (members, own) = (service.value("initial-cluster"), format!("{}=", service.value("name")));
     addresses.extend(members.split(',').filter_map(|member| member.strip_prefix(&own)?.parse::<SocketAddr>().ok()));
+    if service.command == "server" && !service.value("config").is_empty() {
+        addresses.push((Ipv4Addr::UNSPECIFIED, JOIN_PORT).into());
+    }
     let mut all: Vec<Listener> = addresses.into_iter().map(|address| Listener { address, has_udp: false }).collect();
     if has_proxy(service) {
         all.push(Listener { address: (Ipv4Addr::UNSPECIFIED, 10256).into(), has_udp: false });
@@ -183,6 +192,7 @@ pub fn judge(service: &Service, facts: &Facts) -> Verdict {
     judge.ports();
     judge.clock();
     judge.ranges();
+    judge.virtual_ip();
     judge.firewall();
     if let Some(runtime) = &facts.runtime {
         judge.runtime(runtime);
@@ -213,14 +223,19 @@ impl Judge<'_> {
         }
     }
 
+    /// Where the administrator sets flags.
     fn flags_file(&self) -> String {
-        format!("{CONFIG_DIR}/{}.flags", self.service.command)
+        let config = Some(self.service.value("config")).filter(|file| !file.is_empty());
+        config.unwrap_or_else(|| format!("{CONFIG_DIR}/{}.flags", self.service.command))
     }
 
     fn system(&mut self) {
         let Self { service, facts, .. } = *self;
         if let Some(refusal) = service.refusal() {
-            self.error(Check::Flags, format!("{refusal}. See {}", self.flags_file()));
+            // A configuration file's mistakes name their place.
+            let see =
+                if service.value("config").is_empty() { format!(". See {}", self.flags_file()) } else { String::new() };
+            self.error(Check::Flags, refusal + &see);
         }
         for (program, package) in &facts.missing_programs {
             self.error(Check::Programs, format!("{program} is missing: apt-get install {package}"));
@@ -248,7 +263,7 @@ impl Judge<'_> {
             match why {
                 ErrorKind::AddrNotAvailable if !ip.is_loopback() => {
                     let text =
-                        format!("this machine does not have the address {ip}: is this another machine's folder?");
+                        format!("this machine does not have the address {ip}: is it mistyped, or another machine's?");
                     self.error(Check::Address, text);
                 }
                 ErrorKind::AddrInUse if !facts.is_running => {
@@ -278,8 +293,7 @@ impl Judge<'_> {
         // Without our routes, a CNI plug-in has its own to the pods.
         let pods = service.has("pod-routes").then_some(("pods'", "cluster-cidr"));
         for (whose, flag) in pods.into_iter().chain(has_proxy(service).then_some(("Services'", "service-cidr"))) {
-            let ranges = service.values(flag).join(",");
-            for range in ranges.split(',').filter_map(|range| range.parse::<IpNet>().ok()) {
+            for range in service.items(flag).iter().filter_map(|range| range.parse::<IpNet>().ok()) {
                 for Route { to, interface, .. } in facts.routes.iter().filter(|route| !route.is_ours) {
                     let text = format!("the route to {to} on {interface} overlaps the {whose} range {range}");
                     if range.contains(to) {
@@ -287,6 +301,29 @@ impl Judge<'_> {
                     } else if to.contains(&range) && to.prefix_len() > 0 {
                         self.warn(Check::Ranges, format!("{text}, and no longer leads to that part"));
                     }
+                }
+            }
+        }
+    }
+
+    fn virtual_ip(&mut self) {
+        let Self { service, facts, .. } = *self;
+        let Ok(address) = crate::virtual_ip::parse(&service.value("virtual-ip")) else { return };
+        // The holder has it without a network.
+        let mut networks = facts.addresses.iter().filter(|net| net.prefix_len() < net.max_prefix_len());
+        let next = "choose an unused address of the masters' network";
+        if networks.clone().any(|net| net.addr() == address) {
+            self.error(Check::Address, format!("the virtual IP {address} is this machine's own: {next}"));
+        } else if !networks.any(|net| net.contains(&address)) {
+            let text =
+                format!("the virtual IP {address} is in no network of this machine, so no neighbour asks for it");
+            self.error_unless_running(Check::Address, format!("{text}: {next}"));
+        }
+        for flag in ["cluster-cidr", "service-cluster-ip-range", "load-balancer-range"] {
+            for range in service.items(flag) {
+                if range.parse::<Range>().is_ok_and(|range| range.contains(&address)) {
+                    let text = format!("the virtual IP {address} is in --{flag} {range}: choose one outside it");
+                    self.error_unless_running(Check::Ranges, text);
                 }
             }
         }
@@ -301,12 +338,14 @@ impl Judge<'_> {
         for Chain { table, name, hook, drops } in &facts.chains {
             // firewalld rejects by its last rule, not by a policy.
             let refuses = *drops || (table == "inet firewalld" && name.starts_with("filter_"));
+            // The proxy adds its own rules to the chain of iptables.
+            let is_opened =
+                has_proxy(service) && ["ip filter", "ip6 filter"].contains(&table.as_str()) && name == "FORWARD";
             match hook.as_str() {
-                "input" if refuses => {
+                "input" if refuses && !open.is_empty() => {
                     self.warn(Check::Firewall, format!("the table {table} drops incoming packets: let TCP {open} in"));
                 }
-                // The agent adds its own rules to the chain of iptables.
-                "forward" if refuses && is_agent && !(table.ends_with(" filter") && name == "FORWARD") => {
+                "forward" if refuses && is_agent && !is_opened => {
                     let text = format!("the table {table} drops forwarded packets: accept those from and to the pods");
                     self.warn(Check::Firewall, text);
                 }
@@ -346,7 +385,8 @@ impl Judge<'_> {
     fn cgroup_driver(&mut self, config: &containerd::Config) {
         let driver = if config.has_systemd_cgroups { "systemd" } else { "cgroupfs" };
         let variables = &self.service.variables;
-        let is_chosen = variables.get("FLAGS").is_some_and(|flags| flags.contains("--cgroup-driver"));
+        let is_chosen = variables.get("FLAGS").is_some_and(|flags| flags.contains("--cgroup-driver"))
+            || self.service.flags.is_from_file("cgroup-driver");
         if self.service.value("cgroup-driver") == driver {
             return;
         }
@@ -354,7 +394,7 @@ impl Judge<'_> {
             self.verdict.mends.push(Mend::CgroupDriver(driver));
         } else {
             let file = self.flags_file();
-            let text = format!("containerd has the cgroup driver {driver}: write --cgroup-driver {driver} in {file}");
+            let text = format!("containerd has the cgroup driver {driver}: set --cgroup-driver to it in {file}");
             self.error_unless_running(Check::Cgroups, text);
         }
     }

@@ -7,6 +7,7 @@ mod facts;
 mod judge;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 use std::{
     fs,
@@ -16,7 +17,8 @@ use std::{
 
 use clap::Args;
 
-use self::judge::{Check, Finding, Mend, Severity};
+pub use self::judge::Check;
+use self::judge::{Finding, Mend, Severity};
 use crate::{
     host::{self, service::Service},
     private, Failure,
@@ -61,11 +63,12 @@ pub async fn run(arguments: PreflightArguments) -> Result<(), Failure> {
     if services.is_empty() {
         return Err(Failure::Usage("nothing is installed here: name the unit files of this machine's folder".into()));
     }
-    check(&services, &arguments.options).await
+    check(&services, &arguments.options).await.map(drop)
 }
 
-/// Prints what speaks against running these services here. Nothing of Keelstone is installed unless all is well.
-pub async fn check(services: &[Service], options: &Options) -> Result<(), Failure> {
+/// Prints what speaks against running these services here. Nothing of Keelstone is installed unless all is well. Returns
+/// the folder in which the runtime looks for the pods' network.
+pub async fn check(services: &[Service], options: &Options) -> Result<Option<PathBuf>, Failure> {
     let mut findings: Vec<Finding> = Vec::new();
     let mut mends = Vec::new();
     for service in services {
@@ -76,7 +79,7 @@ pub async fn check(services: &[Service], options: &Options) -> Result<(), Failur
         let facts = facts::gather(service, options).await;
         let verdict = judge::judge(service, &facts);
         mends.extend(verdict.mends);
-        for mut finding in verdict.findings {
+        for mut finding in verdict.findings.into_iter().chain(upgrade::findings(service, options).await?) {
             if options.ignore.contains(&finding.check) {
                 finding.severity = Severity::Warning;
             }
@@ -91,6 +94,7 @@ pub async fn check(services: &[Service], options: &Options) -> Result<(), Failur
         .filter(|found| found.severity == Severity::Error)
         .map(|found| found.check.to_string())
         .collect();
+    failed.sort();
     failed.dedup();
     if !failed.is_empty() {
         let names = failed.join(",");
@@ -98,7 +102,7 @@ pub async fn check(services: &[Service], options: &Options) -> Result<(), Failur
     }
     mends.iter().try_for_each(|mend| apply(mend, options))?;
     println!("this machine is ready");
-    Ok(())
+    Ok(mends.into_iter().find_map(|mend| if let Mend::PodNetwork(folder) = mend { Some(folder) } else { None }))
 }
 
 /// What must happen before containerd can be judged. If it cannot be started, the checks say so.
@@ -136,7 +140,7 @@ fn apply(mend: &Mend, options: &Options) -> Result<(), Failure> {
 }
 
 /// Writes a file that all may read, in one step: containerd watches its folder.
-fn put(path: &Path, text: &str) -> Result<(), Failure> {
+pub fn put(path: &Path, text: &str) -> Result<(), Failure> {
     let part = path.with_extension("part");
     let write = || {
         private::with_usual_umask(|| fs::create_dir_all(path.parent().unwrap_or(path)))?;

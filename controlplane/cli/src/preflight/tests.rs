@@ -156,3 +156,48 @@ fn a_service_needs_only_what_its_flags_ask_for() {
     let bare = agent("--service-proxy none --runtime process --port 1");
     assert_eq!((ports(&bare), programs(&bare).len(), modules(&bare).len()), (vec![1], 0, 0));
 }
+
+#[test]
+fn a_closed_forward_chain_is_named_unless_the_proxy_opens_it() {
+    for (flags, table) in [("", "inet filter"), ("--service-proxy none", "ip filter")] {
+        let said = said(flags, |facts| facts.chains = vec![chain(table, "FORWARD", "forward")]);
+        assert!(said.contains("drops forwarded packets"), "{table}: {said}");
+    }
+}
+
+#[test]
+fn a_driver_in_the_configuration_file_is_the_administrators_choice() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "agent: {cgroup-driver: cgroupfs}").unwrap();
+    let path = file.path().to_str().unwrap();
+    let said = said(&format!("--config {path}"), |facts| containerd(facts).has_systemd_cgroups = true);
+    assert!(said.starts_with("error [cgroups]") && said.ends_with(path), "{said}");
+}
+
+#[test]
+fn a_virtual_ip_is_an_unused_address_of_the_network_outside_all_ranges() {
+    let master =
+        "--name m1 --data-dir d --pki-dir p --initial-cluster m1=10.0.0.11:2380 --load-balancer-range 10.0.0.64/27";
+    let addresses = ["10.0.0.11/24", "10.0.0.10/32", "10.96.0.7/24", "fd00::11/64"].map(|one| one.parse().unwrap());
+    let facts = Facts { addresses: addresses.into(), ..Facts::default() };
+    for (address, expected) in [
+        ("10.0.0.10", None),
+        ("fd00::10", None),
+        ("10.0.0.11", Some("error [address]: the virtual IP 10.0.0.11 is this machine's own")),
+        ("10.0.1.10", Some("error [address]: the virtual IP 10.0.1.10 is in no network")),
+        ("10.0.0.70", Some("error [ranges]: the virtual IP 10.0.0.70 is in --load-balancer-range 10.0.0.64/27")),
+        ("10.96.0.9", Some("is in --service-cluster-ip-range 10.96.0.0/16")),
+        ("10.0.0.10/24", Some("error [flags]")),
+    ] {
+        let findings = judge(&Service::new("server", &format!("{master} --virtual-ip {address}")), &facts).findings;
+        let is_said = findings.iter().zip(expected).all(|(found, expected)| found.to_string().contains(expected));
+        assert!(is_said && findings.len() == expected.iter().len(), "{address}: {findings:?}");
+    }
+}
+
+#[test]
+fn a_master_with_a_configuration_file_needs_the_port_for_joins() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let master = Service::new("server", &format!("--config {}", file.path().display()));
+    assert!(listeners(&master).iter().any(|one| one.address.to_string() == "0.0.0.0:9345"));
+}

@@ -11,7 +11,6 @@ use std::{
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use clap::Args;
@@ -28,8 +27,6 @@ const UNITS: [&str; 4] = [INGRESS_UNIT, AGENT_UNIT, PODS_UNIT, SERVER_UNIT];
 const LOG_DIRS: [&str; 2] = ["/var/log/pods", "/var/log/containers"];
 /// Where the CNI plug-ins and their caller keep what they have handed out.
 const CNI_STATE_DIR: &str = "/var/lib/cni";
-/// How long a reset waits for a runtime that is starting.
-const RUNTIME_START_S_MAX: u32 = 120;
 
 #[derive(Args)]
 pub struct ResetArguments {
@@ -45,8 +42,14 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     host::require_root("it removes services, mounts and packet filter rules")?;
     let master = role(SERVER_UNIT, "server", "data-dir", "master")?;
     let worker = role(AGENT_UNIT, "agent", "root-dir", "node")?;
+    // Each has read the whole file.
+    for mistake in master.iter().chain(&worker).take(1).flat_map(|service| &service.flags.mistakes) {
+        println!("not heeded: {mistake}");
+    }
     let mut doomed: Vec<PathBuf> = master.iter().map(|master| master.value("data-dir").into()).collect();
     let mut precious: Vec<(&str, PathBuf)> = doomed.iter().map(|data| ("the master's data", data.clone())).collect();
+    precious.push(("the master's backup", host::BACKUP_DIR.into()));
+    doomed.extend([host::BACKUP_DIR, host::DOWNLOAD_DIR].map(PathBuf::from));
     if let Some(agent) = &worker {
         precious.push(("local persistent volumes", Path::new(&agent.value("root-dir")).join("claims")));
         doomed.extend([agent.value("kubelet-dir"), agent.value("root-dir")].map(PathBuf::from));
@@ -62,6 +65,9 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
         confirm(&precious)?;
     }
     stop_units()?;
+    if let Some(master) = &master {
+        network::remove_virtual_ip(master);
+    }
     if let Some(agent) = &worker {
         remove_pods(agent, arguments.force).await?;
         remove_pod_network()?;
@@ -77,7 +83,7 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     for name in host::names_in(Path::new(host::DATA_DIR)) {
         println!("kept {}/{name}", host::DATA_DIR);
     }
-    println!("no master and no worker is installed here; the program, containerd's images and backups stay");
+    println!("no master and no worker is installed here; the program, containerd's images and backups elsewhere stay");
     Ok(())
 }
 
@@ -160,16 +166,7 @@ async fn remove_pods(agent: &Service, force: bool) -> Result<(), Failure> {
 
 async fn remove_sandboxes(agent: &Service) -> Result<(), keelstone_agent::RuntimeError> {
     let runtime = host::runtime(agent, &agent.value("name"));
-    let mut sandboxes = runtime.observe().await;
-    for _ in 0..RUNTIME_START_S_MAX {
-        // containerd answers so until it has read its sandboxes, some seconds after systemd calls it started.
-        if !sandboxes.as_ref().is_err_and(|error| error.to_string().contains("not initialized yet")) {
-            break;
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        sandboxes = runtime.observe().await;
-    }
-    for sandbox in sandboxes? {
+    for sandbox in host::sandboxes(&runtime).await? {
         runtime.remove_sandbox(&sandbox.id).await?;
         println!("removed a sandbox of the pod {}/{}", sandbox.pod.namespace, sandbox.pod.name);
     }

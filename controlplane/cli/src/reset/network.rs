@@ -1,14 +1,14 @@
 //! Removes what masters and workers have put into the kernel's network.
 
 use keelstone_programs::{ip, run};
-use keelstone_proxy::constants::ADDRESS_S;
+use keelstone_proxy::{constants::ADDRESS_S, routes::MARK};
 use serde_json::Value;
 
 use super::iptables;
 use crate::{
     host::{
         self,
-        network::{listed, routes, text, INTERFACES, ROUTE_PROTOCOL, TABLES},
+        network::{listed, routes, text, INTERFACES, TABLES},
         service::Service,
     },
     Failure,
@@ -16,10 +16,25 @@ use crate::{
 
 pub fn remove_routes() -> Result<(), Failure> {
     for route in routes().iter().filter(|route| route.is_ours && !INTERFACES.contains(&route.interface.as_str())) {
-        ip(&["route", "del", &route.to.to_string(), "proto", ROUTE_PROTOCOL])?;
+        ip(&["route", "del", &route.to.to_string(), "proto", MARK])?;
         println!("removed the route to {}", route.to);
     }
     Ok(())
+}
+
+/// Removes the virtual IP that a killed master has left.
+pub fn remove_virtual_ip(master: &Service) {
+    let Ok(address) = crate::virtual_ip::parse(&master.value("virtual-ip")) else { return };
+    for interface in listed("ip", &["-json", "address", "show", "to", &address.to_string()], "") {
+        if interface["addr_info"].as_array().is_some_and(|all| all.iter().any(is_announced)) {
+            // It may have ended just now.
+            if ip(&["address", "del", &ipnet::IpNet::from(address).to_string(), "dev", &text(&interface["ifname"])])
+                .is_ok()
+            {
+                println!("removed the virtual IP {address}");
+            }
+        }
+    }
 }
 
 /// Removes a worker's tables, rules, interfaces and announced addresses.
@@ -63,7 +78,7 @@ pub async fn remove_workers(agent: &Service) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A load balancer's address has no network, is never a source, and ends soon unless it is renewed.
+/// An announced address has no network, is never a source, and ends soon unless it is renewed.
 fn is_announced(address: &Value) -> bool {
     let bits = if address["family"] == "inet" { 32 } else { 128 };
     address["prefixlen"] == bits

@@ -4,10 +4,10 @@ use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_of, Cluster},
-    credentials::{ingress_file, services_file},
     ipv6,
     spec::{MasterSpec, WorkerSpec},
 };
+use crate::pki::subjects::{ingress_file, services_file};
 
 impl Cluster {
     pub fn path(&self, name: &str) -> String {

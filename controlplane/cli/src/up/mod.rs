@@ -10,7 +10,5 @@ mod process;
 mod ready;
 mod spec;
 
-pub use cluster::Cluster;
 pub use commands::{down, kill, status, up, ClusterArguments, KillArguments, UpArguments};
-pub use credentials::{ingress_file, services_file};
 pub use spec::MASTERS_MAX;

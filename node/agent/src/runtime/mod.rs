@@ -49,6 +49,13 @@ pub enum RuntimeError {
 }
 
 impl RuntimeError {
+    /// Whether the runtime is unavailable only until it has finished its start.
+    pub fn is_starting(&self) -> bool {
+        matches!(self, Self::Unavailable(why) if why == Self::STARTING)
+    }
+
+    const STARTING: &str = "it is still starting";
+
     fn timed_out(command: &[String], limit: Duration) -> Self {
         Self::TimedOut(format!("\"{}\" timed out after {}s", command.join(" "), limit.as_secs_f64()))
     }

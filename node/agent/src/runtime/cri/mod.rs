@@ -107,6 +107,10 @@ fn error(status: &Status) -> RuntimeError {
     match status.code() {
         Code::NotFound => RuntimeError::NotFound(said),
         Code::Unavailable | Code::DeadlineExceeded => RuntimeError::Unavailable(said),
+        // containerd has no code for it. It answers so until it has read its sandboxes.
+        Code::Unknown if said.ends_with("not initialized yet") => {
+            RuntimeError::Unavailable(RuntimeError::STARTING.into())
+        }
         _ => RuntimeError::Failed(said),
     }
 }
@@ -568,5 +572,20 @@ impl Runtime for CriRuntime {
         text.extend_from_slice(&output.stderr);
         text.truncate(EXEC_BYTES_MAX);
         Ok(ExecOutput { exit_code: output.exit_code, output: text })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_starting_containerd_is_told_from_one_that_fails_or_is_down() {
+        let starting = error(&Status::unknown("server is not initialized yet"));
+        assert!(starting.is_starting() && matches!(starting, RuntimeError::Unavailable(_)));
+        assert!(listed::<()>(Err(starting)).unwrap_err().is_starting());
+        for other in [Status::unknown("cni plugin not initialized"), Status::unavailable("connection refused")] {
+            assert!(!error(&other).is_starting(), "{other}");
+        }
     }
 }

@@ -1,0 +1,159 @@
+//! A worker's part: it asks the masters for news, renews its certificates and writes its kubeconfigs.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+};
+
+use keelstone_env::Env;
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::{
+    identity::{Identity, Role},
+    keys::Issued,
+    protocol::{self, Call, Sync, Update, View},
+    Error, FOLLOW_TIME, RETRY_PAUSE,
+};
+use crate::{
+    machines::plan::API_PORT,
+    pki::{subjects, Pki},
+    Failure,
+};
+
+/// The file of the worker's [`View`].
+const VIEW: &str = "cluster.json";
+/// After a refusal, the pause is so many times as long.
+const REFUSED_PAUSES: u32 = 30;
+
+/// The keys of a worker that `join` has installed.
+pub struct WorkerKeys {
+    pki: Pki,
+    who: Identity,
+}
+
+/// If `join` has installed the worker of this kubeconfig, starts the task that keeps its files current.
+pub fn start(env: &Env, kubeconfig: &Path) -> Result<(), Failure> {
+    let pki = Pki::at(&kubeconfig.with_file_name(Role::Worker.folder()));
+    let Some(who) = Identity::read(&pki)? else { return Ok(()) };
+    let view = serde_json::from_str(&pki.read(VIEW)?)?;
+    env.spawn(WorkerKeys { pki, who }.follow(view));
+    Ok(())
+}
+
+impl WorkerKeys {
+    pub(super) fn new(pki: Pki, who: Identity) -> Self {
+        Self { pki, who }
+    }
+
+    /// Whether a master has ever answered this worker.
+    pub(super) fn has_joined(&self) -> bool {
+        self.pki.path(VIEW).exists()
+    }
+
+    async fn follow(self, mut view: View) {
+        let (mut step, mut turn, mut last_error) = (0, 0, None);
+        loop {
+            let hosts = hosts(&view);
+            // The first call returns at once: certificates may have ended while the machine was off.
+            let digest = if step == 0 { String::new() } else { view.digest() };
+            match self.sync(&hosts[turn % hosts.len()].1.to_string(), &view.authorities, step, digest).await {
+                Ok(newer) => {
+                    if newer.step != step {
+                        sleep(FOLLOW_TIME).await;
+                        tracing::info!(step = newer.step, "this worker uses the cluster's current keys");
+                    }
+                    (step, view, last_error) = (newer.step, newer, None);
+                }
+                Err(error) => {
+                    turn += 1;
+                    let is_refused = matches!(error, Error::Refused(_));
+                    if is_refused || last_error.is_none() {
+                        tracing::warn!(%error, "this worker cannot check its certificates; it keeps trying");
+                    }
+                    last_error = Some(error);
+                    sleep(RETRY_PAUSE * if is_refused { REFUSED_PAUSES } else { 1 }).await;
+                }
+            }
+        }
+    }
+
+    /// Asks one master for its view, once that differs from `digest` or after a while. Returns when the files fit that
+    /// view and no certificate is due.
+    pub(super) async fn sync(&self, host: &str, authorities: &str, step: u64, digest: String) -> Result<View, Error> {
+        let ask = |digest, requests| Call::Sync(Sync { who: self.who.clone(), step, digest, requests });
+        let first: Update = protocol::call(host, Some(authorities), &ask(digest, BTreeMap::new())).await?;
+        let view = first.view;
+        self.write_view(&view)?;
+        let (mut keys, mut requests) = (BTreeMap::new(), BTreeMap::new());
+        for subject in view.settings.subjects(&self.who.machine, Role::Worker) {
+            let known = self.pki.read(&pem(&subject.file)).ok().and_then(|text| Issued::of(&text));
+            if known.is_none_or(|issued| issued.is_due(&view.signer, first.now_unix_s)) {
+                let (key, request) = subject.new_request()?;
+                // Before the request, so that a full disk wastes no certificate.
+                self.pki.write("next.key", &key)?;
+                keys.insert(subject.file.clone(), key);
+                requests.insert(subject.file, request);
+            }
+        }
+        if !requests.is_empty() {
+            let signed: Update = protocol::call(host, Some(&view.authorities), &ask(String::new(), requests)).await?;
+            self.pki.remove("next.key")?;
+            for (file, key) in keys {
+                let chain = signed.certificates.get(&file);
+                let chain = chain.ok_or_else(|| Error::Unavailable(format!("{host} has not signed {file}")))?;
+                // One file, so that no crash parts a key from its certificate.
+                self.pki.write(&pem(&file), &format!("{chain}{key}"))?;
+                tracing::debug!(file, "got a certificate");
+            }
+        }
+        self.write_kubeconfigs(&view)?;
+        Ok(view)
+    }
+
+    fn write_view(&self, view: &View) -> Result<(), Error> {
+        self.pki.write("ca.crt", &view.authorities)?;
+        self.pki.write_or_remove("ca.crl", &view.crls)?;
+        Ok(self.pki.write(VIEW, &serde_json::to_string_pretty(view).unwrap_or_default())?)
+    }
+
+    fn write_kubeconfigs(&self, view: &View) -> Result<(), Error> {
+        let name = &self.who.machine.name;
+        let mut users = vec![("node", name.clone()), ("services", subjects::services_file(name))];
+        users.extend(view.settings.plan.serves_ingresses(name).then(|| ("ingress", subjects::ingress_file(name))));
+        for (user, file) in users {
+            let text = kubeconfig(&hosts(view), user, &self.pki.path("ca.crt"), &self.pki.path(&pem(&file)));
+            self.pki.parent().write(&format!("{user}.kubeconfig"), &text)?;
+        }
+        Ok(())
+    }
+}
+
+fn pem(file: &str) -> String {
+    format!("{file}.pem")
+}
+
+/// The masters by name, and last the virtual IP, which also leads to masters that a restore has made.
+fn hosts(view: &View) -> Vec<(String, IpAddr)> {
+    let masters = view.settings.plan.masters.iter().map(|master| (master.name.clone(), master.address));
+    masters.chain(view.settings.virtual_ip.map(|address| ("virtual.ip".to_owned(), address))).collect()
+}
+
+/// A kubeconfig that names its files, so that those who use it can follow them.
+fn kubeconfig(hosts: &[(String, IpAddr)], user: &str, ca: &Path, pem: &Path) -> String {
+    let cluster = |(name, address): &(String, IpAddr)| {
+        let server = format!("https://{}", SocketAddr::new(*address, API_PORT));
+        json!({"name": name, "cluster": {"server": server, "certificate-authority": ca}})
+    };
+    let context = |(name, _): &(String, IpAddr)| json!({"name": name, "context": {"cluster": name, "user": user}});
+    let document = json!({
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": hosts.iter().map(cluster).collect::<Vec<_>>(),
+        "contexts": hosts.iter().map(context).collect::<Vec<_>>(),
+        "current-context": hosts.first().map(|(name, _)| name),
+        "users": [{"name": user, "user": {"client-certificate": pem, "client-key": pem}}],
+    });
+    serde_yaml_ng::to_string(&document).unwrap_or_default()
+}

@@ -1,0 +1,229 @@
+//! Backups in an S3 bucket: the flags, a master's uploads, and downloads for a restore.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use clap::Args;
+use keelstone_apiserver::machine_authorities;
+use keelstone_backup::archive::{RecorderOptions, Target};
+use keelstone_engine_rocks::{RocksEngine, RocksOptions};
+use keelstone_env::Env;
+use keelstone_master::Master;
+use keelstone_offsite::{
+    constants::{TRIAL_INTERVAL, UPLOAD_INTERVAL},
+    Authorities, CredentialSource, Key, Offsite, OffsiteOptions, Remote, S3Bucket, S3Options, S3Url, Scratch,
+};
+use nix::{libc, sys::statvfs::statvfs};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::{duration, read};
+use crate::Failure;
+
+/// The niceness of the threads that upload and restore on trial: a tenth of a processor when all are busy.
+const NICENESS: libc::c_int = 10;
+/// How long a master that stops waits for its last upload.
+const LAST_UPLOAD_TIME_MAX: Duration = Duration::from_secs(3);
+/// The engine of a trial restore keeps this much in its cache, and as much unflushed.
+const TRIAL_ENGINE_BYTES: usize = 16 << 20;
+
+/// How a bucket is reached.
+#[derive(Args)]
+pub struct S3Arguments {
+    /// The S3-compatible server, as https://host:port [default: $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, or AWS].
+    #[arg(long, value_name = "URL")]
+    backup_s3_endpoint: Option<String>,
+    /// The bucket's region [default: $AWS_REGION, $AWS_DEFAULT_REGION, or us-east-1].
+    #[arg(long, value_name = "REGION")]
+    backup_s3_region: Option<String>,
+    /// A file in AWS's shared credentials format, read for each request; its profile is $AWS_PROFILE or default
+    /// [default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, or $AWS_SHARED_CREDENTIALS_FILE].
+    #[arg(long, value_name = "FILE")]
+    backup_s3_credentials_file: Option<PathBuf>,
+    /// The certificate authorities that verify the S3 server, as PEM [default: this machine's].
+    #[arg(long, value_name = "FILE")]
+    backup_s3_ca_file: Option<PathBuf>,
+}
+
+/// The flags of the store's tools for a backup that is named as s3://bucket/prefix.
+#[derive(Args)]
+pub struct BucketArguments {
+    #[command(flatten)]
+    s3: S3Arguments,
+    /// The key that the backup in the bucket is encrypted with.
+    #[arg(long, value_name = "FILE", default_value = "/etc/keelstone/pki/recovery.key")]
+    backup_key_file: PathBuf,
+}
+
+/// A master's flags for the copy of its backup in a bucket.
+#[derive(Args)]
+pub struct OffsiteArguments {
+    /// Copies --backup-dir, encrypted, to s3://bucket/prefix (docs/guides/backup.md); the same on all masters.
+    #[arg(long, value_name = "URL")]
+    backup_url: Option<S3Url>,
+    #[command(flatten)]
+    s3: S3Arguments,
+    /// The key that encrypts the backup in the bucket: one line of at least 32 random characters; the same on all
+    /// masters [default: recovery.key in --pki-dir].
+    #[arg(long, value_name = "FILE")]
+    backup_key_file: Option<PathBuf>,
+    /// The time between uploads to --backup-url [default: 3s].
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    backup_upload_interval: Option<Duration>,
+    /// The time between trial restores from --backup-url; 0 turns them off [default: 24h].
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    backup_trial_interval: Option<Duration>,
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl S3Arguments {
+    fn credentials(&self) -> Result<CredentialSource, Failure> {
+        let file = |path| CredentialSource::File { path, profile: variable("AWS_PROFILE").unwrap_or("default".into()) };
+        let fixed = || {
+            Some(CredentialSource::Fixed {
+                access_key_id: variable("AWS_ACCESS_KEY_ID")?,
+                secret_access_key: variable("AWS_SECRET_ACCESS_KEY")?,
+                session_token: variable("AWS_SESSION_TOKEN"),
+            })
+        };
+        let shared = || Some(file(variable("AWS_SHARED_CREDENTIALS_FILE")?.into()));
+        let hint = "S3 needs --backup-s3-credentials-file, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+        self.backup_s3_credentials_file.clone().map(file).or_else(fixed).or_else(shared).ok_or(Failure::Usage(hint.into()))
+    }
+
+    async fn remote(&self, url: &S3Url, key: Key) -> Result<Remote, Failure> {
+        let env = Env::os();
+        let given = |flag: &Option<String>, names: [&str; 2]| flag.clone().or_else(|| names.into_iter().find_map(variable));
+        let endpoint = given(&self.backup_s3_endpoint, ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
+        let authorities = match &self.backup_s3_ca_file {
+            Some(path) => Authorities::File(path.clone()),
+            None => Authorities::Pem(machine_authorities(&env).await),
+        };
+        let region = given(&self.backup_s3_region, ["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".into());
+        let options = S3Options { endpoint, region, credentials: self.credentials()?, authorities };
+        let bucket = S3Bucket::new(&env, &url.bucket, options).map_err(|error| Failure::Usage(error.to_string()))?;
+        Ok(Remote::new(&env, Arc::new(bucket), &url.prefix, key))
+    }
+}
+
+impl BucketArguments {
+    pub async fn remote(&self, url: &str) -> Result<Remote, Failure> {
+        self.s3.remote(&parse_url(url)?, read_key(&self.backup_key_file)?).await
+    }
+
+    pub async fn download(&self, url: &str, target: Target, into: &Path) -> Result<(), Failure> {
+        download(url, &self.s3, &read_key(&self.backup_key_file)?, target, into).await
+    }
+}
+
+/// Whether a backup is named by a URL, and not by its folder.
+pub fn is_url(from: &str) -> bool {
+    from.contains("://")
+}
+
+fn parse_url(url: &str) -> Result<S3Url, Failure> {
+    url.parse().map_err(|wrong| Failure::Usage(format!("{url}: {wrong}")))
+}
+
+fn read_key(path: &Path) -> Result<Key, Failure> {
+    let text = read(path).map_err(|(Failure::Usage(said) | Failure::Failed(said))| {
+        Failure::Usage(format!("{said}; a backup in a bucket needs its key: --backup-key-file names it"))
+    })?;
+    Key::parse(&text).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
+}
+
+/// Makes the backup folder `into`, with `keys/` and all that a restore to `target` needs. Tells its progress on stderr.
+pub async fn download(url: &str, s3: &S3Arguments, key: &Key, target: Target, into: &Path) -> Result<(), Failure> {
+    let remote = s3.remote(&parse_url(url)?, key.clone()).await?;
+    Ok(remote.download(target, into, &|line| eprintln!("{line}")).await?)
+}
+
+/// The place of a trial restore, in the folder `dir`.
+pub fn scratch(dir: PathBuf) -> Scratch {
+    Scratch {
+        dir,
+        engine: |dir| {
+            let (cache_bytes, write_buffer_bytes) = (TRIAL_ENGINE_BYTES, TRIAL_ENGINE_BYTES);
+            let engine = RocksEngine::open(dir, RocksOptions { cache_bytes, write_buffer_bytes, ..Default::default() });
+            Ok(Arc::new(engine.map_err(|error| error.to_string())?))
+        },
+        free_bytes: |dir| {
+            let disk = dir.ancestors().find_map(|path| statvfs(path).ok())?;
+            Some(disk.blocks_available().saturating_mul(disk.fragment_size()))
+        },
+    }
+}
+
+/// A master's off-site backup before the master runs: its settings are known to be usable.
+pub struct Prepared<'a> {
+    arguments: &'a OffsiteArguments,
+    remote: Remote,
+    backup: RecorderOptions,
+}
+
+/// A master's off-site backup at work.
+pub struct Uploading {
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl OffsiteArguments {
+    /// `None` without `--backup-url`. Does not ask the bucket: a master must start without it.
+    pub async fn prepare(&self, backup: Option<&RecorderOptions>, pki_dir: &Path) -> Result<Option<Prepared<'_>>, Failure> {
+        let Some(url) = &self.backup_url else { return Ok(None) };
+        let backup = backup.cloned().ok_or(Failure::Usage("--backup-url needs --backup-dir".into()))?;
+        if self.backup_upload_interval.is_some_and(|interval| interval < Duration::from_millis(100)) {
+            return Err(Failure::Usage("--backup-upload-interval must be at least 100ms".into()));
+        }
+        let key = read_key(&self.backup_key_file.clone().unwrap_or_else(|| pki_dir.join("recovery.key")))?;
+        Ok(Some(Prepared { arguments: self, remote: self.s3.remote(url, key).await?, backup }))
+    }
+}
+
+impl Prepared<'_> {
+    pub fn start(self, name: &str, master: &Master) -> Result<Uploading, Failure> {
+        let options = OffsiteOptions {
+            name: name.to_owned(),
+            cluster_id: master.store().cluster_id(),
+            upload_interval: self.arguments.backup_upload_interval.unwrap_or(UPLOAD_INTERVAL),
+            trial_interval: self.arguments.backup_trial_interval.unwrap_or(TRIAL_INTERVAL),
+            scratch: scratch(self.backup.dir.join("trial")),
+            backup: self.backup,
+        };
+        let offsite = Arc::new(Offsite::new(self.remote, Arc::clone(master.store().mvcc()), options));
+        let reported = Arc::clone(&offsite);
+        master.api().report(move || reported.metrics());
+        let stop = CancellationToken::new();
+        let stopped = stop.clone().cancelled_owned();
+        Ok(Uploading { stop, task: background_threads()?.spawn(async move { offsite.run(stopped).await }) })
+    }
+}
+
+impl Uploading {
+    /// Uploads what the stopped master has left in its folder, if that is quick.
+    pub async fn finish(self) {
+        self.stop.cancel();
+        if tokio::time::timeout(LAST_UPLOAD_TIME_MAX, self.task).await.is_err() {
+            tracing::warn!("the last changes before the stop did not reach the bucket in time");
+        }
+    }
+}
+
+/// Threads that give way to the master's, for as long as the process lives.
+fn background_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
+    let give_way = || {
+        // SAFETY: the call takes only numbers. On Linux it changes the calling thread alone.
+        #[allow(unsafe_code)]
+        unsafe {
+            libc::setpriority(libc::PRIO_PROCESS, 0, NICENESS);
+        }
+    };
+    let runtime = crate::runtime().worker_threads(1).thread_name("backup").on_thread_start(give_way).build()?;
+    Ok(Box::leak(Box::new(runtime)))
+}

@@ -1,0 +1,142 @@
+//! `--config FILE`: a YAML file with a section for each of `server`, `agent` and `ingress`, whose keys are their long flags.
+//!
+//! The file's keys become flags at the place of `--config`, before the command line is parsed. A key replaces the flags of
+//! its name before that place, and a flag behind it replaces the key; so also for lists.
+
+mod settings;
+#[cfg(test)]
+mod tests;
+mod yaml;
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+
+use self::settings::{Setting, Settings};
+use crate::Failure;
+
+/// The file that units name. It alone may be missing.
+pub const DEFAULT_PATH: &str = "/etc/keelstone/config.yaml";
+/// The commands that have a section.
+const COMMANDS: [&str; 3] = ["server", "agent", "ingress"];
+/// A larger file is refused.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The flag, for the help text and the parser; [`Flags::expand`] has read the file by then.
+#[derive(Args)]
+pub struct ConfigArgument {
+    /// A YAML file whose section for this command holds flags (docs/reference/configuration.md). Its values replace the
+    /// flags before --config; flags after it replace its values.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+/// A command's flags, with those of its configuration files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    pub words: Vec<String>,
+    /// The files' keys that count.
+    settings: Vec<Setting>,
+    /// What is wrong in the files, each with file, line and key. `words` has all the rest.
+    pub mistakes: Vec<String>,
+}
+
+impl Flags {
+    /// Reads the files that `--config` names among the `words` behind `command`.
+    pub fn expand(command: &str, words: &[String]) -> Self {
+        let mut flags = Self { words: words.to_vec(), ..Self::default() };
+        let wants_help = words.iter().any(|word| word == "--help" || word == "-h");
+        if wants_help || !words.iter().any(|word| name(word) == Some("config")) {
+            return flags;
+        }
+        let Some(definition) = settings::commands().into_iter().find(|known| known.get_name() == command) else {
+            return flags;
+        };
+        // The flags of the command line have no place.
+        let mut all: Vec<Setting> = Vec::new();
+        for given in words.chunk_by(|_, next| !next.starts_with("--")) {
+            let flag = name(&given[0]).unwrap_or_default();
+            let flag = settings::find(&definition, flag).map_or(flag, |(long, _)| long).to_owned();
+            let file = given[0].split_once('=').map(|(_, file)| file).or(given.get(1).map(String::as_str));
+            let file = file.filter(|_| flag == "config");
+            all.retain(|earlier| earlier.flag != flag || earlier.place.is_empty());
+            all.push(Setting { command: command.into(), flag, words: given.to_vec(), place: String::new() });
+            let read = file.map(|file| read(Path::new(file))).unwrap_or_default();
+            flags.mistakes.extend(read.mistakes);
+            for setting in read.all.into_iter().filter(|setting| setting.command == command) {
+                all.retain(|earlier| earlier.flag != setting.flag);
+                all.push(setting);
+            }
+        }
+        flags.words = all.iter().flat_map(|setting| setting.words.clone()).collect();
+        flags.settings = all.into_iter().filter(|setting| !setting.place.is_empty()).collect();
+        flags
+    }
+
+    /// Whether a file has the last word on this flag.
+    pub fn is_from_file(&self, flag: &str) -> bool {
+        self.settings.iter().any(|setting| setting.flag == flag)
+    }
+
+    /// Adds to the refusal of a command the places in the files of the flags and values that it names.
+    pub fn explain(&self, refusal: &str) -> String {
+        let said: Vec<&str> =
+            refusal.split([' ', '\'', '"', '`']).map(|word| word.trim_end_matches([':', ',', ';'])).collect();
+        let is_named = |setting: &&Setting| {
+            let mut values =
+                setting.words.iter().filter_map(|word| word.split_once('=')).flat_map(|(_, all)| all.split(','));
+            said.iter().any(|word| name(word) == Some(&setting.flag))
+                || values.any(|value| !value.is_empty() && said.contains(&value))
+        };
+        let places: Vec<&str> = self.settings.iter().filter(is_named).map(|setting| setting.place.as_str()).collect();
+        match places.is_empty() {
+            true => refusal.to_owned(),
+            false => format!("{refusal} (see {})", places.join(", ")),
+        }
+    }
+}
+
+/// The keys of one section of a file as flags, each `--flag=value` or `--switch`.
+///
+/// # Errors
+/// For any mistake in the file.
+#[allow(dead_code)]
+pub fn section(file: &Path, command: &str) -> Result<Vec<String>, Failure> {
+    let Settings { all, mistakes } = read(file);
+    match mistakes.is_empty() {
+        true => {
+            Ok(all.into_iter().filter(|setting| setting.command == command).flat_map(|setting| setting.words).collect())
+        }
+        false => Err(Failure::Usage(mistakes.join("\n"))),
+    }
+}
+
+/// An error of the parser of flags, without its usage.
+pub fn one_line(error: &clap::Error) -> String {
+    let said = error.to_string();
+    let lines = said.lines().take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"));
+    let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
+    words.join(" ").trim_start_matches("error: ").replace(" tip:", ";")
+}
+
+/// The name in `--name` or `--name=value`.
+fn name(word: &str) -> Option<&str> {
+    word.strip_prefix("--")?.split('=').next()
+}
+
+fn read(file: &Path) -> Settings {
+    let mut bytes = Vec::new();
+    let why = match File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
+        Ok(length) if length as u64 <= FILE_BYTES_MAX => return Settings::parse(file, &bytes),
+        Ok(_) => format!("it is larger than {FILE_BYTES_MAX} bytes"),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && file == Path::new(DEFAULT_PATH) => {
+            return Settings::default();
+        }
+        Err(error) => error.to_string(),
+    };
+    Settings { mistakes: vec![format!("{}: {why}", file.display())], ..Settings::default() }
+}
