@@ -244,3 +244,55 @@ async fn a_world_with_files_follows_them() {
         tokio::time::advance(TLS_FILES_INTERVAL).await;
     }
 }
+
+/// A list of the authority `name` that revokes `certificate`.
+fn revocation(folder: &Folder, name: &str, certificate: &str) -> String {
+    fs::write(folder.0.path().join("index"), "").unwrap();
+    fs::write(folder.0.path().join("ca.cnf"), "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n")
+        .unwrap();
+    let ca = format!("ca -config ca.cnf -cert {name}.crt -keyfile {name}.key");
+    folder.openssl(&format!("{ca} -revoke {certificate}.crt"));
+    folder.openssl(&format!("{ca} -gencrl -crldays 1"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_revoked_certificate_is_refused_also_in_a_resumed_session_and_its_connection_ends() {
+    let Some(folder) = Folder::new() else { return };
+    folder.self_signed("other", "P-256", "");
+    folder.version_1("ann", "ca", 1);
+    folder.version_1("bob", "other", 1);
+    let (of_ann, of_bob) = (revocation(&folder, "ca", "ann"), revocation(&folder, "other", "bob"));
+    let files = TlsFiles { ca: Some(folder.0.path().join("ca.crt")), ..TlsFiles::default() };
+    let env = Env::os().with_tls_files(Some(&files));
+    let list = folder.0.path().join("ca.crl");
+    let change = async |text: &str| {
+        fs::write(&list, text).unwrap();
+        tokio::time::sleep(2 * TLS_FILES_INTERVAL).await;
+    };
+    for version in VERSIONS {
+        let server = env.tls().server(&folder.server("server", "ca", version)).unwrap();
+        let ann = || Env::os().tls().client(&folder.client(Some("ann"), "server")).unwrap();
+        let resuming = [ann(), ann()];
+        change(&of_bob).await;
+        for (is_lenient, client) in [false, true].into_iter().zip(&resuming) {
+            assert_eq!(meet(&*server, is_lenient, &**client).await, Seen::User("ann".into()), "another's serial 1");
+        }
+        let ((near, far), client) = (tokio::io::duplex(1 << 16), ann());
+        let (open, _near) = tokio::join!(server.accept(Box::new(far)), client.connect(Box::new(near), "server"));
+        let (mut reader, mut writer) = tokio::io::split(open.unwrap().io);
+        let reading = tokio::spawn(async move { reader.read_u8().await });
+
+        change(&format!("{of_bob}{of_ann}")).await;
+        assert!(reading.is_finished() && writer.write_u8(1).await.is_err());
+        change("damaged").await;
+        assert!(env
+            .tls()
+            .server(&folder.server("server", "ca", version))
+            .is_err_and(|e| e.to_string().contains("ca.crl")));
+        assert_eq!(meet(&*server, false, &*resuming[0]).await, Seen::Refused);
+        assert_eq!(meet(&*server, true, &*resuming[1]).await, Seen::Untrusted);
+        assert_eq!(meet(&*server, false, &*ann()).await, Seen::Refused);
+        change("").await;
+        assert_eq!(meet(&*server, false, &*ann()).await, Seen::User("ann".into()));
+    }
+}

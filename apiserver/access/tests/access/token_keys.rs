@@ -1,6 +1,6 @@
 //! Keys of service account tokens, against what PyJWT has made (`tests/token-keys/record.py`).
 
-use keelstone_access::authn::{TokenError, TokenKeys};
+use keelstone_access::authn::{resigned_secret_token, secret_token, BoundObject, TokenError, TokenKeys};
 use serde_json::{json, Value};
 
 const EC_KEY: &str = include_str!("../token-key.pem");
@@ -52,4 +52,18 @@ fn a_file_without_a_usable_key_is_refused() {
     {
         assert!(matches!(keys.accept_also(&text), Err(TokenError::Key(_))), "{text}");
     }
+}
+
+#[test]
+fn only_a_secrets_own_token_of_another_key_is_signed_anew() {
+    let (old, new) = (TokenKeys::from_pem(RSA_KEY).unwrap(), TokenKeys::from_pem(EC_KEY).unwrap());
+    let object = |name: &str| BoundObject { name: name.into(), uid: format!("uid of {name}") };
+    let resigned = |keys, held: &str| resigned_secret_token(keys, held, "n", object("robot"), object("s"));
+    let held = secret_token(&old, "n", object("robot"), object("s"));
+    assert_eq!(resigned(&old, &held), None);
+    assert_eq!(resigned(&new, &held), Some(secret_token(&new, "n", object("robot"), object("s"))));
+    for (namespace, account, secret) in [("kube-system", "robot", "s"), ("n", "admin", "s"), ("n", "robot", "t")] {
+        assert_eq!(resigned(&new, &secret_token(&old, namespace, object(account), object(secret))), None);
+    }
+    assert_eq!(resigned(&new, "a text of the user's"), None);
 }

@@ -20,7 +20,8 @@ use hyper_util::{
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelstone_client::{
     constants::{HTTP2_CONNECTIONS_MAX, PROBE_INTERVAL_MS, STREAMS_PER_CONNECTION_MAX},
-    Body, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport, TransportError,
+    Body, ChangingTransport, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport,
+    TransportError,
 };
 use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor};
 use keelstone_machinery::fence::FENCE_HEADER;
@@ -379,4 +380,23 @@ async fn tls_negotiates_http2_and_checks_the_server() {
     let refused = timeout(Duration::from_secs(5), wary.resource().create(&config("b"))).await.unwrap().unwrap_err();
     assert!(!refused.is_outcome_unknown(), "{refused:?}");
     assert!(api.get("configmaps", "n", "b").is_none());
+}
+
+#[tokio::test]
+async fn a_changed_list_of_masters_is_followed_and_a_listed_master_is_kept() {
+    let api = FakeApi::new();
+    let (first, second) = (Master::start(&api, None).await, Master::start(&api, None).await);
+    let (list, listed) = tokio::sync::watch::channel(vec![first.address.clone()]);
+    let transport = ChangingTransport::new(&Env::os(), TcpOptions::new(Vec::new()), 1, listed).unwrap();
+    let client = Client::new(Env::os(), transport);
+    for (name, masters, reaches_second) in
+        [("a", vec![&second, &first], false), ("b", vec![], false), ("c", vec![&second], true)]
+    {
+        list.send_replace(masters.iter().map(|master| master.address.clone()).collect());
+        tokio::task::yield_now().await;
+        client.resource().create(&config(name)).await.unwrap();
+        assert_eq!(second.connections() > 0, reaches_second, "{name}");
+    }
+    drop(client);
+    timeout(Duration::from_secs(20), list.closed()).await.expect("the task ends with its transport");
 }

@@ -1,5 +1,7 @@
 //! A master's certificates and tokens, as curl and OpenSSL see them.
 
+mod rotation;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -98,6 +100,26 @@ impl Cluster {
         self.who(&["-H", &format!("Authorization: Bearer {token}")])
     }
 
+    /// Makes `ann.key`, and has the controllers sign `ann.crt`.
+    fn issue_to_ann(&self) {
+        self.openssl(
+            "req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ann.key -subj /CN=ann -out ann.csr",
+        );
+        let requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+        let request = STANDARD.encode(fs::read(self.path("ann.csr")).unwrap());
+        let spec =
+            json!({"request": request, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]});
+        let mut request = self.ask("POST", requests, &json!({"metadata": {"name": "ann"}, "spec": spec}));
+        request["status"] = json!({"conditions": [{"type": "Approved", "status": "True"}]});
+        self.ask("PUT", &format!("{requests}/ann/approval"), &request);
+        eventually("the request is signed", || {
+            request = self.ask("GET", &format!("{requests}/ann"), &Value::Null);
+            request["status"]["certificate"].is_string()
+        });
+        fs::write(self.path("ann.crt"), STANDARD.decode(request["status"]["certificate"].as_str().unwrap()).unwrap())
+            .unwrap();
+    }
+
     /// A token as a node asks for it for the pod `p`.
     fn pod_token(&self) -> String {
         let spec =
@@ -126,21 +148,7 @@ fn strict_verifiers_accept_the_certificates_that_are_issued() {
         cluster.openssl(&format!("verify -x509_strict -CAfile pki/{authority}.crt pki/{name}.crt"));
     }
     let _master = cluster.start("");
-    cluster
-        .openssl("req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ann.key -subj /CN=ann -out ann.csr");
-    let requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
-    let request = STANDARD.encode(fs::read(cluster.path("ann.csr")).unwrap());
-    let spec =
-        json!({"request": request, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]});
-    let mut request = cluster.ask("POST", requests, &json!({"metadata": {"name": "ann"}, "spec": spec}));
-    request["status"] = json!({"conditions": [{"type": "Approved", "status": "True"}]});
-    cluster.ask("PUT", &format!("{requests}/ann/approval"), &request);
-    eventually("the request is signed", || {
-        request = cluster.ask("GET", &format!("{requests}/ann"), &Value::Null);
-        request["status"]["certificate"].is_string()
-    });
-    fs::write(cluster.path("ann.crt"), STANDARD.decode(request["status"]["certificate"].as_str().unwrap()).unwrap())
-        .unwrap();
+    cluster.issue_to_ann();
     cluster.openssl("verify -x509_strict -CAfile pki/ca.crt ann.crt");
 
     // Signed by hand, as many guides do it.

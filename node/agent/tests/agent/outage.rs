@@ -14,8 +14,10 @@ use http_body_util::{BodyExt, Full};
 use keelstone_agent::{
     images::{Credential, Image, ImageStore},
     runtime::{ContainerSpec, RuntimeError, SandboxSpec},
+    NodeOptions,
 };
 use keelstone_client::{Body, Client, Transport, TransportError};
+use keelstone_env::TlsFiles;
 use serde_json::{json, Value};
 
 use super::{
@@ -467,4 +469,61 @@ async fn a_pod_that_a_list_lacks_runs_on_while_lists_warn_also_under_a_new_agent
     assert_eq!(world.running("web"), running);
     quirks.warns.store(false, Ordering::SeqCst);
     world.until("the pod is gone", || world.sandboxes().is_empty()).await;
+}
+
+/// The API with tokens of the form `KEY.NUMBER`.
+struct WithKeys {
+    api: FakeApi,
+    key: Arc<AtomicUsize>,
+    issued: Arc<AtomicUsize>,
+}
+
+#[async_trait]
+impl Transport for WithKeys {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        if !request.uri().path().ends_with("/token") {
+            return self.api.send(request).await;
+        }
+        let token = format!("{}.{}", self.key.load(Ordering::SeqCst), self.issued.fetch_add(1, Ordering::SeqCst));
+        let answer = json!({"status": {"token": token, "expirationTimestamp": "2100-01-01T00:00:00Z"}});
+        Ok(Response::new(Full::new(answer.to_string().into()).map_err(|never| match never {}).boxed_unsync()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_get_new_tokens_and_root_certificates_soon_after_the_nodes_own_files_change() {
+    if !may_mount() {
+        return;
+    }
+    let (world, key, issued) = (World::new(), Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+    let (ca, mut options) = (world.dir.path().join("ca.crt"), NodeOptions::default());
+    options.tls_files = Some(TlsFiles { ca: Some(ca.clone()), ..TlsFiles::default() });
+    let runtime =
+        Arc::new(Odd { files: true, ..Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")) });
+    let client = Client::new(Env::os(), WithKeys { api: world.api.clone(), key: key.clone(), issued: issued.clone() });
+    let agent = Agent::start_with(Env::os(), world.config(), options, client, runtime.clone()).await.unwrap();
+    let process = Process { _agent: agent, runtime };
+    put(&world, "configmaps", "root", json!({"data": {"ca.crt": "old"}}));
+    let token = |path: &str| json!({"serviceAccountToken": {"path": path}});
+    let sources = json!([token("a"), token("b"), {"configMap": {"name": "root"}}]);
+    let container = json!({"name": "main", "image": "i", "volumeMounts": [{"name": "api", "mountPath": "api"}]});
+    let volumes = json!([{"name": "api", "projected": {"sources": sources}}]);
+    world.pod("web", json!({"serviceAccountName": "default", "containers": [container], "volumes": volumes}));
+    world.phase("web", "Running").await;
+    let pass = |seconds| tokio::time::sleep(Duration::from_secs(seconds));
+    pass(2).await;
+    assert_eq!(issued.load(Ordering::SeqCst), 2);
+
+    fs::write(&ca, "new").unwrap();
+    put(&world, "configmaps", "root", json!({"data": {"ca.crt": "new"}}));
+    pass(20).await;
+    assert_eq!(process.file("api", "ca.crt"), "new");
+    key.store(1, Ordering::SeqCst);
+    pass(10).await;
+    assert!(["a", "b"].iter().all(|name| process.file("api", name).starts_with("1.")));
+
+    pass(300).await;
+    let at_rest = issued.load(Ordering::SeqCst);
+    pass(100).await;
+    assert_eq!(issued.load(Ordering::SeqCst), at_rest);
 }
