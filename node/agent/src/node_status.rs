@@ -353,39 +353,30 @@ async fn renew(shared: &Shared, written: Option<Lease>) -> keelstone_client::Cli
     let renewed = Some(MicroTime(now(shared)));
     fault::pause(Point::AgentLease).await;
     let known = if written.is_some() { written } else { api.get_opt(name).await? };
-    match known {
-        Some(mut lease) => {
-            let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
-            spec.renew_time = renewed;
-            spec.holder_identity = Some(name.clone());
-            spec.lease_duration_seconds = Some(shared.config.lease_duration_s);
-            api.update(&lease).await
-        }
-        None => {
-            let node = shared.client.resource::<Node>().get_opt(name).await?;
-            let owner = node.map(|node| OwnerReference {
-                api_version: "v1".into(),
-                kind: "Node".into(),
-                name: name.clone(),
-                uid: node.uid().to_owned(),
-                ..OwnerReference::default()
-            });
-            let lease = Lease {
-                metadata: ObjectMeta {
-                    name: Some(name.clone()),
-                    namespace: Some(LEASE_NAMESPACE.into()),
-                    owner_references: owner.map(|o| vec![o]),
-                    ..ObjectMeta::default()
-                },
-                spec: Some(LeaseSpec {
-                    holder_identity: Some(name.clone()),
-                    lease_duration_seconds: Some(shared.config.lease_duration_s),
-                    renew_time: renewed,
-                    ..LeaseSpec::default()
-                }),
-            };
-            api.create(&lease).await
-        }
+    let is_new = known.is_none();
+    let mut lease = known.unwrap_or_else(|| {
+        let (name, namespace) = (Some(name.clone()), Some(LEASE_NAMESPACE.into()));
+        Lease { metadata: ObjectMeta { name, namespace, ..ObjectMeta::default() }, spec: None }
+    });
+    // The lease goes with its Node. The first renewal often comes before that is registered.
+    if lease.metadata.owner_references.as_ref().is_none_or(Vec::is_empty) {
+        let node = shared.client.resource::<Node>().get_opt(name).await?;
+        let owner = node.map(|node| OwnerReference {
+            api_version: "v1".into(),
+            kind: "Node".into(),
+            name: name.clone(),
+            uid: node.uid().to_owned(),
+            ..OwnerReference::default()
+        });
+        lease.metadata.owner_references = owner.map(|owner| vec![owner]);
+    }
+    let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
+    spec.renew_time = renewed;
+    spec.holder_identity = Some(name.clone());
+    spec.lease_duration_seconds = Some(shared.config.lease_duration_s);
+    match is_new {
+        true => api.create(&lease).await,
+        false => api.update(&lease).await,
     }
 }
 

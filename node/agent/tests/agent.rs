@@ -238,6 +238,18 @@ async fn the_node_and_its_lease_are_told() {
 }
 
 #[tokio::test]
+async fn a_lease_that_is_older_than_its_node_comes_to_belong_to_it() {
+    let world = World::new();
+    world.api.put("leases", json!({"metadata": {"name": NODE, "namespace": "kube-node-lease"}, "spec": {}}));
+    let _agent = world.agent().await;
+    let metadata =
+        |resource, namespace| world.api.get(resource, namespace, NODE).unwrap_or_default()["metadata"].clone();
+    let owner = || metadata("leases", "kube-node-lease")["ownerReferences"][0].clone();
+    world.until("the lease has an owner", || owner()["kind"] == "Node").await;
+    assert_eq!(owner()["uid"], metadata("nodes", "")["uid"]);
+}
+
+#[tokio::test]
 async fn an_agent_that_returns_leaves_containers_alone() {
     let world = World::new();
     let agent = world.agent().await;
