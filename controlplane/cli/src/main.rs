@@ -5,7 +5,6 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // the outermost leaf
 
 mod balancer;
-#[allow(dead_code)] // until restore
 mod cluster;
 mod commands;
 mod config;
@@ -57,6 +56,8 @@ enum Command {
     Remove(cluster::commands::remove::RemoveArguments),
     /// Lists this machine's certificates, or rotates those of the cluster.
     Certs(cluster::commands::certs::CertsArguments),
+    /// Makes this machine the only master of a cluster that is restored from its backup.
+    Restore(cluster::commands::restore::RestoreArguments),
     /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
     /// Turns the etcd snapshot and the authorities of a kubeadm cluster into the keys and install scripts of its new masters.
@@ -187,6 +188,7 @@ fn dispatch() -> u8 {
         Command::Token(arguments) => run(cluster::commands::token::run(arguments)),
         Command::Remove(arguments) => run(cluster::commands::remove::run(arguments)),
         Command::Certs(arguments) => run(cluster::commands::certs::run(arguments)),
+        Command::Restore(arguments) => run(cluster::commands::restore::run(arguments)),
         Command::Machines(arguments) => machines::run(arguments),
         Command::Import(arguments) => run(import::run(arguments)),
         Command::Preflight(arguments) => run(preflight::run(arguments)),

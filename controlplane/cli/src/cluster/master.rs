@@ -20,7 +20,7 @@ use super::{
     record::{Record, Settings},
     service::JoinService,
     store::{RecordStore, Seal, RECOVERY_KEY},
-    Error, FOLLOW_TIME, JOIN_PORT, RETRY_PAUSE,
+    Error, FAILURES_PER_WARNING, FOLLOW_TIME, JOIN_PORT, RETRY_PAUSE,
 };
 use crate::{
     commands::PkiFolder,
@@ -163,16 +163,17 @@ struct Follower {
 
 impl Follower {
     async fn run(mut self) {
-        let mut last_error = None;
+        let mut failures = 0;
         loop {
-            let error = self.round().await.err();
-            if let Some(error) = &error {
-                if last_error.as_ref() != Some(error) {
-                    tracing::warn!(%error, "this master cannot follow the cluster's record; it keeps trying");
-                }
-                sleep(RETRY_PAUSE).await;
+            let Err(error) = self.round().await else {
+                failures = 0;
+                continue;
+            };
+            failures += 1;
+            if failures % FAILURES_PER_WARNING == 0 {
+                tracing::warn!(%error, "this master cannot follow the cluster's record; it keeps trying");
             }
-            last_error = error;
+            sleep(RETRY_PAUSE).await;
         }
     }
 

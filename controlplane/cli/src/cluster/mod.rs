@@ -32,6 +32,8 @@ pub const JOIN_PORT: u16 = 9345;
 const FOLLOW_TIME: Duration = Duration::from_secs(3);
 /// The pause before a task tries again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A few failures in a row are normal: during an election, or while a new master has no vote.
+const FAILURES_PER_WARNING: u64 = 30;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Error {

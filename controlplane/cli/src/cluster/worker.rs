@@ -14,7 +14,7 @@ use super::{
     identity::{Identity, Role},
     keys::Issued,
     protocol::{self, Call, Sync, Update, View},
-    Error, FOLLOW_TIME, RETRY_PAUSE,
+    Error, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
 };
 use crate::{
     machines::plan::API_PORT,
@@ -24,8 +24,6 @@ use crate::{
 
 /// The file of the worker's [`View`].
 const VIEW: &str = "cluster.json";
-/// After a refusal, the pause is so many times as long.
-const REFUSED_PAUSES: u32 = 30;
 
 /// The keys of a worker that `join` has installed.
 pub struct WorkerKeys {
@@ -53,7 +51,7 @@ impl WorkerKeys {
     }
 
     async fn follow(self, mut view: View) {
-        let (mut step, mut turn, mut last_error) = (0, 0, None);
+        let (mut step, mut turn, mut failures) = (0, 0, 0);
         loop {
             let hosts = hosts(&view);
             // The first call returns at once: certificates may have ended while the machine was off.
@@ -64,16 +62,14 @@ impl WorkerKeys {
                         sleep(FOLLOW_TIME).await;
                         tracing::info!(step = newer.step, "this worker uses the cluster's current keys");
                     }
-                    (step, view, last_error) = (newer.step, newer, None);
+                    (step, view, failures) = (newer.step, newer, 0);
                 }
                 Err(error) => {
-                    turn += 1;
-                    let is_refused = matches!(error, Error::Refused(_));
-                    if is_refused || last_error.is_none() {
+                    (turn, failures) = (turn + 1, failures + 1);
+                    if failures % FAILURES_PER_WARNING == 0 {
                         tracing::warn!(%error, "this worker cannot check its certificates; it keeps trying");
                     }
-                    last_error = Some(error);
-                    sleep(RETRY_PAUSE * if is_refused { REFUSED_PAUSES } else { 1 }).await;
+                    sleep(RETRY_PAUSE).await;
                 }
             }
         }

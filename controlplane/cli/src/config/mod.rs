@@ -104,7 +104,6 @@ impl Flags {
 ///
 /// # Errors
 /// For any mistake in the file.
-#[allow(dead_code)]
 pub fn section(file: &Path, command: &str) -> Result<Vec<String>, Failure> {
     let Settings { all, mistakes } = read(file);
     match mistakes.is_empty() {

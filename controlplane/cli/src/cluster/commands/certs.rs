@@ -21,6 +21,8 @@ use crate::{
     Failure,
 };
 
+/// Within this time after its certificates have changed, an agent gives all its pods new tokens.
+const TOKEN_RENEWAL_TIME: Duration = Duration::from_secs(25);
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// After so long a step says for whom it waits.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
@@ -39,8 +41,8 @@ pub struct CertsArguments {
 enum CertsCommand {
     /// Replaces the authorities, the token key and the certificates of all machines, without a restart.
     Rotate {
-        /// Refuses the old key's tokens at once, not after 25 hours. Pods fail to call the API until their tokens are
-        /// renewed or they are replaced.
+        /// Refuses the old key's tokens at once, not after 25 hours. A program fails to call the API until it reads its
+        /// token again.
         #[arg(long)]
         revoke_tokens: bool,
         /// How long to wait for one step. The rotation goes on without this command.
@@ -104,6 +106,8 @@ async fn rotate(revoke_tokens: bool, timeout: Duration) -> Result<(), Failure> {
     let now = Env::os().unix_time_s();
     change_keys(|record| record.keys.begin_rotation(now), timeout).await?;
     if revoke_tokens {
+        eprintln!("pods get new tokens");
+        sleep(TOKEN_RENEWAL_TIME).await;
         let revoke = |record: &mut Record| {
             record.keys.drop_old_token_keys(i64::MAX);
             Ok(())

@@ -30,7 +30,7 @@ pub struct InitArguments {
     #[command(flatten)]
     machine: MachineFlags,
     /// A free address of the masters' network, which one of them holds for the API (docs/guides/api-address.md).
-    #[arg(long)]
+    #[arg(long, value_parser = crate::virtual_ip::parse)]
     virtual_ip: Option<IpAddr>,
     #[command(flatten)]
     network: NetworkFlags,

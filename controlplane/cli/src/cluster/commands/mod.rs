@@ -4,4 +4,5 @@ pub mod certs;
 pub mod init;
 pub mod join;
 pub mod remove;
+pub mod restore;
 pub mod token;

@@ -72,7 +72,7 @@ async fn restore(arguments: &RestoreArguments, who: &Identity, target: Target) -
     let folder = Path::new(if backup::is_url(from) { DOWNLOAD_DIR } else { from });
     if backup::is_url(from) {
         crate::private::folder(Path::new(host::DATA_DIR))?;
-        backup::download(from, &arguments.s3, seal.key(), target, folder).await?;
+        backup::download(from, &arguments.s3.or_configured()?, seal.key(), target, folder).await?;
     }
     if !folder.join(BACKUP_KEYS).join(RECORD).exists() {
         return Err(Failure::Usage(format!(
@@ -88,7 +88,8 @@ async fn restore(arguments: &RestoreArguments, who: &Identity, target: Target) -
     let keys = MasterKeys::create(who, seal, record)?;
     let (name, peer) = (&who.machine.name, who.machine.at(STORE_PEER_PORT));
     eprintln!("restoring the store");
-    let revision = for_server(folder, target, Path::new(MASTER_DATA), name, &format!("{name}={peer}"), &new_secret()).await?;
+    let revision =
+        for_server(folder, target, Path::new(MASTER_DATA), name, &format!("{name}={peer}"), &new_secret()).await?;
     eprintln!("restored at revision {revision}");
     Ok(keys)
 }
