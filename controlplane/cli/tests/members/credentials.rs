@@ -90,7 +90,8 @@ impl Cluster {
 
     /// The user that these arguments of curl authenticate, or the code of the refusal.
     fn who(&self, credentials: &[&str]) -> Value {
-        let arguments = [credentials, &["-H", "Content-Type: application/json", "-d", "{}"]].concat();
+        // Over HTTP/2 curl 7.88 drops an answer that comes before its request's body is sent.
+        let arguments = [credentials, &["--http1.1", "-H", "Content-Type: application/json", "-d", "{}"]].concat();
         let said = self.curl(&arguments, "/apis/authentication.k8s.io/v1/selfsubjectreviews");
         let said: Value = serde_json::from_str(&said).unwrap_or_default();
         said.pointer("/status/userInfo/username").unwrap_or(&said["code"]).clone()
