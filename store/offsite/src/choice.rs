@@ -1,0 +1,53 @@
+//! Which of a bucket's copies is restored, and which have expired. Pure.
+
+use keelstone_backup::archive::Target;
+
+use crate::{constants::SAME_MOMENT_MS, manifest::Reach, RemoteBackup};
+
+/// Why no copy is chosen.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum NoChoice {
+    NotCovered,
+    /// Several clusters cover the target, and none is clearly the successor of the others.
+    Ambiguous,
+}
+
+/// The copy that gets closest to `target`, by its position.
+///
+/// Of several clusters the newest counts, if it continues the others as a restored one does: it began after their end,
+/// at a higher revision. A drill beside the real cluster, or an empty cluster after it, must not be restored by mistake.
+pub(crate) fn choose(backups: &[RemoteBackup], target: Target) -> Result<(usize, Reach), NoChoice> {
+    let covering: Vec<_> =
+        backups.iter().enumerate().filter_map(|(at, b)| Some((at, b, b.manifest.reach(target)?))).collect();
+    let (_, newest, _) = covering.iter().max_by_key(|(_, backup, _)| backup.latest().1).ok_or(NoChoice::NotCovered)?;
+    let cluster_id = newest.cluster_id();
+    let (own, others): (Vec<_>, Vec<_>) = covering.iter().partition(|(_, backup, _)| backup.cluster_id() == cluster_id);
+    let of_cluster = backups.iter().filter(|backup| backup.cluster_id() == cluster_id);
+    let begun_unix_ms = of_cluster.clone().map(|backup| backup.manifest.created_unix_ms).min().unwrap_or(0);
+    let highest = of_cluster.map(|backup| backup.latest().0).max().unwrap_or(0);
+    let is_continued =
+        |(revision, unix_ms): (i64, u64)| revision < highest && unix_ms <= begun_unix_ms + SAME_MOMENT_MS;
+    if !others.iter().all(|(_, backup, _)| is_continued(backup.latest())) {
+        return Err(NoChoice::Ambiguous);
+    }
+    // Clocks differ, revisions do not: time decides only if a time is asked for.
+    let closeness = |backup: &RemoteBackup, reach: &Reach| match target {
+        Target::Time(_) => (reach.unix_ms, backup.latest().0),
+        _ => (0, backup.latest().0),
+    };
+    let best = own.into_iter().max_by_key(|(_, backup, reach)| closeness(backup, reach));
+    best.map(|(at, _, reach)| (*at, reach.clone())).ok_or(NoChoice::NotCovered)
+}
+
+/// Whether a copy that was last written at `modified_unix_ms` may go; `revision` is 0 if it never got a manifest.
+///
+/// It has to be older than the retention, which begins at `since_unix_ms`, and so has a later copy that reaches as far.
+/// So a cluster that is restored after weeks still keeps its predecessor's backup for a whole retention.
+pub(crate) fn has_expired(revision: i64, modified_unix_ms: u64, backups: &[RemoteBackup], since_unix_ms: u64) -> bool {
+    let replaces = |other: &RemoteBackup| {
+        other.modified_unix_ms > modified_unix_ms
+            && other.manifest.created_unix_ms < since_unix_ms
+            && other.latest().0 >= revision
+    };
+    modified_unix_ms < since_unix_ms && backups.iter().any(replaces)
+}

@@ -1,0 +1,129 @@
+use super::*;
+use crate::constants::AUDIT_INTERVAL;
+
+#[tokio::test(start_paused = true)]
+async fn a_moment_is_restored_from_the_files_that_hold_it() {
+    let site = Site::new();
+    let mut options = site.options("m1");
+    (options.backup.full_interval, options.backup.segment_bytes) = (20 * SECOND, 150);
+    let (before, master, mut moments) = (site.remote.unix_ms() - 1, site.start(options), Vec::new());
+    for _ in 0..6 {
+        let revision = site.put("key", "value");
+        sleep(SETTLE).await;
+        moments.push((revision, site.remote.unix_ms() - 1_000));
+    }
+    master.stop().await;
+    for (revision, unix_ms) in moments {
+        assert_eq!(site.download(Target::Revision(revision)).await, Ok(revision));
+        assert_eq!(site.download(Target::Time(unix_ms)).await, Ok(revision));
+        assert_eq!(Folder::new(&site.env, site.path("down")).fulls().unwrap().len(), 1);
+    }
+    for target in [Target::Revision(8), Target::Time(before)] {
+        let said = site.download(target).await.unwrap_err();
+        assert!(said.starts_with("no backup holds that moment") && said.contains("revisions 2 to 7"), "{said}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_is_gone_around_unless_that_loses_much() {
+    let site = Site::new();
+    site.back_up(site.options("departed")).await;
+    sleep(600 * SECOND).await;
+    let revision = site.put("key", "value");
+    let mut fulls = site.bucket.keys("/full-");
+    for folder in ["first", "second"] {
+        site.back_up(site.options(folder)).await;
+    }
+    fulls = site.bucket.keys("/full-").into_iter().filter(|key| !fulls.contains(key)).collect();
+    // Of two equal copies the last is chosen.
+    site.bucket.damage(&fulls[1]);
+    assert_eq!(site.download(Target::Latest).await, Ok(revision));
+    site.bucket.with(|stored| stored.objects.remove(&fulls[0]));
+    let said = site.download(Target::Latest).await.unwrap_err();
+    assert!(said.contains(&format!("{} is missing; name another", fulls[0])), "{said}");
+    assert!(!site.env.disk().exists(&site.path("down")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_follows_a_master_that_replaces_pieces() {
+    let site = Site::new();
+    let master = site.start(site.options("m1"));
+    sleep(SETTLE).await;
+    site.put("key", "value");
+    sleep(SETTLE).await;
+    let (backup, piece) = (site.remote.furthest(None).await.unwrap(), site.bucket.keys("/log-").remove(0));
+    site.put("key", &"a long value ".repeat(100));
+    sleep(2 * AUDIT_INTERVAL + SETTLE).await;
+    assert_eq!(site.bucket.keys(&piece), [""; 0]);
+    let expected = async { Digest::of_state(&site.mvcc, 2).map(Some) };
+    assert_eq!(site.remote.try_restore(&backup, &site.scratch("trial"), expected).await.unwrap(), 1);
+    master.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trial_finds_damage_and_has_it_mended() {
+    let site = Site::new();
+    site.put("key", "value");
+    let options = || OffsiteOptions { trial_interval: 40 * SECOND, ..site.options("m1") };
+    let master = site.start(options());
+    sleep(2 * SETTLE).await;
+    let first = master.offsite.status().trial_unix_ms;
+    assert!(first > 0 && !site.env.disk().exists(&site.path("m1/trial")));
+    master.stop().await;
+
+    site.bucket.damage(&site.bucket.keys("/full-")[0]);
+    let master = site.start(options());
+    sleep(2 * SETTLE).await;
+    assert_eq!(master.offsite.status().trial_error, None, "a restart is no reason for a trial");
+    sleep(3 * SETTLE).await;
+    let status = master.offsite.status();
+    assert_eq!(status.trial_unix_ms, first);
+    assert!(status.trial_error.unwrap().contains("changed, cut or renamed"));
+    sleep(6 * SETTLE).await;
+    let status = master.offsite.status();
+    assert!(status.trial_unix_ms > first && status.trial_error.is_none(), "{status:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trial_fails_on_another_value_and_on_a_full_disk() {
+    let (site, other) = (Site::new(), Site::new());
+    site.put("key", "value");
+    other.put("key", "other");
+    site.back_up(site.options("m1")).await;
+    let (backup, mut scratch) = (site.remote.furthest(Some(1)).await.unwrap(), site.scratch("trial"));
+    let tried = site.remote.try_restore(&backup, &scratch, async { Digest::of_state(&other.mvcc, 2).map(Some) }).await;
+    assert!(tried.unwrap_err().to_string().contains("1 keys at revision 2 that differ from the store's"));
+    scratch.free_bytes = |_| Some(1_000);
+    let tried = site.remote.try_restore(&backup, &scratch, async { Ok(None) }).await;
+    assert!(tried.unwrap_err().to_string().starts_with("a trial restore needs 1 MiB"));
+    assert!(site.remote.furthest(Some(2)).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_replaced_copies_of_this_key_and_prefix_expire() {
+    let mut site = Site::new();
+    let own = site.remote.clone();
+    site.back_up(site.options("departed")).await;
+    let departed = site.bucket.keys("");
+    site.remote = Remote::new(&site.env, site.bucket.clone(), "p/", Key::parse(&KEY.to_uppercase()).unwrap());
+    assert!(site.download(Target::Latest).await.unwrap_err().contains("wrong key"));
+    site.back_up(site.options("departed")).await;
+    site.remote = Remote::new(&site.env, site.bucket.clone(), "p/deeper/", Key::parse(KEY).unwrap());
+    site.back_up(site.options("departed")).await;
+    site.remote = own;
+    let unfinished = "p/0000000000000001/m2-0000000000000002/full-0000000000000003-0-1";
+    for key in [unfinished, "p/notes.txt", "p/0000000000000001/m2-0000000000000002/notes.txt"] {
+        site.bucket.put(key, Bytes::new()).await.unwrap();
+    }
+    sleep(SETTLE).await;
+    let before_successor = site.remote.unix_ms();
+    site.put("key", "value");
+    site.back_up(site.options("successor")).await;
+
+    let mut all = site.bucket.keys("");
+    site.remote.expire("", before_successor).await.unwrap();
+    assert_eq!(site.bucket.keys(""), all);
+    site.remote.expire("", u64::MAX).await.unwrap();
+    all.retain(|key| !departed.contains(key) && key != unfinished);
+    assert_eq!(site.bucket.keys(""), all);
+}
