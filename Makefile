@@ -249,6 +249,13 @@ e2e-import: deps ## a cluster that kubeadm has made moves in, and all its object
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
 
+# Runs the ignored tests of `members` that $1 names, with SeaweedFS, in a network without a way out.
+with-s3 = $(ROCKS) && weed="$$($(SCRIPTS)/program weed)" && PATH="$$(dirname "$$weed"):$$PATH" \
+	cargo test --workspace --test members --config "target.'cfg(unix)'.runner='$(abspath $(SCRIPTS))/offline'" -- --ignored $1
+
+e2e-s3: deps ## backups in a real S3 server: outages, kills, damage, trial restores, a restore to a moment (root, micromamba)
+	@$(call with-s3,s3:: --skip s3::measure)
+
 e2e-cloud: deps build-chaos ## three zones under Kubernetes' own cloud controllers, with a fake cloud; one zone is lost (root, Go)
 	@cd chaos/e2e/cloud/controller && CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(abspath $(BIN))/cloud-controller .
 	@CLOUD_CONTROLLER=$(abspath $(BIN))/cloud-controller chaos/e2e/on-bed chaos/e2e/cloud/cases.txt $(BIN)/keelstone-chaos $(DIR)/cloud $(BIN)/keelstone
@@ -356,6 +363,10 @@ bench-scheduler: deps ## compares three masters with kube-scheduler from end to 
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--kube-scheduler "$$programs/kube-scheduler" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+
+bench-backup: deps ## writes beside a full backup of 1 GiB (MIB=N), its upload and a trial restore (MEASURED=PROGRAM names a program); prints figures, asserts none (root, micromamba)
+	@$(if $(MEASURED),true,$(call release-programs,keelstone))
+	@export MEASURED=$(abspath $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone)); $(call with-s3,s3::measure --nocapture)
 
 bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
 	@$(call release-programs,keelstone keelstone-api-bench)

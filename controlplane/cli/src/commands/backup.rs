@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
+use clap::{Args, FromArgMatches};
 use keelstone_apiserver::machine_authorities;
 use keelstone_backup::archive::{RecorderOptions, Target};
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{duration, read};
-use crate::Failure;
+use crate::{config, Failure};
 
 /// The niceness of the threads that upload and restore on trial: a tenth of a processor when all are busy.
 const NICENESS: libc::c_int = 10;
@@ -83,6 +83,23 @@ fn variable(name: &str) -> Option<String> {
 }
 
 impl S3Arguments {
+    /// These flags, and for those that are not given the values that this machine's master would have.
+    pub fn or_configured(&self) -> Result<Self, Failure> {
+        let mut flags = config::section(Path::new(config::DEFAULT_PATH), "server")?;
+        flags.retain(|flag| flag.starts_with("--backup-s3-"));
+        let command = Self::augment_args(clap::Command::new("server").no_binary_name(true));
+        let configured = Self::from_arg_matches(&command.try_get_matches_from(flags)?)?;
+        Ok(Self {
+            backup_s3_endpoint: self.backup_s3_endpoint.clone().or(configured.backup_s3_endpoint),
+            backup_s3_region: self.backup_s3_region.clone().or(configured.backup_s3_region),
+            backup_s3_credentials_file: self
+                .backup_s3_credentials_file
+                .clone()
+                .or(configured.backup_s3_credentials_file),
+            backup_s3_ca_file: self.backup_s3_ca_file.clone().or(configured.backup_s3_ca_file),
+        })
+    }
+
     fn credentials(&self) -> Result<CredentialSource, Failure> {
         let file = |path| CredentialSource::File { path, profile: variable("AWS_PROFILE").unwrap_or("default".into()) };
         let fixed = || {
@@ -94,12 +111,18 @@ impl S3Arguments {
         };
         let shared = || Some(file(variable("AWS_SHARED_CREDENTIALS_FILE")?.into()));
         let hint = "S3 needs --backup-s3-credentials-file, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        self.backup_s3_credentials_file.clone().map(file).or_else(fixed).or_else(shared).ok_or(Failure::Usage(hint.into()))
+        self.backup_s3_credentials_file
+            .clone()
+            .map(file)
+            .or_else(fixed)
+            .or_else(shared)
+            .ok_or(Failure::Usage(hint.into()))
     }
 
     async fn remote(&self, url: &S3Url, key: Key) -> Result<Remote, Failure> {
         let env = Env::os();
-        let given = |flag: &Option<String>, names: [&str; 2]| flag.clone().or_else(|| names.into_iter().find_map(variable));
+        let given =
+            |flag: &Option<String>, names: [&str; 2]| flag.clone().or_else(|| names.into_iter().find_map(variable));
         let endpoint = given(&self.backup_s3_endpoint, ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
         let authorities = match &self.backup_s3_ca_file {
             Some(path) => Authorities::File(path.clone()),
@@ -175,7 +198,11 @@ pub struct Uploading {
 
 impl OffsiteArguments {
     /// `None` without `--backup-url`. Does not ask the bucket: a master must start without it.
-    pub async fn prepare(&self, backup: Option<&RecorderOptions>, pki_dir: &Path) -> Result<Option<Prepared<'_>>, Failure> {
+    pub async fn prepare(
+        &self,
+        backup: Option<&RecorderOptions>,
+        pki_dir: &Path,
+    ) -> Result<Option<Prepared<'_>>, Failure> {
         let Some(url) = &self.backup_url else { return Ok(None) };
         let backup = backup.cloned().ok_or(Failure::Usage("--backup-url needs --backup-dir".into()))?;
         if self.backup_upload_interval.is_some_and(|interval| interval < Duration::from_millis(100)) {

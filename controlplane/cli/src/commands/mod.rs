@@ -4,6 +4,7 @@ mod access;
 pub mod agent;
 pub mod apiserver;
 mod audit;
+pub mod backup;
 pub mod balancer;
 pub mod dns;
 pub mod hollow;
@@ -16,7 +17,7 @@ mod node_services;
 pub mod proxy;
 pub mod server;
 pub mod store;
-mod store_tools;
+pub mod store_tools;
 mod tokens;
 
 use std::{future::Future, path::Path, time::Duration};

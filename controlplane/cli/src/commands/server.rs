@@ -73,6 +73,8 @@ pub struct ServerArguments {
     /// The number of full backups to keep in --backup-dir.
     #[arg(long, default_value_t = FULLS_KEPT)]
     backup_keep: usize,
+    #[command(flatten)]
+    offsite: super::backup::OffsiteArguments,
     /// All masters' API servers, host:port,...; the scheduler and the controllers fail over among them.
     #[arg(long, value_delimiter = ',')]
     masters: Vec<String>,
@@ -139,6 +141,7 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
         arguments.masters = keys.masters();
     }
     let config = config(&arguments)?;
+    let offsite = arguments.offsite.prepare(config.store.backup.as_ref(), &arguments.pki_dir).await?;
     // The first is its own.
     let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
     let machine = skew::Machine { role: skew::Role::Master, folder: &arguments.data_dir, masters: others, tls };
@@ -180,6 +183,7 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
         let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
         keys.start(&env, master.store().kv(), arguments.backup_dir.as_deref(), encryption).await?;
     }
+    let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
     state.discard_damaged().await;
     skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
@@ -192,6 +196,9 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
     stop_within(master.shutdown()).await;
     if let Some(address) = virtual_ip {
         address.release().await;
+    }
+    if let Some(uploading) = uploading {
+        uploading.finish().await;
     }
     ended
 }

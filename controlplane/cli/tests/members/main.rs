@@ -13,6 +13,7 @@ mod masters;
 mod released;
 mod restarts;
 mod restore;
+mod s3;
 mod site;
 mod space;
 mod upgrade;

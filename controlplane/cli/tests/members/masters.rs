@@ -33,6 +33,17 @@ impl Cluster {
     /// Starts the cluster that `dir` has, or a new one.
     pub fn up_in(dir: TempDir) -> Self {
         start(dir.path());
+        Self::running_in(dir)
+    }
+
+    /// Starts a new cluster of one master.
+    pub fn of_one() -> Self {
+        let dir = TempDir::new().unwrap();
+        start_masters(dir.path(), "1");
+        Self::running_in(dir)
+    }
+
+    fn running_in(dir: TempDir) -> Self {
         let read = |name: &str| fs::read_to_string(dir.path().join("pki").join(name)).unwrap();
         let identity = Some((read("admin.crt"), read("admin.key")));
         let tls = ClientTls { ca: read("ca.crt"), identity, alpn: vec!["http/1.1".into()] };
@@ -134,8 +145,12 @@ impl Drop for Cluster {
 
 /// Starts what does not run, and waits until all are ready.
 pub fn start(dir: &Path) {
+    start_masters(dir, "3");
+}
+
+fn start_masters(dir: &Path, masters: &str) {
     let dir = dir.to_str().unwrap();
-    ok(&["up", "--dir", dir, "--masters", "3", "--workers", "0", "--port", "0", "--runtime", "hollow"]);
+    ok(&["up", "--dir", dir, "--masters", masters, "--workers", "0", "--port", "0", "--runtime", "hollow"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use clap::Args;
 use keelstone_backup::archive::{GrpcSource, GrpcSourceOptions};
 use keelstone_env::{ClientTls, Env};
 use keelstone_etcd_api::pb::{self, auth_client::AuthClient};
+use keelstone_store_client::{GrpcKv, GrpcKvOptions, User};
 
 use crate::{commands::read, Failure};
 
@@ -38,6 +39,14 @@ impl ClientFlags {
     pub async fn source(&self, env: &Env) -> Result<GrpcSource, Failure> {
         let Connection { endpoints, tls, token } = self.connection(env).await?;
         GrpcSource::new(env, GrpcSourceOptions { endpoints, tls, token })
+            .map_err(|error| Failure::Usage(format!("--endpoints: {error}")))
+    }
+
+    pub async fn kv(&self, env: &Env) -> Result<GrpcKv, Failure> {
+        let Connection { endpoints, tls, .. } = self.connection(env).await?;
+        let user = self.user.as_ref().and_then(|user| user.split_once(':'));
+        let user = user.map(|(name, password)| User { name: name.to_owned(), password: password.to_owned() });
+        GrpcKv::new(env, GrpcKvOptions { tls, user, ..GrpcKvOptions::new(endpoints) })
             .map_err(|error| Failure::Usage(format!("--endpoints: {error}")))
     }
 

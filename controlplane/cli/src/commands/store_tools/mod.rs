@@ -1,13 +1,14 @@
-//! `keelstone store snapshot|restore|import|export|verify|backup|member|recover`: snapshots and backups of the store,
-//! its members, and the way out when their quorum is lost.
+//! `keelstone store snapshot|restore|import|export|verify|trial-restore|backup|member|recover`: snapshots and backups
+//! of the store, its members, and the way out when their quorum is lost.
 
 mod backup;
 mod client;
 mod export;
 mod member;
 mod recover;
-mod restore;
+pub mod restore;
 mod snapshot;
+mod trial;
 mod verify;
 
 use clap::Subcommand;
@@ -27,6 +28,8 @@ pub enum StoreTool {
     Export(export::ExportArguments),
     /// Checks snapshot files, backups and stopped members' data, and reports every corruption with its location.
     Verify(verify::VerifyArguments),
+    /// Restores a backup from S3 into a temporary directory, and compares it with the running store.
+    TrialRestore(Box<trial::TrialArguments>),
     /// Backs up a running store to a directory, continuously.
     Backup(backup::BackupArguments),
     /// Lists, adds, removes, moves, promotes and replaces members of a running store.
@@ -43,6 +46,7 @@ pub async fn run(tool: StoreTool) -> Result<(), Failure> {
         StoreTool::Import(arguments) => restore::run(*arguments, restore::Revisions::Kept).await,
         StoreTool::Export(arguments) => export::run(&arguments).await,
         StoreTool::Verify(arguments) => verify::run(arguments).await,
+        StoreTool::TrialRestore(arguments) => trial::run(*arguments).await,
         StoreTool::Backup(arguments) => backup::run(arguments).await,
         StoreTool::Member(arguments) => member::run(arguments).await,
         StoreTool::Recover(arguments) => recover::run(arguments).await,

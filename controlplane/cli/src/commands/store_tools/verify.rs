@@ -8,13 +8,22 @@ use keelstone_backup::{
 use keelstone_env::Env;
 use keelstone_mvcc::{Mvcc, MvccOptions};
 
-use crate::{commands::store::open_engine, Failure};
+use super::trial::temporary_dir;
+use crate::{
+    commands::{
+        backup::{is_url, BucketArguments},
+        store::open_engine,
+    },
+    Failure,
+};
 
 #[derive(Args)]
 pub struct VerifyArguments {
-    /// Snapshot files, log segments, backup directories, or data directories of stopped members.
+    /// Snapshot files, log segments, backup directories, backups at s3://bucket/prefix, or data directories of stopped members.
     #[arg(required = true)]
     paths: Vec<PathBuf>,
+    #[command(flatten)]
+    bucket: BucketArguments,
 }
 
 /// Looks at all of them, then fails if anything was wrong.
@@ -22,19 +31,49 @@ pub async fn run(arguments: VerifyArguments) -> Result<(), Failure> {
     let env = Env::os();
     let mut faults = 0;
     for path in arguments.paths {
-        let (worker, checked) = (env.clone(), path.clone());
-        match env.offload(move || verify(&worker, &checked)).await {
-            Ok(lines) => lines.iter().for_each(|line| println!("{}: ok: {line}", path.display())),
-            Err(wrong) => {
-                faults += wrong.len();
-                wrong.iter().for_each(|fault| println!("{}: WRONG: {fault}", path.display()));
-            }
+        let name = path.display().to_string();
+        if is_url(&name) {
+            faults += bucket(&env, &name, &arguments.bucket).await?;
+            continue;
         }
+        let worker = env.clone();
+        faults += tell(&name, env.offload(move || verify(&worker, &path)).await);
     }
     match faults {
         0 => Ok(()),
         faults => Err(Failure::Failed(format!("{faults} things are wrong"))),
     }
+}
+
+/// Prints what was found of one thing; returns the number of its faults.
+fn tell(name: &str, found: Result<Vec<String>, Vec<String>>) -> usize {
+    found.iter().flatten().for_each(|line| println!("{name}: ok: {line}"));
+    let faults = found.err().unwrap_or_default();
+    faults.iter().for_each(|fault| println!("{name}: WRONG: {fault}"));
+    faults.len()
+}
+
+/// Downloads and verifies each master's copy below `url`; returns the number of faults.
+async fn bucket(env: &Env, url: &str, flags: &BucketArguments) -> Result<usize, Failure> {
+    let remote = flags.remote(url).await?;
+    let found = match remote.find().await {
+        Ok(found) => found,
+        Err(error) => return Ok(tell(url, Err(vec![error.to_string()]))),
+    };
+    let mut faults = tell(url, Err(found.unreadable.iter().map(ToString::to_string).collect()));
+    for copy in &found.backups {
+        let (worker, dir) = (env.clone(), temporary_dir(env));
+        let verified = match remote.download_all(copy, &dir).await {
+            Ok(()) => {
+                let verify = move || (backup(&worker, &dir), worker.disk().remove_dir_all(&dir));
+                let (verified, removed) = env.offload(verify).await;
+                removed.map(|()| verified)?
+            }
+            Err(error) => Err(vec![error.to_string()]),
+        };
+        faults += tell(&remote.url_of(copy), verified);
+    }
+    Ok(faults)
 }
 
 /// Lines that describe the data at `path`, or the faults found in it.

@@ -1,0 +1,121 @@
+//! The latency of writes beside a full backup, its upload and a trial restore (`make bench-backup`). Asserts no figure.
+
+use std::{
+    fs,
+    process::{Command, Stdio},
+    sync::{Arc, Mutex},
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use keelstone_backup::{archive::Folder, constants::FULL_INTERVAL};
+use keelstone_env::Env;
+use keelstone_store_client::GrpcKv;
+use nix::sys::signal::Signal;
+use tokio::{runtime::Runtime, task::JoinSet};
+
+use super::{create, metric, put, server::S3Server, store, with_backup};
+use crate::{
+    common::{Running, KEELSTONE},
+    masters::Cluster,
+};
+
+const VALUE_BYTES: usize = 16 << 10;
+const FILLERS: usize = 16;
+const WRITE_INTERVAL: Duration = Duration::from_millis(5);
+/// Time after a start in which nothing is measured, and then the quiet time.
+const PHASE: Duration = Duration::from_secs(20);
+const PHASE_TIME_MAX: Duration = Duration::from_secs(1800);
+
+#[test]
+#[ignore = "a measurement: make bench-backup"]
+fn latency_of_writes() {
+    let program = std::env::var("MEASURED").unwrap_or(KEELSTONE.into());
+    let bytes = std::env::var("MIB").map_or(1024, |mib| mib.parse::<usize>().unwrap()) << 20;
+    let (cluster, runtime) = (Cluster::of_one(), Runtime::new().unwrap());
+    let s3 = S3Server::beside(&cluster);
+    let flags = with_backup(&cluster, "m1", &s3.http());
+    let start = |trials: &str| {
+        let mut command = Command::new(&program);
+        let master =
+            Running::spawn(command.args(&flags).args(["--backup-trial-interval", trials]).stderr(Stdio::null()));
+        let revision = create(&cluster, "started");
+        until(|| metric(&cluster, 0, "s3_revision") >= revision);
+        (master, runtime.block_on(async { Arc::new(store(&cluster)) }))
+    };
+
+    let (master, store) = start("0");
+    let fill = |filler| {
+        let store = Arc::clone(&store);
+        async move {
+            for number in 0..bytes / VALUE_BYTES / FILLERS {
+                put(&store, format!("fill/{filler}/{number}"), VALUE_BYTES).await;
+            }
+        }
+    };
+    runtime.block_on(async { JoinSet::from_iter((0..FILLERS).map(fill)).join_all().await });
+    until_complete(&cluster);
+    master.signal(Signal::SIGTERM);
+
+    // A full backup is due a day after the time in the last one's name.
+    let (folder, due) = (Folder::new(&Env::os(), cluster.path("m1-backup")), Instant::now() + 2 * PHASE);
+    let (last, now_s) = (folder.fulls().unwrap().pop().unwrap(), Env::os().unix_time_s().cast_unsigned());
+    let unix_s = now_s + 2 * PHASE.as_secs() + 1 - FULL_INTERVAL.as_secs();
+    fs::rename(&last.path, folder.full(last.revision, unix_s * 1000)).unwrap();
+    let (master, store) = start("0");
+    println!("\nOne master with {} MiB, 200 writes of 1 KiB a second, SeaweedFS on the same machine.\n", bytes >> 20);
+    println!("| during | seconds | median, ms | p99, ms | maximum, ms |\n|---|---|---|---|---|");
+    sleep((due - PHASE).saturating_duration_since(Instant::now()));
+    measure(&runtime, &store, "no full backup", || sleep(due.saturating_duration_since(Instant::now())));
+    measure(&runtime, &store, "a full backup and its upload", || {
+        until(|| folder.fulls().unwrap().len() > 1);
+        until_complete(&cluster);
+    });
+    master.signal(Signal::SIGTERM);
+
+    let (_master, store) = start("1s");
+    let tried = || metric(&cluster, 0, "trial_success_unix_seconds");
+    until(|| tried() > 0);
+    let first = tried();
+    measure(&runtime, &store, "a trial restore", || until(|| tried() > first));
+}
+
+fn until(holds: impl Fn() -> bool) {
+    let begun = Instant::now();
+    while !holds() {
+        assert!(begun.elapsed() < PHASE_TIME_MAX, "the master does not get on");
+        sleep(Duration::from_millis(500));
+    }
+}
+
+/// Waits until the bucket has all that is written now.
+fn until_complete(cluster: &Cluster) {
+    let now_s = Env::os().unix_time_s();
+    until(|| metric(cluster, 0, "s3_complete_unix_seconds") > now_s);
+}
+
+/// Prints a row about the writes during `phase`. Each counts from when it was due, however slow the earlier ones are.
+fn measure(runtime: &Runtime, store: &Arc<GrpcKv>, name: &str, phase: impl FnOnce()) {
+    let (latencies, begun) = (Arc::new(Mutex::new(Vec::new())), Instant::now());
+    let (store, noted) = (Arc::clone(store), Arc::clone(&latencies));
+    let load = runtime.spawn(async move {
+        let (mut ticks, mut writes) = (tokio::time::interval(WRITE_INTERVAL), JoinSet::new());
+        for number in 0_u64.. {
+            let (due, store, noted) = (ticks.tick().await, Arc::clone(&store), Arc::clone(&noted));
+            writes.spawn(async move {
+                put(&store, format!("load/{}", number % 100), 1 << 10).await;
+                noted.lock().unwrap().push(due.elapsed());
+            });
+            while let Some(written) = writes.try_join_next() {
+                written.unwrap();
+            }
+        }
+    });
+    phase();
+    load.abort();
+    assert!(runtime.block_on(load).unwrap_err().is_cancelled(), "a write failed");
+    let mut latencies = latencies.lock().unwrap();
+    latencies.sort();
+    let at = |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1000.0;
+    println!("| {name} | {} | {:.1} | {:.1} | {:.0} |", begun.elapsed().as_secs(), at(50), at(99), at(100));
+}
