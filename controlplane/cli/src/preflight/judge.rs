@@ -25,8 +25,6 @@ pub const RUNTIME_FLAGS: &str = "RUNTIME_FLAGS";
 pub const CNI_PLUGIN_DIRS: [&str; 3] = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"];
 /// Those of our pod network, and the one that containerd calls by itself.
 const CNI_PLUGINS: [&str; 4] = ["bridge", "host-local", "portmap", "loopback"];
-/// The port at which masters serve joins. Those of `init` and `join` do, whose units have `--config`.
-const JOIN_PORT: u16 = 9345;
 /// A commit's date is by the clock of its author, which may be off as well.
 const CLOCK_BEHIND_BUILD_S_MAX: i64 = 24 * 3600;
 
@@ -171,8 +169,9 @@ pub fn listeners(service: &Service) -> Vec<Listener> {
     };
     let (members, own) = (service.value("initial-cluster"), format!("{}=", service.value("name")));
     addresses.extend(members.split(',').filter_map(|member| member.strip_prefix(&own)?.parse::<SocketAddr>().ok()));
+    // Masters of `init` and `join` serve joins, and their units have this flag.
     if service.command == "server" && !service.value("config").is_empty() {
-        addresses.push((Ipv4Addr::UNSPECIFIED, JOIN_PORT).into());
+        addresses.push((Ipv4Addr::UNSPECIFIED, crate::cluster::JOIN_PORT).into());
     }
     let mut all: Vec<Listener> = addresses.into_iter().map(|address| Listener { address, has_udp: false }).collect();
     if has_proxy(service) {

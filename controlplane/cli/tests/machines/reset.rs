@@ -41,7 +41,7 @@ fn data_is_destroyed_only_after_a_yes_and_no_mounted_volume_with_it() {
         echo 'FLAGS="--runtime process --mistyped"' >/etc/keelstone/agent.flags
         # A volume of the same file system, with a mount inside it that its own place shares; and one that it hides.
         node=/var/lib/keelstone/node data=/var/lib/data
-        mkdir -p $data/inner $node/pods/p/volume/hidden /var/lib/keelstone/backup
+        mkdir -p $data/inner $node/pods/p/volume/hidden /var/lib/keelstone/{backup,mine}
         mount --make-shared /var/lib
         mount -t tmpfs inner $data/inner
         touch $data/file $data/inner/file volume/file
@@ -55,12 +55,12 @@ fn data_is_destroyed_only_after_a_yes_and_no_mounted_volume_with_it() {
         [ -f /var/lib/keelstone/master/log -a -f /etc/systemd/system/keelstone-agent.service ]
         echo yes | "$KEELSTONE" reset
         ls $data/file $data/inner/file volume/file
-        [ "$(find /var/lib/keelstone /etc/systemd/system -mindepth 1 -printf '%f\n' | sort | xargs)" = 'backup master' ]
+        [ "$(find /var/lib/keelstone /etc/systemd/system -mindepth 1 -printf '%f\n' | sort | xargs)" = 'master mine' ]
         [ ! -e /etc/keelstone ]
         "$KEELSTONE" reset </dev/null"#;
     let Some(said) = on_a_machine(script) else { return };
     assert!(said.contains("This destroys the master's data in /var/lib/keelstone/master."), "{said}");
-    assert!(said.contains("kept /var/lib/keelstone/backup"), "{said}");
+    assert!(said.contains("kept /var/lib/keelstone/mine"), "{said}");
 }
 
 #[test]
@@ -77,6 +77,9 @@ fn a_reset_that_has_stopped_is_repeated_and_leaves_what_others_have() {
         ip link add keelstone0 up type bridge && ip link add veth1 master keelstone0 type veth peer name inside
         ip route add 10.88.2.0/24 via 10.0.0.22 proto 75
         ip address add 10.0.0.64/32 dev eth0 valid_lft 120 preferred_lft 0
+        echo 'FLAGS="--config /etc/keelstone/config.yaml"' >/etc/keelstone/server.flags
+        echo 'server: {virtual-ip: 10.0.0.10, data-dir: /var/lib/moved, mistyped: 1}' >/etc/keelstone/config.yaml
+        mv /var/lib/keelstone/master /var/lib/moved && ip address add 10.0.0.10/32 dev eth0 valid_lft 100 preferred_lft 0
         nft add table ip keelstone && nft add table ip keelstone-pods
         iptables -t nat -N CNI-DN-a && iptables -t nat -N CNI-HOSTPORT-DNAT && iptables -t nat -A PREROUTING -j CNI-HOSTPORT-DNAT
         iptables -t nat -A CNI-HOSTPORT-DNAT -m comment --comment 'dnat name: "keelstone" id: "a"' -j CNI-DN-a
@@ -87,9 +90,10 @@ fn a_reset_that_has_stopped_is_repeated_and_leaves_what_others_have() {
         PATH=$PATH:$PWD/bin "$KEELSTONE" reset --yes 2>&1 && false || [ $? = 1 ]
         "$KEELSTONE" reset --yes --force
         state | diff before -
-        [ ! -e /var/lib/keelstone ]
+        [ ! -e /var/lib/keelstone -a ! -e /var/lib/moved ]
         # Now these are a kubelet's.
         mkdir -p /var/log/pods/p /var/lib/kubelet && "$KEELSTONE" reset && ls -d /var/log/pods/p /var/lib/kubelet"#;
     let Some(said) = on_a_machine(script) else { return };
     assert!(said.contains("start containerd and repeat, or pass --force"), "{said}");
+    assert!(said.contains("removed the virtual IP 10.0.0.10") && said.contains("server.mistyped"), "{said}");
 }

@@ -70,3 +70,20 @@ fn pods_become_host_processes_only_on_request() {
     assert!(output.status.code() == Some(2) && said.contains("--runtime process"), "{said}");
     assert!(!dir.path().join("cluster.json").exists());
 }
+
+#[test]
+fn a_mistake_in_the_configuration_file_is_named_with_its_place() {
+    let dir = TempDir::new().unwrap();
+    let file = dir.path().join("config.yaml").display().to_string();
+    let ingress = ["ingress", "--address", "127.0.0.1", "--config", &file];
+    assert!(refusal(&ingress).contains(&format!("{file}: No such file")));
+    for (text, expected) in [
+        ("server:\n  virtualip: 10.0.0.10", ":2: server.virtualip: no such key; did you mean virtual-ip?"),
+        ("ingress:\n  address: here", ":2: ingress.address: invalid value 'here'"),
+        ("ingress:\n  kubeconfig: /no/such/file", ":2: ingress.kubeconfig)"),
+    ] {
+        fs::write(&file, text).unwrap();
+        let said = refusal(&ingress);
+        assert!(said.contains(&format!("{file}{expected}")), "{said}");
+    }
+}
