@@ -11,6 +11,8 @@ const RENEWAL: Duration = Duration::from_secs(1);
 /// whichever answer comes first, but every announcement.
 pub const BURST_INTERVAL: Duration = Duration::from_millis(200);
 const BURST: Duration = Duration::from_secs(LIFETIME_S as u64 + 1);
+/// A ready master waits so long for a new leader's first announcement. One that has just been restarted may not be ready.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_millis(350);
 /// Masters wait up to so much longer, at random, so that the first to end a silence is heard by the others.
 pub const JITTER_MAX: Duration = Duration::from_secs(1);
 
@@ -28,13 +30,13 @@ pub enum Fitness {
 }
 
 impl Fitness {
-    /// The interval of a holder's announcements. A holder that is not ready lets a ready master's patience run out.
+    /// The interval of a holder's announcements. A holder that is not ready outlasts a ready master's time-out.
     fn interval(self) -> Duration {
         Duration::from_secs(if matches!(self, Self::Ready | Self::Leader) { 1 } else { 5 })
     }
 
     /// The silence after which a master takes the address.
-    fn patience(self) -> Duration {
+    fn timeout(self) -> Duration {
         self.interval() + Duration::from_secs(2)
     }
 }
@@ -53,6 +55,8 @@ pub struct Claim {
     /// When another master last announced the address, or this one could not have heard it.
     heard: Instant,
     has_heard: bool,
+    /// When the store got a leader that has not been heard yet.
+    elected: Option<Instant>,
     holding: Option<Holding>,
 }
 
@@ -66,7 +70,7 @@ struct Holding {
 
 impl Claim {
     pub fn new(now: Instant) -> Self {
-        Self { heard: now, has_heard: false, holding: None }
+        Self { heard: now, has_heard: false, elected: None, holding: None }
     }
 
     pub fn is_held(&self) -> bool {
@@ -75,17 +79,24 @@ impl Claim {
 
     /// Whether another master holds the address, so that only the leader has anything to decide.
     pub fn is_settled(&self, now: Instant) -> bool {
-        self.has_heard && !self.is_held() && now < self.heard + Fitness::Ready.patience()
+        self.has_heard && self.elected.is_none() && !self.is_held() && now < self.heard + Fitness::Ready.timeout()
+    }
+
+    /// The store has a new leader, which should announce the address at once.
+    pub fn expect_leader(&mut self, now: Instant) {
+        self.elected = Some(now);
     }
 
     /// `has_rival`: another machine has announced the address since the last step. `jitter` is below [`JITTER_MAX`].
     pub fn step(&mut self, now: Instant, fitness: Fitness, has_rival: bool, jitter: Duration) -> Step {
         let is_leader = fitness == Fitness::Leader;
         if !is_leader && (has_rival || fitness == Fitness::Unplugged) {
-            (self.heard, self.has_heard) = (now, has_rival);
+            (self.heard, self.has_heard, self.elected) = (now, has_rival, None);
             return Step { release: self.holding.take().is_some(), ..Step::default() };
         }
-        if !is_leader && !self.is_held() && now < self.heard + fitness.patience() + jitter {
+        let is_leader_late = self.elected.is_some_and(|elected| now >= elected + NEW_LEADER_TIMEOUT + jitter / 4);
+        let is_due = now >= self.heard + fitness.timeout() + jitter || (fitness == Fitness::Ready && is_leader_late);
+        if !(is_leader || is_due || self.is_held()) {
             return Step::default();
         }
         let new = Holding { renew: now, announced: None, interval: fitness.interval(), burst_end: now + BURST };
@@ -175,6 +186,16 @@ mod tests {
         network.run(100, [Some(Leader), Some(Ready), Some(Ready)]);
         let changes = network.run(500, [Some(Alive), Some(Alive), Some(Ready)]);
         assert!(matches!(changes.last(), Some((..=25, holders)) if *holders == [2]), "{changes:?}");
+    }
+
+    #[test]
+    fn a_new_leader_that_is_not_ready_is_not_waited_for() {
+        for (new_leader, expected) in [(Alive, vec![(0, vec![]), (1, vec![1])]), (Leader, vec![(0, vec![2])])] {
+            let mut network = Network::new();
+            network.run(100, [Some(Leader), Some(Ready), Some(Ready)]);
+            network.claims.iter_mut().for_each(|claim| claim.expect_leader(network.now));
+            assert_eq!(network.run(100, [None, Some(Ready), Some(new_leader)]), expected);
+        }
     }
 
     #[test]

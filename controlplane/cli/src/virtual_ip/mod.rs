@@ -110,10 +110,13 @@ impl VirtualIp {
 
     async fn take_turns(&self, master: &Master) -> io::Result<Infallible> {
         let mut status = master.store().raft().status_watch();
-        let mut claim = Claim::new(self.env.now());
+        let (mut claim, mut last_leader) = (Claim::new(self.env.now()), None);
         let jitter = || JITTER_MAX * u32::try_from(self.env.random().below(1_000)).unwrap_or_default() / 1_000;
         loop {
-            let is_leader = status.borrow_and_update().is_leader();
+            let (is_leader, leader) = {
+                let status = status.borrow_and_update();
+                (status.is_leader(), status.leader.map(|id| (id, status.term)))
+            };
             let fitness = match !is_leader && claim.is_settled(self.env.now()) {
                 true => Fitness::Alive,
                 false => tokio::select! {
@@ -124,6 +127,10 @@ impl VirtualIp {
             };
             let (rival, was_held) = (self.floating.rival(), claim.is_held());
             let step = claim.step(self.env.now(), fitness, rival.is_some(), jitter());
+            // After the step, whose rival may have been the last leader.
+            if leader.is_some() && std::mem::replace(&mut last_leader, leader) != leader {
+                claim.expect_leader(self.env.now());
+            }
             self.carry_out(&step).await?;
             let (address, rival) = (self.address, rival.map(|mac| mac.map(|byte| format!("{byte:02x}")).join(":")));
             match (was_held, claim.is_held(), &rival) {

@@ -8,6 +8,7 @@ mod kubeadm;
 mod reset;
 mod site;
 mod typos;
+mod virtual_ip;
 
 use std::process::Command;
 

@@ -4,8 +4,10 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
+use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use crate::common::{Running, KEELSTONE};
@@ -30,7 +32,9 @@ fn run(program: &str, arguments: &str) -> Result<(), String> {
 impl Site {
     /// `None`, and the reason is printed, where there is no root or no `nft`.
     pub fn new() -> Option<Self> {
-        let site = Self { dir: TempDir::new().unwrap(), tag: format!("ksm{}", std::process::id()) };
+        static SITES: AtomicUsize = AtomicUsize::new(0);
+        let tag = format!("ksm{}n{}", std::process::id(), SITES.fetch_add(1, Ordering::Relaxed));
+        let site = Self { dir: TempDir::new().unwrap(), tag };
         if let Err(why) = run("nft", "list tables").and_then(|()| run("ip", &format!("netns add {}", site.tag))) {
             keelstone_skip::test(format!("it needs root, ip and nft: {why}"));
             return None;
@@ -38,12 +42,13 @@ impl Site {
         site.ip("link set lo up");
         site.ip("link add switch type bridge");
         site.ip("addr add 10.0.0.1/24 dev switch");
+        site.ip("addr add fd00::1/64 dev switch nodad");
         site.ip("link set switch up");
         Some(site)
     }
 
     /// On the machine that all others are joined by.
-    fn ip(&self, arguments: &str) {
+    pub fn ip(&self, arguments: &str) {
         run("ip", &format!("-n {} {arguments}", self.tag)).unwrap();
     }
 
@@ -66,6 +71,23 @@ impl Site {
         inside(&format!("{}-{machine}", self.tag), program)
     }
 
+    /// The process of a machine that has this name.
+    pub fn process(&self, machine: &str, name: &str) -> Pid {
+        let listed = Command::new("ip").args(["netns", "pids", &format!("{}-{machine}", self.tag)]).output().unwrap();
+        let has_name =
+            |pid: &&str| fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|comm| comm.trim() == name);
+        Pid::from_raw(str::from_utf8(&listed.stdout).unwrap().lines().find(has_name).unwrap().parse().unwrap())
+    }
+
+    /// Restarts a unit of a machine that is installed.
+    pub fn restart(&self, machine: &str, unit: &str) {
+        let log = fs::File::options().append(true).open(self.dir.path().join(format!("{machine}.log"))).unwrap();
+        let mut command = Command::new("nsenter");
+        command.args(["--mount", "--net", "--pid", "--target", &self.process(machine, "sleep").to_string()]);
+        command.args(["/usr/local/bin/systemctl", "restart", unit]).stdout(log.try_clone().unwrap()).stderr(log);
+        assert!(command.status().unwrap().success());
+    }
+
     /// Makes a machine, copies its folder and the binary to it, and installs.
     pub fn install(&self, name: &str, address: &str) -> Running {
         let (machine, port) = (format!("{}-{name}", self.tag), format!("port-{name}"));
@@ -75,6 +97,8 @@ impl Site {
         for arguments in ["link set lo up", &format!("addr add {address}/24 dev eth0"), "link set eth0 up"] {
             run("ip", &format!("-n {machine} {arguments}")).unwrap();
         }
+        let last = address.rsplit('.').next().unwrap();
+        run("ip", &format!("-n {machine} addr add fd00::{last}/64 dev eth0 nodad")).unwrap();
         run("ip", &format!("-n {machine} route add default via 10.0.0.1")).unwrap();
         let (own, folder) = (self.disk(name), self.cluster().join(name));
         fs::create_dir_all(&own).unwrap();
