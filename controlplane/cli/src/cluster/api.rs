@@ -7,8 +7,13 @@ use keelstone_env::{ClientTls, Env};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 use keelstone_store_server::MemberAdmin;
 
-use super::{identity::Role, master::MasterKeys, store::RecordStore};
-use crate::{commands::PkiFolder, host, machines::plan::STORE_CLIENT_PORT, Failure};
+use super::{master::MasterKeys, store::RecordStore};
+use crate::{
+    commands::PkiFolder,
+    host::{self, Role},
+    machines::plan::STORE_CLIENT_PORT,
+    Failure,
+};
 
 impl MasterKeys {
     /// The keys of this machine's master.

@@ -1,9 +1,8 @@
 //! Who a machine is in its cluster.
 
 use std::{
-    fmt,
     net::{IpAddr, SocketAddr, UdpSocket},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use clap::Args;
@@ -11,11 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::new_secret;
 use crate::{
-    host::{self, AGENT_UNIT, SERVER_UNIT},
-    machines::{
-        files::{MASTER_DATA, WORKER_DATA},
-        Machine,
-    },
+    host::{self, Role},
+    machines::Machine,
     pki::Pki,
     preflight, Failure,
 };
@@ -23,50 +19,6 @@ use crate::{
 /// The file of a machine's identity, beside its keys.
 const FILE: &str = "machine.json";
 const RESET: &str = "run `keelstone reset` first, which destroys its data, its local backup and its keys";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    Master,
-    Worker,
-}
-
-impl Role {
-    /// The folder of the keys, below the installation's.
-    pub fn folder(self) -> &'static str {
-        match self {
-            Self::Master => "pki",
-            Self::Worker => "node-pki",
-        }
-    }
-
-    pub fn pki_dir(self) -> PathBuf {
-        Path::new(host::CONFIG_DIR).join(self.folder())
-    }
-
-    fn data_dir(self) -> &'static str {
-        match self {
-            Self::Master => MASTER_DATA,
-            Self::Worker => WORKER_DATA,
-        }
-    }
-
-    fn unit(self) -> &'static str {
-        match self {
-            Self::Master => SERVER_UNIT,
-            Self::Worker => AGENT_UNIT,
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Master => "master",
-            Self::Worker => "worker",
-        })
-    }
-}
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {

@@ -11,13 +11,9 @@ use std::{
 use keelstone_env::{ClientTls, Env};
 use tokio::time::{sleep, Instant};
 
-use super::{
-    identity::{Identity, Role},
-    master::MasterKeys,
-    record::Settings,
-};
+use super::{identity::Identity, master::MasterKeys, record::Settings};
 use crate::{
-    host::{self, service::Service, AGENT_UNIT, BACKUP_DIR, INGRESS_UNIT, PODS_UNIT, SERVER_UNIT},
+    host::{self, service::Service, Role, AGENT_UNIT, BACKUP_DIR, INGRESS_UNIT, PODS_UNIT, SERVER_UNIT},
     machines::{files, plan::API_PORT},
     preflight, probe, Failure,
 };

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    identity::{Identity, Role},
+    identity::Identity,
     keys::Issued,
     record::{Record, Settings},
     service::JoinService,
@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     commands::PkiFolder,
+    host::Role,
     kubeconfig::Kubeconfig,
     machines::{plan::API_PORT, Machine, ENCRYPTION},
     pki::{Authority, Pki},

@@ -39,6 +39,13 @@ pub enum Call {
     Sync(Sync),
 }
 
+impl Call {
+    /// How long the answer may take.
+    pub fn time_max(&self) -> Duration {
+        ANSWER_TIME_MAX + if matches!(self, Self::Sync(_)) { HOLD_TIME_MAX } else { Duration::ZERO }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub struct Sync {
     pub who: Identity,
@@ -133,6 +140,5 @@ pub async fn call<T: DeserializeOwned>(host: &str, authorities: Option<&str>, ca
         send(&mut session.io, call).await?;
         receive(&mut session.io, ANSWER_BYTES_MAX).await
     };
-    let hold = if matches!(call, Call::Sync(_)) { HOLD_TIME_MAX } else { Duration::ZERO };
-    timeout(ANSWER_TIME_MAX + hold, exchange).await.unwrap_or_else(|late| Err(late.into())).map_err(silent)?
+    timeout(call.time_max(), exchange).await.unwrap_or_else(|late| Err(late.into())).map_err(silent)?
 }

@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     hash,
-    identity::{Identity, Role},
+    identity::Identity,
     keys::{Issued, Keys},
     refuse, Error,
 };
 use crate::{
+    host::Role,
     machines::{
         plan::{self, Plan, PlanRequest},
         Machine,

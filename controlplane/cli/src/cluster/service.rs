@@ -16,14 +16,14 @@ use tokio::{
 };
 
 use super::{
-    identity::{Identity, Role},
+    identity::Identity,
     protocol::{self, Call, Sync, Update, View, Welcome, CALL_BYTES_MAX, CONNECT_TIME_MAX, HOLD_TIME_MAX},
     record::Record,
     refuse,
     store::RecordStore,
     Error, RETRY_PAUSE,
 };
-use crate::pki::Authority;
+use crate::{host::Role, pki::Authority};
 
 /// More than the record has room for workers. Further connections wait to be accepted.
 const CONNECTIONS_MAX: usize = 2_048;
@@ -56,8 +56,9 @@ impl JoinService {
     async fn connection(&self, io: BoxedIo, peer: &str, tls: &dyn TlsAcceptor) -> io::Result<()> {
         let source = peer.parse::<SocketAddr>().map_err(io::Error::other)?.ip().to_canonical();
         let mut io = timeout(CONNECT_TIME_MAX, tls.accept(io)).await??.io;
-        let answer = match timeout(CONNECT_TIME_MAX, protocol::receive(&mut io, CALL_BYTES_MAX)).await? {
-            Ok(call) => self.answer(call, source).await,
+        let answer = match timeout(CONNECT_TIME_MAX, protocol::receive::<Call>(&mut io, CALL_BYTES_MAX)).await? {
+            // By then the caller has given up.
+            Ok(call) => timeout(call.time_max(), self.answer(call, source)).await?,
             Err(error) => {
                 refuse(format!("the master does not understand the call ({error}): is it of an older release?"))
             }

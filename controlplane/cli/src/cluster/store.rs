@@ -8,6 +8,7 @@ use keelstone_env::Env;
 use keelstone_etcd_api::pb::{self, compare, request_op};
 use keelstone_offsite::Key;
 use keelstone_store_client::{EtcdKv, KvError};
+use tokio::sync::Mutex;
 
 use super::{record::Record, Error};
 use crate::pki::Pki;
@@ -72,6 +73,8 @@ pub struct RecordStore {
     seal: Seal,
     /// Stands in for the store's record if that is missing or older: in a new cluster, and in a restored one.
     copy: Record,
+    /// One update at a time: more would only conflict, and callers without credentials could keep all threads busy.
+    turn: Mutex<()>,
 }
 
 fn unavailable(error: KvError) -> Error {
@@ -80,7 +83,7 @@ fn unavailable(error: KvError) -> Error {
 
 impl RecordStore {
     pub fn new(kv: Arc<dyn EtcdKv>, seal: Seal, copy: Record) -> Self {
-        Self { kv, seal, copy }
+        Self { kv, seal, copy, turn: Mutex::new(()) }
     }
 
     pub fn seal(&self) -> &Seal {
@@ -97,6 +100,7 @@ impl RecordStore {
         &self,
         mut change: impl FnMut(&mut Record) -> Result<T, Error>,
     ) -> Result<Updated<T>, Error> {
+        let _turn = self.turn.lock().await;
         for _ in 0..CONFLICTS_MAX {
             let range = pb::RangeRequest { key: STORE_KEY.into(), ..pb::RangeRequest::default() };
             let found = self.kv.range(range).await.map_err(unavailable)?;

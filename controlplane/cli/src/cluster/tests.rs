@@ -6,7 +6,7 @@ use keelstone_env::{following_acceptor, ClientTls, Env, ServerTls};
 use tempfile::TempDir;
 
 use super::{
-    identity::{Identity, Role},
+    identity::Identity,
     keys::{Issued, CROSS_CERTIFICATES_MAX},
     master::MasterKeys,
     new_secret,
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     commands::PkiFolder,
+    host::Role,
     machines::{machine, plan},
     pki::{subjects, Authority, Pki, DAY_S, VALID_S},
 };

@@ -11,12 +11,13 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{
-    identity::{Identity, Role},
+    identity::Identity,
     keys::Issued,
     protocol::{self, Call, Sync, Update, View},
     Error, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
 };
 use crate::{
+    host::Role,
     machines::plan::API_PORT,
     pki::{subjects, Pki},
     Failure,

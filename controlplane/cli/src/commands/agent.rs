@@ -25,7 +25,7 @@ use super::{
     asked_to_stop, credentials,
     node_services::{self, NodeServices, Parts},
 };
-use crate::{kubeconfig::Credentials, skew, Failure};
+use crate::{host::Role, kubeconfig::Credentials, skew, Failure};
 
 /// Where log collectors look for the logs of pods, and for links to them.
 const POD_LOGS: &str = "/var/log/pods";
@@ -193,7 +193,7 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     let parts = arguments.services.parts(&arguments.runtime);
     let config = config(&arguments, &credentials, &parts)?;
     let (folder, masters, tls) = (&arguments.root_dir, &credentials.masters, Some(credentials.tls()));
-    skew::Machine { role: skew::Role::Worker, folder, masters, tls }.check_start(&arguments.skew).await?;
+    skew::Machine { role: Role::Worker, folder, masters, tls }.check_start(&arguments.skew).await?;
     let client = credentials.agent_client(&env, config.lease_renew_period)?;
     let runtime = runtime(&env, &arguments).await?;
     node_services::start(&env, parts, &arguments, &credentials)?;

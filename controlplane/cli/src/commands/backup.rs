@@ -137,11 +137,11 @@ impl S3Arguments {
 
 impl BucketArguments {
     pub async fn remote(&self, url: &str) -> Result<Remote, Failure> {
-        self.s3.remote(&parse_url(url)?, read_key(&self.backup_key_file)?).await
+        self.s3.or_configured()?.remote(&parse_url(url)?, read_key(&self.backup_key_file)?).await
     }
 
     pub async fn download(&self, url: &str, target: Target, into: &Path) -> Result<(), Failure> {
-        download(url, &self.s3, &read_key(&self.backup_key_file)?, target, into).await
+        download(url, &self.s3.or_configured()?, &read_key(&self.backup_key_file)?, target, into).await
     }
 }
 

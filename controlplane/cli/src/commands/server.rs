@@ -24,7 +24,7 @@ use super::{
     tokens::TokenArguments,
     PkiFolder,
 };
-use crate::{skew, Failure};
+use crate::{host::Role, skew, Failure};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
@@ -144,7 +144,7 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
     let offsite = arguments.offsite.prepare(config.store.backup.as_ref(), &arguments.pki_dir).await?;
     // The first is its own.
     let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
-    let machine = skew::Machine { role: skew::Role::Master, folder: &arguments.data_dir, masters: others, tls };
+    let machine = skew::Machine { role: Role::Master, folder: &arguments.data_dir, masters: others, tls };
     machine.check_start(&arguments.skew).await?;
     let env = Env::os();
     let token_keys = arguments.tokens.follow(&env, &PkiFolder(&arguments.pki_dir))?;

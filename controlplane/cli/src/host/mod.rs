@@ -4,6 +4,7 @@
 pub mod containerd;
 pub mod network;
 pub mod pods;
+mod role;
 pub mod service;
 
 use std::{fs, io, path::Path, time::Duration};
@@ -18,6 +19,7 @@ use keelstone_agent::{
 };
 use keelstone_env::Env;
 
+pub use self::role::Role;
 use self::service::Service;
 use crate::Failure;
 

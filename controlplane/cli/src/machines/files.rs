@@ -5,7 +5,7 @@ use keelstone_access::authz::removed;
 use serde_json::{json, Map, Value};
 
 use super::plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT};
-use crate::host::{AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT};
+use crate::host::{Role, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT};
 
 /// The units as the package has them, without the flags of a machine.
 const SERVER: &str = include_str!("../../units/keelstone-server.service");
@@ -16,8 +16,7 @@ pub const ENCRYPTION: &str = "encryption.yaml";
 /// The objects of an imported cluster, from which its first masters begin.
 pub const SNAPSHOT: &str = "snapshot.db";
 pub const REMOVED_WORKERS: &str = "removed-workers.json";
-pub const MASTER_DATA: &str = "/var/lib/keelstone/master";
-pub const WORKER_DATA: &str = "/var/lib/keelstone/node";
+pub const MASTER_DATA: &str = Role::Master.data_dir();
 /// Keeps the folder of another cluster from overwriting the keys without which this master's data cannot be read.
 const SAME_CLUSTER: &str = "\
 if [ -f pki/ca.crt ] && [ -f /etc/keelstone/pki/ca.crt ] && ! cmp -s pki/ca.crt /etc/keelstone/pki/ca.crt; then
@@ -122,7 +121,7 @@ pub fn agent_unit(plan: &Plan, worker: &Worker, more: &[Flag<'_>]) -> String {
             ("--address", worker.machine.address.to_string()),
             ("--kubeconfig", "/etc/keelstone/node.kubeconfig".into()),
             ("--services-kubeconfig", "/etc/keelstone/services.kubeconfig".into()),
-            ("--root-dir", WORKER_DATA.into()),
+            ("--root-dir", Role::Worker.data_dir().into()),
             ("--pod-cidr", worker.pod_cidr.to_string()),
             ("--cluster-cidr", plan.cluster_cidr.to_string()),
             ("--pod-routes", String::new()),

@@ -18,11 +18,11 @@ use super::{
 use crate::{
     cluster::master::MasterKeys,
     commands::{credentials, PkiFolder},
-    host::service::Service,
+    host::{service::Service, Role},
     kubeconfig::Credentials,
     probe,
     skew::{
-        rules::{workers_left_behind, Release, Role},
+        rules::{workers_left_behind, Release},
         Machine,
     },
     Failure,

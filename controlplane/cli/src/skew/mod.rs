@@ -10,14 +10,16 @@ use clap::Args;
 use keelstone_env::{ClientTls, Env};
 use serde_json::Value;
 
-pub use self::rules::Role;
 use self::rules::{Release, Start};
-use crate::{host::unless_missing, probe, Failure};
+use crate::{
+    host::{unless_missing, Role},
+    probe, Failure,
+};
 
 /// The file in a master's --data-dir and in an agent's --root-dir that names the release which ran there last.
 const NOTE: &str = "release";
 /// The longest time by which silent masters delay the first start of a release.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+pub const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub struct SkewArguments {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::host::Role;
+
 /// The masters of a cluster are at most this many minor releases apart.
 const MASTER_SKEW_MAX: u32 = 1;
 /// A worker is at most this many minor releases behind each master.
@@ -50,12 +52,6 @@ impl fmt::Display for Release {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}.{}.{}", self.major, self.minor, self.patch)
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Master,
-    Worker,
 }
 
 /// A program that is about to start, and what it finds.

@@ -9,13 +9,12 @@ use tokio::time::{sleep, Instant};
 
 use crate::{
     cluster::{
-        identity::Role,
         keys::Issued,
         master::{MasterKeys, ADMIN_KUBECONFIG},
         record::Record,
     },
     commands::duration,
-    host::{self, CONFIG_DIR},
+    host::{self, Role, CONFIG_DIR},
     kubeconfig::Credentials,
     pki::{time_of, DAY_S},
     Failure,

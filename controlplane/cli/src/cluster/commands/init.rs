@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::token::print_join_lines;
 use crate::{
     cluster::{
-        identity::{Identity, MachineFlags, Role},
+        identity::{Identity, MachineFlags},
         install::{wait_for_master, Units},
         master::{MasterKeys, ADMIN_KUBECONFIG},
         new_secret,
@@ -15,7 +15,7 @@ use crate::{
         store::{Seal, RECORD, RECOVERY_KEY},
     },
     commands::duration,
-    host::{main_pid, CONFIG_DIR, SERVER_UNIT},
+    host::{main_pid, Role, CONFIG_DIR, SERVER_UNIT},
     machines::{self, plan, NetworkFlags},
     pki::DAY_S,
     Failure,

@@ -6,13 +6,13 @@ use std::{
 };
 
 use clap::Args;
-use keelstone_env::Env;
+use keelstone_env::{ClientTls, Env};
 use keelstone_store_server::has_log;
 use tokio::time::{sleep, Instant};
 
 use crate::{
     cluster::{
-        identity::{Identity, MachineFlags, Role},
+        identity::{Identity, MachineFlags},
         install::{wait_for_master, Units},
         keys::ca_hashes,
         master::MasterKeys,
@@ -23,13 +23,13 @@ use crate::{
         Error, JOIN_PORT, RETRY_PAUSE,
     },
     commands::store::log_dir,
-    host::{self, POD_NETWORK, SERVER_UNIT},
+    host::{self, Role, POD_NETWORK, SERVER_UNIT},
     machines::{
         files::{self, MASTER_DATA},
-        plan::STORE_PEER_PORT,
+        plan::{API_PORT, STORE_PEER_PORT},
     },
     pki::Pki,
-    preflight, Failure,
+    preflight, skew, Failure,
 };
 
 /// How long a step is tried again, while masters elect a leader or admit another master.
@@ -71,6 +71,9 @@ pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
     let token = (!has_joined).then(|| arguments.token.trim().to_owned());
     let check = Call::Check { who: who.clone(), token: token.clone() };
     let settings: Settings = retry(|| call(host, Some(&authority), &check)).await?;
+    if !machine.ignore.contains(&preflight::Check::Versions) {
+        check_skew(&who, &settings, &authority).await?;
+    }
     let cni_dir = Units::new(&settings, &who)?.check(&machine.ignore, images.clone()).await?;
     // Before the masters hear of the machine, so that a repetition is known to be the same one.
     who.write()?;
@@ -108,6 +111,18 @@ async fn authority(host: &str, hash: &str) -> Result<String, Failure> {
              `keelstone token` on a master prints a new line"
         ))
     })
+}
+
+/// The preflight checks cannot ask the masters yet, and the unit would refuse only after the machine is admitted.
+async fn check_skew(who: &Identity, settings: &Settings, authority: &str) -> Result<(), Failure> {
+    let others = settings.plan.masters.iter().filter(|master| **master != who.machine);
+    let masters: Vec<String> = others.map(|master| master.at(API_PORT)).collect();
+    let tls = Some(ClientTls { ca: authority.to_owned(), ..ClientTls::default() });
+    let machine = skew::Machine { role: who.role, folder: Path::new(who.role.data_dir()), masters: &masters, tls };
+    match machine.ask(skew::ANSWER_TIME_MAX).await?.breach() {
+        Some(breach) => Err(Failure::Failed(format!("{}, or pass --ignore versions", breach.text))),
+        None => Ok(()),
+    }
 }
 
 pub(super) fn has_data() -> Result<bool, Failure> {

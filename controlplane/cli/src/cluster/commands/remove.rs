@@ -5,7 +5,8 @@ use keelstone_env::Env;
 use tokio::time::sleep;
 
 use crate::{
-    cluster::{identity::Role, master::MasterKeys, FOLLOW_TIME},
+    cluster::{master::MasterKeys, FOLLOW_TIME},
+    host::Role,
     machines::{plan::STORE_PEER_PORT, Machine},
     Failure,
 };

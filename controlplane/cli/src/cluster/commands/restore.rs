@@ -9,7 +9,7 @@ use keelstone_backup::archive::Target;
 use super::{join::has_data, token::print_join_lines};
 use crate::{
     cluster::{
-        identity::{Identity, MachineFlags, Role},
+        identity::{Identity, MachineFlags},
         install::{wait_for_master, Units},
         master::{MasterKeys, ADMIN_KUBECONFIG, BACKUP_KEYS},
         new_secret,
@@ -22,7 +22,7 @@ use crate::{
         read,
         store_tools::restore::{for_server, Moment},
     },
-    host::{self, CONFIG_DIR, DOWNLOAD_DIR},
+    host::{self, Role, CONFIG_DIR, DOWNLOAD_DIR},
     machines::{files::MASTER_DATA, plan::STORE_PEER_PORT},
     pki::Authority,
     Failure,

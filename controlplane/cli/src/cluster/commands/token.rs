@@ -4,8 +4,9 @@ use clap::Args;
 use keelstone_env::Env;
 
 use crate::{
-    cluster::{identity::Role, master::MasterKeys, new_secret},
+    cluster::{master::MasterKeys, new_secret},
     commands::duration,
+    host::Role,
     Failure,
 };
 
