@@ -18,6 +18,7 @@ use keelstone_agent::{
     Runtime, RuntimeError,
 };
 use keelstone_env::Env;
+use nix::fcntl::{Flock, FlockArg};
 
 pub use self::role::Role;
 use self::service::Service;
@@ -86,6 +87,16 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         true => Ok(()),
         false => Err(Failure::Usage(format!("run this command as root: {why}"))),
     }
+}
+
+/// Keeps other commands from changing the installation until the result is dropped, or the process ends.
+pub fn lock() -> Result<Flock<fs::File>, Failure> {
+    // A folder that every machine has, so that the lock leaves no file behind.
+    Flock::lock(fs::File::open("/etc")?, FlockArg::LockExclusiveNonblock).map_err(|_| {
+        Failure::Failed(
+            "another `keelstone init`, `join`, `restore` or `reset` runs on this machine: wait for it".into(),
+        )
+    })
 }
 
 /// The names in a folder, sorted; none if it cannot be read.

@@ -40,6 +40,7 @@ pub struct ResetArguments {
 
 pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     host::require_root("it removes services, mounts and packet filter rules")?;
+    let _lock = host::lock()?;
     let master = role(SERVER_UNIT, "server", "data-dir", "master")?;
     let worker = role(AGENT_UNIT, "agent", "root-dir", "node")?;
     // Each has read the whole file.

@@ -15,7 +15,7 @@ use crate::{
         store::{Seal, RECORD, RECOVERY_KEY},
     },
     commands::duration,
-    host::{main_pid, Role, CONFIG_DIR, SERVER_UNIT},
+    host::{self, main_pid, Role, CONFIG_DIR, SERVER_UNIT},
     machines::{self, plan, NetworkFlags},
     pki::DAY_S,
     Failure,
@@ -45,6 +45,7 @@ fn lifetime_s(text: &str) -> Result<i64, String> {
 }
 
 pub async fn run(arguments: InitArguments) -> Result<(), Failure> {
+    let _lock = host::lock()?;
     let who = arguments.machine.identity(Role::Master, "init".into(), None)?;
     let request = plan::PlanRequest { masters: vec![who.machine.clone()], ..arguments.network.request() };
     let plan = plan::join(None, request).map_err(Failure::Usage)?.plan;

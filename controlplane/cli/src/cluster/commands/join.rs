@@ -56,6 +56,7 @@ pub struct JoinArguments {
 }
 
 pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
+    let _lock = host::lock()?;
     let JoinArguments { host, machine, images, .. } = &arguments;
     if let Some(images) = images.as_ref().filter(|images| !images.is_dir()) {
         return Err(Failure::Usage(format!("--images: {} is not a directory", images.display())));
@@ -134,6 +135,10 @@ pub(super) fn has_data() -> Result<bool, Failure> {
 async fn add_member(who: &Identity, record: Record, recovery_key: String) -> Result<MasterKeys, Failure> {
     if host::installed(SERVER_UNIT)?.is_some() {
         host::systemctl(&["stop", SERVER_UNIT])?;
+        // After a reboot the unit starts by itself, and may have joined meanwhile.
+        if has_data()? {
+            return MasterKeys::installed();
+        }
     }
     let keys = MasterKeys::create(who, Seal::new(recovery_key)?, record)?;
     let (name, url) = (&who.machine.name, format!("https://{}", who.machine.at(STORE_PEER_PORT)));

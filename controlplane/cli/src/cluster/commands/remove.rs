@@ -63,7 +63,9 @@ async fn remove_member(keys: &MasterKeys, master: &Machine) -> Result<(), Failur
     // By its address: a member that has never started has no name.
     let peer = format!("//{}", master.at(STORE_PEER_PORT));
     let find = || async {
-        let all = members.list().await?;
+        let silent =
+            |error| Failure::Failed(format!("the other masters do not answer ({error}): repeat this on one of them"));
+        let all = members.list().await.map_err(silent)?;
         Ok::<_, Failure>(all.into_iter().find(|member| member.peer_ur_ls.iter().any(|url| url.ends_with(&peer))))
     };
     let Some(member) = find().await? else { return Ok(()) };

@@ -47,6 +47,7 @@ pub struct RestoreArguments {
 }
 
 pub async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
+    let _lock = host::lock()?;
     let target = arguments.moment.target()?;
     let command = format!("restore {} {}", arguments.from, arguments.moment).trim_end().to_owned();
     let who = arguments.machine.identity(Role::Master, command, None)?;
