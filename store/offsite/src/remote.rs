@@ -8,7 +8,7 @@ use keelstone_env::Env;
 
 use crate::{
     bucket::is_plain,
-    choice::has_expired,
+    choice::{choose, has_expired},
     constants::MANIFEST_BYTES_MAX,
     key::SEAL_BYTES,
     manifest::{Manifest, VERSION},
@@ -155,6 +155,15 @@ impl Remote {
     pub(crate) async fn expire(&self, own_dir: &str, since_unix_ms: u64) -> Result<(), OffsiteError> {
         let dirs = self.objects_by_dir().await?;
         let backups = self.open_all(&dirs).await?.backups;
+        // Better learnt now than in a disaster.
+        let own = backups.iter().find(|backup| backup.dir == own_dir).map(RemoteBackup::cluster_id);
+        if own.is_some() && own != choose(&backups, Target::Latest).ok().map(|(at, _)| backups[at].cluster_id()) {
+            tracing::warn!(
+                url = self.url(&self.prefix),
+                "the bucket has another cluster's backup, so a restore must name this one's by its URL; `keelstone \
+                 store verify` lists them: delete those that you do not need"
+            );
+        }
         for (dir, objects) in dirs.iter().filter(|(dir, _)| *dir != own_dir) {
             let (manifest, pieces): (Vec<_>, Vec<_>) = objects.iter().partition(|object| is_manifest(object));
             let revision = match backups.iter().find(|backup| backup.dir == *dir) {

@@ -36,11 +36,12 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Long enough for a write to reach the folder and then the bucket.
 const SETTLE: Duration = Duration::from_secs(8);
 
-struct PausedWall(Instant);
+/// Tokio's clock, from a time in seconds since 1970.
+struct PausedWall(Instant, u64);
 
 impl WallClock for PausedWall {
     fn since_unix_epoch(&self) -> Duration {
-        Duration::from_secs(1_800_000_000) + self.0.elapsed()
+        Duration::from_secs(self.1) + self.0.elapsed()
     }
 }
 
@@ -155,7 +156,7 @@ impl Master {
 impl Site {
     fn new() -> Self {
         let env = Env::os();
-        let env = env.with_wall(Arc::new(PausedWall(env.now())));
+        let env = env.with_wall(Arc::new(PausedWall(env.now(), 1_800_000_000)));
         let bucket = Arc::new(MemBucket { env: env.clone(), stored: Mutex::default() });
         let remote = Remote::new(&env, bucket.clone(), "p/", Key::parse(KEY).unwrap());
         let mvcc = Arc::new(Mvcc::open(Arc::new(MemEngine::volatile()), MvccOptions::default()).unwrap());

@@ -1,5 +1,5 @@
 use super::*;
-use crate::constants::AUDIT_INTERVAL;
+use crate::constants::{AUDIT_INTERVAL, DEPARTED_KEPT_MIN, EXPIRY_INTERVAL, TRIAL_INTERVAL};
 
 #[tokio::test(start_paused = true)]
 async fn a_moment_is_restored_from_the_files_that_hold_it() {
@@ -30,11 +30,11 @@ async fn damage_is_gone_around_unless_that_loses_much() {
     site.back_up(site.options("departed")).await;
     sleep(600 * SECOND).await;
     let revision = site.put("key", "value");
-    let mut fulls = site.bucket.keys("/full-");
+    let old = site.bucket.keys("/full-");
     for folder in ["first", "second"] {
         site.back_up(site.options(folder)).await;
     }
-    fulls = site.bucket.keys("/full-").into_iter().filter(|key| !fulls.contains(key)).collect();
+    let fulls = Vec::from_iter(site.bucket.keys("/full-").into_iter().filter(|key| !old.contains(key)));
     // Of two equal copies the last is chosen.
     site.bucket.damage(&fulls[1]);
     assert_eq!(site.download(Target::Latest).await, Ok(revision));
@@ -126,4 +126,42 @@ async fn only_replaced_copies_of_this_key_and_prefix_expire() {
     site.remote.expire("", u64::MAX).await.unwrap();
     all.retain(|key| !departed.contains(key) && key != unfinished);
     assert_eq!(site.bucket.keys(""), all);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_master_deletes_a_departed_copy_after_a_week_and_a_good_trial() {
+    let site = Site::new();
+    for folder in ["departed", "m1"] {
+        site.put("key", "value");
+        site.back_up(site.options(folder)).await;
+    }
+    let upload_interval = 600 * SECOND;
+    let (week, full_disk): (_, fn(&std::path::Path) -> _) = (DEPARTED_KEPT_MIN.as_secs(), |_| Some(0));
+    for (later_s, free_bytes, copies) in [(week / 2, None, 2), (week, Some(full_disk), 2), (week, None, 1)] {
+        let later_s = site.env.unix_time_s().cast_unsigned() + later_s;
+        let env = site.env.with_wall(Arc::new(PausedWall(site.env.now(), later_s)));
+        let mut options = site.options("m1");
+        (options.backup.keep, options.upload_interval, options.trial_interval) = (1, upload_interval, TRIAL_INTERVAL);
+        options.scratch.free_bytes = free_bytes.unwrap_or(options.scratch.free_bytes);
+        let remote = Remote::new(&env, site.bucket.clone(), "p/", Key::parse(KEY).unwrap());
+        Offsite::new(remote, site.mvcc.clone(), options).run(sleep(EXPIRY_INTERVAL + 4 * upload_interval)).await;
+        assert_eq!(site.bucket.keys("manifest").len(), copies);
+    }
+    assert_eq!(site.download(Target::Latest).await, Ok(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_names_urls_that_restore_one_cluster_or_one_copy() {
+    let mut site = Site::new();
+    site.put("key", "value");
+    site.back_up(site.options("real")).await;
+    site.back_up(OffsiteOptions { cluster_id: 2, ..site.options("other") }).await;
+    let said = site.download(Target::Latest).await.unwrap_err();
+    let copy = said.lines().nth(1).and_then(|line| line.trim().split(": ").next()).unwrap();
+    assert!(copy.starts_with("s3://b/p/0000000000000001/m1-"), "{said}");
+    for url in [copy, "s3://b/p/0000000000000001"] {
+        let prefix = url.parse::<crate::S3Url>().unwrap().prefix;
+        site.remote = Remote::new(&site.env, site.bucket.clone(), &prefix, Key::parse(KEY).unwrap());
+        assert_eq!(site.download(Target::Latest).await, Ok(2));
+    }
 }

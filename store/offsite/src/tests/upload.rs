@@ -84,7 +84,7 @@ async fn a_bucket_that_was_down_or_emptied_is_filled_again() {
 async fn frames_that_a_power_cut_took_are_replaced() {
     let site = Site::new();
     let master = site.start(site.options("m1"));
-    for value in ["a long value ".repeat(100), "short".into()] {
+    for value in ["short".into(), "a long value ".repeat(100)] {
         sleep(SETTLE).await;
         site.put("key", &value);
     }
