@@ -39,6 +39,17 @@ pub(crate) fn choose(backups: &[RemoteBackup], target: Target) -> Result<(usize,
     best.map(|(at, _, reach)| (*at, reach.clone())).ok_or(NoChoice::NotCovered)
 }
 
+/// The copies that have keys, best first, for a restore from the cluster `cluster_id`: those of all clusters if one
+/// follows the others, else its own. A new master may have uploaded its store before it had the keys.
+pub(crate) fn key_sources(backups: &[RemoteBackup], cluster_id: u64) -> Vec<&RemoteBackup> {
+    let has_successor = choose(backups, Target::Latest).is_ok();
+    let mut sources = Vec::from_iter(backups.iter().filter(|backup| {
+        (has_successor || backup.cluster_id() == cluster_id) && backup.manifest.keys().next().is_some()
+    }));
+    sources.sort_by_key(|backup| std::cmp::Reverse(backup.latest()));
+    sources
+}
+
 /// Whether a copy that was last written at `modified_unix_ms` may go; `revision` is 0 if it never got a manifest.
 ///
 /// It has to be older than the retention, which begins at `since_unix_ms`, and so has a later copy that reaches as far.

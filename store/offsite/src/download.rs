@@ -9,7 +9,7 @@ use keelstone_backup::{
 use keelstone_env::OpenMode;
 
 use crate::{
-    choice::{choose, NoChoice},
+    choice::{choose, key_sources, NoChoice},
     constants::{DOWNLOAD_TRIES, SAME_MOMENT_MS},
     manifest::{Content, File, Manifest},
     scan::KEYS,
@@ -20,7 +20,7 @@ use crate::{
 type Tell<'a> = &'a (dyn Fn(&str) + Sync);
 
 impl Remote {
-    /// Fills the new folder `into` with the keys and with what a restore to `target` needs, from the copy that gets
+    /// Fills the new folder `into` with the newest keys and with what a restore to `target` needs, from the copy that gets
     /// closest to it. Goes around damaged files if that loses next to nothing. After an error `into` does not exist.
     pub async fn download(&self, target: Target, into: &Path, tell: Tell<'_>) -> Result<(), OffsiteError> {
         if self.env.disk().exists(into) {
@@ -28,10 +28,9 @@ impl Remote {
         }
         let found = self.find().await?;
         found.unreadable.iter().for_each(|error| tell(&format!("warning: a backup is passed over: {error}")));
-        let mut backups = found.backups;
+        let (all, mut backups) = (found.backups.clone(), found.backups);
         let (mut best, wanted) = choose(&backups, target).map_err(|why| self.no_choice(&why, &backups))?;
         let cluster_id = backups[best].cluster_id();
-        let all = self.listing(&backups);
         loop {
             tell(&format!("downloading from {}", self.describe(&backups[best])));
             let files = |manifest: &Manifest| Some(manifest.reach(target)?.files);
@@ -44,22 +43,43 @@ impl Remote {
             let next = choose(&backups, target).ok();
             let Some((next, _)) = next.filter(|(_, reach)| reach.unix_ms + SAME_MOMENT_MS >= wanted.unix_ms) else {
                 let hint = "name another backup by its URL, or an earlier moment";
-                return Err(OffsiteError::refused(format!("{error}; {hint}:{all}")));
+                return Err(OffsiteError::refused(format!("{error}; {hint}:{}", self.listing(&all))));
             };
             tell(&format!("warning: {error}"));
             best = next;
         }
-        // A new master may have uploaded its store before it had the keys.
-        if backups[best].manifest.keys().next().is_none() {
-            let with_keys =
-                backups.iter().filter(|b| b.cluster_id() == cluster_id && b.manifest.keys().next().is_some());
-            if let Some(other) = with_keys.max_by_key(|backup| backup.latest()) {
-                if let Err(error) = self.fetch_files(&other.dir, &other.manifest, Vec::new(), into, tell).await {
-                    return self.remove(into).await.and(Err(error));
+        let keys = self.fetch_keys(&all, cluster_id, into, tell).await;
+        if keys.is_err() {
+            self.remove(into).await?;
+        }
+        keys
+    }
+
+    /// Adds the newest keys to `into`, also for an earlier moment: they are the ones that the workers have.
+    async fn fetch_keys(
+        &self,
+        backups: &[RemoteBackup],
+        cluster_id: u64,
+        into: &Path,
+        tell: Tell<'_>,
+    ) -> Result<(), OffsiteError> {
+        let (incoming, mut damage) = (into.join("incoming"), None);
+        for backup in key_sources(backups, cluster_id) {
+            match self.fetch(backup, |manifest| Some(manifest.keys().cloned().collect()), &incoming, &|_| {}).await {
+                Ok(()) => {
+                    tell(&format!("the keys are those of {}", self.describe(backup)));
+                    let moved = self.env.disk().rename(&incoming.join(KEYS), &into.join(KEYS));
+                    moved.map_err(BackupError::at(&incoming))?;
+                    return self.remove(&incoming).await;
                 }
+                Err(error) if error.lost_object().is_some() => {
+                    tell(&format!("warning: {error}"));
+                    damage = Some(error);
+                }
+                Err(error) => return Err(error),
             }
         }
-        Ok(())
+        damage.map_or(Ok(()), Err)
     }
 
     /// Fills the folder `into`, which is emptied first, with all files of a copy.
@@ -67,7 +87,7 @@ impl Remote {
         self.fetch(backup, |manifest| Some(manifest.files.keys().cloned().collect()), into, &|_| {}).await
     }
 
-    /// Fills `into` with the keys and with the files that `select` names. After an error `into` does not exist.
+    /// Fills `into` with the files that `select` names. After an error `into` does not exist.
     pub(crate) async fn fetch(
         &self,
         backup: &RemoteBackup,
@@ -96,11 +116,10 @@ impl Remote {
         &self,
         dir: &str,
         manifest: &Manifest,
-        mut names: Vec<String>,
+        names: Vec<String>,
         into: &Path,
         tell: Tell<'_>,
     ) -> Result<(), OffsiteError> {
-        names.extend(manifest.keys().cloned());
         // The newest segment comes first and the full backups last: small pieces are soon replaced.
         let files: Vec<&File> =
             manifest.files.iter().rev().filter(|(name, _)| names.contains(name)).map(|f| f.1).collect();

@@ -118,7 +118,9 @@ impl Remote {
 
     async fn restore(&self, backup: &RemoteBackup, scratch: &Scratch) -> Result<Digest, OffsiteError> {
         let target = Target::Revision(backup.latest().0);
-        let files = |manifest: &Manifest| Some(manifest.reach(target)?.files);
+        let files = |manifest: &Manifest| {
+            Some(Vec::from_iter(manifest.reach(target)?.files.into_iter().chain(manifest.keys().cloned())))
+        };
         let bytes: u64 = files(&backup.manifest).iter().flatten().map(|name| backup.manifest.files[name].bytes()).sum();
         let needed = bytes * TRIAL_SPACE_FACTOR;
         if let Some(free) = (scratch.free_bytes)(&scratch.dir).filter(|free| *free < needed) {

@@ -165,3 +165,26 @@ async fn a_refusal_names_urls_that_restore_one_cluster_or_one_copy() {
         assert_eq!(site.download(Target::Latest).await, Ok(2));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_moment_comes_with_the_newest_keys() {
+    let site = Site::new();
+    let mut key_objects = Vec::new();
+    for (folder, cluster_id) in [("departed", 1), ("successor", 1), ("restored", 2)] {
+        site.put("key", "value");
+        site.write_key_file(folder, folder);
+        site.back_up(OffsiteOptions { cluster_id, ..site.options(folder) }).await;
+        key_objects.extend(site.bucket.keys("/key-").into_iter().find(|key| !key_objects.contains(key)));
+    }
+    let record = async || {
+        assert_eq!(site.download(Target::Revision(2)).await?, 2);
+        assert_eq!(site.env.disk().list(&site.path("down")).unwrap().len(), 2, "a full backup and the keys");
+        Ok::<_, String>(String::from_utf8(site.env.disk().read(&site.path("down/keys/record")).unwrap()).unwrap())
+    };
+    for expected in ["restored", "successor", "departed"] {
+        assert_eq!(record().await.unwrap(), expected);
+        site.bucket.damage(&key_objects.pop().unwrap());
+    }
+    assert!(record().await.unwrap_err().contains("changed, cut or renamed"));
+    assert!(!site.env.disk().exists(&site.path("down")));
+}
