@@ -36,8 +36,9 @@ pub struct WorkerKeys {
 pub fn start(env: &Env, kubeconfig: &Path) -> Result<(), Failure> {
     let pki = Pki::at(&kubeconfig.with_file_name(Role::Worker.folder()));
     let Some(who) = Identity::read(&pki)? else { return Ok(()) };
-    let view = serde_json::from_str(&pki.read(VIEW)?)?;
-    env.spawn(WorkerKeys { pki, who }.follow(view));
+    let keys = WorkerKeys { pki, who };
+    let view = keys.read_view()?;
+    env.spawn(keys.follow(view));
     Ok(())
 }
 
@@ -71,6 +72,8 @@ impl WorkerKeys {
                         tracing::warn!(%error, "this worker cannot check its certificates; it keeps trying");
                     }
                     sleep(RETRY_PAUSE).await;
+                    // A repeated `keelstone join` may have found masters that this task does not know.
+                    view = self.read_view().unwrap_or(view);
                 }
             }
         }
@@ -107,6 +110,11 @@ impl WorkerKeys {
         }
         self.write_kubeconfigs(&view)?;
         Ok(view)
+    }
+
+    fn read_view(&self) -> Result<View, Error> {
+        let parsed = serde_json::from_str(&self.pki.read(VIEW)?);
+        parsed.map_err(|error| Error::Refused(format!("{}: {error}", self.pki.path(VIEW).display())))
     }
 
     fn write_view(&self, view: &View) -> Result<(), Error> {
