@@ -57,6 +57,16 @@ spec:
             - {name: DATABASE_PASSWORD, valueFrom: {secretKeyRef: {name: database, key: password}}}
           ports: [{containerPort: 8080}]
           readinessProbe: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 2, timeoutSeconds: 5}
+          # A pod that is to end serves on until no node sends requests to it.
+          lifecycle: {preStop: {sleep: {seconds: 3}}}
+      # A lost question is asked again after one second, not five.
+      dnsConfig: {options: [{name: timeout, value: "1"}]}
+---
+# A drain takes one pod at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: visits}
+spec: {maxUnavailable: 1, selector: {matchLabels: {app: visits}}}
 ---
 apiVersion: v1
 kind: Service
@@ -96,9 +106,15 @@ spec:
           image: keelstone.local/web:1
           ports: [{containerPort: 80}]
           readinessProbe: {httpGet: {path: /healthz, port: 80}, periodSeconds: 2}
+          lifecycle: {preStop: {sleep: {seconds: 3}}}
           volumeMounts: [{name: settings, mountPath: /etc/nginx/nginx.conf, subPath: nginx.conf}]
       volumes:
         - {name: settings, configMap: {name: web}}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: web}
+spec: {maxUnavailable: 1, selector: {matchLabels: {app: web}}}
 ---
 apiVersion: v1
 kind: Service
