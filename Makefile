@@ -154,7 +154,7 @@ unit: deps build-tests ## unit, golden, property, conformance and differential t
 # Simulations only compute, and real processes under faults mostly wait: they run at the same time.
 suites:
 	@$(SUBMAKE) unit
-	@$(SUBMAKE) --jobs=2 --output-sync=recurse sim-short real-short
+	@$(SUBMAKE) --jobs=2 --output-sync=recurse sim-short real-short commands-short
 
 real-short: build-chaos
 	@$(if $(IS_ROOT),$(SUBMAKE) e2e-short chaos-short,$(BIN)/keelstone-skip check "e2e-short and chaos-short" "not root")
@@ -287,6 +287,10 @@ chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; rep
 chaos-short: deps build-chaos ## the same with a minute of faults, as in `make test`
 	$(call with-kubectl,story)
 	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
+
+commands-short: ## each of init, join, rotate, remove, reset and restore once, as in `make test` (root)
+	@$(call programs,keelstone keelstone-skip)
+	@$(if $(IS_ROOT),chaos/e2e/guide/run nemesis $(BIN)/keelstone $(CHAOS)-commands short,$(BIN)/keelstone-skip check commands-short "not root")
 
 chaos-operator: deps-run $(if $(PROGRAM),,release) ## init, join, remove, rotate, restore and reset at wrong moments: SEED=n ACTS="a b" PROGRAM=path (root)
 	@$(SCRIPTS)/deps python

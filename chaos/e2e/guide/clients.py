@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from api import API_PORT, Api
-from machines import VIRTUAL_IP, Fault, Machine, demand, eventually
+from machines import VIRTUAL_IP, Fault, Machine, eventually, expect
 
 PAUSE_S = 0.1
 WRITES = "/api/v1/namespaces/kube-public/configmaps"
@@ -75,7 +75,8 @@ class Visitor(Client):
     def check(self) -> None:
         so_far = self.answers
         eventually("the application answers", lambda: self.answers > so_far or self._failures)
-        demand(not self._failures, "the application has answered every request:\n" + "\n".join(self._failures[:20]))
+        failures, self._failures = self._failures, []
+        expect(not failures, f"the application answers every request; {len(failures)} have failed: {failures[:10]}")
 
 
 class Writer(Client):
@@ -123,13 +124,18 @@ class Writer(Client):
             if lost:
                 raise Fault(f"{master} lacks {len(lost)} acknowledged writes, from {lost[0]} to {lost[-1]}")
 
-    def wait_for_backup(self, metric: str, masters: list[Machine]) -> None:
-        """Returns when the backup of one of these masters has every acknowledged write."""
+    def wait_for_backup(self, master: Machine) -> None:
+        """Returns when the master's backup folder has every acknowledged write."""
+        state = master.path("/var/lib/keelstone/backup/state.json")
+        eventually("the backup catches up", lambda: json.loads(state.read_text())["revision"] >= self.revision)
 
-        def has_all() -> bool:
-            return any(self.api.metric(metric, master.address) >= self.revision for master in masters)
+    def wait_for_bucket(self) -> None:
+        """The same for the bucket, from any master."""
 
-        eventually(f"{metric} reaches {self.revision}", has_all)
+        def reached(master: Machine) -> float:
+            return self.api.metric("keelstone_backup_s3_revision", master.address)
+
+        eventually("the bucket catches up", lambda: max(map(reached, self.masters())) >= self.revision)
 
 
 def silence_s(act: Callable[[], object]) -> float:

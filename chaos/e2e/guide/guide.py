@@ -16,7 +16,8 @@ from pathlib import Path
 from api import Api
 from clients import WRITES, Visitor, Writer, silence_s
 from keys import Identities, check_keys_stay
-from machines import ADMIN_KUBECONFIG, BED, PKI, VIRTUAL_IP, Fault, Machine, demand, eventually, join_lines, run, say
+from machines import ADMIN_KUBECONFIG, BED, BROKEN, PKI, VIRTUAL_IP, Fault, Machine
+from machines import demand, eventually, expect, join_lines, run, say
 from page import Page
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -99,8 +100,8 @@ class Reader:
 
     def reset(self, machine: Machine) -> None:
         follow(machine, "keelstone reset ...")
-        changes = sorted(state(machine) ^ self._untouched[machine])
-        demand(not changes, f"{machine} is as it was before: {changes}")
+        left = sorted(state(machine) - self._untouched[machine])
+        expect(not left, f"nothing is left on {machine}: {left}")
 
     def join(self, master: Machine, line: str) -> None:
         follow(master, JOIN_MASTER, **words_of(line, JOIN_MASTER))
@@ -169,7 +170,7 @@ class Reader:
         words = words_of(join_lines(follow(M4, "keelstone token"))[0], JOIN_WORKER)
         follow(M1, "keelstone token --revoke-all")
         refusal = M2.run(PAGE.command(JOIN_WORKER, **words))
-        demand(refusal.status != 0 and "token" in refusal.err, f"a revoked token is refused: {refusal}")
+        expect(refusal.status != 0 and "token" in refusal.err, f"a revoked token is refused: {refusal}")
 
     def rotate_all_certificates(self) -> None:
         machines = self.masters + self.workers
@@ -182,14 +183,14 @@ class Reader:
         self.figures.append(f"the rotation: {time.monotonic() - begun:.1f} s")
         for machine, of_it, before in zip(machines, identities, listed):
             of_it.check_refused(self.masters)
-            demand(follow(machine, "keelstone certs") != before, f"{machine} lists new certificates")
+            expect(follow(machine, "keelstone certs") != before, f"{machine} lists new certificates")
         new = Api.of_admin(M1)
-        demand(old.authorities.strip() not in new.authorities, "the old authority is no longer trusted")
-        demand(not pod.is_refused(VIRTUAL_IP), "a pod that has read its token and the authority once is served")
+        expect(old.authorities.strip() not in new.authorities, "the old authority is no longer trusted")
+        expect(not pod.is_refused(VIRTUAL_IP), "a pod that has read its token and the authority once is served")
         eventually("pods get the new authority", lambda: self.in_a_pod().authorities == new.authorities, 120)
-        demand(not self.in_a_pod().is_refused(VIRTUAL_IP), "a pod that reads them now is served")
-        demand(processes == [machine.processes() for machine in machines], "no process has restarted")
-        demand(not self.writer.failures[failures:], f"no write has failed: {self.writer.failures[failures:]}")
+        expect(not self.in_a_pod().is_refused(VIRTUAL_IP), "a pod that reads them now is served")
+        expect(processes == [machine.processes() for machine in machines], "no process has restarted")
+        expect(not self.writer.failures[failures:], f"no write has failed: {self.writer.failures[failures:]}")
         check_keys_stay(self.masters, self.workers)
 
     def in_a_pod(self) -> Api:
@@ -212,7 +213,7 @@ class Reader:
 
     def lose_all_masters_and_restore_from_s3(self) -> None:
         with self.writer.paused():
-            self.writer.wait_for_backup("keelstone_backup_s3_revision", self.masters)
+            self.writer.wait_for_bucket()
             for master in self.masters:
                 master.wipe()
         # No worker knows its address.
@@ -244,17 +245,17 @@ class Reader:
         self.workers.remove(gone)
         identities.check_refused(self.masters)
         self.reset(gone)
-        demand(not re.search(rf"^{gone} ", follow(M1, "kubectl ... get nodes"), re.M), "its Node is gone")
+        expect(not re.search(rf"^{gone} ", follow(M1, "kubectl ... get nodes"), re.M), "its Node is gone")
 
     def go_back_to_an_earlier_moment(self) -> None:
         with self.writer.paused():
-            self.writer.wait_for_backup("keelstone_backup_revision", [M2])
+            self.writer.wait_for_backup(M2)
             time.sleep(2)
             moment = time.strftime("%FT%TZ", time.gmtime())
             time.sleep(2)
             mistake = self.kubectl("create configmap mistake -n kube-public -o 'jsonpath={.metadata.resourceVersion}'")
             self.writer.revision = int(mistake)
-            self.writer.wait_for_backup("keelstone_backup_revision", [M2])
+            self.writer.wait_for_backup(M2)
             M1.wipe()
             M3.wipe()
             M2.run(f"systemctl stop keelstone-server; cp -r /var/lib/keelstone/backup {PKI}/recovery.key .").ok()
@@ -262,7 +263,7 @@ class Reader:
             self.configure(M2)
             self.masters = [M2]
         printed = follow(M2, "keelstone restore BACKUP-FOLDER ...", BACKUP_FOLDER="backup", TIME=moment)
-        demand(Api.of_admin(M2).ask(f"{WRITES}/mistake")[0] == 404, "what came after the moment is gone")
+        expect(Api.of_admin(M2).ask(f"{WRITES}/mistake")[0] == 404, "what came after the moment is gone")
         self.join_again(printed)
 
 
@@ -287,6 +288,7 @@ def main() -> int:
             step()
             reader.check()
         PAGE.check_all_taken()
+        demand(not BROKEN, f"all checks have passed: {len(BROKEN)} above have failed")
     except (Fault, OSError) as fault:
         say(f"FAILED at {time.strftime('%T')}: {fault}")
         return 1

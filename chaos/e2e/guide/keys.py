@@ -5,7 +5,7 @@ import re
 from functools import partial
 
 from api import STORE_PORT, Api
-from machines import PKI, Machine, demand, eventually
+from machines import PKI, Machine, demand, eventually, expect
 
 # The first line of a key is mostly the name of its algorithm.
 PRIVATE_KEY = re.compile(r"BEGIN [A-Z ]*PRIVATE KEY-----\s+\S+\s+([^-\s]+)")
@@ -17,7 +17,7 @@ def private_keys(machine: Machine) -> dict[str, str]:
     """The file of each private key in /etc/keelstone, by the second line of the key."""
     found: dict[str, str] = {}
     for path in machine.path("/etc/keelstone").rglob("*"):
-        text = path.read_text() if path.is_file() else ""
+        text = path.read_text(errors="replace") if path.is_file() else ""
         for embedded in re.findall(r'key-data"?: *"?([A-Za-z0-9+/=]+)', text):
             text += base64.b64decode(embedded).decode()
         found |= {line: path.name for line in PRIVATE_KEY.findall(text)}
@@ -30,11 +30,11 @@ def check_keys_stay(masters: list[Machine], workers: list[Machine]) -> None:
         demand(any(not SHARED.search(file) for file in own.values()), f"{owner} has a key of its own")
         for other in keys.keys() - {owner}:
             secret = [key for key, file in own.items() if other in workers or not SHARED.search(file)]
-            demand(not keys[other].keys() & secret, f"{other} has no key of {owner}")
+            expect(not keys[other].keys() & secret, f"{other} has no key of {owner}")
             # Nor in the store or its backup.
             patterns = " ".join(f"-e '{key}'" for key in secret)
             found = other.run(f"grep -rlsF --devices=skip {patterns} /var/lib/keelstone /var/log")
-            demand(not found.out, f"no key of {owner} is on {other}, in {found.out}")
+            expect(not found.out, f"no key of {owner} is on {other}, in {found.out}")
 
 
 class Identities:
@@ -49,7 +49,7 @@ class Identities:
             self.all = {path.name: path.read_text() for path in machine.path("/etc/keelstone/node-pki").glob("*.pem")}
         demand(self.all, f"{machine} has certificates")
         for name in self.all:
-            demand(not self._is_refused(name, masters[0]), f"{name} of {machine} is accepted")
+            expect(not self._is_refused(name, masters[0]), f"{name} of {machine} is accepted")
 
     def _is_refused(self, name: str, master: Machine) -> bool:
         if name == "store-client":

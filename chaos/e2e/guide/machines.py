@@ -14,6 +14,7 @@ ADMIN_KUBECONFIG = "/etc/keelstone/admin.kubeconfig"
 # A command that takes longer hangs.
 COMMAND_S_MAX = 300
 BEGUN = time.monotonic()
+BROKEN: list[str] = []
 
 
 class Fault(Exception):
@@ -27,6 +28,13 @@ def say(text: str) -> None:
 def demand(holds: object, promise: str) -> None:
     if not holds:
         raise Fault(f"it is not true that {promise}")
+
+
+def expect(holds: object, promise: str) -> None:
+    """As `demand`, for what later steps do not depend on: the test goes on, and fails at its end."""
+    if not holds:
+        BROKEN.append(promise)
+        say(f"FAILED at {time.strftime('%T')}: it is not true that {promise}")
 
 
 def eventually(promise: str, holds: Callable[[], object], within_s: float = 60) -> None:

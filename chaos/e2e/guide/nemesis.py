@@ -1,6 +1,7 @@
 """An operator who runs the commands of a cluster at right and wrong moments, while a client writes.
 
     nemesis.py SEED [ACT...]
+    nemesis.py short            each command once, at the right moment
 
 The seed chooses the order of the acts, their machines, and when a command is killed. Each act finds three masters and a
 worker, and leaves as many. Every command must succeed or be refused with a reason, and no acknowledged write may be
@@ -43,7 +44,7 @@ def judge(result: Result) -> bool:
 
 
 def short(command: str) -> str:
-    return re.sub(r" --(token|ca-hash) \S+", "", command).replace("keelstone ", "")
+    return re.sub(r" --(token|ca-hash) \S+|(timeout \S+ \S+ )?keelstone ", "", command).strip()
 
 
 def does(machine: Machine, command: str) -> str:
@@ -197,6 +198,26 @@ def join_twice(op: Operator) -> None:
     op.join(machine, line)
     tries(op.some(1)[0], line)
     does(WORKER, op.line(""))
+
+
+@act
+def init_twice_at_once(op: Operator) -> None:
+    [machine] = op.empty(1)
+    at_once(*[partial(tries, machine, "keelstone init")] * 2)
+    # The files must be those of the cluster that runs, also after a restart.
+    machine.off()
+    machine.start()
+    does(machine, "keelstone init")
+    Api.of_admin(machine).text("/readyz", machine.address)
+    machine.wipe()
+
+
+@act
+def join_loses_power(op: Operator) -> None:
+    [machine], line = op.empty(1), op.line()
+    at_once(partial(machine.run, line), partial(op.cuts_power, machine, op.delay_s(3)))
+    machine.start()
+    op.join(machine, line)
 
 
 @act
@@ -419,7 +440,7 @@ def restore_beside_the_cluster(op: Operator) -> None:
     """A second cluster with the same keys and address would take writes that the first never sees."""
     [master], [machine] = op.some(1), op.empty(1)
     with op.writer.paused():
-        op.writer.wait_for_backup("keelstone_backup_revision", [master])
+        op.writer.wait_for_backup(master)
     for place in (master, machine):
         carries_backup(master, place)
         is_refused(place, RESTORE)
@@ -430,7 +451,7 @@ def restore_beside_the_cluster(op: Operator) -> None:
 def restore_killed(op: Operator) -> None:
     [master], [machine] = op.some(1), op.empty(1)
     with op.writer.paused():
-        op.writer.wait_for_backup("keelstone_backup_revision", [master])
+        op.writer.wait_for_backup(master)
         carries_backup(master, machine)
         at_once(*(lost.wipe for lost in op.masters))
         op.masters = [machine]
@@ -441,6 +462,34 @@ def restore_killed(op: Operator) -> None:
     op.writer.check()
     # Once more, it must not take back what has been written since.
     tries(machine, RESTORE)
+
+
+def each_command_once() -> None:
+    """What `make test` has time for: one master, then three, then one that is restored."""
+    first, second, third = masters = MACHINES[:3]
+    at_once(*(machine.add for machine in [*masters, WORKER]))
+    WORKER.run("mkdir /etc/keelstone && echo 'agent: {runtime: hollow}' >/etc/keelstone/config.yaml").ok()
+    for_masters, for_workers = join_lines(does(first, INIT))
+    masters, old = [first], Api.of_admin(first)
+    writer = Writer(lambda: masters)
+    is_refused(second, altered(for_masters, "--token"))
+    at_once(partial(does, WORKER, for_workers), *(partial(does, new, for_masters) for new in (second, third)))
+    does(second, ROTATE)
+    masters, removed = [second, third], Api.of_admin(first)
+    does(third, f"keelstone remove {first}")
+    for identity in (old.identity, removed.identity):
+        demand(Api(removed.authorities, identity).is_refused(second.address), "an old certificate is refused")
+    does(first, RESET)
+    writer.check()
+    with writer.paused():
+        writer.wait_for_backup(second)
+        carries_backup(second, first)
+        at_once(second.off, third.off)
+        masters = [first]
+    does(first, RESTORE)
+    writer.check()
+    eventually("the master reaches the worker", lambda: writer.api.get(f"/api/v1/nodes/{WORKER}/proxy/pods"))
+    say("each command has worked, and no acknowledged write is lost")
 
 
 def main(seed: str, names: list[str]) -> int:
@@ -478,4 +527,7 @@ def main(seed: str, names: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], sys.argv[2:]))
+    if sys.argv[1] == "short":
+        each_command_once()
+    else:
+        sys.exit(main(sys.argv[1], sys.argv[2:]))
