@@ -31,7 +31,7 @@ mod zone;
 
 pub use forward::Resolvers;
 pub use interface::INTERFACE;
-pub use run::{run, run_without_udp, DnsConfig};
+pub use run::{run, run_with, run_without_udp, DnsConfig, PORT};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

@@ -39,14 +39,27 @@ pub struct DnsConfig {
 }
 
 /// The port of DNS.
-const PORT: u16 = 53;
+pub const PORT: u16 = 53;
 
 /// Serves DNS until the future is dropped.
 ///
 /// # Errors
 /// If the configuration is wrong, or an address is not free.
 pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> {
-    serve(env, client, config, true).await
+    run_with(env, client, config, std::net::UdpSocket::bind).await
+}
+
+/// [`run`] on the UDP sockets that `bind` gives, in which questions may wait already.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with(
+    env: Env,
+    client: Client,
+    config: DnsConfig,
+    bind: impl Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Send + Sync,
+) -> io::Result<()> {
+    serve(env, client, config, Some(&bind)).await
 }
 
 /// [`run`] over TCP alone, for the simulation: its network has no packets.
@@ -54,10 +67,12 @@ pub async fn run(env: Env, client: Client, config: DnsConfig) -> io::Result<()> 
 /// # Errors
 /// As [`run`].
 pub async fn run_without_udp(env: Env, client: Client, config: DnsConfig) -> io::Result<()> {
-    serve(env, client, config, false).await
+    serve(env, client, config, None).await
 }
 
-async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> io::Result<()> {
+type Bind<'a> = &'a (dyn Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Sync);
+
+async fn serve(env: Env, client: Client, config: DnsConfig, bind_udp: Option<Bind<'_>>) -> io::Result<()> {
     let zone = Zone::new(&config.domain, config.addresses.clone(), &config.ranges);
     let zone = zone.map_err(|wrong| io::Error::new(io::ErrorKind::InvalidInput, wrong))?;
     if !config.addresses.is_empty() {
@@ -68,8 +83,8 @@ async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> i
         config.addresses.iter().map(|address| SocketAddr::new(*address, PORT)).chain(config.listen).collect();
     let (mut sockets, mut listeners) = (Vec::new(), Vec::new());
     for address in &own {
-        if with_udp {
-            sockets.push(socket_at(*address).await.map_err(|error| named(*address, &error))?);
+        if let Some(bind) = bind_udp {
+            sockets.push(bind(*address).and_then(prepared).map_err(|error| named(*address, &error))?);
         }
         listeners.push(env.net().bind(&address.to_string()).await.map_err(|error| named(*address, &error))?);
     }
@@ -82,6 +97,10 @@ async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> i
     });
 
     server.forwarder.update(&config.resolvers, &own).await;
+    // Before the first answer: the questions that have waited through a restart must not fail.
+    if let Some(path) = &config.state {
+        follow::remember(&server, path).await;
+    }
 
     // All tasks end with this future.
     let mut tasks = JoinSet::new();
@@ -101,9 +120,6 @@ async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> i
     let forwarding = Arc::clone(&server);
     tasks.spawn(async move { forwarding.forwarder.follow(&config.resolvers, &own).await });
     tasks.spawn(async move {
-        if let Some(path) = &config.state {
-            follow::remember(&server, path).await;
-        }
         follow::follow(&server, &client, config.state.as_deref()).await;
     });
     match tasks.join_next().await {
@@ -112,10 +128,10 @@ async fn serve(env: Env, client: Client, config: DnsConfig, with_udp: bool) -> i
     }
 }
 
-async fn socket_at(address: SocketAddr) -> io::Result<UdpSocket> {
-    let packets = UdpSocket::bind(address).await?;
+fn prepared(packets: std::net::UdpSocket) -> io::Result<UdpSocket> {
+    packets.set_nonblocking(true)?;
     SockRef::from(&packets).set_recv_buffer_size(UDP_RECEIVE_BYTES)?;
-    Ok(packets)
+    UdpSocket::from_std(packets)
 }
 
 fn named(address: SocketAddr, error: &io::Error) -> io::Error {
@@ -131,7 +147,7 @@ mod tests {
 
     #[tokio::test]
     async fn questions_wait_while_the_service_is_held_up() {
-        let packets = socket_at("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let packets = prepared(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         client.connect(packets.local_addr().unwrap()).await.unwrap();
         for _ in 0..WAITING {

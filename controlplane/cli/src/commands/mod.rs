@@ -9,6 +9,7 @@ pub mod balancer;
 pub mod dns;
 pub mod hollow;
 pub mod ingress;
+mod kept_sockets;
 pub mod leading;
 mod leading_status;
 mod load_balancer;

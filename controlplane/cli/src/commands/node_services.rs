@@ -3,7 +3,7 @@
 use std::{
     convert::Infallible,
     future::Future,
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
     process::{Command, Stdio},
     sync::Arc,
@@ -21,7 +21,7 @@ use keelstone_proxy::{
     IpNet, ProxyConfig,
 };
 
-use super::agent::AgentArguments;
+use super::{agent::AgentArguments, kept_sockets::KeptSockets};
 use crate::{kubeconfig::Credentials, Failure};
 
 /// The tenth address of the usual range of Services.
@@ -174,6 +174,9 @@ fn nft(arguments: &[&str]) -> bool {
 /// Starts the parts. None of them takes the agent with it.
 pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Credentials) -> Result<(), Failure> {
     let services = &arguments.services;
+    let served = services.dns_addresses(&parts).into_iter().filter(|_| parts.dns);
+    let served: Vec<SocketAddr> = served.map(|address| SocketAddr::new(address, keelstone_dns::PORT)).collect();
+    let sockets = Arc::new(KeptSockets::inherit(&served)?);
     let given = services.services_kubeconfig.as_deref().map(super::credentials).transpose()?;
     let given = given.map(|given| Credentials { cluster: nodes_own.cluster.clone(), ..given });
     let credentials = given.as_ref().unwrap_or(nodes_own);
@@ -190,7 +193,10 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
             http: vec![([0, 0, 0, 0], 9153).into(), ([127, 0, 0, 1], 8181).into()],
         };
         let own = env.clone();
-        keep(env, "cluster DNS", move || keelstone_dns::run(own.clone(), client.clone(), config.clone()));
+        keep(env, "cluster DNS", move || {
+            let sockets = Arc::clone(&sockets);
+            keelstone_dns::run_with(own.clone(), client.clone(), config.clone(), move |address| sockets.bind(address))
+        });
     }
     let addresses: Vec<IpAddr> =
         arguments.address.parse().into_iter().chain(arguments.address_ipv6.map(IpAddr::V6)).collect();
