@@ -86,11 +86,30 @@ impl ClientError {
     /// The write may have taken effect although it did not succeed: read before deciding what to do next.
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(self, Self::OutcomeUnknown(_) | Self::Decode(_) | Self::TooLarge(_))
-            || matches!(self.code(), 500 | 502 | 503 | 504)
+            || matches!(self.code(), 500 | 502 | 503 | 504) && !self.is_stopped_by_webhook()
+    }
+
+    /// An admission webhook has failed or refused, whatever the code: that happens before anything is stored.
+    fn is_stopped_by_webhook(&self) -> bool {
+        let begins = ["Internal error occurred: failed calling webhook ", "admission webhook "];
+        self.status().is_some_and(|s| begins.iter().any(|begin| s.message.starts_with(begin)))
     }
 
     /// The write was refused because leadership is lost.
     pub fn is_not_leader(&self) -> bool {
         matches!(self, Self::NotLeader(_))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_a_webhook_has_stopped_has_no_effect() {
+        let is_unknown = |status| ClientError::Status(status).is_outcome_unknown();
+        assert!(!is_unknown(ApiStatus::internal("failed calling webhook \"a\": no endpoints")));
+        assert!(!is_unknown(ApiStatus::new(503, "", "admission webhook \"a\" denied the request")));
+        assert!(is_unknown(ApiStatus::internal("etcdserver: request timed out")));
     }
 }

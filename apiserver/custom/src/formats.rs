@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_machinery::{meta, validation};
+use base64::Engine;
+use keelstone_machinery::{codec::BASE64, meta, validation};
 use regex::Regex;
 
 /// By the name without its dashes: an expression that the whole text matches.
@@ -69,7 +69,7 @@ pub fn has(format: &str, text: &str) -> bool {
         "ipv4" => text.parse::<Ipv4Addr>().is_ok(),
         "ipv6" => text.parse::<Ipv6Addr>().is_ok(),
         "cidr" => is_cidr(text),
-        "byte" => STANDARD.decode(text).is_ok(),
+        "byte" => BASE64.decode(text).is_ok(),
         "date" => text.len() == 10 && meta::parse_rfc3339(&format!("{text}T00:00:00Z")).is_some(),
         "datetime" => meta::parse_rfc3339(&text.replacen(' ', "T", 1)).is_some(),
         "isbn" => is_isbn(text, 10) || is_isbn(text, 13),
@@ -151,6 +151,7 @@ mod tests {
             ("cidr", "10.0.0.0/8", "10.0.0.0/33"),
             ("uri", "https://a.b/c?d", "a b"),
             ("byte", "YWJj", "!"),
+            ("byte", "YR==", "YR="),
             ("duration", "1h30m", "soon"),
             ("email", "a@b.c", "a"),
             ("hostname", "a.b", "a..b"),

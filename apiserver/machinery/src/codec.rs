@@ -11,6 +11,7 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
+use base64::engine::{general_purpose::PAD, GeneralPurpose};
 use serde_json::{Map, Number, Value};
 
 pub use duration::parse as parse_duration;
@@ -24,6 +25,10 @@ use crate::status::{ApiResult, ApiStatus};
 pub const JSON: &str = "application/json";
 pub const YAML: &str = "application/yaml";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+
+/// Base64 as Go reads it: the unused bits of the last letter may be anything.
+pub const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 /// A decoded body, not yet checked against its kind's schema (`schema::check_fields`).
 #[derive(Clone, Debug, PartialEq)]

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use base64::engine::general_purpose::STANDARD;
 use base64::Engine;
 use serde_json::{Map, Value};
 
 use crate::codec::protobuf::zero;
-use crate::codec::{duration, json_type, time};
+use crate::codec::{duration, json_type, time, BASE64};
 use crate::constants::STRICT_ERRORS_MAX;
 use crate::facts::{disabled_fields, Facts, Shape, TypeFacts, TypeId};
 use crate::field::{quoted, Step};
@@ -402,8 +401,8 @@ fn canonical_base64(text: &str) -> Result<String, String> {
         joined = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
         clean = &joined;
     }
-    match STANDARD.decode(clean) {
-        Ok(_) => Ok(clean.to_owned()),
+    match BASE64.decode(clean) {
+        Ok(bytes) => Ok(BASE64.encode(bytes)),
         Err(error) => Err(format!("illegal base64 data at input byte {}", base64_error_at(&error, clean))),
     }
 }

@@ -29,6 +29,16 @@ pub fn spell_like(schema: &Schema, new: &mut Value, old: &Value) {
     }
 }
 
+/// Drops the counts of zero that Go leaves out of a status: scripts take the presence of `status.succeeded` for a success. Other
+/// empty values stay, because agents compare what they have written with what they read.
+pub fn omit_in_status(schema: &Schema, object: &mut Value) {
+    let facts = schema.facts();
+    let status = facts.kind(schema.gvk()).and_then(|kind| facts.struct_of(&kind.fields.get("status")?.shape));
+    if let (Some(ty), Some(Value::Object(status)), false) = (status, object.get_mut("status"), schema.is_custom()) {
+        status.retain(|name, value| !(value.is_number() && ty.fields.get(name).is_some_and(|f| is_unset(f, value))));
+    }
+}
+
 /// The values are of type `ty`, or lists of it.
 fn respell(facts: &Facts, ty: &TypeFacts, new: &mut Value, old: &Value) {
     match (new, old) {

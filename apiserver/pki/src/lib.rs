@@ -8,6 +8,7 @@ mod constants;
 mod key;
 mod new_key;
 mod request;
+mod sec1;
 
 pub use alt_names::AltNames;
 pub use authority::{Authority, AuthorityError, Terms};
@@ -16,3 +17,4 @@ pub use constants::USAGES;
 pub use key::{KeyKind, PublicKey};
 pub use new_key::NewKey;
 pub use request::{Request, RequestError};
+pub use sec1::to_sec1;

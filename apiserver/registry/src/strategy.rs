@@ -43,6 +43,9 @@ pub fn check_new(resource: &dyn Resource, object: &Value) -> Causes {
 pub fn prepare_change(resource: &dyn Resource, context: &WriteContext, new: &mut Value, old: &Value) {
     keep_system_fields(new, old);
     zeros::spell_like(&resource.schema(), new, old);
+    if context.subresource == "status" {
+        zeros::omit_in_status(&resource.schema(), new);
+    }
     resource.prepare_for_update(context, new, old);
     // A status update does not change the desired state.
     let counts = resource.has_generation() && context.subresource != "status";

@@ -84,6 +84,14 @@ pub fn wants_metadata_of_one(accept: &str) -> bool {
     first.is_some_and(|clause| clause.parameter("as") == "PartialObjectMetadata")
 }
 
+/// True if the client wants protobuf most. It may get JSON nevertheless.
+pub fn prefers_protobuf(accept: &str) -> bool {
+    clauses(accept)
+        .iter()
+        .find_map(|clause| offer(clause, true))
+        .is_some_and(|first| first.encoding == Encoding::Protobuf)
+}
+
 fn offer(clause: &Clause<'_>, table: bool) -> Option<Negotiated> {
     let encoding = match clause.media_type {
         "application/json" | "*/*" | "application/*" => Encoding::Json,

@@ -9,7 +9,7 @@ use keelstone_access::{
     authz::{Authorizer, Rbac},
     Lister, User,
 };
-use keelstone_env::{following_acceptor, following_connector, Env, Listener};
+use keelstone_env::{following_acceptor, following_connector, ClientTls, Env, Listener};
 use keelstone_registry::{Registry, Resource};
 use keelstone_storage::Cacher;
 use keelstone_store_client::EtcdKv;
@@ -157,7 +157,11 @@ fn build(
     let authorizer = Authorizer::new(lister::observed_by_nodes(&cacher), lister.clone());
     authorization::begin(&env, &config, &client, &authorizer)?;
     let node_tls = match &config.node_client {
-        Some(tls) => Some(following_connector(&env, tls, config.node_client_files.as_ref()).map_err(StartError::Tls)?),
+        Some(tls) => {
+            // Requests to nodes are HTTP/1.1, and a kubelet takes HTTP/2 if it is offered.
+            let tls = ClientTls { alpn: vec!["http/1.1".into()], ..tls.clone() };
+            Some(following_connector(&env, &tls, config.node_client_files.as_ref()).map_err(StartError::Tls)?)
+        }
         None => None,
     };
     let audit = audit(&env, &config, &client)?;

@@ -28,6 +28,7 @@ mod selection;
 mod storage;
 pub mod testing;
 mod unreadable;
+mod untyped;
 
 pub use access::StoreAccess;
 pub use cache::{CacheHealth, CachedStorage, Cacher, Observe};

@@ -9,7 +9,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{Predicate, StoredObject, Unreadable};
+use crate::{untyped, Predicate, StoredObject, Unreadable};
 
 /// How fresh a read must be: `resourceVersion` and `resourceVersionMatch` as the registry understood them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,6 +107,20 @@ impl ListPage {
 
     /// [`Self::to_json`] in parts, which share the bytes of the objects.
     pub fn json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
+        self.parts(api_version, list_kind, |json| [json.clone()])
+    }
+
+    /// [`Self::json_parts`] whose items have no `apiVersion` and `kind`.
+    pub fn untyped_json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
+        self.parts(api_version, list_kind, untyped::parts)
+    }
+
+    fn parts<P: IntoIterator<Item = Bytes>>(
+        &self,
+        api_version: &str,
+        list_kind: &str,
+        of: fn(&Bytes) -> P,
+    ) -> Vec<Bytes> {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());
         if !self.continue_token.is_empty() {
@@ -121,7 +135,11 @@ impl ListPage {
             Value::from(api_version),
             Value::Object(metadata)
         );
-        let items = self.objects.iter().flat_map(|object| [Bytes::from_static(b","), object.json().clone()]).skip(1);
+        let items = self
+            .objects
+            .iter()
+            .flat_map(|object| [Bytes::from_static(b",")].into_iter().chain(of(object.json())))
+            .skip(1);
         [head.into()].into_iter().chain(items).chain([Bytes::from_static(b"]}")]).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Formats of strings that have names.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_machinery::validation;
+use base64::Engine;
+use keelstone_machinery::{codec::BASE64, validation};
 
 use super::{text, time::parse_time, urls::Url, Function};
 use crate::value::{Error, Value};
@@ -102,7 +102,7 @@ fn is_uuid(text: &str) -> bool {
 }
 
 fn is_base64(text: &str) -> bool {
-    !text.is_empty() && STANDARD.decode(text).is_ok()
+    !text.is_empty() && BASE64.decode(text).is_ok()
 }
 
 fn is_date(text: &str) -> bool {

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use base64::Engine;
+use keelstone_machinery::codec::BASE64;
 use serde_json::{Map as JsonMap, Value as Json};
 
 use super::{List, Map, Text, Value};
@@ -34,7 +35,7 @@ impl<'a> Value<'a> {
             Shape::Duration => parse_duration(text).map(Self::Duration),
             Shape::Time => parse_time(text).map(Self::Time),
             Shape::Date => parse_time(&format!("{text}T00:00:00Z")).map(Self::Time),
-            Shape::Bytes => STANDARD.decode(text).ok().map(|bytes| Self::Bytes(bytes.into())),
+            Shape::Bytes => BASE64.decode(text).ok().map(|bytes| Self::Bytes(bytes.into())),
             _ => None,
         }
     }
@@ -63,7 +64,7 @@ impl<'a> Value<'a> {
             Self::Uint(value) => (*value).into(),
             Self::Double(value) => (*value).into(),
             Self::Text(text) => (**text).into(),
-            Self::Bytes(bytes) => STANDARD.encode(bytes).into(),
+            Self::Bytes(bytes) => BASE64.encode(bytes).into(),
             Self::Duration(_) | Self::Time(_) => self.to_text().unwrap_or_default().into(),
             Self::List(List::Json(list, _)) => Json::Array(list.to_vec()),
             Self::List(list) => Json::Array(list.iter().map(|item| item.to_json()).collect::<Result<_, _>>()?),

@@ -255,6 +255,10 @@ fn from_stored(object: &mut Value) {
     {
         percent.into_iter().for_each(|percent| put(object, part, field, percent.clone()));
     }
+    // v1 requires the count that v2 leaves out when it is zero.
+    if let Some(status) = object.get_mut("status").filter(|status| status.is_object()) {
+        default_if_absent(status, "currentReplicas", 0);
+    }
 }
 
 fn put(object: &mut Value, part: &str, field: &str, value: Value) {
@@ -280,6 +284,9 @@ fn kept(object: &Value, name: &str, part: &str, field: &str) -> Option<Value> {
 }
 
 fn to_stored(object: &mut Value) {
+    if let Some(status) = object.get_mut("status").filter(|status| int(status, "currentReplicas") == Some(0)) {
+        remove(status, "currentReplicas");
+    }
     let mut found: Vec<_> =
         KEPT.iter().map(|(name, part, field)| (*part, *field, kept(object, name, part, field))).collect();
     for (part, field, measured, percentage) in [

@@ -144,8 +144,9 @@ impl ServiceAllocation {
 
     async fn take_any(&self, pool: &Pool, port: bool, service: &Value) -> ApiResult<String> {
         if self.dry_run {
-            // Any item will do: it is shown and not kept.
-            let taken = pool.taken().await?;
+            // Any item will do: it is shown and not kept. So the pool does not know those that the Service has got already.
+            let mut taken = pool.taken().await?;
+            taken.extend(held(service, port).into_iter().map(|item| (item, None)));
             return Ok(pool.first_free(&taken));
         }
         let item = pool.take_any(&Owner::of(service, self.now_unix_s)).await?;

@@ -7,7 +7,7 @@ use keelstone_machinery::{
 };
 use keelstone_registry::ListParams;
 use keelstone_storage::ListPage;
-use serde_json::{json, Value};
+use serde_json::{json, Map, Value};
 
 use super::{perturbed::at_revision, Call};
 use crate::{
@@ -66,6 +66,8 @@ impl Call<'_> {
         let (api_version, kind) = (info.gvk().api_version(), info.list_kind());
         // One tree at a time.
         let values = page.objects.iter().map(|o| o.tree());
+        // In protobuf the items of a list have no kind, and Go programs compare them with objects whose kind is cleared.
+        let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
         Ok(match form {
             Form::Object if style.encoding == Encoding::Protobuf => {
                 let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(page)});
@@ -73,10 +75,20 @@ impl Call<'_> {
                 respond::list(respond::PROTOBUF, codec::parts::list_parts(&list, items)?)
             }
             Form::Object if style.encoding == Encoding::Json && !style.pretty => {
-                respond::list(respond::JSON, page.json_parts(&api_version, &kind))
+                let parts = match is_untyped && !self.store.resource().schema().is_custom() {
+                    true => page.untyped_json_parts(&api_version, &kind),
+                    false => page.json_parts(&api_version, &kind),
+                };
+                respond::list(respond::JSON, parts)
             }
             Form::Object => respond::encoded(StatusCode::OK, &page.to_json(&api_version, &kind), style),
-            Form::Partial => respond::object(StatusCode::OK, &table::partial_list(values, metadata(page)), style),
+            Form::Partial => {
+                let mut list = table::partial_list(values, metadata(page));
+                for item in list["items"].as_array_mut().filter(|_| is_untyped).into_iter().flatten() {
+                    *item = Map::from_iter([("metadata".to_owned(), item["metadata"].take())]).into();
+                }
+                respond::object(StatusCode::OK, &list, style)
+            }
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
                 let now = self.context.now_unix_s;

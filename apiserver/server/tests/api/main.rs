@@ -26,6 +26,7 @@ mod protobuf;
 mod quorum;
 mod read_back;
 mod recorded;
+mod reports;
 mod slow_clients;
 mod stale_tokens;
 mod starting;

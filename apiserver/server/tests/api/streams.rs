@@ -75,7 +75,7 @@ impl World {
         let running = start_on(env.clone(), MemoryKv::new(), |config| {
             config.listen = Some("x:0".into());
             config.static_tokens = "admin,root,1,\"system:masters\"\nreader,alice,2,\"dev\"\n".into();
-            config.node_client = Some(pki.client(Some(("kube-apiserver", "system:masters")), "http/1.1"));
+            config.node_client = Some(pki.client(Some(("kube-apiserver", "system:masters")), "h2"));
         })
         .await;
         let agent_port = Self::play(&env, Some(&pki), asked.clone()).await;
@@ -95,7 +95,9 @@ impl World {
                 let (tls, asked) = (tls.clone(), asked.clone());
                 tokio::spawn(async move {
                     if let Some(tls) = tls {
-                        io = tls.accept(io).await.unwrap().io;
+                        let session = tls.accept(io).await.unwrap();
+                        assert_eq!(session.alpn.as_deref(), Some("http/1.1"), "a kubelet takes h2 if it is offered");
+                        io = session.io;
                     }
                     let head = read_head(&mut io).await.unwrap();
                     asked.lock().unwrap().push(head.clone());
