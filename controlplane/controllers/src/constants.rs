@@ -97,6 +97,8 @@ pub const UNUSED_TOKEN_LOOK_S: u64 = UNUSED_TOKEN_POLL_S;
 pub const BUDGET_RETRY_S: u64 = 30;
 /// How often the hints of `topology-mode: Auto` are compared with the nodes. Nodes report too often to follow each one.
 pub const TOPOLOGY_RECHECK_S: u64 = 30;
+/// An older node gets no event `RegisteredNode`: a new leader would write one for every node of the cluster.
+pub(crate) const NODE_NEW_S_MAX: u64 = 300;
 /// The pause after a node's last answer or heartbeat before it is dialled again.
 pub(crate) const PROBE_INTERVAL_MS: u64 = 2_000;
 /// With more nodes than this, the pause is just over half the period of their Leases: one dial between two renewals.

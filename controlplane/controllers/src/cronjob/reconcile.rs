@@ -14,7 +14,7 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 use super::plan::{self, Plan};
 use crate::{
     common::{clock, ownership::controller_of, pods::BY_CONTROLLER},
-    constants::CONTROLLER_WORKERS,
+    constants::{CONTROLLER_WORKERS, REQUESTS_PER_KEY_MAX},
 };
 
 /// From the same data by which the API server accepts the name; a machine's own files may lack it.
@@ -100,12 +100,21 @@ impl CronJobController {
         Ok(plan::started(&plan.status, &job, due, &plan.replaced))
     }
 
-    fn tell_ends(&self, cron: &CronJob, jobs: &[Arc<Job>]) {
+    /// Says what has become of the runs that were active.
+    async fn tell_ends(&self, cron: &CronJob, jobs: &[Arc<Job>]) {
+        let mut missing = Vec::new();
         for run in cron.status.iter().flat_map(|status| status.active.iter().flatten()) {
             let job = jobs.iter().find(|job| run.uid.as_deref() == Some(job.uid()));
             if let Some((job, end)) = job.and_then(|job| Some((job, plan::end_of(job)?))) {
                 let message = format!("Saw completed job: {}, condition: {end}", job.name());
                 self.events.normal(cron, "SawCompletedJob", message);
+            }
+            missing.extend(run.name.as_deref().filter(|_| job.is_none()));
+        }
+        for name in missing.into_iter().take(REQUESTS_PER_KEY_MAX) {
+            // The cache also lacks a job that is too new for it.
+            if matches!(self.client.namespaced::<Job>(cron.namespace()).get_opt(name).await, Ok(None)) {
+                self.events.normal(cron, "MissingJob", format!("Active job went missing: {name}"));
             }
         }
     }
@@ -147,9 +156,10 @@ impl Reconciler for CronJobController {
             self.events.normal(&*cron, "JobAlreadyActive", message);
         }
         if plan::differs(&cron.status.clone().unwrap_or_default(), &status) {
-            self.tell_ends(&cron, &jobs);
             let changed = CronJob { status: Some(status), ..(*cron).clone() };
             self.client.resource::<CronJob>().update_status(&changed).await?;
+            // Only a write that succeeds shows that the list of active runs was the newest.
+            self.tell_ends(&cron, &jobs).await;
         }
         for job in &plan.old {
             self.delete(&cron, job).await?;

@@ -10,7 +10,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
-use keelstone_client::{split_key, Client, Object, Store};
+use keelstone_client::{split_key, Client, EventRecorder, Object, Store};
 use keelstone_machinery::selector::LabelSelector;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 
@@ -29,6 +29,7 @@ pub struct DisruptionController {
     replica_sets: Store<ReplicaSet>,
     stateful_sets: Store<StatefulSet>,
     controllers: Store<ReplicationController>,
+    events: EventRecorder,
 }
 
 /// Unlike a workload's selector, a budget's empty selector takes all pods of the namespace.
@@ -48,6 +49,7 @@ impl DisruptionController {
             replica_sets: informers.store(),
             stateful_sets: informers.store(),
             controllers: informers.store(),
+            events: EventRecorder::new(&client, "disruption-controller", ""),
             client,
         });
         let budgets = this.budgets.clone();
@@ -65,6 +67,20 @@ impl DisruptionController {
             .watch_mapped(&this.replica_sets, |_| Vec::new())
             .watch_mapped(&this.stateful_sets, |_| Vec::new())
             .watch_mapped(&this.controllers, |_| Vec::new())
+    }
+
+    /// Says why the budget may not protect what its author means.
+    fn report(&self, budget: &PodDisruptionBudget, pods: &[Arc<Pod>], scale: &Result<i32, String>) {
+        if pods.is_empty() {
+            self.events.normal(budget, "NoPods", "No matching pods found");
+        } else if let Err(error) = scale {
+            let message = format!("Failed to calculate the number of expected pods: {error}");
+            self.events.warning(budget, "CalculateExpectedPodCountFailed", message);
+        } else if plan::needs_scale(budget) && pods.iter().any(|pod| pod.controller_uid().is_none()) {
+            let message = "Some selected pods have no controller, so the number of expected pods is too low. \
+                           To count them, set spec.minAvailable to an integer.";
+            self.events.warning(budget, "UnmanagedPods", message);
+        }
     }
 
     /// How many pods the controllers of these want in all. A pod without a controller adds nothing.
@@ -138,6 +154,7 @@ impl Reconciler for DisruptionController {
             |pod: &Arc<Pod>| !pods::is_finished(pod) && selector::matches(&selector, pod.metadata.labels.as_ref());
         let pods: Vec<Arc<Pod>> = self.pods.list_in(namespace).into_iter().filter(selects).collect();
         let scale = if plan::needs_scale(&budget) { self.scale(namespace, &pods).await } else { Ok(0) };
+        self.report(&budget, &pods, &scale);
         let retry = scale.is_err().then_some(Duration::from_secs(BUDGET_RETRY_S));
         let now = clock::now(self.client.env());
         let status = plan::status(&budget, &pods, scale, now);

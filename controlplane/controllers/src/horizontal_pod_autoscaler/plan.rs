@@ -81,7 +81,8 @@ fn counts_others(autoscaler: &HorizontalPodAutoscaler) -> bool {
 /// The status as it is, with the number of pods now.
 pub fn status(autoscaler: &HorizontalPodAutoscaler, replicas: i32) -> HorizontalPodAutoscalerStatus {
     HorizontalPodAutoscalerStatus {
-        current_replicas: Some(replicas),
+        // The API leaves a zero out, and this status is compared with the stored one.
+        current_replicas: (replicas != 0).then_some(replicas),
         current_metrics: None,
         observed_generation: autoscaler.metadata.generation,
         ..autoscaler.status.clone().unwrap_or_default()

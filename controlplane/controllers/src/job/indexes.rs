@@ -60,6 +60,7 @@ impl fmt::Display for Indexes {
         for range in self.0.iter() {
             match range.len() {
                 1 => write!(f, "{comma}{}", range.start)?,
+                2 => write!(f, "{comma}{},{}", range.start, range.end - 1)?,
                 _ => write!(f, "{comma}{}-{}", range.start, range.end - 1)?,
             }
             comma = ",";
@@ -98,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_are_joined() {
-        assert_eq!(of(&[0, 1, 2, 5, 7, 8].into()).to_string(), "0-2,5,7-8");
+    fn three_neighbours_are_joined() {
+        assert_eq!(of(&[0, 1, 2, 5, 7, 8].into()).to_string(), "0-2,5,7,8");
         assert_eq!(Indexes::parse(",x,3-1,4--1,2147483647"), Indexes::default());
     }
 

@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     common::{clock, pods},
-    constants::REQUESTS_PER_KEY_MAX,
+    constants::{NODE_NEW_S_MAX, REQUESTS_PER_KEY_MAX},
     node_reachability,
 };
 
@@ -124,8 +124,15 @@ impl NodeLifecycle {
             None => self.monitor().await,
             Some(StoreEvent::Added(node)) => self.node_changed(None, &node).await,
             Some(StoreEvent::Updated { old, new }) => self.node_changed(Some(&old), &new).await,
-            Some(StoreEvent::Deleted(_) | StoreEvent::Resync) => {}
+            Some(StoreEvent::Deleted(node)) => {
+                self.report(&node, "RemovingNode", &format!("Removing Node {} from Controller", node.name()));
+            }
+            Some(StoreEvent::Resync) => {}
         }
+    }
+
+    fn report(&self, node: &Node, reason: &str, what: &str) {
+        self.events.normal(node, reason, format!("Node {} event: {what}", node.name()));
     }
 
     /// Acts at once on a node's own report; everything else waits for the next check of all nodes.
@@ -155,6 +162,12 @@ impl NodeLifecycle {
         let nodes = self.nodes.list();
         let present: BTreeSet<&str> = nodes.iter().map(|node| node.name()).collect();
         self.heartbeats.retain(|name, _| present.contains(name.as_str()));
+        let now = clock::now(self.client.env());
+        for node in nodes.iter().filter(|node| !self.heartbeats.contains_key(node.name())) {
+            if clock::age(node.metadata.creation_timestamp.as_ref(), now).as_secs() <= NODE_NEW_S_MAX {
+                self.report(node, "RegisteredNode", &format!("Registered Node {} in Controller", node.name()));
+            }
+        }
         let silent: Vec<Arc<Node>> = nodes.iter().filter(|node| self.is_silent(node)).cloned().collect();
         let mut checks: Vec<BoxFuture<'_, _>> = Vec::new();
         for node in &silent {

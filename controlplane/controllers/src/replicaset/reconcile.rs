@@ -54,11 +54,16 @@ impl ReplicaSetController {
         set: &ReplicaSet,
         active: &[Arc<Pod>],
         failure: Option<&Failure>,
+        caught_up: bool,
     ) -> ClientResult<Option<Duration>> {
         let (mut status, next) = plan::status(set, active, failure, clock::now(self.client.env()));
         let own = self.pods.store().by_index(pods::BY_CONTROLLER, set.uid());
         status.terminating_replicas = Some(plan::terminating(&own));
         let old = set.status.clone().unwrap_or_default();
+        if !caught_up {
+            // Nothing was tried, so a failure is not known to be over.
+            status.conditions.clone_from(&old.conditions);
+        }
         if plan::status_differs(&old, &status) {
             let changed = ReplicaSet { status: Some(status), ..set.clone() };
             self.client.resource::<ReplicaSet>().update_status(&changed).await?;
@@ -105,7 +110,7 @@ impl Reconciler for ReplicaSetController {
             }
         }
         let failure = failed.as_ref().map(|(reason, error)| Failure { reason, message: error.to_string() });
-        let next = self.write_status(&set, &active, failure.as_ref()).await?;
+        let next = self.write_status(&set, &active, failure.as_ref(), caught_up).await?;
         match (failed, next) {
             (Some((_, error)), _) => Err(error.into()),
             (None, _) if !caught_up => Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS))),

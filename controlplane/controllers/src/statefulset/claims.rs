@@ -63,13 +63,19 @@ pub fn wanted_owner(set: &StatefulSet, leaving: Option<OwnerReference>) -> Optio
     let deletes = |when: Option<&str>| when == Some("Delete");
     match leaving {
         Some(pod) if deletes(policy.and_then(|policy| policy.when_scaled.as_deref())) => Some(pod),
-        _ if deletes(policy.and_then(|policy| policy.when_deleted.as_deref())) => Some(OwnerReference {
-            controller: None,
-            block_owner_deletion: None,
-            ..ownership::controller_reference(set)
-        }),
+        _ if deletes(policy.and_then(|policy| policy.when_deleted.as_deref())) => {
+            Some(ownership::controller_reference(set))
+        }
         _ => None,
     }
+}
+
+/// The owners of a claim that are neither the set nor the claim's own pod.
+pub fn other_owners(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Vec<OwnerReference> {
+    let pod = claim.name().rsplit_once('-').map(|(_, ordinal)| format!("{}-{ordinal}", set.name()));
+    let is_ours =
+        |owner: &OwnerReference| owner.uid == set.uid() || owner.kind == "Pod" && Some(&owner.name) == pod.as_ref();
+    claim.metadata.owner_references.iter().flatten().filter(|owner| !is_ours(owner)).cloned().collect()
 }
 
 #[cfg(test)]
@@ -100,6 +106,14 @@ mod tests {
         let claim = |name| Arc::new(serde_json::from_value(json!({"metadata": {"name": name}})).unwrap());
         let found = existing(&set(json!({})), &(1..i32::MAX), names.map(claim).into());
         assert_eq!(found.iter().map(|claim| claim.name()).collect::<Vec<_>>(), ["data-db-1", "data-db-2147483646"]);
+    }
+
+    #[test]
+    fn another_pod_is_another_owner() {
+        let owner = |kind, name, uid| json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": uid});
+        let owners = [owner("StatefulSet", "db", "u"), owner("Pod", "db-1", "p"), owner("Pod", "backup", "b")];
+        let claim = json!({"metadata": {"name": "data-db-1", "ownerReferences": owners}});
+        assert_eq!(json!(other_owners(&set(json!({})), &serde_json::from_value(claim).unwrap())), json!([owners[2]]));
     }
 
     #[test]

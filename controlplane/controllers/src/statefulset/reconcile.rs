@@ -1,12 +1,9 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use k8s_openapi::{
-    api::{
-        apps::v1::{ControllerRevision, StatefulSet},
-        core::v1::{PersistentVolumeClaim, Pod},
-    },
-    apimachinery::pkg::apis::meta::v1::OwnerReference,
+use k8s_openapi::api::{
+    apps::v1::{ControllerRevision, StatefulSet},
+    core::v1::{PersistentVolumeClaim, Pod},
 };
 use keelstone_client::{split_key, Client, ClientResult, Object, Patch, PatchOptions, Store};
 use keelstone_runtime::{
@@ -123,24 +120,26 @@ impl StatefulSetController {
         Ok(())
     }
 
-    /// Gives claims the owner that the set's retention policy names.
+    /// Gives claims the owner that the set's retention policy names, unless they have another controller.
     async fn tie_claims(
         &self,
         set: &StatefulSet,
         claims: Vec<Arc<PersistentVolumeClaim>>,
         leaving: Option<&Pod>,
     ) -> ClientResult<()> {
-        let pod = leaving.map(|pod| OwnerReference {
-            controller: None,
-            block_owner_deletion: None,
-            ..ownership::controller_reference(pod)
-        });
-        let wanted = claims::wanted_owner(set, pod);
+        let wanted = claims::wanted_owner(set, leaving.map(ownership::controller_reference));
         for claim in claims {
             let old = claim.metadata.owner_references.clone().unwrap_or_default();
-            let ours = |owner: &OwnerReference| owner.uid == set.uid() || owner.kind == "Pod";
-            let mut new: Vec<OwnerReference> = old.iter().filter(|owner| !ours(owner)).cloned().collect();
-            new.extend(wanted.clone());
+            let mut new = claims::other_owners(set, &claim);
+            if wanted.is_some() && new.iter().any(|owner| owner.controller == Some(true)) {
+                let message = format!(
+                    "PersistentVolumeClaim {} has another controller, so the retention policy does not apply to it",
+                    claim.name()
+                );
+                self.pods.events.warning(set, "ConflictingController", message);
+            } else {
+                new.extend(wanted.clone());
+            }
             if new != old {
                 let owners = json!({"resourceVersion": claim.resource_version(), "ownerReferences": new});
                 let api = self.client.resource::<PersistentVolumeClaim>().within(set.namespace());

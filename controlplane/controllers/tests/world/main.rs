@@ -16,6 +16,7 @@ mod nodes;
 mod odd_objects;
 mod outages;
 mod replaced;
+mod reports;
 mod tokens;
 mod unreachable;
 mod workloads;
