@@ -27,6 +27,7 @@ pub mod logs;
 mod materials;
 mod metrics;
 mod mounts;
+mod node_events;
 mod node_status;
 mod objects;
 mod offer;

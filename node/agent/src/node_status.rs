@@ -27,6 +27,7 @@ use crate::{
     config::AgentConfig,
     constants::{NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
     eviction::signals::Condition,
+    node_events::{self, NodeEvents},
     offer::{self, HugePages},
     retry::Retry,
     volumes::provisioned,
@@ -49,9 +50,9 @@ const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
 /// Registers the node, then reports its status at least once in each period.
 pub async fn report_forever(shared: Arc<Shared>) {
     let period = shared.config.status_period;
-    let mut retry = Retry::within(period);
+    let (mut retry, mut events) = (Retry::within(period), NodeEvents::default());
     loop {
-        match report(&shared).await {
+        match report(&shared, &mut events).await {
             Ok(()) => {
                 retry = Retry::within(period);
                 // A volume that is to be mounted waits until the API knows.
@@ -70,7 +71,7 @@ pub async fn report_forever(shared: Arc<Shared>) {
     }
 }
 
-async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
+async fn report(shared: &Shared, events: &mut NodeEvents) -> keelstone_client::ClientResult<()> {
     let api = shared.client.resource::<Node>();
     let name = shared.config.node_name.clone();
     let node = match api.get_opt(&name).await? {
@@ -81,11 +82,12 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
         },
     };
     shared.set_node(node.clone());
+    events.note_node(shared, &node);
     let runtime = shared.runtime.version().await;
     let in_use = shared.csi.attached_in_use();
     let status = node_status(shared, &node, runtime.as_deref().map_err(ToString::to_string), &in_use);
-    let missing = shared.config.labels.iter().filter(|(k, v)| node.label(k) != Some(v.as_str()));
-    let missing: BTreeMap<_, _> = missing.collect();
+    let mut missing = labels(&shared.config);
+    missing.retain(|name, value| node.label(name) != Some(value.as_str()));
     let annotations = annotations(shared, &node);
     if !missing.is_empty() || !annotations.is_empty() {
         let mut body = json!({"metadata": {"labels": missing}});
@@ -101,7 +103,14 @@ async fn report(shared: &Shared) -> keelstone_client::ClientResult<()> {
     let body = status_patch(node.status.as_ref(), &status);
     api.patch_status(&name, &Patch::Strategic(body), &PatchOptions::default()).await?;
     shared.csi.in_use.told(in_use);
+    node_events::note_status(shared, &node, &status);
     Ok(())
+}
+
+/// The configured labels, and the older names of two of them, by which many charts still select nodes.
+fn labels(config: &AgentConfig) -> BTreeMap<String, String> {
+    let older = |name: &str| Some((format!("beta.{name}"), config.labels.get(name)?.clone()));
+    ["kubernetes.io/os", "kubernetes.io/arch"].into_iter().filter_map(older).chain(config.labels.clone()).collect()
 }
 
 /// The agent's annotations that the Node does not have right; `None` takes one away.
@@ -186,7 +195,7 @@ fn new_node(shared: &Shared) -> Node {
     Node {
         metadata: ObjectMeta {
             name: Some(config.node_name.clone()),
-            labels: Some(config.labels.clone()),
+            labels: Some(labels(config)),
             annotations: provided_addresses(shared).map(|all| [(PROVIDED_ADDRESSES.into(), all)].into()),
             ..ObjectMeta::default()
         },

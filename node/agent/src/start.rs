@@ -64,7 +64,7 @@ impl Worker {
         let Some(parts) = hurry.unless(parts).await else { return Ok(()) };
         let (sandbox, spec) = match parts {
             Ok(parts) => parts,
-            Err(error) => return Err(self.not_started(pod, &container, &error)),
+            Err(error) => return Err(self.not_started(pod, &container, attempt, &error)),
         };
         if hurry.came() {
             return Ok(());
@@ -75,7 +75,7 @@ impl Worker {
         // pod's replacement.
         let id = match shared.runtime.start_container(sandbox_id, &sandbox, &spec).await {
             Ok(id) => id,
-            Err(error) => return Err(self.not_started(pod, &container, &StartError::Runtime(error))),
+            Err(error) => return Err(self.not_started(pod, &container, attempt, &StartError::Runtime(error))),
         };
         {
             let mut memory = lock(&self.memory);
@@ -110,7 +110,7 @@ impl Worker {
         let sandbox = materials::sandbox_spec(shared, pod, 0)?;
         if let Some(target) = target(pod, &container.name) {
             let running = running(sandboxes, target);
-            let missing = || RuntimeError::Refused(format!("unable to find target container {target}"));
+            let missing = || MaterialError::Missing(format!("unable to find target container {target}"));
             spec.target_id.clone_from(&running.ok_or_else(missing)?.id);
         }
         if shared.runtime.has_files() {
@@ -150,11 +150,13 @@ impl Worker {
     }
 
     /// Records why a container could not be started, with an event, and sets the back-off for the retry.
-    fn not_started(&self, pod: &Pod, container: &Container, error: &StartError) -> RuntimeError {
+    fn not_started(&self, pod: &Pod, container: &Container, attempt: u32, error: &StartError) -> RuntimeError {
         let name = container.name.as_str();
         let (reason, event, message) = error.told(name);
-        {
-            let mut memory = lock(&self.memory);
+        let mut memory = lock(&self.memory);
+        let mut runs = memory.seen.iter().flatten().flat_map(|sandbox| &sandbox.containers);
+        // A poll may have seen the failed start as a run that has ended. Then the back-off of restarts is set already.
+        if !runs.any(|run| run.name == name && run.attempt == attempt && run.exit_code().is_some()) {
             let remembered = memory.containers.entry(name.to_owned()).or_default();
             remembered.start_failures = remembered.start_failures.saturating_add(1);
             // The first failure is reported as such; later ones as the back-off that they cause.
@@ -167,6 +169,7 @@ impl Worker {
             remembered.retry_at_unix_s = self.shared.now_unix_s().saturating_add(pause_s);
             remembered.image = container.image.clone().unwrap_or_default();
         }
+        drop(memory);
         self.shared.events.event(&reference(pod, name), EventType::Warning, event, message.clone());
         tracing::debug!(pod = %pod.key(), container = name, %message, "container not started");
         RuntimeError::Failed(message)
@@ -198,6 +201,9 @@ impl StartError {
             Self::Runtime(RuntimeError::Image { image, reason: reason @ "ErrImageNeverPull", .. }) => {
                 let message = format!("Container image \"{image}\" is not present with pull policy of Never");
                 (reason, reason, message)
+            }
+            Self::Runtime(RuntimeError::Image { reason: reason @ "CreateContainerConfigError", said, .. }) => {
+                (reason, "Failed", format!("Error: {said}"))
             }
             Self::Runtime(RuntimeError::Image { image, reason, said }) => {
                 (reason, "Failed", format!("Failed to pull image \"{image}\": {said}"))

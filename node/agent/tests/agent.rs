@@ -23,6 +23,8 @@ mod odd_runtime;
 mod outage;
 #[path = "agent/policies.rs"]
 mod policies;
+#[path = "agent/reasons.rs"]
+mod reasons;
 #[path = "agent/server.rs"]
 mod server;
 #[path = "agent/shutdown.rs"]
@@ -413,7 +415,7 @@ async fn what_is_forbidden_at_first_is_asked_for_again() {
     world.api.put("secrets", json!({"metadata": {"name": "keys", "namespace": "default"}, "data": {"b": "Mg=="}}));
     let spec = json!({
         "restartPolicy": "Never",
-        "containers": [{"name": "main", "image": "i",
+        "containers": [{"name": "main", "image": "i", "volumeMounts": [{"name": "v", "mountPath": "/v"}],
             "env": [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "a"}}}]}],
         "volumes": [{"name": "v", "secret": {"secretName": "keys"}}],
     });

@@ -344,6 +344,10 @@ async fn starts_that_cannot_be_are_told(bed: &Bed) {
     let wrong = ContainerSpec { command: words(&["/no/such/program"]), ..script("wrong", "") };
     let error = bed.runtime.start_container(&sandbox, &spec, &wrong).await.unwrap_err().to_string();
     assert!(error.contains("/no/such/program") && error.contains("No such file"), "{error}");
+    let left = bed.runtime.observe().await.unwrap().into_iter().find(|s| s.id == sandbox).unwrap().containers;
+    let is_start_error =
+        matches!(&left[0].phase, ContainerPhase::Exited { code: 128, reason, .. } if reason == "StartError");
+    assert!(is_start_error, "{left:?}");
     let none = ContainerSpec { command: Vec::new(), ..script("none", "") };
     let error = bed.runtime.start_container(&sandbox, &spec, &none).await.unwrap_err().to_string();
     assert!(error.contains("needs a command"), "{error}");

@@ -55,6 +55,7 @@ pub async fn mounts(
             image,
         });
     }
+    shared.volumes.make_mount_points(pod, container, &mounts).await?;
     let own = shared.volumes.well_known(pod, pod_ips).await?.into_iter();
     let own = own.chain(termination_message::mount(shared, pod, container, attempt).await?);
     // The container's own mount at the same path takes precedence.

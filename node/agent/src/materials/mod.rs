@@ -41,7 +41,7 @@ pub enum MaterialError {
     Missing(String),
     #[error("{0}")]
     Api(#[from] keelstone_client::ClientError),
-    /// The node could not make it, or a storage driver has not given it yet.
+    /// A volume's source is missing, the node could not make it, or a storage driver has not given it yet.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {said}")]
     Volume { volume: String, said: String },
     /// A driver has not made the pod's devices ready, or not yet.
@@ -49,6 +49,16 @@ pub enum MaterialError {
     Claims(String),
     #[error("{what} could not be written: {source}")]
     Io { what: String, source: std::io::Error },
+}
+
+impl MaterialError {
+    /// This error as the reason why a volume is not mounted.
+    pub fn of_volume(self, volume: &str) -> Self {
+        match self {
+            Self::Volume { .. } => self,
+            cause => Self::Volume { volume: volume.to_owned(), said: cause.to_string() },
+        }
+    }
 }
 
 /// A container's log, relative to its pod's log folder.

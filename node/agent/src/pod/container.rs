@@ -96,10 +96,11 @@ fn state(view: &View, container: &Container, newest: &ContainerState) -> ApiStat
 
 /// The state of a container that was never started, or is being started for the first time.
 fn not_started(view: &View, container: &Container) -> ApiState {
+    let usual = if view.inits().is_empty() { "ContainerCreating" } else { "PodInitializing" };
     match view.memory(&container.name).and_then(|m| m.start_error.clone()) {
+        Some((reason, message)) if reason == "ContainerCreating" => waiting(usual, Some(message)),
         Some((reason, message)) => waiting(&reason, Some(message)),
-        None if view.inits().is_empty() => waiting("ContainerCreating", view.memory.sandbox_error.clone()),
-        None => waiting("PodInitializing", view.memory.sandbox_error.clone()),
+        None => waiting(usual, view.memory.sandbox_error.clone()),
     }
 }
 

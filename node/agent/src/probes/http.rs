@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{header, HeaderName, HeaderValue, Request, Uri};
+use http::{header, HeaderName, HeaderValue, Request};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -11,11 +11,14 @@ use k8s_openapi::api::core::v1::{Container, HTTPGetAction, HTTPHeader};
 use keelstone_env::{BoxedIo, Env};
 use keelstone_machinery::percent;
 use tokio::time::timeout;
+use url::Position;
 
 use super::check::{not_connected, port_of};
 
 const BODY_BYTES_MAX: usize = 10 << 10;
 const REDIRECTS_MAX: usize = 10;
+/// The status codes whose location is followed.
+const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
 const LATE: &str = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
 
 #[derive(Debug)]
@@ -55,15 +58,21 @@ impl Url {
         format!("{}://{}{}", if self.is_https { "https" } else { "http" }, self.authority(), self.path)
     }
 
-    /// Where a redirect leads; `None` if it is another host, or cannot be read.
-    fn follow(&self, location: &str) -> Option<Self> {
-        let uri: Uri = location.parse().ok()?;
-        let path = uri.path_and_query().map_or("/", |p| p.as_str()).to_owned();
-        let Some(host) = uri.host() else { return Some(Self { path, ..self.clone() }) };
-        let is_https = uri.scheme_str() == Some("https");
-        let port = uri.port_u16().unwrap_or(if is_https { 443 } else { 80 });
-        let host = host.trim_matches(['[', ']']).to_owned();
-        (host == self.host).then_some(Self { is_https, host, port, path })
+    /// Where a redirect leads; `None` if it is another host.
+    fn follow(&self, location: &str) -> Result<Option<Self>, String> {
+        let unreadable = |error| format!("failed to parse Location header {location:?}: {error}");
+        let base = url::Url::parse(&self.text()).map_err(unreadable)?;
+        let next = base.join(location).map_err(unreadable)?;
+        if next.host() != base.host() {
+            return Ok(None);
+        }
+        let (is_https, usual_port) = match next.scheme() {
+            "http" => (false, 80),
+            "https" => (true, 443),
+            other => return Err(format!("unsupported protocol scheme {other:?}")),
+        };
+        let path = next[Position::BeforePath..Position::AfterQuery].to_owned();
+        Ok(Some(Self { is_https, host: self.host.clone(), port: next.port().unwrap_or(usual_port), path }))
     }
 }
 
@@ -91,7 +100,8 @@ pub async fn get(
     let asked = async {
         for _ in 0..REDIRECTS_MAX {
             let answer = ask(env, &url, action.http_headers.as_deref().unwrap_or_default(), purpose).await?;
-            match answer.location.as_deref().filter(|_| (300..400).contains(&answer.code)).and_then(|l| url.follow(l)) {
+            let location = answer.location.as_deref().filter(|l| !l.is_empty() && REDIRECTS.contains(&answer.code));
+            match location.map_or(Ok(None), |location| url.follow(location))? {
                 Some(next) => url = next,
                 None => return Ok(answer),
             }
@@ -189,9 +199,13 @@ mod tests {
     #[test]
     fn redirects_stay_at_their_host() {
         let at = url("10.0.0.1", "/a");
-        let to = |location: &str| at.follow(location).map(|url| url.text());
+        let to = |location: &str| at.follow(location).unwrap().map(|url| url.text());
         assert_eq!(to("/b?c").as_deref(), Some("http://10.0.0.1:8080/b?c"));
         assert_eq!(to("https://10.0.0.1/b").as_deref(), Some("https://10.0.0.1:443/b"));
-        assert_eq!(to("http://example.com/"), None);
+        assert_eq!((to("http://example.com/"), to("//example.com/")), (None, None));
+        assert_eq!(to("//10.0.0.1:81").as_deref(), Some("http://10.0.0.1:81/"));
+        assert!(at.follow("ftp://10.0.0.1/").is_err());
+        let next = url("fd00::1", "/a/b?c").follow("d").unwrap().unwrap();
+        assert_eq!(next.text(), "http://[fd00::1]:8080/a/d");
     }
 }

@@ -23,7 +23,7 @@ pub type Layers = BTreeMap<String, (u64, u64)>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
-    /// The image is not on the node and cannot be had.
+    /// The image cannot be had, or would run as root against the container's `runAsNonRoot`.
     #[error("image {image}: {said}")]
     Image {
         image: String,
@@ -352,7 +352,8 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Creates and starts a container in a sandbox that was started with `sandbox`.
+    /// Creates and starts a container in a sandbox that was started with `sandbox`. A container whose process could not be
+    /// started stays as a run that has ended, with the reason `StartError`.
     async fn start_container(
         &self,
         sandbox_id: &str,

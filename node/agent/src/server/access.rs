@@ -22,6 +22,8 @@ const MASTERS: &str = "system:masters";
 /// The name in the certificate that API servers show to nodes.
 const API_SERVER: &str = "kube-apiserver-kubelet-client";
 const AUTHENTICATED: &str = "system:authenticated";
+/// The one right of anonymous clients, such as the health checks of balancers.
+pub const HEALTH: &str = "healthz";
 
 /// The client at the other end of a connection.
 #[derive(Clone, Debug)]
@@ -71,7 +73,7 @@ fn hash(text: &str) -> [u8; 32] {
 }
 
 impl Reviews {
-    /// Decides whether a request may be answered that takes one of these rights. `None`: anybody may ask for it.
+    /// Decides whether a request may be answered that takes one of these rights. `None`: the client is anonymous, and may ask.
     ///
     /// # Errors
     /// The response for a client that is refused.
@@ -83,13 +85,11 @@ impl Reviews {
         if certificate.is_some_and(|c| c.common_name == API_SERVER || c.organizations.iter().any(|o| o == MASTERS)) {
             return Ok(Some(Authorized::Master));
         }
-        if rights.is_empty() {
-            return Ok(None);
-        }
         let token = call.headers.get(header::AUTHORIZATION).and_then(|v| v.to_str().ok()?.strip_prefix("Bearer "));
         let user = match (certificate, token) {
             (Some(certificate), _) => Some(user_of(certificate)),
             (None, Some(token)) => self.user_of_token(call, token.trim()).await,
+            (None, None) if rights.contains(&HEALTH) => return Ok(None),
             (None, None) => None,
         };
         let Some(user) = user else { return Err(text(StatusCode::UNAUTHORIZED, "Unauthorized")) };

@@ -4,7 +4,7 @@ use futures::{future::BoxFuture, FutureExt};
 use http::{header, HeaderValue, Method, Response, StatusCode};
 
 use super::{
-    access::{Peer, Reviews},
+    access::{Peer, Reviews, HEALTH},
     node,
     places::Place,
     text, Body, Call,
@@ -15,7 +15,7 @@ struct Route {
     /// The beginning of the path.
     path: &'static [&'static str],
     methods: &'static [Method],
-    /// Subresources of this node. A client that may use one of them is answered; if there are none, every client is.
+    /// Subresources of this node. A client that may use one of them is answered.
     rights: &'static [&'static str],
     answer: fn(Call) -> BoxFuture<'static, Response<Body>>,
 }
@@ -27,7 +27,7 @@ const GET_OR_POST: &[Method] = &[Method::GET, Method::POST];
 
 /// The first that fits is taken.
 const ROUTES: &[Route] = &[
-    Route { path: &["healthz"], methods: GET, rights: &[], answer: |_| node::health().boxed() },
+    Route { path: &["healthz"], methods: GET, rights: &[HEALTH, "proxy"], answer: |_| node::health().boxed() },
     Route { path: &["pods"], methods: GET, rights: &["pods", "proxy"], answer: |call| node::pods(call).boxed() },
     Route {
         path: &["runningpods"],

@@ -88,11 +88,12 @@ impl<C: Io> ToClient<C> {
 pub struct FromClient<C>(SplitStream<WebSocketStream<C>>);
 
 impl<C: Io> FromClient<C> {
-    /// The next binary message; `None` once the client has gone. Pings are answered meanwhile.
+    /// The next message, binary or text alike; `None` once the client has gone. Pings are answered meanwhile.
     pub async fn next(&mut self) -> Option<Bytes> {
         loop {
             match self.0.next().await? {
                 Ok(Message::Binary(data)) => return Some(data),
+                Ok(Message::Text(text)) => return Some(text.into()),
                 Ok(Message::Close(_)) | Err(_) => return None,
                 Ok(_) => {}
             }

@@ -5,12 +5,14 @@
 //! config/..data                        -> ..2026_01_01_12_00_00.12 (swapped in one step)
 //! config/..2026_01_01_12_00_00.12/key
 //! config/key                           -> ..data/key
+//! config/sub/cache/                    a mount point: outside of `..data`, so that it outlasts a swap
+//! config/sub/key                       -> ../..data/sub/key
 //! ```
 #![allow(clippy::disallowed_methods)] // links, modes and owners are beyond what Env's disk offers
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     fs, io,
     os::unix::fs::{chown, symlink, MetadataExt, PermissionsExt},
     path::{Component, Path, PathBuf},
@@ -18,7 +20,7 @@ use std::{
 
 use crate::tree;
 
-const DATA: &str = "..data";
+pub const DATA: &str = "..data";
 const DATA_NEXT: &str = "..data_tmp";
 const FOLDER_MODE: u32 = 0o755;
 /// The additional rights of the pod's group: read files, enter folders; new files in a folder belong to it too.
@@ -40,7 +42,11 @@ pub type Files = BTreeMap<String, File>;
 pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|p| !p.as_os_str().is_empty() && !p.exists()).collect();
     for folder in missing.into_iter().rev() {
-        fs::create_dir(folder)?;
+        match fs::create_dir(folder) {
+            // Another task has made it meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => {}
+            made => made?,
+        }
         set_mode(folder, mode)?;
     }
     set_mode(path, mode)
@@ -76,7 +82,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     }
     let wanted = ownership.wanted(files);
     if old.is_some() && ownership.read(&dir.join(DATA))? == wanted {
-        return link(dir, files);
+        return link(dir);
     }
     let fresh = dir.join(format!("..{moment}"));
     ownership.folder(&fresh)?;
@@ -90,7 +96,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
     }
     symlink(fresh.file_name().unwrap_or_default(), dir.join(DATA_NEXT))?;
     fs::rename(dir.join(DATA_NEXT), dir.join(DATA))?;
-    link(dir, files)?;
+    link(dir)?;
     old.map_or(Ok(()), |old| tree::remove(&dir.join(old)))
 }
 
@@ -109,19 +115,60 @@ fn is_inside(path: &str) -> bool {
     plain && !path.is_empty() && !path.starts_with("..")
 }
 
-/// Makes the links by which containers know the files, and removes the links of files that are gone.
-fn link(dir: &Path, files: &Files) -> io::Result<()> {
-    let tops: BTreeSet<&str> = files.keys().filter_map(|p| p.split('/').next()).collect();
-    for entry in fs::read_dir(dir)?.flatten() {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_link = entry.file_type()?.is_symlink();
-        if is_link && name != DATA && !tops.contains(name.as_str()) {
-            fs::remove_file(entry.path())?;
+/// Makes mount points in a folder that [`write`] has written: a folder where the flag is true, else a file. A path that is
+/// not within the volume is left to the runtime.
+pub fn make_mount_points<'a>(dir: &Path, mut points: impl Iterator<Item = (&'a Path, bool)>) -> io::Result<()> {
+    let made = points.try_for_each(|(point, is_folder)| {
+        if !point.to_str().is_some_and(is_inside) {
+            return Ok(());
         }
-    }
-    for top in tops {
-        if fs::symlink_metadata(dir.join(top)).is_err() {
-            symlink(Path::new(DATA).join(top), dir.join(top))?;
+        let (mut at, point) = (dir.to_owned(), dir.join(point));
+        let deepest = if is_folder { &point } else { point.parent().unwrap_or(dir) };
+        for name in deepest.strip_prefix(dir).unwrap_or(Path::new("")) {
+            at.push(name);
+            if at.is_symlink() {
+                fs::remove_file(&at)?;
+            }
+            if !at.exists() {
+                make_folders(&at, FOLDER_MODE)?;
+            }
+        }
+        // A file of this name stays: other containers may read it.
+        let is_key = dir.join(DATA).join(point.strip_prefix(dir).unwrap_or(&point)).exists();
+        match is_folder || is_key || point.exists() {
+            true => Ok(()),
+            false => write_plain(&point, "", 0o644),
+        }
+    });
+    link(dir).and(made)
+}
+
+/// Makes the links by which containers know the files, and removes the links of files that are gone. They lie at the top,
+/// and in the folders of mount points.
+fn link(dir: &Path) -> io::Result<()> {
+    // Each with the way from it to the same folder in `DATA`.
+    let mut folders = vec![(PathBuf::new(), PathBuf::from(DATA))];
+    while let Some((folder, target)) = folders.pop() {
+        let mut names: BTreeSet<OsString> = match fs::read_dir(dir.join(DATA).join(&folder)) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+                BTreeSet::new()
+            }
+            entries => entries?.flatten().map(|entry| entry.file_name()).collect(),
+        };
+        for entry in fs::read_dir(dir.join(&folder))?.flatten() {
+            let (name, kind) = (entry.file_name(), entry.file_type()?);
+            let is_wanted = names.remove(&name);
+            if !is_inside(&folder.join(&name).to_string_lossy()) {
+                continue;
+            }
+            if kind.is_dir() {
+                folders.push((folder.join(&name), Path::new("..").join(&target).join(&name)));
+            } else if kind.is_symlink() && !is_wanted {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        for name in names {
+            symlink(target.join(&name), dir.join(&folder).join(&name))?;
         }
     }
     Ok(())
@@ -204,6 +251,36 @@ mod tests {
         // A change of the mode alone counts too.
         write(&dir, &files(&[("a", "3", 0o400)]), None, "4").unwrap();
         assert_eq!(mode(&dir.join("a")), 0o400);
+    }
+
+    #[test]
+    fn mount_points_stay_while_the_files_beside_them_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().join("volume");
+        let read = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+        write(&dir, &files(&[("a", "1", 0o644), ("sub/b", "2", 0o644), ("sub/c", "3", 0o644)]), None, "1").unwrap();
+        let points = [("sub/x/cache", true), ("file", false), ("sub/b", false), ("../out", true), ("..data/x", true)];
+        make_mount_points(&dir, points.into_iter().map(|(path, is_folder)| (Path::new(path), is_folder))).unwrap();
+        assert_eq!(["a", "sub/b", "sub/c", "file"].map(read), ["1", "2", "3", ""]);
+        assert!(!dir.join("../out").exists() && !dir.join("..data/x").exists());
+        write(&dir, &files(&[("sub/b", "4", 0o644), ("sub/x/d", "5", 0o644)]), None, "2").unwrap();
+        assert_eq!(["sub/b", "sub/x/d", "file"].map(read), ["4", "5", ""]);
+        assert!(dir.join("sub/x/cache").is_dir() && !dir.join("sub/c").is_symlink() && !dir.join("a").is_symlink());
+    }
+
+    #[test]
+    fn several_tasks_may_make_one_folder_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, together) = (dir.path().join("a/".repeat(200)), std::sync::Barrier::new(8));
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    together.wait();
+                    make_folders(&path, 0o700).unwrap();
+                });
+            }
+        });
+        assert_eq!(mode(&path), 0o700);
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod folders;
 mod host_path;
 mod hosts;
 mod local;
+mod nested;
 mod nfs;
 pub(crate) mod ownership;
 pub mod provisioned;
@@ -31,7 +32,7 @@ pub(crate) mod tokens;
 mod trust;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
     sync::{
@@ -112,8 +113,19 @@ struct Folders {
     are_gone: AtomicBool,
     /// A writer may wait long for its disk, so only threads that may block take this.
     writing: Mutex<()>,
-    /// What the files from the API count for, by volume.
+    /// What the files from the API count for, by volume; and the mount points among them, by container.
     file_bytes: Mutex<BTreeMap<String, usize>>,
+}
+
+impl Folders {
+    fn bytes_without(&self, key: &str) -> usize {
+        let all = self.file_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().filter(|(other, _)| *other != key).map(|(_, bytes)| bytes).sum()
+    }
+
+    fn count_bytes(&self, key: &str, bytes: usize) {
+        self.file_bytes.lock().unwrap_or_else(PoisonError::into_inner).insert(key.to_owned(), bytes);
+    }
 }
 
 pub struct Volumes {
@@ -170,12 +182,15 @@ impl Volumes {
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
         let (folders, mut roots) = (self.folders(pod.uid()), BTreeMap::new());
-        for volume in volumes_of(pod) {
+        let mounted = mounted_names(pod);
+        // The source of files that nobody sees need not exist.
+        for volume in volumes_of(pod).iter().filter(|v| !is_from_api(v) || mounted.contains(v.name.as_str())) {
             let set_up = Box::pin(self.set_up(pod, volume, pod_ips, &folders, live));
-            let Resolved { root, make } = match needs_api(volume) {
-                true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await?,
-                false => set_up.await?,
+            let resolved = match needs_api(volume) {
+                true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await,
+                false => set_up.await,
             };
+            let Resolved { root, make } = resolved.map_err(|error| error.of_volume(&volume.name))?;
             if let Some(make) = make {
                 self.make(pod, &folders, &volume.name, root.path.clone(), make).await?;
             }
@@ -300,9 +315,12 @@ impl Volumes {
     /// and holds up no other.
     pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Vec<MaterialError> {
         let (folders, mut failures) = (self.folders(pod.uid()), Vec::new());
-        for volume in volumes_of(pod) {
-            if is_from_api(volume) {
-                failures.extend(self.write_files(pod, volume, pod_ips, &folders, Age::Recent, true).await.err());
+        let mounted = mounted_names(pod);
+        for volume in volumes_of(pod).iter().filter(|v| is_from_api(v) && mounted.contains(v.name.as_str())) {
+            match self.write_files(pod, volume, pod_ips, &folders, Age::Recent, true).await {
+                Ok(()) => {}
+                Err(error @ MaterialError::Api(_)) => failures.push(error),
+                Err(error) => failures.push(error.of_volume(&volume.name)),
             }
         }
         failures
@@ -310,6 +328,11 @@ impl Volumes {
 
     fn files_dir(&self, pod: &Pod, volume: &Volume) -> PathBuf {
         memory_dir(&self.config).join(pod.uid()).join(&volume.name)
+    }
+
+    /// Whether this folder is a volume with files from the API.
+    fn is_files_dir(&self, pod: &Pod, path: &Path) -> bool {
+        path.parent() == Some(&memory_dir(&self.config).join(pod.uid()))
     }
 
     async fn write_files(
@@ -321,14 +344,12 @@ impl Volumes {
         age: Age,
         live: bool,
     ) -> Result<(), MaterialError> {
-        let file_bytes = || folders.file_bytes.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_others: usize =
-            file_bytes().iter().filter(|(name, _)| **name != volume.name).map(|(_, bytes)| bytes).sum();
+        let of_others = folders.bytes_without(&volume.name);
         let (objects, tokens, certificates) = (&self.objects, &self.tokens, &self.certificates);
         let budget = Budget::of_files(of_others);
         let source = Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age, budget };
         let files = source.files(volume).await?;
-        file_bytes().insert(volume.name.clone(), source.budget.spent() - of_others);
+        folders.count_bytes(&volume.name, source.budget.spent() - of_others);
         if !self.has_files {
             return Ok(());
         }
@@ -466,8 +487,9 @@ impl Volumes {
             return Ok(root.path.clone());
         }
         let at = self.pod_dir(pod.uid()).join("subpaths").join(mount_key);
+        let is_from_api = self.is_files_dir(pod, &root.path);
         let (root, path) = (root.clone(), path.to_owned());
-        let mount = move || match sub_path::mount(&root, &path, &at) {
+        let mount = move || match sub_path::mount(&root, is_from_api, &path, &at) {
             Ok(()) => Ok(at),
             Err(source) => Err(MaterialError::Io { what: format!("subPath {path:?}"), source }),
         };
@@ -489,6 +511,14 @@ impl Volumes {
 
 fn volumes_of(pod: &Pod) -> &[Volume] {
     pod.spec.as_ref().and_then(|spec| spec.volumes.as_deref()).unwrap_or_default()
+}
+
+/// The volumes that some container mounts.
+fn mounted_names(pod: &Pod) -> BTreeSet<&str> {
+    let Some(spec) = &pod.spec else { return BTreeSet::new() };
+    let usual = spec.init_containers.iter().flatten().chain(&spec.containers).map(|c| &c.volume_mounts);
+    let ephemeral = spec.ephemeral_containers.iter().flatten().map(|c| &c.volume_mounts);
+    usual.chain(ephemeral).flatten().flatten().map(|mount| mount.name.as_str()).collect()
 }
 
 /// True if the volume cannot be set up without the API.

@@ -102,7 +102,7 @@ async fn refresh(shared: &Shared, pod: Arc<Pod>) {
         match failure {
             // The API does not answer now: the files stay as they are.
             MaterialError::Api(error) => tracing::debug!(pod = %pod.key(), %error, "volumes not refreshed"),
-            error => shared.events.warning(&*pod, "FailedMount", format!("volumes are not refreshed: {error}")),
+            error => shared.events.warning(&*pod, "FailedMount", error.to_string()),
         }
     }
     materials::complete_checkpoint(shared, &pod).await;

@@ -19,21 +19,36 @@ use nix::{
     sys::stat::{mkdirat, Mode},
 };
 
-use super::{files::make_folders, Root};
+use super::{
+    files::{make_folders, DATA},
+    Root,
+};
 use crate::{constants::ENV_FILE_BYTES_MAX, mounts};
 
 /// Mounts the file or folder `path` of a volume at `at`, in the place of what an earlier start has mounted there.
-/// Missing folders are made as the volume's root is, if it may be written.
+/// Missing folders are made as the volume's root is, if it may be written. A part that files from the API lack is an empty
+/// folder outside of their volume, where it hides no key that comes later.
 ///
 /// # Errors
 /// If the path leads out of the volume, or is missing.
-pub fn mount(root: &Root, path: &str, at: &Path) -> io::Result<()> {
-    let parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
+pub fn mount(root: &Root, is_from_api: bool, path: &str, at: &Path) -> io::Result<()> {
+    let mut parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
     if Path::new(path).components().any(|c| matches!(c, Component::ParentDir | Component::RootDir)) {
         return Err(io::Error::other("it leads out of its volume"));
     }
     let volume = File::open(&root.path)?;
-    let part = open(&volume, &parts, !root.read_only)?;
+    // The folders of mount points have only links, which lead nowhere once such a folder is mounted alone.
+    if is_from_api && parts.first().is_some_and(|first| !first.starts_with("..")) {
+        parts.insert(0, DATA);
+    }
+    let part = match open(&volume, &parts, !root.read_only) {
+        Err(error) if is_from_api && error.kind() == io::ErrorKind::NotFound => {
+            mounts::undo_below(at)?;
+            make_mount_point(at, true)?;
+            return fs::set_permissions(at, Permissions::from_mode(volume.metadata()?.mode() & 0o777));
+        }
+        opened => opened?,
+    };
     let is_folder = File::from(part.try_clone()?).metadata()?.is_dir();
     mounts::undo_below(at)?;
     make_mount_point(at, is_folder)?;

@@ -92,6 +92,24 @@ async fn the_files_of_all_volumes_of_a_pod_are_bounded() {
     for (name, copies) in [("fits", 64), ("over", 65)] {
         let mut spec = plain();
         spec["volumes"] = json!([volume("a", 64), volume("b", copies)]);
+        spec["containers"][0]["volumeMounts"] = ["a", "b"].map(|name| json!({"name": name, "mountPath": name})).into();
+        world.pod(name, spec);
+    }
+    world.phase("fits", "Running").await;
+    let (_, message) = refusal(&world, "over").await;
+    assert!(message.to_string().contains("more than 134217728 bytes"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn mount_points_count_as_files_of_their_pod() {
+    let world = World::new();
+    let _agent = world.agent().await;
+    // 4 KiB for each folder.
+    for (name, folders) in [("fits", 32 << 10), ("over", (32 << 10) + 1)] {
+        let inner = format!("/a{}", "/x".repeat(folders));
+        let mut spec =
+            with("volumeMounts", json!([{"name": "a", "mountPath": "/a"}, {"name": "b", "mountPath": inner}]));
+        spec["volumes"] = json!([{"name": "a", "downwardAPI": {}}, {"name": "b", "emptyDir": {}}]);
         world.pod(name, spec);
     }
     world.phase("fits", "Running").await;

@@ -1,11 +1,17 @@
-//! The agent's server over TLS: clients without credentials keep no master out.
+//! The agent's server over TLS: who may ask for what, and that clients without credentials keep no master out.
 
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
 use keelstone_agent::{constants::CONNECTIONS_MAX, AgentConfig};
+use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::{BoxedIo, ClientTls, ServerTls};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use serde_json::{json, Value};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{Agent, Arc, Env, HollowRuntime, World, WAIT};
+use super::{fake::FakeApi, Agent, Arc, Env, HollowRuntime, World, WAIT};
 
 struct Authority {
     certificate: String,
@@ -43,14 +49,52 @@ async fn get(connection: &mut BoxedIo, path: &str) -> String {
     String::from_utf8_lossy(&answer[..length]).split(' ').nth(1).unwrap_or_default().to_owned()
 }
 
-#[tokio::test]
-async fn idle_clients_without_credentials_keep_no_master_out() {
-    let (world, authority) = (World::new(), Authority::new());
+/// An API in which each user may use the subresource of nodes that he is named after.
+struct NamedRights(FakeApi);
+
+#[async_trait]
+impl Transport for NamedRights {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        if !request.uri().path().ends_with("/subjectaccessreviews") {
+            return self.0.send(request).await;
+        }
+        let spec = serde_json::from_slice::<Value>(request.body()).unwrap()["spec"].take();
+        let answer = json!({"status": {"allowed": spec["user"] == spec["resourceAttributes"]["subresource"]}});
+        Ok(Response::new(Full::new(answer.to_string().into()).map_err(|never| match never {}).boxed_unsync()))
+    }
+}
+
+async fn agent(world: &World, authority: &Authority) -> Agent {
     let (certificate, key) = authority.issue("system:node:n1", "system:nodes");
     let tls = ServerTls { certificate, key, client_ca: Some(authority.certificate.clone()), ..ServerTls::default() };
     let config = AgentConfig { server_tls: Some(tls), ..world.config() };
     let runtime = Arc::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"));
-    let agent = Agent::start(Env::os(), config, world.api.client(), runtime).await.unwrap();
+    Agent::start(Env::os(), config, Client::new(Env::os(), NamedRights(world.api.clone())), runtime).await.unwrap()
+}
+
+#[tokio::test]
+async fn each_path_takes_the_right_that_a_kubelet_asks_for() {
+    let (world, authority) = (World::new(), Authority::new());
+    let agent = agent(&world, &authority).await;
+    for (path, rights) in [
+        ("/healthz", &["healthz", "proxy"][..]),
+        ("/pods", &["pods", "proxy"]),
+        ("/runningpods/", &["pods", "proxy"]),
+        ("/configz", &["configz", "proxy"]),
+        ("/metrics", &["metrics"]),
+    ] {
+        for right in ["healthz", "pods", "configz", "metrics", "proxy"] {
+            let mut connection = authority.connect(agent.port(), Some(authority.issue(right, "users"))).await;
+            let expected = if rights.contains(&right) { "200" } else { "403" };
+            assert_eq!(get(&mut connection, path).await, expected, "{path} with nodes/{right}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn idle_clients_without_credentials_keep_no_master_out() {
+    let (world, authority) = (World::new(), Authority::new());
+    let agent = agent(&world, &authority).await;
     let asking = async {
         let mut early = authority.connect(agent.port(), Some(authority.issue("admin", "system:masters"))).await;
         assert_eq!(get(&mut early, "/pods").await, "200");

@@ -89,7 +89,7 @@ impl World {
         self.until(&format!("{name} is {phase}"), || self.status(name)["phase"] == phase).await;
     }
 
-    fn events(&self) -> Vec<String> {
+    pub fn events(&self) -> Vec<String> {
         let text = |e: &Value, field: &str| e[field].as_str().unwrap_or_default().to_owned();
         self.api.all("events").iter().map(|e| format!("{}: {}", text(e, "reason"), text(e, "message"))).collect()
     }
@@ -302,12 +302,13 @@ async fn what_only_the_runtime_refuses_names_its_cause() {
     world.delete("small").await;
     for (name, reason, cause) in [
         ("sandbox", "ContainerCreating", "tcp_rmem"),
-        ("mount", "RunContainerError", "/proc"),
-        ("root", "CreateContainerError", "container has runAsNonRoot and image will run as root"),
+        ("root", "CreateContainerConfigError", "container has runAsNonRoot and image will run as root"),
     ] {
         let waiting = || world.container(name)["state"]["waiting"].clone();
         let told = || waiting()["reason"] == reason && waiting()["message"].as_str().is_some_and(|m| m.contains(cause));
         world.until(name, told).await;
         assert!(world.events().iter().any(|e| e.contains(cause)), "{cause} not in {:#?}", world.events());
     }
+    let end = || world.container("mount")["lastState"]["terminated"].clone();
+    world.until("mount", || end()["reason"] == "StartError" && end()["message"].to_string().contains("/proc")).await;
 }

@@ -8,6 +8,7 @@ mod cgroups;
 mod life;
 mod logs;
 mod net;
+mod starts;
 mod streams;
 mod users;
 
@@ -132,17 +133,18 @@ async fn limits_and_confinement_hold() {
 
     let root = ContainerSpec { run_as_non_root: true, ..script("root", "id") };
     let refused = bed.runtime.start_container(&sandbox, &spec, &root).await.unwrap_err();
-    assert_eq!(refused.to_string(), "container has runAsNonRoot and image will run as root");
+    assert!(refused.to_string().ends_with("container has runAsNonRoot and image will run as root"), "{refused}");
     let absent = ContainerSpec { image: "absent.invalid/none:1".into(), ..script("absent", "true") };
     let refused = bed.runtime.start_container(&sandbox, &spec, &absent).await;
     assert!(matches!(refused, Err(RuntimeError::Image { reason: "ErrImagePull", .. })), "{refused:?}");
-    // A start that failed leaves nothing in the way of the next.
-    let wrong = ContainerSpec { command: words(&["/no/such/program"]), ..script("wrong", "") };
-    for _ in 0..2 {
+    // A start that failed is a run that has ended.
+    for attempt in 0..2 {
+        let wrong = ContainerSpec { attempt, command: words(&["/no/such/program"]), ..script("wrong", "") };
         let error = bed.runtime.start_container(&sandbox, &spec, &wrong).await.unwrap_err().to_string();
         assert!(error.contains("no such file"), "{error}");
     }
-    assert!(!bed.one("tight").await.containers.iter().any(|c| c.name == "wrong"));
+    let runs = bed.one("tight").await.containers.into_iter().filter(|c| c.name == "wrong");
+    assert_eq!(runs.map(|run| run.exit_code()).collect::<Vec<_>>(), [Some(128); 2]);
 }
 
 #[tokio::test]

@@ -82,7 +82,8 @@ async fn commands_run_with_their_streams() {
 
     let mut piped = exec(&agent, "input=1&output=1&error=1", "cat; echo oh >&2; exit 3").await;
     say(&mut piped, b"\0one ").await;
-    say(&mut piped, b"\0two").await;
+    // The Python client sends a `str` so.
+    piped.send(Message::text("\0two")).await.unwrap();
     say(&mut piped, b"\xff\0").await;
     let (out, err, status) = heard("piped", &mut piped).await;
     assert_eq!((out.as_str(), err.as_str()), ("one two", "oh\n"));

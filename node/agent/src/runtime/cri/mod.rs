@@ -220,6 +220,12 @@ impl CriRuntime {
         Ok(Some(state))
     }
 
+    async fn has_exited(&self, id: &str) -> bool {
+        let request = pb::ContainerStatusRequest { container_id: id.to_owned(), verbose: false };
+        let status = call(QUICK_CALL, self.runtime().container_status(request)).await.ok().and_then(|a| a.status);
+        status.is_some_and(|status| status.state() == pb::ContainerState::ContainerExited)
+    }
+
     fn now_unix_ns(&self) -> i64 {
         let since = self.env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
@@ -485,8 +491,8 @@ impl Runtime for CriRuntime {
         };
         let image = self.image_status(&name).await?.ok_or_else(missing)?;
         let user = ImageUser { uid: image.uid.map(|u| u.value), name: image.username };
-        if let Some(violation) = user.non_root_violation(spec) {
-            return Err(RuntimeError::Refused(violation));
+        if let Some(said) = user.non_root_violation(spec) {
+            return Err(RuntimeError::Image { image: spec.image.clone(), reason: "CreateContainerConfigError", said });
         }
         if let Some(folder) = sandbox.log_dir.join(&spec.log_path).parent().map(Path::to_owned) {
             let env = self.env.clone();
@@ -509,6 +515,10 @@ impl Runtime for CriRuntime {
         };
         let start = pb::StartContainerRequest { container_id: id.clone() };
         if let Err(error) = call(CALL, self.runtime().start_container(start)).await {
+            // A start that the runtime has tried is a run that has ended: the restart policy decides what follows.
+            if !matches!(error, RuntimeError::Unavailable(_)) && self.has_exited(&id).await {
+                return Err(error);
+            }
             // It would hold its name, and look as if it were about to start.
             if let Err(left) = self.remove_container(&id).await {
                 tracing::debug!(container = %id, %left, "a container that did not start is still there");

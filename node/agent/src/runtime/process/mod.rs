@@ -125,10 +125,12 @@ impl ProcessRuntime {
     async fn started(&self, dir: &Path) -> Result<(), RuntimeError> {
         let deadline = self.env.now() + START_WAIT;
         loop {
+            // Read first: a process that starts and ends between the two reads has started.
+            let exit = record::read::<Exit>(&dir.join("exit.json"));
             if record::read::<Started>(&dir.join("started.json")).is_some() {
                 return Ok(());
             }
-            if let Some(exit) = record::read::<Exit>(&dir.join("exit.json")) {
+            if let Some(exit) = exit {
                 return Err(RuntimeError::Failed(exit.message));
             }
             if self.env.now() >= deadline {
@@ -151,7 +153,13 @@ fn container_state(sandbox: &str, dir: &Path) -> Option<ContainerState> {
         (Some(exit), _) => ContainerPhase::Exited {
             code: exit.code,
             finished_unix_ns: exit.finished_unix_ns,
-            reason: if exit.code == 0 { "Completed" } else { "Error" }.into(),
+            reason: match exit.code {
+                0 => "Completed",
+                // Only the supervisor's own failures have a message.
+                _ if started.is_none() && !exit.message.is_empty() => "StartError",
+                _ => "Error",
+            }
+            .into(),
             message: exit.message,
         },
         (None, Some(_)) if alive => ContainerPhase::Running,
@@ -281,9 +289,11 @@ impl Runtime for ProcessRuntime {
         // Reaped by a task, if the agent is still there; a blocking wait would keep the agent from ending.
         drop(self.env.spawn(async move { shim.wait().await.ok() }));
         if let Err(error) = self.started(&dir).await {
-            // It would look like a run that has ended, or run without being known.
-            self.stop_container(&format!("{sandbox_id}/{name}"), Duration::ZERO).await?;
-            std::fs::remove_dir_all(&dir).map_err(failed)?;
+            // A start that has timed out might yet run without being known.
+            if !dir.join("exit.json").exists() {
+                self.stop_container(&format!("{sandbox_id}/{name}"), Duration::ZERO).await?;
+                std::fs::remove_dir_all(&dir).map_err(failed)?;
+            }
             return Err(error);
         }
         Ok(format!("{sandbox_id}/{name}"))

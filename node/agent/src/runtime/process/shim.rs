@@ -105,7 +105,10 @@ fn prepare(dir: &Path, spec: &ContainerRecord) -> io::Result<PathBuf> {
     let tmp = root.join("tmp");
     fs::create_dir_all(&tmp)?;
     mount(Some("tmpfs"), &tmp, Some("tmpfs"), MsFlags::empty(), Some("mode=1777"))?;
-    for volume in &spec.mounts {
+    // Outer mounts first: they would cover the inner ones.
+    let mut volumes: Vec<_> = spec.mounts.iter().collect();
+    volumes.sort_by_key(|volume| Path::new("/").join(&volume.container_path));
+    for volume in volumes {
         bind(&root, volume)?;
     }
     if spec.read_only_root {
