@@ -126,8 +126,8 @@ lint: lint-code lint-python doc ## formatting, clippy with the determinism bans,
 # Debian's programs, so that all get the same verdict.
 lint-python:
 	@$(SCRIPTS)/deps python
-	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/guide
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/guide
+	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,guide}
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,guide}
 
 lint-code: deps-build deny
 	cargo fmt --all --check

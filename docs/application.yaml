@@ -59,8 +59,6 @@ spec:
           readinessProbe: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 2, timeoutSeconds: 5}
           # A pod that is to end serves on until no node sends requests to it.
           lifecycle: {preStop: {sleep: {seconds: 3}}}
-      # A lost question is asked again after one second, not five.
-      dnsConfig: {options: [{name: timeout, value: "1"}]}
 ---
 # A drain takes one pod at a time.
 apiVersion: policy/v1

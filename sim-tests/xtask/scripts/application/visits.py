@@ -11,25 +11,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import psycopg2
 
 WAIT_S = 2
-LOOKUP_S = 3
-
-
-def address(name):
-    """Looks a name up, and again for a while: a node's DNS is away while its agent restarts."""
-    end = time.monotonic() + LOOKUP_S
-    while True:
-        try:
-            return socket.getaddrinfo(name, None)[0][4][0]
-        except socket.gaierror as error:
-            if time.monotonic() > end:
-                raise psycopg2.OperationalError(f"{name}: {error}") from error
-            time.sleep(0.1)
 
 
 def database():
     """A connection to the server that the environment names."""
     return psycopg2.connect(
-        host=address(os.environ["DATABASE_HOST"]),
+        host=os.environ["DATABASE_HOST"],
         password=os.environ["DATABASE_PASSWORD"],
         user="postgres",
         dbname="postgres",
