@@ -36,6 +36,8 @@ impl Kubeconfig<'_> {
         };
         let context =
             |(name, _): &(String, String)| json!({"name": name, "context": {"cluster": name, "user": self.user}});
+        // fabric8, the client of many Java programs, takes every key of PKCS #8 for an RSA key.
+        let key = keelstone_pki::to_sec1(self.key);
         let document = json!({
             "apiVersion": "v1",
             "kind": "Config",
@@ -44,7 +46,7 @@ impl Kubeconfig<'_> {
             "current-context": self.contexts.first().map(|(name, _)| name),
             "users": [{"name": self.user, "user": {
                 "client-certificate-data": STANDARD.encode(self.certificate),
-                "client-key-data": STANDARD.encode(self.key)}}],
+                "client-key-data": STANDARD.encode(key.as_deref().unwrap_or(self.key))}}],
         });
         serde_yaml_ng::to_string(&document).unwrap_or_default()
     }
@@ -221,6 +223,15 @@ mod tests {
         let read = Credentials::parse(&written, Path::new("")).unwrap();
         assert_eq!(read.masters, ["127.0.0.1:1", "127.0.0.1:2"]);
         assert_eq!((read.ca.as_str(), read.certificate.as_str(), read.key.as_str()), ("CA", "CRT", "KEY"));
+    }
+
+    #[test]
+    fn an_elliptic_key_is_written_in_the_form_that_fabric8_reads() {
+        let key = keelstone_pki::NewKey::generate(keelstone_pki::KeyKind::P256).unwrap().key_pem;
+        let contexts = [("m1".to_owned(), "127.0.0.1:1".to_owned())];
+        let written = Kubeconfig { ca: "CA", user: "admin", certificate: "CRT", key: &key, contexts: &contexts };
+        let read = Credentials::parse(&written.to_yaml(), Path::new("")).unwrap();
+        assert!(read.key.starts_with("-----BEGIN EC PRIVATE KEY-----"));
     }
 
     #[test]
