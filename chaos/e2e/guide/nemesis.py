@@ -486,9 +486,12 @@ def each_command_once() -> None:
         carries_backup(second, first)
         at_once(second.off, third.off)
         masters = [first]
-    does(first, RESTORE)
+    _, for_workers = join_lines(does(first, RESTORE))
     writer.check()
     eventually("the master reaches the worker", lambda: writer.api.get(f"/api/v1/nodes/{WORKER}/proxy/pods"))
+    # The master that holds the virtual IP also becomes a worker.
+    first.run("echo 'agent: {runtime: hollow}' >/etc/keelstone/config.yaml").ok()
+    does(first, f"{for_workers} --name both")
     say("each command has worked, and no acknowledged write is lost")
 
 

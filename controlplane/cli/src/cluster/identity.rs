@@ -86,7 +86,9 @@ impl MachineFlags {
             return Err(Failure::Usage(format!("this machine has a {role} already: {RESET}")));
         }
         let name = self.name.clone().map_or_else(host_name, Ok)?;
-        let address = self.address.map_or_else(|| own_address(peer), Ok)?;
+        // On the master that holds the virtual IP, packets to that address have it as their source too.
+        let of_master = Identity::read(&Pki::at(&Role::Master.pki_dir()))?.map(|master| master.machine.address);
+        let address = self.address.or(of_master).map_or_else(|| own_address(peer), Ok)?;
         Ok(Identity { machine: Machine { name, address }, role, secret: new_secret(), command })
     }
 }

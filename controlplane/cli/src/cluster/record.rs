@@ -197,7 +197,9 @@ impl Record {
             return refuse(format!("{taken} is a name of the cluster's API: pass another --name or --address"));
         }
         let is_masters = self.settings.plan.masters.iter().any(|master| master.address == machine.address);
-        match is_masters && source != Some(machine.address) {
+        let is_from_master =
+            source.is_some_and(|source| source == machine.address || Some(source) == self.settings.virtual_ip);
+        match is_masters && !is_from_master {
             true => refuse(format!("{address} is a master's: a worker joins with it only from that machine")),
             false => Ok(()),
         }

@@ -127,7 +127,9 @@ fn a_machine_that_must_not_join_is_told_why_and_changes_nothing() {
         assert!(said.contains(reason), "{text}: {said}");
         assert!(changed == record, "{text}");
     }
-    admit(&mut record, "w2=127.0.0.1");
+    for source in ["127.0.0.1", "10.0.0.10"] {
+        record.clone().admit(&who("w2=127.0.0.1"), Some("worker"), source.parse().unwrap(), now()).unwrap();
+    }
 }
 
 #[test]
