@@ -1,7 +1,10 @@
 //! Removes what masters and workers have put into the kernel's network.
 
 use keelstone_programs::{ip, run};
-use keelstone_proxy::{constants::ADDRESS_S, routes::MARK};
+use keelstone_proxy::{
+    constants::{ADDRESS_S, PODS_TABLE},
+    routes::MARK,
+};
 use serde_json::Value;
 
 use super::iptables;
@@ -18,6 +21,18 @@ pub fn remove_routes() -> Result<(), Failure> {
     for route in routes().iter().filter(|route| route.is_ours && !INTERFACES.contains(&route.interface.as_str())) {
         ip(&["route", "del", &route.to.to_string(), "proto", MARK])?;
         println!("removed the route to {}", route.to);
+    }
+    // A master has this one too, if a node has its address.
+    remove_tables(&[PODS_TABLE])
+}
+
+fn remove_tables(names: &[&str]) -> Result<(), Failure> {
+    for entry in listed("nft", &["--json", "list", "tables"], "/nftables") {
+        let (family, name) = (text(&entry["table"]["family"]), text(&entry["table"]["name"]));
+        if names.contains(&name.as_str()) {
+            run("nft", &["delete", "table", &family, &name], "")?;
+            println!("removed the table {family} {name}");
+        }
     }
     Ok(())
 }
@@ -43,13 +58,7 @@ pub async fn remove_workers(agent: &Service) -> Result<(), Failure> {
         println!("removing the rules of Services and network policies");
         keelstone_proxy::clean_up().await?;
     }
-    for entry in listed("nft", &["--json", "list", "tables"], "/nftables") {
-        let (family, name) = (text(&entry["table"]["family"]), text(&entry["table"]["name"]));
-        if TABLES.contains(&name.as_str()) {
-            run("nft", &["delete", "table", &family, &name], "")?;
-            println!("removed the table {family} {name}");
-        }
-    }
+    remove_tables(&TABLES)?;
     for program in ["iptables", "ip6tables"].into_iter().filter(|program| host::has_program(program)) {
         // It fails on a kernel without this family.
         let changes = iptables::removal(&run(&format!("{program}-save"), &[], "").unwrap_or_default());
