@@ -5,6 +5,8 @@
 #   layer NAME FUNCTION [ARGUMENT]              makes a layer of what the function puts into a folder
 #   image NAMES ENTRYPOINT COMMAND LAYER...     makes an image under each of the names (words); the others are JSON lists
 #   archive FILE                                writes all images as one OCI archive
+#
+# `RUN_AS=65532 image ...` names the image's user.
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -45,6 +47,13 @@ below() {
     rm debs/*.deb
 }
 
+# The content of a layer of busybox.
+applets() {
+    install -D /bin/busybox "$1/bin/busybox"
+    mkdir -m 1777 "$1/tmp"
+    for applet in $(/bin/busybox --list); do [ -e "$1/bin/$applet" ] || ln -s busybox "$1/bin/$applet"; done
+}
+
 # Moves a file among the blobs; prints its digest and size as JSON members.
 blob() {
     local digest
@@ -72,7 +81,7 @@ image() {
     cat >config.json <<JSON
 {"architecture": "$(dpkg --print-architecture)", "os": "linux",
  "config": {"Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
-            "Entrypoint": $entrypoint, "Cmd": $command},
+            ${RUN_AS:+\"User\": \"$RUN_AS\", }"Entrypoint": $entrypoint, "Cmd": $command},
  "rootfs": {"type": "layers", "diff_ids": [$(joined "${ids[@]}")]}}
 JSON
     cat >manifest.json <<JSON
