@@ -49,6 +49,11 @@ impl Units {
         self.0.iter().map(service).collect::<Result<_, _>>().map_err(Failure::Usage)
     }
 
+    /// Whether the configuration file lets the role's unit start beside masters that do not fit its release.
+    pub fn ignore_version_skew(&self) -> Result<bool, Failure> {
+        Ok(self.services()?[0].has("ignore-version-skew"))
+    }
+
     /// Checks and prepares the machine. Returns the folder for a worker's CNI configuration.
     pub async fn check(
         &self,

@@ -72,10 +72,11 @@ pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
     let token = (!has_joined).then(|| arguments.token.trim().to_owned());
     let check = Call::Check { who: who.clone(), token: token.clone() };
     let settings: Settings = retry(|| call(host, Some(&authority), &check)).await?;
-    if !machine.ignore.contains(&preflight::Check::Versions) {
-        check_skew(&who, &settings, &authority).await?;
+    let units = Units::new(&settings, &who)?;
+    if !units.ignore_version_skew()? {
+        check_skew(&who, &settings, &authority, machine.ignore.contains(&preflight::Check::Versions)).await?;
     }
-    let cni_dir = Units::new(&settings, &who)?.check(&machine.ignore, images.clone()).await?;
+    let cni_dir = units.check(&machine.ignore, images.clone()).await?;
     // Before the masters hear of the machine, so that a repetition is known to be the same one.
     who.write()?;
     let join = Call::Join { who: who.clone(), token };
@@ -89,7 +90,7 @@ pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
         retry(|| worker.sync(host, &authority, 0, String::new())).await?;
         if let Some(dir) = cni_dir {
             let own = welcome.settings.plan.worker(&who.machine.name).map_err(Failure::Failed)?;
-            preflight::put(&dir.join(POD_NETWORK), &files::pod_network(own))?;
+            preflight::put(&dir.join(POD_NETWORK), &files::pod_network(own.pod_cidr))?;
         }
         units.start()?;
         units.wait_for_agent().await?;
@@ -115,14 +116,18 @@ async fn authority(host: &str, hash: &str) -> Result<String, Failure> {
 }
 
 /// The preflight checks cannot ask the masters yet, and the unit would refuse only after the machine is admitted.
-async fn check_skew(who: &Identity, settings: &Settings, authority: &str) -> Result<(), Failure> {
+async fn check_skew(who: &Identity, settings: &Settings, authority: &str, is_ignored: bool) -> Result<(), Failure> {
     let others = settings.plan.masters.iter().filter(|master| **master != who.machine);
     let masters: Vec<String> = others.map(|master| master.at(API_PORT)).collect();
     let tls = Some(ClientTls { ca: authority.to_owned(), ..ClientTls::default() });
     let machine = skew::Machine { role: who.role, folder: Path::new(who.role.data_dir()), masters: &masters, tls };
     match machine.ask(skew::ANSWER_TIME_MAX).await?.breach() {
-        Some(breach) => Err(Failure::Failed(format!("{}, or pass --ignore versions", breach.text))),
-        None => Ok(()),
+        Some(breach) if breach.refuses_start => {
+            let (text, file) = (breach.text, crate::config::DEFAULT_PATH);
+            Err(Failure::Failed(format!("{text}, or set `ignore-version-skew: true` in {file}")))
+        }
+        Some(breach) if !is_ignored => Err(Failure::Failed(format!("{}, or pass --ignore versions", breach.text))),
+        _ => Ok(()),
     }
 }
 
