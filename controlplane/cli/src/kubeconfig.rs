@@ -30,26 +30,38 @@ pub struct Kubeconfig<'a> {
 
 impl Kubeconfig<'_> {
     pub fn to_yaml(&self) -> String {
-        let cluster = |(name, address): &(String, String)| {
-            json!({"name": name, "cluster": {
-                "server": format!("https://{address}"), "certificate-authority-data": STANDARD.encode(self.ca)}})
-        };
-        let context =
-            |(name, _): &(String, String)| json!({"name": name, "context": {"cluster": name, "user": self.user}});
         // fabric8, the client of many Java programs, takes every key of PKCS #8 for an RSA key.
         let key = keelstone_pki::to_sec1(self.key);
-        let document = json!({
-            "apiVersion": "v1",
-            "kind": "Config",
-            "clusters": self.contexts.iter().map(cluster).collect::<Vec<_>>(),
-            "contexts": self.contexts.iter().map(context).collect::<Vec<_>>(),
-            "current-context": self.contexts.first().map(|(name, _)| name),
-            "users": [{"name": self.user, "user": {
-                "client-certificate-data": STANDARD.encode(self.certificate),
-                "client-key-data": STANDARD.encode(key.as_deref().unwrap_or(self.key))}}],
+        let credentials = json!({
+            "client-certificate-data": STANDARD.encode(self.certificate),
+            "client-key-data": STANDARD.encode(key.as_deref().unwrap_or(self.key)),
         });
-        serde_yaml_ng::to_string(&document).unwrap_or_default()
+        let authority = ("certificate-authority-data", json!(STANDARD.encode(self.ca)));
+        document(self.contexts, &authority, self.user, &credentials)
     }
+}
+
+/// A kubeconfig that names its files, so that its clients can follow them. `pem` has a certificate and its key.
+pub fn with_files(contexts: &[(String, String)], ca: &Path, user: &str, pem: &Path) -> String {
+    let credentials = json!({"client-certificate": pem, "client-key": pem});
+    document(contexts, &("certificate-authority", json!(ca)), user, &credentials)
+}
+
+fn document(contexts: &[(String, String)], (field, ca): &(&str, Value), user: &str, credentials: &Value) -> String {
+    let cluster = |(name, address): &(String, String)| {
+        let server = format!("https://{address}");
+        json!({"name": name, "cluster": {"server": server, *field: ca}})
+    };
+    let context = |(name, _): &(String, String)| json!({"name": name, "context": {"cluster": name, "user": user}});
+    let document = json!({
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": contexts.iter().map(cluster).collect::<Vec<_>>(),
+        "contexts": contexts.iter().map(context).collect::<Vec<_>>(),
+        "current-context": contexts.first().map(|(name, _)| name),
+        "users": [{"name": user, "user": credentials}],
+    });
+    serde_yaml_ng::to_string(&document).unwrap_or_default()
 }
 
 /// The parts of a kubeconfig that a component needs: addresses of all clusters in it, and the current user's

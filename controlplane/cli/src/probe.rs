@@ -36,21 +36,17 @@ pub async fn get(
 pub async fn get_all(
     tls: Option<&ClientTls>,
     addresses: &[String],
-    path: &'static str,
+    path: &str,
     limit: Duration,
 ) -> Vec<Option<String>> {
     let env = Env::os();
     let tls = tls.and_then(|tls| env.tls().client(&ClientTls { alpn: Vec::new(), ..tls.clone() }).ok());
-    let ask = |address: &String| {
-        let (env, tls, address) = (env.clone(), tls.clone(), address.clone());
-        tokio::spawn(async move { get(&env, &*tls?, &address, path, limit).await.ok() })
-    };
-    let asked: Vec<_> = addresses.iter().map(ask).collect();
-    let mut bodies = Vec::new();
-    for answer in asked {
-        bodies.push(answer.await.ok().flatten().filter(|(code, _)| *code == 200).map(|(_, body)| body));
-    }
-    bodies
+    let (env, tls) = (&env, tls.as_deref());
+    let bodies = addresses.iter().map(|address| async move {
+        let (code, body) = get(env, tls?, address, path, limit).await.ok()?;
+        (code == 200).then_some(body)
+    });
+    futures::future::join_all(bodies).await
 }
 
 /// An API server's answer.

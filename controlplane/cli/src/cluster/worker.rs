@@ -7,7 +7,6 @@ use std::{
 };
 
 use keelstone_env::Env;
-use serde_json::json;
 use tokio::time::sleep;
 
 use super::{
@@ -18,6 +17,7 @@ use super::{
 };
 use crate::{
     host::Role,
+    kubeconfig,
     machines::plan::API_PORT,
     pki::{subjects, Pki},
     Failure,
@@ -127,8 +127,10 @@ impl WorkerKeys {
         let name = &self.who.machine.name;
         let mut users = vec![("node", name.clone()), ("services", subjects::services_file(name))];
         users.extend(view.settings.plan.serves_ingresses(name).then(|| ("ingress", subjects::ingress_file(name))));
+        let context = |(name, address)| (name, SocketAddr::new(address, API_PORT).to_string());
+        let contexts: Vec<_> = hosts(view).into_iter().map(context).collect();
         for (user, file) in users {
-            let text = kubeconfig(&hosts(view), user, &self.pki.path("ca.crt"), &self.pki.path(&pem(&file)));
+            let text = kubeconfig::with_files(&contexts, &self.pki.path("ca.crt"), user, &self.pki.path(&pem(&file)));
             self.pki.parent().write(&format!("{user}.kubeconfig"), &text)?;
         }
         Ok(())
@@ -143,22 +145,4 @@ fn pem(file: &str) -> String {
 fn hosts(view: &View) -> Vec<(String, IpAddr)> {
     let masters = view.settings.plan.masters.iter().map(|master| (master.name.clone(), master.address));
     masters.chain(view.settings.virtual_ip.map(|address| ("virtual.ip".to_owned(), address))).collect()
-}
-
-/// A kubeconfig that names its files, so that those who use it can follow them.
-fn kubeconfig(hosts: &[(String, IpAddr)], user: &str, ca: &Path, pem: &Path) -> String {
-    let cluster = |(name, address): &(String, IpAddr)| {
-        let server = format!("https://{}", SocketAddr::new(*address, API_PORT));
-        json!({"name": name, "cluster": {"server": server, "certificate-authority": ca}})
-    };
-    let context = |(name, _): &(String, IpAddr)| json!({"name": name, "context": {"cluster": name, "user": user}});
-    let document = json!({
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": hosts.iter().map(cluster).collect::<Vec<_>>(),
-        "contexts": hosts.iter().map(context).collect::<Vec<_>>(),
-        "current-context": hosts.first().map(|(name, _)| name),
-        "users": [{"name": user, "user": {"client-certificate": pem, "client-key": pem}}],
-    });
-    serde_yaml_ng::to_string(&document).unwrap_or_default()
 }
