@@ -294,7 +294,7 @@ commands-short: ## each of init, join, rotate, remove, reset and restore once, a
 
 chaos-operator: deps-run $(if $(PROGRAM),,release) ## init, join, remove, rotate, restore and reset at wrong moments: SEED=n ACTS="a b" PROGRAM=path (root)
 	@$(SCRIPTS)/deps python
-	@chaos/e2e/guide/run nemesis $(PACKED) $(CHAOS)-commands $(SEED) $(ACTS)
+	@chaos/e2e/guide/run nemesis $(PACKED) $(CHAOS)-nemesis $(SEED) $(ACTS)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
 chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
