@@ -260,6 +260,11 @@ e2e-cloud: deps build-chaos ## three zones under Kubernetes' own cloud controlle
 	@cd chaos/e2e/cloud/controller && CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(abspath $(BIN))/cloud-controller .
 	@CLOUD_CONTROLLER=$(abspath $(BIN))/cloud-controller chaos/e2e/on-bed chaos/e2e/cloud/cases.txt $(BIN)/keelstone-chaos $(DIR)/cloud $(BIN)/keelstone
 
+e2e-multicluster: deps build-chaos ## Open Cluster Management places a Deployment on two of three clusters; one is lost (root, Go)
+	@chaos/e2e/multicluster/ocm $(DIR)/ocm
+	@helm="$$($(SCRIPTS)/program helm)" && HELM="$$helm" OCM=$(abspath $(DIR))/ocm \
+		chaos/e2e/on-bed chaos/e2e/multicluster/cases.txt $(BIN)/keelstone-chaos $(DIR)/multicluster $(BIN)/keelstone
+
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
 		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade
