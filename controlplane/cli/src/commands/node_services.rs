@@ -56,6 +56,16 @@ pub struct NodeServices {
     /// route between nodes.
     #[arg(long)]
     pod_routes: bool,
+    /// Who sets up the pod network. builtin: `join` and `install` write a CNI configuration with a bridge; external: a
+    /// CNI plugin such as flannel writes its own, and --pod-routes has no effect.
+    #[arg(long, value_enum, default_value = "builtin")]
+    cni: Cni,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Cni {
+    Builtin,
+    External,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -200,7 +210,7 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
     }
     let addresses: Vec<IpAddr> =
         arguments.address.parse().into_iter().chain(arguments.address_ipv6.map(IpAddr::V6)).collect();
-    if services.pod_routes {
+    if services.pod_routes && services.cni == Cni::Builtin {
         let client = credentials.client(env)?.named("keelstone-routes");
         pod_routes(env, client, addresses.clone(), services.cluster_cidr.clone());
     }

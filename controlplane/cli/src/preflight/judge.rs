@@ -141,9 +141,17 @@ fn has_proxy(service: &Service) -> bool {
     service.command == "agent" && service.value("runtime") != "hollow" && service.value("service-proxy") != "none"
 }
 
+fn has_external_cni(service: &Service) -> bool {
+    service.command == "agent" && service.value("cni") == "external"
+}
+
+fn has_pod_routes(service: &Service) -> bool {
+    service.has("pod-routes") && !has_external_cni(service)
+}
+
 /// The programs that the service calls, each with its Debian package.
 pub fn programs(service: &Service) -> Vec<(&'static str, &'static str)> {
-    let has_routes = service.has("pod-routes");
+    let has_routes = has_pod_routes(service);
     let needs = [
         (("ip", "iproute2"), has_routes || has_proxy(service) || !service.value("virtual-ip").is_empty()),
         (("nft", "nftables"), has_proxy(service) || (has_routes && service.command == "agent")),
@@ -290,7 +298,7 @@ impl Judge<'_> {
     fn ranges(&mut self) {
         let Self { service, facts, .. } = *self;
         // Without our routes, a CNI plug-in has its own to the pods.
-        let pods = service.has("pod-routes").then_some(("pods'", "cluster-cidr"));
+        let pods = has_pod_routes(service).then_some(("pods'", "cluster-cidr"));
         for (whose, flag) in pods.into_iter().chain(has_proxy(service).then_some(("Services'", "service-cidr"))) {
             for range in service.items(flag).iter().filter_map(|range| range.parse::<IpNet>().ok()) {
                 for Route { to, interface, .. } in facts.routes.iter().filter(|route| !route.is_ours) {
@@ -399,6 +407,15 @@ impl Judge<'_> {
     }
 
     fn cni(&mut self, runtime: &RuntimeFacts, config: &containerd::Config) {
+        if has_external_cni(self.service) {
+            // Pods would get addresses from our bridge until the plug-in is there, or for good if its file sorts later.
+            if runtime.cni_configs.iter().any(|name| name == POD_NETWORK) {
+                let file = config.cni_config_dir.join(POD_NETWORK);
+                let text = format!("with --cni external, containerd must not find {}: remove it", file.display());
+                self.error_unless_running(Check::Cni, text);
+            }
+            return;
+        }
         self.verdict.mends.push(Mend::PodNetwork(config.cni_config_dir.clone()));
         let is_config = |name: &&String| [".conf", ".conflist", ".json"].iter().any(|end| name.ends_with(end));
         if let Some(first) = runtime.cni_configs.iter().find(is_config).filter(|name| name.as_str() < POD_NETWORK) {

@@ -120,6 +120,23 @@ fn what_does_no_harm_is_not_named() {
 }
 
 #[test]
+fn an_external_cni_plugin_gets_the_node_without_our_pod_network() {
+    let flags = "--pod-routes --cni external";
+    let with = |configs: &'static str| {
+        move |facts: &mut Facts| {
+            runtime(facts).cni_configs = names(configs);
+            facts.routes.push(route("10.88.3.0/24", false));
+        }
+    };
+    let installs_ours = |verdict: Verdict| verdict.mends.iter().any(|mend| matches!(mend, Mend::PodNetwork(_)));
+    assert!(installs_ours(verdict("--pod-routes", |_| ())));
+    assert!(!installs_ours(verdict(flags, |_| ())));
+    assert_eq!(said(flags, with("10-weave.conflist")), "");
+    let both = said(flags, with("10-keelstone.conflist 10-weave.conflist"));
+    assert!(both.starts_with("error [cni]") && both.ends_with("10-keelstone.conflist: remove it"), "{both}");
+}
+
+#[test]
 fn another_cni_plugin_is_welcome_without_our_routes_and_stops_no_upgrade() {
     let calico = |facts: &mut Facts| {
         runtime(facts).cni_configs = names("10-calico.conflist");
