@@ -265,6 +265,11 @@ e2e-multicluster: deps build-chaos ## Open Cluster Management places a Deploymen
 	@helm="$$($(SCRIPTS)/program helm)" && HELM="$$helm" OCM=$(abspath $(DIR))/ocm \
 		chaos/e2e/on-bed chaos/e2e/multicluster/cases.txt $(BIN)/keelstone-chaos $(DIR)/multicluster $(BIN)/keelstone
 
+OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng
+
+e2e-operators: deps build-chaos ## other projects' operators work while the leader loses its power: OPERATORS="flux flannel" KEEP=1 (root, Go)
+	@chaos/e2e/operators/run $(BIN)/keelstone $(BIN)/keelstone-chaos $(DIR)/operators $(OPERATORS)
+
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
 		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade
@@ -324,12 +329,18 @@ PROCS ?= 4
 # What is judged: the commit, and whether the product was changed since.
 REVISION = $(shell git rev-parse --short HEAD)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
 
-conformance: deps ## Kubernetes' own conformance tests: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4 (root, Go)
+CONFORMANCE_FLAGS = --revision $(REVISION) --procs $(PROCS) $(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") \
+	$(if $(PASSED),--passed) $(if $(MISSED),--missed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
+
+conformance: deps ## Kubernetes' own conformance tests, or more of its tests with SUITE=wider: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4 (root, Go)
+	@$(if $(filter-out wider,$(SUITE)),$(error SUITE=$(SUITE): it is wider, or empty for the conformance tests))
 	@$(call programs,keelstone keelstone-conformance)
+ifeq ($(SUITE),wider)
+	@chaos/e2e/conformance/wider $(BIN)/keelstone $(BIN)/keelstone-conformance $(DIR)/wider $(CONFORMANCE_FLAGS)
+else
 	@programs="$$($(SCRIPTS)/conformance)" && images="$$($(SCRIPTS)/conformance-images "$$programs")" && \
-		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" \
-		--revision $(REVISION) --procs $(PROCS) \
-		$(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") $(if $(PASSED),--passed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
+		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" $(CONFORMANCE_FLAGS)
+endif
 
 conformance-store: deps ## Kubernetes' own API server on our store, while its members are killed: PROCS=4 (root, Go)
 	@$(call programs,keelstone keelstone-conformance)
