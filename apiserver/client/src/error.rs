@@ -44,6 +44,10 @@ impl ClientError {
         self.status().is_some_and(|s| s.reason == reason)
     }
 
+    fn has_cause(&self, reason: &str) -> bool {
+        self.status().is_some_and(|s| s.causes().iter().any(|cause| cause.reason == reason))
+    }
+
     pub fn is_not_found(&self) -> bool {
         self.code() == 404
     }
@@ -80,19 +84,14 @@ impl ClientError {
 
     /// The namespace is being deleted, so nothing can be created in it.
     pub fn is_namespace_terminating(&self) -> bool {
-        self.code() == 403 && self.status().is_some_and(|s| s.message.contains("because it is being terminated"))
+        self.has_cause("NamespaceTerminating")
     }
 
     /// The write may have taken effect although it did not succeed: read before deciding what to do next.
     pub fn is_outcome_unknown(&self) -> bool {
+        // Admission comes before anything is stored, whatever the code that it fails with.
         matches!(self, Self::OutcomeUnknown(_) | Self::Decode(_) | Self::TooLarge(_))
-            || matches!(self.code(), 500 | 502 | 503 | 504) && !self.is_stopped_by_webhook()
-    }
-
-    /// An admission webhook has failed or refused, whatever the code: that happens before anything is stored.
-    fn is_stopped_by_webhook(&self) -> bool {
-        let begins = ["Internal error occurred: failed calling webhook ", "admission webhook "];
-        self.status().is_some_and(|s| begins.iter().any(|begin| s.message.starts_with(begin)))
+            || matches!(self.code(), 500 | 502 | 503 | 504) && !self.has_cause("NotAdmitted")
     }
 
     /// The write was refused because leadership is lost.
@@ -103,13 +102,21 @@ impl ClientError {
 
 #[cfg(test)]
 mod tests {
+    use keelstone_machinery::status::{Cause, Details};
+
     use super::*;
 
     #[test]
-    fn a_write_that_a_webhook_has_stopped_has_no_effect() {
-        let is_unknown = |status| ClientError::Status(status).is_outcome_unknown();
-        assert!(!is_unknown(ApiStatus::internal("failed calling webhook \"a\": no endpoints")));
-        assert!(!is_unknown(ApiStatus::new(503, "", "admission webhook \"a\" denied the request")));
-        assert!(is_unknown(ApiStatus::internal("etcdserver: request timed out")));
+    fn causes_count_and_texts_do_not() {
+        let error = |code, message: &str, reason: &str| {
+            let causes = vec![Cause { reason: reason.into(), ..Cause::default() }];
+            ClientError::Status(
+                ApiStatus::new(code, "", message).with_details(Details { causes, ..Details::default() }),
+            )
+        };
+        assert!(!error(503, "", "NotAdmitted").is_outcome_unknown());
+        assert!(error(500, "admission webhook \"a\" denied the request", "").is_outcome_unknown());
+        assert!(error(403, "", "NamespaceTerminating").is_namespace_terminating());
+        assert!(!error(403, "a policy says no because it is being terminated", "").is_namespace_terminating());
     }
 }

@@ -9,7 +9,7 @@ use keelstone_access::{
 };
 use keelstone_machinery::{
     patch::json_patch,
-    status::{ApiResult, ApiStatus},
+    status::{ApiResult, ApiStatus, Cause},
 };
 use serde_json::{json, Value};
 
@@ -228,21 +228,31 @@ impl Webhooks {
             }
             Err(CallError::Failed(why)) => {
                 tracing::warn!(webhook = %name, configuration = %hook.configuration, %why, "a webhook failed; the request is refused");
-                return Err(ApiStatus::internal(format!("failed calling webhook {name:?}: {why}")));
+                return Err(not_admitted(ApiStatus::internal(format!("failed calling webhook {name:?}: {why}"))));
             }
         };
         answer.annotations.iter().for_each(|(key, value)| notes.annotate(&format!("{name}/{key}"), value.clone()));
         answer.warnings.iter().for_each(|warning| notes.warn(warning.clone()));
         if !answer.allowed {
-            return Err(review::refusal(name, &answer.status));
+            return Err(not_admitted(review::refusal(name, &answer.status)));
         }
         Ok(Some(answer))
     }
 }
 
+/// Tells clients that nothing was stored. After any other 5xx, a controller has to wait and see whether its write shows up.
+fn not_admitted(mut error: ApiStatus) -> ApiStatus {
+    if error.code >= 500 {
+        let message = "an admission webhook stopped the request, so nothing was stored".into();
+        let cause = Cause { reason: "NotAdmitted".into(), message, field: String::new() };
+        error.details.get_or_insert_default().causes.push(cause);
+    }
+    error
+}
+
 fn internal(error: ApiStatus) -> ApiStatus {
     let detail = error.causes().first().map_or(error.message.as_str(), |cause| &cause.message);
-    ApiStatus::internal(detail)
+    not_admitted(ApiStatus::internal(detail))
 }
 
 /// The object with a webhook's patch; `None` without one.
@@ -252,9 +262,9 @@ fn patched(hook: &Hook, patch: &Value, object: Option<&Value>) -> ApiResult<Opti
     }
     let Some(object) = object else {
         let name = &hook.name;
-        return Err(ApiStatus::internal(format!(
+        return Err(not_admitted(ApiStatus::internal(format!(
             "admission webhook {name:?} attempted to modify the object, which is not supported for this operation"
-        )));
+        ))));
     };
     json_patch(object, patch).map(Some).map_err(internal)
 }
