@@ -8,10 +8,11 @@ mod page;
 mod registry;
 mod results;
 mod suite;
+mod wider;
 
-use std::{path::PathBuf, process::ExitCode, time::Instant};
+use std::{num::NonZeroUsize, path::PathBuf, process::ExitCode, time::Instant};
 
-use clap::Parser;
+use clap::{builder::ArgPredicate, Parser};
 use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, Failure, Outcome, Work};
 
 use crate::{
@@ -41,6 +42,18 @@ struct Arguments {
     /// The reverse: judges our API server and controllers on members of this etcd program.
     #[arg(long, conflicts_with = "on_store")]
     on_etcd: Option<PathBuf>,
+    /// Runs the wider suite instead, on the cluster of this kubeconfig, which `chaos/e2e/conformance/wider` has made.
+    #[arg(long, value_name = "KUBECONFIG", requires_all = ["registry", "nodes"], conflicts_with_all = ["on_store", "on_etcd"])]
+    wider: Option<PathBuf>,
+    /// The address and port at which that cluster's nodes ask for images.
+    #[arg(long, requires = "wider")]
+    registry: Option<String>,
+    /// The number of that cluster's nodes.
+    #[arg(long, requires = "wider")]
+    nodes: Option<u32>,
+    /// The most tests of one part of the wider suite; results are recorded after each part.
+    #[arg(long, default_value = "100")]
+    part: NonZeroUsize,
     /// Of which revision it is, for the record.
     #[arg(long, required_unless_present_any = ["on_store", "on_etcd"], default_value = "")]
     revision: String,
@@ -51,7 +64,7 @@ struct Arguments {
     #[arg(long, required_unless_present_any = ["on_store", "on_etcd"])]
     images: Option<PathBuf>,
     /// Only tests of these gates: A needs the API alone, B controllers too, C containers, D the network between them
-    /// and streams into them, E extensions of the API.
+    /// and streams into them, E extensions of the API. The wider suite has `parallel` and `serial`.
     #[arg(long, value_delimiter = ',', ignore_case = true)]
     gate: Vec<String>,
     /// Only tests whose name has one of these parts, which are separated by `|`.
@@ -60,6 +73,9 @@ struct Arguments {
     /// Only tests that passed the last time.
     #[arg(long, conflicts_with = "all")]
     passed: bool,
+    /// Only tests that did not pass the last time.
+    #[arg(long, conflicts_with = "passed")]
+    missed: bool,
     /// Also runs tests with a known obstacle. The tests that `--focus` names are always tried.
     #[arg(long)]
     all: bool,
@@ -74,6 +90,7 @@ struct Arguments {
     report: PathBuf,
     /// The file of results.
     #[arg(long, default_value = "chaos/e2e/conformance/results.tsv")]
+    #[arg(default_value_if("wider", ArgPredicate::IsPresent, "chaos/e2e/conformance/wider.tsv"))]
     results: PathBuf,
     /// The page whose tables are made from it.
     #[arg(long, default_value = "docs/conformance.md")]
@@ -91,9 +108,14 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Outcome<()> {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
+    if let Some(kubeconfig) = &arguments.wider {
+        return runtime()?.block_on(wider::run(arguments, kubeconfig));
+    }
     let mut results = Results::read(&arguments.results)?;
     let which = match arguments {
         Arguments { passed: true, .. } => Which::Passed,
+        Arguments { missed: true, .. } => Which::Missed,
         Arguments { all: false, focus: None, .. } => Which::Open,
         _ => Which::All,
     };
@@ -103,14 +125,14 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     }
     // In a network of its own nothing that a test calls can be outside of this machine.
     let work = isolation::enter()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = runtime()?;
     if arguments.on_store || arguments.on_etcd.is_some() {
         return runtime.block_on(judge_on_store(arguments, &work, &chosen));
     }
     let verdicts = runtime.block_on(judge(arguments, &work, &results, &chosen))?;
     let changes = results.take(&verdicts, &arguments.revision, arguments.accept);
     results.write(&arguments.results)?;
-    page::write(&arguments.page, &results)?;
+    page::write(&arguments.page, "make conformance", &results)?;
     say(&verdicts, &changes, arguments)
 }
 
@@ -123,19 +145,23 @@ async fn judge(arguments: &Arguments, work: &Work, results: &Results, chosen: &[
     let tried = async {
         until_interrupted(cluster.start(images)).await?;
         println!("{} tests; the suite's output is in {}", chosen.len(), suite.log().display());
-        let mut verdicts = suite.run(chosen, arguments.procs).await?;
-        // A busy machine is no fault of the cluster: what is lost is tried once more, one at a time.
-        let lost = results.lost(&verdicts);
-        if !lost.is_empty() && !suite.was_interrupted() {
-            println!("once more, because they passed before:\n  {}", lost.join("\n  "));
-            verdicts.extend(suite.run(&lost, 1).await?);
-        }
-        Ok(verdicts)
+        run_and_repeat_lost(&suite, results, chosen, arguments.procs).await
     }
     .await;
     cluster.stop().await;
     println!("after {:.0} s", begun.elapsed().as_secs_f64());
     tried
+}
+
+/// A busy machine is no fault of the cluster: what is lost is tried once more, one at a time.
+async fn run_and_repeat_lost(suite: &Suite, results: &Results, names: &[String], procs: u32) -> Outcome<Verdicts> {
+    let mut verdicts = suite.run(names, procs).await?;
+    let lost = results.lost(&verdicts);
+    if !lost.is_empty() && !suite.was_interrupted() {
+        println!("once more, because they passed before:\n  {}", lost.join("\n  "));
+        verdicts.extend(suite.run(&lost, 1).await?);
+    }
+    Ok(verdicts)
 }
 
 /// Runs the tests on an API server while members of its store are lost. Kubernetes does not repeat a write whose
@@ -202,7 +228,7 @@ fn say(verdicts: &Verdicts, changes: &Changes, arguments: &Arguments) -> Outcome
         count(|v| *v == Verdict::Passed),
         changes.gained.len(),
         count(|v| matches!(v, Verdict::Failed(_))),
-        count(|v| *v == Verdict::Skipped),
+        count(|v| matches!(v, Verdict::Skipped(_))),
         count(|v| *v == Verdict::NotRun),
         arguments.page.display()
     );

@@ -6,17 +6,17 @@ use keelstone_chaos_bed::{Failure, Outcome};
 
 use crate::results::{Results, Test, FAILED, NOT_TRIED, PASSED, SKIPPED};
 
-const BEGIN: &str = "<!-- tables of make conformance -->\n";
 const END: &str = "<!-- end of the tables -->\n";
 
-/// Puts the tables between the page's two marks.
-pub fn write(path: &Path, results: &Results) -> Outcome<()> {
+/// Puts the tables between the page's two marks; the first names the command that makes them.
+pub fn write(path: &Path, command: &str, results: &Results) -> Outcome<()> {
+    let begin = format!("<!-- tables of {command} -->\n");
     let page = std::fs::read_to_string(path)?;
-    let Some((before, after)) = page.split_once(BEGIN).and_then(|(b, rest)| Some((b, rest.split_once(END)?.1))) else {
-        let said = format!("{}: no part between {} and {}", path.display(), BEGIN.trim(), END.trim());
+    let Some((before, after)) = page.split_once(&begin).and_then(|(b, rest)| Some((b, rest.split_once(END)?.1))) else {
+        let said = format!("{}: no part between {} and {}", path.display(), begin.trim(), END.trim());
         return Err(Failure::impossible(said));
     };
-    Ok(std::fs::write(path, format!("{before}{BEGIN}{}{END}{after}", tables(results)))?)
+    Ok(std::fs::write(path, format!("{before}{begin}{}{END}{after}", tables(results)))?)
 }
 
 fn tables(results: &Results) -> String {

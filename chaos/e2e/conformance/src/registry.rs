@@ -72,7 +72,8 @@ impl Registry {
         Ok(())
     }
 
-    async fn answer(self, listener: TcpListener) {
+    /// Serves the images to containerds that know where to ask.
+    pub async fn answer(self, listener: TcpListener) {
         let registry = Arc::new(self);
         while let Ok((stream, _)) = listener.accept().await {
             let registry = registry.clone();

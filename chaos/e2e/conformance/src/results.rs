@@ -19,8 +19,8 @@ pub enum Verdict {
     Passed,
     /// With the suite's words.
     Failed(String),
-    /// The test found that the cluster is none that it is for.
-    Skipped,
+    /// The test found that the cluster is none that it is for, and says why.
+    Skipped(String),
     /// The suite ended before its turn.
     NotRun,
 }
@@ -38,6 +38,10 @@ pub struct Test {
 }
 
 impl Test {
+    pub fn not_tried(gate: &str, name: String) -> Self {
+        Self { result: NOT_TRIED.into(), gate: gate.into(), revision: NOTHING.into(), why_not: NOTHING.into(), name }
+    }
+
     /// The group that owns the test: what its name begins with.
     pub fn area(&self) -> &str {
         self.name.trim_start_matches('[').split(']').next().unwrap_or_default()
@@ -54,6 +58,8 @@ impl Test {
 pub enum Which {
     /// The tests that passed the last time.
     Passed,
+    /// The tests that did not pass the last time.
+    Missed,
     /// The tests without a known obstacle: most others wait for minutes until they give up.
     Open,
     All,
@@ -110,6 +116,7 @@ impl Results {
         let in_focus = |t: &&Test| focus.is_none_or(|parts| parts.split('|').any(|part| t.name.contains(part)));
         let of_which = |t: &&Test| match which {
             Which::Passed => t.result == PASSED,
+            Which::Missed => t.result != PASSED,
             Which::Open => t.why_not == NOTHING,
             Which::All => true,
         };
@@ -137,7 +144,7 @@ impl Results {
                 None | Some(Verdict::NotRun) => continue,
                 Some(Verdict::Passed) => PASSED,
                 Some(Verdict::Failed(_)) => FAILED,
-                Some(Verdict::Skipped) => SKIPPED,
+                Some(Verdict::Skipped(_)) => SKIPPED,
             };
             if test.result == PASSED && result != PASSED && !accept {
                 continue;

@@ -12,7 +12,10 @@ use keelstone_chaos_bed::{interrupt::interruption, shell, Failure, Outcome};
 use serde::Deserialize;
 use tokio::process::{Child, Command};
 
-use crate::results::{Verdict, Verdicts};
+use crate::{
+    cluster::succeed,
+    results::{Verdict, Verdicts},
+};
 
 /// For all tests together.
 const SUITE_MAX: &str = "6h";
@@ -20,6 +23,9 @@ const SUITE_MAX: &str = "6h";
 const LAST_WORDS_S_MAX: u64 = 90;
 /// The first line of a test's failure is shown up to here.
 const WHY_CHARS_MAX: usize = 300;
+/// Of the name of a file with a test's output.
+const FILE_CHARS_MAX: usize = 200;
+const REPORT: &str = "report.json";
 
 pub struct Suite {
     programs: PathBuf,
@@ -27,16 +33,41 @@ pub struct Suite {
     kubeconfig: PathBuf,
     /// The folder for files that tests and kubectl write beside their output; none of them is kept.
     home: PathBuf,
+    /// More flags of the tests.
+    flags: Vec<String>,
     interrupted: Cell<bool>,
 }
 
 impl Suite {
     pub fn new(programs: &Path, report: &Path, kubeconfig: PathBuf, home: &Path) -> Outcome<Self> {
-        std::fs::create_dir_all(report)?;
+        std::fs::create_dir_all(report.join("failed"))?;
         let (report, interrupted) = (report.canonicalize()?, Cell::new(false));
-        let suite = Self { programs: programs.into(), report, kubeconfig, home: home.into(), interrupted };
+        let suite =
+            Self { programs: programs.into(), report, kubeconfig, home: home.into(), flags: Vec::new(), interrupted };
         File::create(suite.log())?;
         Ok(suite)
+    }
+
+    /// Without the number of nodes, tests that need several skip themselves.
+    pub fn with_nodes(self, nodes: u32) -> Self {
+        Self { flags: vec![format!("--num-nodes={nodes}")], ..self }
+    }
+
+    /// The names of all tests that the suite has.
+    pub async fn names(&self) -> Outcome<Vec<String>> {
+        let mut list = Command::new(self.programs.join("e2e.test"));
+        list.arg("--ginkgo.dry-run").arg("--ginkgo.json-report").arg(self.report.join(REPORT));
+        succeed(list.arg("--kubeconfig").arg(&self.kubeconfig).stdout(Stdio::null()).stderr(Stdio::null())).await?;
+        Ok(self.specs()?.iter().filter(|spec| spec.leaf_node_type == "It").map(Spec::name).collect())
+    }
+
+    /// The file with what a test printed when it last failed.
+    pub fn output(&self, name: &str) -> PathBuf {
+        let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|w| !w.is_empty()).collect();
+        let file = words.join("-");
+        // Tests of one table differ in their last words.
+        let file = &file[file.len().saturating_sub(FILE_CHARS_MAX)..];
+        self.report.join("failed").join(format!("{}.log", file.trim_start_matches('-')))
     }
 
     /// The file with the suite's output.
@@ -63,28 +94,29 @@ impl Suite {
     }
 
     async fn run_beside(&self, tests: &[&String], procs: u32, log: &File, verdicts: &mut Verdicts) -> Outcome<()> {
-        let report = self.report.join("report.json");
-        let _ = std::fs::remove_file(&report);
-        let focus: Vec<String> = tests.iter().map(|name| literally(name)).collect();
+        let _ = std::fs::remove_file(self.report.join(REPORT));
+        // One name may be the beginning of another.
+        let focus: Vec<String> = tests.iter().map(|name| literally(name) + "$").collect();
         let mut suite = Command::new(self.programs.join("ginkgo"));
         suite.arg(format!("--procs={procs}")).args(["--no-color", "--timeout", SUITE_MAX]);
         suite.arg(format!("--focus={}", focus.join("|")));
-        suite.arg("--output-dir").arg(&self.report).args(["--json-report", "report.json"]);
+        suite.arg("--output-dir").arg(&self.report).args(["--json-report", REPORT]);
         suite.arg(self.programs.join("e2e.test")).args(["--", "--provider=skeleton", "--dump-logs-on-failure=false"]);
         suite.arg("--kubeconfig").arg(&self.kubeconfig).arg("--kubectl-path").arg(self.programs.join("kubectl"));
         // The cluster's own parts are processes, not pods.
-        suite.arg("--minStartupPods=-1");
+        suite.arg("--minStartupPods=-1").args(&self.flags);
         suite.env("HOME", &self.home).env("TMPDIR", &self.home).current_dir(&self.home).kill_on_drop(true);
         suite.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
         // A group of its own: a terminal's Ctrl-C reaches it through us alone, once.
         let suite = suite.process_group(0).spawn().map_err(|e| Failure::impossible(format!("ginkgo: {e}")))?;
         self.wait(suite).await?;
-        let said = std::fs::read(&report).map_err(|e| self.broken(&format!("{}: {e}", report.display())))?;
-        let said: Vec<Report> = serde_json::from_slice(&said).map_err(|e| self.broken(&e.to_string()))?;
         let before = verdicts.values().filter(|v| **v != Verdict::NotRun).count();
-        for spec in said.into_iter().flat_map(|r| r.spec_reports) {
+        for spec in self.specs()? {
             match spec.verdict() {
                 Some(verdict) if spec.leaf_node_type == "It" => {
+                    if matches!(verdict, Verdict::Failed(_)) {
+                        std::fs::write(self.output(&spec.name()), spec.output())?;
+                    }
                     verdicts.entry(spec.name()).and_modify(|v| *v = verdict);
                 }
                 Some(Verdict::Failed(why)) => eprintln!("{}: {why}", spec.leaf_node_type),
@@ -95,6 +127,14 @@ impl Suite {
             return Err(self.broken("no test ran"));
         }
         Ok(())
+    }
+
+    /// The tests of the last report.
+    fn specs(&self) -> Outcome<Vec<Spec>> {
+        let report = self.report.join(REPORT);
+        let said = std::fs::read(&report).map_err(|e| self.broken(&format!("{}: {e}", report.display())))?;
+        let said: Vec<Report> = serde_json::from_slice(&said).map_err(|e| self.broken(&e.to_string()))?;
+        Ok(said.into_iter().flat_map(|r| r.spec_reports).collect())
     }
 
     /// Its exit code says that a test failed, or that it could not begin: the report tells them apart.
@@ -140,32 +180,46 @@ struct Spec {
     leaf_node_text: String,
     state: String,
     failure: Option<Reason>,
+    #[serde(default)]
+    captured_ginkgo_writer_output: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Reason {
     message: String,
+    #[serde(default)]
+    location: Location,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Location {
+    full_stack_trace: String,
 }
 
 impl Spec {
     fn name(&self) -> String {
         let containers = self.container_hierarchy_texts.iter().flatten();
-        let texts: Vec<&str> = containers.chain([&self.leaf_node_text]).map(String::as_str).collect();
-        texts.join(" ")
+        let texts = containers.chain([&self.leaf_node_text]).filter(|text| !text.is_empty());
+        texts.map(String::as_str).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The name, the failure with its place, and all that the test logged.
+    fn output(&self) -> String {
+        let failure = self.failure.as_ref().map(|f| format!("{}\n\n{}", f.message, f.location.full_stack_trace));
+        format!("{}\n\n{}\n\n{}", self.name(), failure.unwrap_or_default(), self.captured_ginkgo_writer_output)
     }
 
     /// None: the suite did not come to it, or was not asked to.
     fn verdict(&self) -> Option<Verdict> {
+        let message = self.failure.as_ref().map_or(self.state.as_str(), |f| f.message.trim());
+        let why = message.lines().next().unwrap_or_default().chars().take(WHY_CHARS_MAX).collect();
         match (self.state.as_str(), &self.failure) {
             ("passed", _) => Some(Verdict::Passed),
             ("skipped" | "pending", None) | ("interrupted" | "aborted", _) => None,
-            ("skipped", Some(_)) => Some(Verdict::Skipped),
-            (_, failure) => {
-                let message = failure.as_ref().map_or(self.state.as_str(), |f| f.message.trim());
-                let line = message.lines().next().unwrap_or_default();
-                Some(Verdict::Failed(line.chars().take(WHY_CHARS_MAX).collect()))
-            }
+            ("skipped", Some(_)) => Some(Verdict::Skipped(why)),
+            _ => Some(Verdict::Failed(why)),
         }
     }
 }
@@ -189,7 +243,7 @@ mod tests {
         let said: Vec<_> = reports[0].spec_reports.iter().map(|s| (s.name(), s.verdict())).collect();
         assert_eq!(said[1], ("[sig-node] Pods when run".into(), Some(Verdict::Passed)));
         assert_eq!(said[2], ("a b".into(), Some(Verdict::Failed("it took".into()))));
-        assert_eq!([&said[3].1, &said[4].1], [&None, &Some(Verdict::Skipped)]);
+        assert_eq!([&said[3].1, &said[4].1], [&None, &Some(Verdict::Skipped("needs a cloud".into()))]);
     }
 
     #[test]
