@@ -17,6 +17,8 @@ pub const BOLT_DEPTH_MAX: usize = 32;
 pub const BOLT_NESTING_MAX: usize = 16;
 /// The size of one read of a file being checked or copied, in bytes.
 pub const COPY_BYTES: usize = 1 << 20;
+/// The part of a full backup or a download that is written and not yet synced, in bytes; at the limit it is synced.
+pub const UNSYNCED_BYTES_MAX: u64 = 256 << 10;
 /// A message of `Maintenance.Snapshot`, in bytes; etcd's.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 32 << 10;
 /// A log segment is closed once it is this long, in bytes.

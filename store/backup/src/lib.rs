@@ -6,8 +6,10 @@
 
 pub mod archive;
 pub mod bbolt;
+mod bulk;
 pub mod constants;
 mod error;
 pub mod etcd;
 
+pub use bulk::write_in_steps;
 pub use error::BackupError;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use keelstone_backup::{
     archive::{Folder, Target},
-    BackupError,
+    write_in_steps, BackupError,
 };
 use keelstone_env::OpenMode;
 
@@ -135,8 +135,8 @@ impl Remote {
             for (name, range) in file.pieces() {
                 let (start, bytes) = (range.start, range.end - range.start);
                 let plain = self.read(dir, &name, usize::try_from(bytes).unwrap_or(0)).await?;
-                // Synced piece by piece: a gigabyte of dirty pages would hold up the syncs of a store on the same disk.
-                let write = move || local.write_all_at(&plain, start).and_then(|()| local.sync()).map(|()| local);
+                let write =
+                    move || write_in_steps(&mut *local, &plain, start).and_then(|()| local.sync()).map(|()| local);
                 local = self.env.offload(write).await.map_err(BackupError::at(&path))?;
                 let tenths_before = done * 10 / total;
                 done += bytes;

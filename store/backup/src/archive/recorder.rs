@@ -24,7 +24,7 @@ use super::{
 use crate::{
     constants::{FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES},
     etcd::EtcdFile,
-    BackupError,
+    write_in_steps, BackupError,
 };
 
 /// The settings of a backup.
@@ -254,7 +254,7 @@ impl Recorder {
         while let Some(bytes) = next {
             let at = offset;
             offset += bytes.len() as u64;
-            let written = self.env.offload(move || file.write_all_at(&bytes, at).map(|()| file)).await;
+            let written = self.env.offload(move || write_in_steps(&mut *file, &bytes, at).map(|()| file)).await;
             file = written.map_err(BackupError::at(&incoming))?;
             next = stream.next().await.transpose()?;
         }

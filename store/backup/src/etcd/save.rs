@@ -4,7 +4,7 @@ use futures::StreamExt;
 use keelstone_env::{Env, OpenMode};
 
 use super::{status, EtcdFile, SnapshotStatus};
-use crate::{archive::Source, BackupError};
+use crate::{archive::Source, write_in_steps, BackupError};
 
 /// Saves a snapshot of a running store in `path`, which must not exist: received beside it, checked, then
 /// named.
@@ -35,7 +35,7 @@ async fn receive(env: &Env, source: &dyn Source, part: &Path, path: &Path) -> Re
         let bytes = bytes.map_err(failed)?;
         let at = offset;
         offset += bytes.len() as u64;
-        let write = move || file.write_all_at(&bytes, at).map(|()| file);
+        let write = move || write_in_steps(&mut *file, &bytes, at).map(|()| file);
         file = env.offload(write).await.map_err(BackupError::at(part))?;
     }
     let (disk, part, path) = (Arc::clone(env.disk()), part.to_owned(), path.to_owned());

@@ -33,12 +33,15 @@ fn latency_of_writes() {
     let program = std::env::var("MEASURED").unwrap_or(KEELSTONE.into());
     let bytes = std::env::var("MIB").map_or(1024, |mib| mib.parse::<usize>().unwrap()) << 20;
     let (cluster, runtime) = (Cluster::of_one(), Runtime::new().unwrap());
-    let s3 = S3Server::beside(&cluster);
+    // A bucket is on another machine's disk. Here it is in memory, and takes only the processors from the master.
+    let bucket = tempfile::tempdir_in("/dev/shm").unwrap();
+    let s3 = S3Server::with_data_in(&cluster, bucket.path().join("s3"));
     let flags = with_backup(&cluster, "m1", &s3.http());
     let start = |trials: &str| {
         let mut command = Command::new(&program);
-        let master =
-            Running::spawn(command.args(&flags).args(["--backup-trial-interval", trials]).stderr(Stdio::null()));
+        // With one full backup kept, the next one also removes it, as every one does after the first week.
+        command.args(&flags).args(["--backup-keep", "1"]).stderr(Stdio::null());
+        let master = Running::spawn(command.args(["--backup-trial-interval", trials]));
         let revision = create(&cluster, "started");
         until(|| metric(&cluster, 0, "s3_revision") >= revision);
         (master, runtime.block_on(async { Arc::new(store(&cluster)) }))
@@ -61,16 +64,18 @@ fn latency_of_writes() {
     let (folder, due) = (Folder::new(&Env::os(), cluster.path("m1-backup")), Instant::now() + 2 * PHASE);
     let (last, now_s) = (folder.fulls().unwrap().pop().unwrap(), Env::os().unix_time_s().cast_unsigned());
     let unix_s = now_s + 2 * PHASE.as_secs() + 1 - FULL_INTERVAL.as_secs();
-    fs::rename(&last.path, folder.full(last.revision, unix_s * 1000)).unwrap();
+    let aged = folder.full(last.revision, unix_s * 1000);
+    fs::rename(&last.path, &aged).unwrap();
     let (master, store) = start("0");
-    println!("\nOne master with {} MiB, 200 writes of 1 KiB a second, SeaweedFS on the same machine.\n", bytes >> 20);
+    println!(
+        "\nOne master with {} MiB, 200 writes of 1 KiB a second, SeaweedFS in this machine's memory.\n",
+        bytes >> 20
+    );
     println!("| during | seconds | median, ms | p99, ms | maximum, ms |\n|---|---|---|---|---|");
     sleep((due - PHASE).saturating_duration_since(Instant::now()));
     measure(&runtime, &store, "no full backup", || sleep(due.saturating_duration_since(Instant::now())));
-    measure(&runtime, &store, "a full backup and its upload", || {
-        until(|| folder.fulls().unwrap().len() > 1);
-        until_complete(&cluster);
-    });
+    measure(&runtime, &store, "a full backup", || until(|| !aged.exists()));
+    measure(&runtime, &store, "its upload", || until_complete(&cluster));
     master.signal(Signal::SIGTERM);
 
     let (_master, store) = start("1s");

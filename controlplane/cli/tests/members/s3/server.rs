@@ -47,13 +47,18 @@ pub struct S3Server {
 impl S3Server {
     /// It serves with the certificate of the first master. The cluster gets a recovery key and a file of credentials.
     pub fn beside(cluster: &Cluster) -> Self {
+        Self::with_data_in(cluster, cluster.path("s3"))
+    }
+
+    /// As [`S3Server::beside`], with the objects in the new folder `dir`.
+    pub fn with_data_in(cluster: &Cluster, dir: PathBuf) -> Self {
         let links = fs::read_to_string("/proc/net/route").unwrap();
         assert_eq!(
             links.lines().skip(1).count(),
             0,
             "this runs only in a network without a way out: use its make target"
         );
-        let (dir, addresses) = (cluster.path("s3"), PORT_FLAGS.map(|_| free_address()));
+        let addresses = PORT_FLAGS.map(|_| free_address());
         let identity = serde_json::json!({
             "name": "backup",
             "credentials": [{"accessKey": ACCESS_KEY, "secretKey": SECRET}],
