@@ -58,6 +58,10 @@ impl Worker {
     async fn try_act(&self, snapshot: &PodSnapshot, action: &Action, hurry: &Hurry) -> bool {
         let acted = self.act(snapshot, action, hurry).await;
         if let Err(error) = &acted {
+            if snapshot.ending.is_some() && matches!(action, Action::StopContainer { .. } | Action::StopSandbox { .. })
+            {
+                self.shared.events.warning(&*snapshot.pod, "FailedKillPod", format!("error killing pod: {error}"));
+            }
             tracing::debug!(pod = %snapshot.pod.key(), ?action, %error, "action failed");
         }
         acted.is_ok()

@@ -7,11 +7,13 @@ use k8s_openapi::api::core::v1::{Container, ContainerPort, Node, Pod, PodSpec, V
 use keelstone_client::Object;
 use keelstone_machinery::constants::SAFE_SYSCTLS;
 use keelstone_pki::KeyKind;
+use keelstone_placement::{selects_node, untolerated, NodeLabels};
 
 use crate::{
     cgroups::{amounts, is_critical, Qos},
     config::Capacity,
     eviction::signals::Condition,
+    statics::is_static,
     volumes::key_kind,
 };
 
@@ -35,6 +37,14 @@ pub fn refusal(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
     if context.goes_down {
         return Some(("NodeShutdown".into(), "Pod was rejected as the node is shutting down.".into()));
     }
+    if pod.label("kubernetes.io/os").is_some_and(|os| os != "linux") {
+        let message = "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label";
+        return Some(("PodOSSelectorNodeLabelDoesNotMatch".into(), message.into()));
+    }
+    if spec.os.as_ref().is_some_and(|os| os.name != "linux") {
+        let message = "Failed to admit pod as the OS field doesn't match node OS";
+        return Some(("PodOSNotSupported".into(), message.into()));
+    }
     if let Some(what) = not_implemented(spec) {
         return Some(("UnsupportedPodSpec".into(), format!("this node does not implement {what}")));
     }
@@ -45,9 +55,8 @@ pub fn refusal(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
         let names: Vec<&str> = context.pressure.iter().map(|condition| condition.name()).collect();
         return Some(("Evicted".into(), format!("The node had condition: [{}]. ", names.join(" "))));
     }
-    if let Some((key, value)) = wrong_node(spec, context) {
-        let message = format!("Predicate NodeAffinity failed: the node lacks the label {key}={value}");
-        return Some(("NodeAffinity".into(), message));
+    if let Some((reason, why)) = context.node.as_ref().and_then(|node| wrong_node(pod, node)) {
+        return Some((reason.into(), format!("Predicate {reason} failed: {why}")));
     }
     if takes_ports(pod, context) {
         let message = "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports";
@@ -94,13 +103,10 @@ fn host_port(port: &ContainerPort) -> Option<HostPort<'_>> {
 
 /// The first feature in the spec that the agent does not implement.
 fn not_implemented(spec: &PodSpec) -> Option<String> {
-    let no = |asked: bool, what: &str| asked.then(|| what.to_owned());
-    no(spec.os.as_ref().is_some_and(|os| os.name != "linux"), "an operating system other than linux")
-        .or_else(|| spec.volumes.iter().flatten().find_map(unsupported_volume))
-        .or_else(|| {
-            let inits = spec.init_containers.iter().flatten();
-            inits.chain(&spec.containers).find_map(unsupported_in_container)
-        })
+    spec.volumes.iter().flatten().find_map(unsupported_volume).or_else(|| {
+        let inits = spec.init_containers.iter().flatten();
+        inits.chain(&spec.containers).find_map(unsupported_in_container)
+    })
 }
 
 fn unsupported_volume(volume: &Volume) -> Option<String> {
@@ -129,11 +135,8 @@ fn unsupported_in_container(container: &Container) -> Option<String> {
         return Some(format!("the gRPC probe over TLS of container {}", container.name));
     }
     let mut rules = container.restart_policy_rules.iter().flatten();
-    if rules.any(|rule| !matches!(rule.action.as_str(), "Restart" | "RestartAllContainers")) {
-        return Some(format!("the restart rules of container {}", container.name));
-    }
-    let windows = container.security_context.as_ref().is_some_and(|s| s.windows_options.is_some());
-    windows.then(|| format!("the Windows options of container {}", container.name))
+    let is_unknown = rules.any(|rule| !matches!(rule.action.as_str(), "Restart" | "RestartAllContainers"));
+    is_unknown.then(|| format!("the restart rules of container {}", container.name))
 }
 
 /// The first sysctl that is neither safe nor allowed.
@@ -158,26 +161,55 @@ fn unsafe_sysctl(spec: &PodSpec, allowed: &[String]) -> Option<String> {
     None
 }
 
-fn wrong_node<'a>(spec: &'a PodSpec, context: &AdmitContext) -> Option<(&'a str, &'a str)> {
-    let node = context.node.as_ref()?;
-    let wanted = spec.node_selector.iter().flatten();
-    let mut missing = wanted.filter(|(key, value)| node.label(key) != Some(value.as_str()));
-    missing.next().map(|(key, value)| (key.as_str(), value.as_str()))
+/// Reason and cause, if the node's labels or taints keep a new pod away. One that was admitted before stays, also after a
+/// reboot.
+pub fn wrong_node(pod: &Pod, node: &Node) -> Option<(&'static str, &'static str)> {
+    let spec = pod.spec.as_ref().filter(|_| pod.status.as_ref().is_none_or(|status| status.start_time.is_none()))?;
+    let labels = node.metadata.labels.clone().unwrap_or_default();
+    if !selects_node(spec, NodeLabels { name: node.name(), labels: &labels }) {
+        return Some(("NodeAffinity", "node(s) didn't match Pod's node affinity/selector"));
+    }
+    let taints = node.spec.as_ref()?.taints.as_deref().filter(|_| !is_static(pod))?;
+    untolerated(spec.tolerations.as_deref().unwrap_or_default(), taints, &["NoExecute"])?;
+    Some(("TaintToleration", "node(s) had taints that the pod didn't tolerate"))
+}
+
+/// The pods that must end so that a critical one has room; none if that would not be enough. Guaranteed pods are the first
+/// to be spared, BestEffort pods the last.
+pub fn victims(pod: &Pod, context: &AdmitContext) -> Vec<Arc<Pod>> {
+    let (mut staying, mut candidates): (Vec<_>, Vec<_>) =
+        context.others.iter().filter(|other| !ended(other)).cloned().partition(|other| is_critical(other));
+    if !is_critical(pod) || lacks_room(pod, &staying, &context.capacity).is_some() {
+        return Vec::new();
+    }
+    candidates.sort_by_key(|other| (Qos::of(other) != Qos::Guaranteed, Qos::of(other) == Qos::BestEffort));
+    let mut victims = Vec::new();
+    for candidate in candidates {
+        staying.push(candidate);
+        if lacks_room(pod, &staying, &context.capacity).is_some() {
+            victims.extend(staying.pop());
+        }
+    }
+    victims
 }
 
 /// Checks that the pod's requests fit, as the scheduler did: two schedulers, or a binding by hand, may have
 /// overcommitted the node.
-fn no_room(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
-    let live: Vec<&Arc<Pod>> = context.others.iter().filter(|p| !ended(p)).collect();
-    if live.len() + 1 > context.capacity.pods {
+pub fn no_room(pod: &Pod, context: &AdmitContext) -> Option<(String, String)> {
+    lacks_room(pod, &context.others, &context.capacity)
+}
+
+fn lacks_room(pod: &Pod, others: &[Arc<Pod>], capacity: &Capacity) -> Option<(String, String)> {
+    let live: Vec<&Arc<Pod>> = others.iter().filter(|p| !ended(p)).collect();
+    if live.len() + 1 > capacity.pods {
         let message = format!(
             "Node didn't have enough resource: pods, requested: 1, used: {}, capacity: {}",
             live.len(),
-            context.capacity.pods
+            capacity.pods
         );
         return Some(("OutOfpods".into(), message));
     }
-    let Capacity { cpu_millis, memory_bytes, ephemeral_storage_bytes, .. } = context.capacity;
+    let Capacity { cpu_millis, memory_bytes, ephemeral_storage_bytes, .. } = *capacity;
     for (resource, capacity) in [
         ("cpu", i128::from(cpu_millis)),
         ("memory", i128::from(memory_bytes) * 1000),

@@ -22,9 +22,10 @@ use crate::{
     images::{self, Images},
     logs, metrics, node_status,
     objects::Objects,
+    oom,
     options::NodeOptions,
     plugins,
-    pod::{add_second_family, asked, lock, status, with_given, Failure},
+    pod::{add_mounts, add_second_family, asked, lock, status, with_given, Failure},
     pod_resources,
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
@@ -54,6 +55,7 @@ pub struct Shared {
     pub claims: Claims,
     pub images: Images,
     pub usage: metrics::Latest,
+    pub(crate) terminations: metrics::Terminations,
     pub eviction: Eviction,
     pub shutdown: Shutdown,
     state: Mutex<State>,
@@ -126,6 +128,11 @@ impl Shared {
         let is_over = matches!(phase, Some("Succeeded" | "Failed"));
         let sandboxes = state.sandboxes.as_ref().map(|all| all.get(uid).map(Vec::as_slice).unwrap_or_default());
         is_over && sandboxes.is_some_and(|all| !all.iter().flat_map(|s| &s.containers).any(ContainerState::is_running))
+    }
+
+    /// The Node as it was last read.
+    pub(crate) fn node(&self) -> Option<Arc<Node>> {
+        self.state().node.clone()
     }
 
     pub fn set_node(&self, node: Node) {
@@ -221,6 +228,9 @@ impl Shared {
         let mut status = status(pod, &sandboxes, &memory, &self.config.address, self.now_unix_s());
         let of_pod = self.addresses_of(sandboxes.iter().find(|s| Some(&s.ip) == status.pod_ip.as_ref()));
         add_second_family(&mut status, pod, of_pod.get(1), self.config.settings.address_ipv6.as_ref());
+        if self.runtime.has_files() {
+            add_mounts(&mut status, pod, self.runtime.has_recursive_read_only());
+        }
         status
     }
 
@@ -509,6 +519,7 @@ impl Agent {
             devices: Devices::new(&env, &config.root_dir),
             images: Images::new(&env, &config),
             usage: metrics::Latest::default(),
+            terminations: metrics::Terminations::default(),
             eviction: Eviction::default(),
             shutdown: Shutdown::default(),
             env: env.clone(),
@@ -544,6 +555,8 @@ impl Agent {
             tasks.push(env.spawn(eviction::watch_forever(shared.clone())));
             tasks.push(env.spawn(csi::follow_forever(shared.clone())));
             tasks.push(env.spawn(csi::measure_forever(shared.clone())));
+            tasks.push(env.spawn(csi::keep_node_forever(shared.clone())));
+            tasks.push(env.spawn(oom::watch_forever(shared.clone())));
             tasks.push(env.spawn(claims::follow_forever(shared.clone())));
             let folder = &shared.config.settings.plugin_dir;
             match plugins::prepare(folder) {

@@ -16,6 +16,16 @@ pub const STOP_S_MIN: u64 = 2;
 pub const PODS_MAX: usize = 110;
 /// A node's status that has not changed is written again after this time; its lease is the heartbeat.
 pub const NODE_STATUS_S_MAX: i64 = 300;
+/// The time-out for reading the Node once more before a pod is refused for its labels or taints.
+pub(crate) const NODE_READ_S_MAX: u64 = 10;
+/// The largest images that a node's status lists, and the names of each (the kubelet's numbers).
+pub(crate) const NODE_IMAGES_MAX: usize = 50;
+pub(crate) const NODE_IMAGE_NAMES_MAX: usize = 5;
+/// Records of the kernel's log that one poll reads; more wait for the next. The kernel writes none longer than the second.
+pub(crate) const KERNEL_RECORDS_MAX: usize = 4_096;
+pub(crate) const KERNEL_RECORD_BYTES_MAX: usize = 8 << 10;
+/// How often storage drivers are checked for being due to tell their limit of volumes again.
+pub(crate) const CSI_LIMITS_POLL_S: u64 = 2;
 /// A runtime that has not answered a poll for so long makes its node not ready.
 pub const RUNTIME_SILENT_S_MAX: u64 = 180;
 /// The poll interval for terminating pods while the node shuts down.

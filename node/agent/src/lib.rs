@@ -31,6 +31,7 @@ mod node_events;
 mod node_status;
 mod objects;
 mod offer;
+mod oom;
 mod options;
 mod plugins;
 pub mod pod;

@@ -1,4 +1,4 @@
-//! The kubelet's events on its Node: its start, a reboot, cordons, and changes of conditions.
+//! The kubelet's events on its Node: its start, a reboot, cordons, changes of conditions, and incidents.
 
 use k8s_openapi::api::core::v1::{Node, NodeCondition, NodeStatus};
 use keelstone_client::{EventType, Object, ObjectRef};
@@ -52,6 +52,12 @@ fn reason(condition: &NodeCondition) -> Option<&'static str> {
         _ => return None,
     };
     Some(if condition.status == "True" { if_true } else { if_false })
+}
+
+/// Records an incident of the machine, also before its Node is known.
+pub fn note_incident(shared: &Shared, kind: EventType, reason: &str, message: impl Into<String>) {
+    let node = ObjectRef::of(&*shared.node().unwrap_or_default());
+    shared.events.event(&ObjectRef { name: shared.config.node_name.clone(), ..node }, kind, reason, message);
 }
 
 fn record_state(shared: &Shared, node: &Node, reason: &str) {

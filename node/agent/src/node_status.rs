@@ -9,7 +9,8 @@ use k8s_openapi::{
     api::{
         coordination::v1::{Lease, LeaseSpec},
         core::v1::{
-            Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus, NodeSystemInfo, Taint,
+            ContainerImage, Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus,
+            NodeSystemInfo, Taint,
         },
     },
     apimachinery::pkg::{
@@ -25,8 +26,9 @@ use serde_json::{json, Value};
 use crate::{
     agent::Shared,
     config::AgentConfig,
-    constants::{NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
+    constants::{NODE_IMAGES_MAX, NODE_IMAGE_NAMES_MAX, NODE_STATUS_S_MAX, RUNTIME_SILENT_S_MAX},
     eviction::signals::Condition,
+    images::Image,
     node_events::{self, NodeEvents},
     offer::{self, HugePages},
     retry::Retry,
@@ -85,7 +87,10 @@ async fn report(shared: &Shared, events: &mut NodeEvents) -> keelstone_client::C
     events.note_node(shared, &node);
     let runtime = shared.runtime.version().await;
     let in_use = shared.csi.attached_in_use();
-    let status = node_status(shared, &node, runtime.as_deref().map_err(ToString::to_string), &in_use);
+    let mut status = node_status(shared, &node, runtime.as_deref().map_err(|error| error.node_message()), &in_use);
+    if let Some(store) = shared.runtime.images().filter(|_| runtime.is_ok()) {
+        status.images = store.images().await.ok().map(largest).filter(|images| !images.is_empty());
+    }
     let mut missing = labels(&shared.config);
     missing.retain(|name, value| node.label(name) != Some(value.as_str()));
     let annotations = annotations(shared, &node);
@@ -244,7 +249,7 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
             condition("Ready", "False", "KubeletNotReady", &message)
         }
         Ok(_) => condition("Ready", "True", "KubeletReady", "the agent is posting ready status"),
-        Err(said) => condition("Ready", "False", "KubeletNotReady", &format!("container runtime is down: {said}")),
+        Err(said) => condition("Ready", "False", "KubeletNotReady", said),
     };
     let short = shared.eviction.conditions(shared.env.now());
     let pressure = |kind: Condition, [fine, pressed]: [&str; 2], what: &str| match short.contains(&kind) {
@@ -279,6 +284,18 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
         volumes_in_use: volumes_in_use(node, in_use),
         ..NodeStatus::default()
     }
+}
+
+/// The images by which the scheduler prefers this node; of each first the names with a digest.
+fn largest(mut images: Vec<Image>) -> Vec<ContainerImage> {
+    images.retain(|image| !image.names.is_empty());
+    images.sort_by(|a, b| (b.bytes, &a.id).cmp(&(a.bytes, &b.id)));
+    let shown = |Image { mut names, bytes, .. }: Image| {
+        names.sort_by_key(|name| (!name.contains('@'), name.clone()));
+        names.truncate(NODE_IMAGE_NAMES_MAX);
+        ContainerImage { names: Some(names), size_bytes: i64::try_from(bytes).ok().filter(|bytes| *bytes > 0) }
+    };
+    images.into_iter().take(NODE_IMAGES_MAX).map(shown).collect()
 }
 
 fn huge_pages(shared: &Shared) -> HugePages {
@@ -448,5 +465,15 @@ mod tests {
     fn the_operating_system_has_its_own_name() {
         assert_eq!(os_image("ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12\"\n"), "Debian GNU/Linux 12");
         assert_eq!(os_image(""), "Linux");
+    }
+
+    #[test]
+    fn the_largest_images_are_listed() {
+        let names: Vec<String> =
+            (0..NODE_IMAGE_NAMES_MAX).map(|tag| format!("i:{tag}")).chain(["i@sha256:1".into()]).collect();
+        let image = |bytes| Image { names: names.clone(), bytes, ..Image::default() };
+        let listed = largest((1..=NODE_IMAGES_MAX as u64 + 1).map(image).collect());
+        assert_eq!((listed.len(), listed[NODE_IMAGES_MAX - 1].size_bytes), (NODE_IMAGES_MAX, Some(2)));
+        assert_eq!(listed[0].names.as_deref().unwrap(), ["i@sha256:1", "i:0", "i:1", "i:2", "i:3"]);
     }
 }

@@ -1,9 +1,10 @@
 //! Resources that a running pod is given, and kept on disk: what its spec asks for is granted once there is room.
 
-use std::sync::Arc;
+use std::sync::{atomic::Ordering::Relaxed, Arc};
 
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::{EventType, Object, ObjectRef};
+use serde_json::{json, Value};
 
 use crate::{
     admit::{self, AdmitContext},
@@ -27,30 +28,51 @@ impl Worker {
         let mut memory = lock(&self.memory);
         if memory.resize_refused != refusal {
             if let Some(refusal) = &refusal {
-                let reason = if refusal.is_final { "ResizeInfeasible" } else { "ResizeDeferred" };
-                let said = refusal.message.clone();
-                self.shared.events.event(&ObjectRef::of(&**pod), EventType::Warning, reason, said);
+                let what = if refusal.is_final { "Infeasible" } else { "Deferred" };
+                self.tell_of_resize(pod, &format!("Resize{what}"), what, Some(&refusal.message));
             }
             memory.resize_refused.clone_from(&refusal);
         }
         if is_granted {
+            let is_changing = allocation.is_changing(memory.seen.as_deref().unwrap_or_default());
+            if !is_changing && self.is_resizing.swap(false, Relaxed) {
+                self.tell_of_resize(pod, "ResizeCompleted", "completed", None);
+            }
             return pod.clone();
         }
         if refusal.is_some() || pod.is_terminating() {
             return Arc::new(with_given(pod, &allocation.given));
         }
         memory.resize_error = None;
+        self.is_resizing.store(true, Relaxed);
+        self.tell_of_resize(pod, "ResizeStarted", "started", None);
         memory.allocation = Some(Allocation { given: wanted, ..allocation });
         pod.clone()
+    }
+
+    /// Records an event with the resources that the pod asks for, as JSON in the kubelet's form.
+    fn tell_of_resize(&self, pod: &Pod, reason: &str, what: &str, error: Option<&str>) {
+        let mut summary = json!({"generation": pod.metadata.generation.unwrap_or(0)});
+        let spec = pod.spec.clone().unwrap_or_default();
+        for (field, all) in [("initContainers", spec.init_containers), ("containers", Some(spec.containers))] {
+            if let Some(all) = all {
+                let shown =
+                    all.into_iter().map(|c| json!({"name": c.name, "resources": c.resources.unwrap_or_default()}));
+                summary[field] = shown.collect::<Value>();
+            }
+        }
+        if let Some(error) = error {
+            summary["error"] = error.into();
+        }
+        let kind = if error.is_some() { EventType::Warning } else { EventType::Normal };
+        self.shared.events.event(&ObjectRef::of(pod), kind, reason, format!("Pod resize {what}: {summary}"));
     }
 
     fn resize_refusal(&self, pod: &Pod) -> Option<Refusal> {
         let _one = self.shared.admitting();
         let context = self.shared.admit_context(&self.uid);
         // All but the resources was checked at the pod's admission.
-        let lacks_room = |context: &AdmitContext| {
-            admit::refusal(pod, context).filter(|(reason, _)| reason.starts_with("OutOf")).map(|(_, message)| message)
-        };
+        let lacks_room = |context: &AdmitContext| admit::no_room(pod, context).map(|(_, message)| message);
         let message = lacks_room(&context)?;
         let empty = AdmitContext { others: Vec::new(), ..context };
         Some(Refusal { is_final: lacks_room(&empty).is_some(), message })
@@ -65,9 +87,13 @@ impl Worker {
         let Some(container) = container(&snapshot.pod, name) else { return Ok(()) };
         let resized = self.shared.runtime.resize_container(id, &snapshot.pod, &container).await;
         let mut memory = lock(&self.memory);
-        memory.resize_error = resized.as_ref().err().map(ToString::to_string);
+        let error = resized.as_ref().err().map(ToString::to_string);
+        if error.is_some() && memory.resize_error.is_none() {
+            self.tell_of_resize(&snapshot.pod, "ResizeError", "error", error.as_deref());
+        }
+        memory.resize_error = error;
         if let (Ok(()), Some(allocation)) = (&resized, &mut memory.allocation) {
-            allocation.actual.insert(id.to_owned(), container.resources.unwrap_or_default());
+            allocation.actuate(id, &snapshot.pod, &container);
         }
         resized
     }

@@ -13,7 +13,7 @@ use crate::{
     },
     lifecycle, logs,
     materials::{self, MaterialError},
-    pod::{container, lock, own_grace_s, pause_s, target},
+    pod::{container, lock, own_grace_s, pause_s, target, Failure},
     runtime::{ContainerSpec, ContainerState, RuntimeError, SandboxSpec, SandboxState},
     statics::is_static,
     worker::{reference, running, PodSnapshot, Worker},
@@ -21,6 +21,13 @@ use crate::{
 
 impl Worker {
     pub(crate) async fn start_sandbox(&self, pod: &Arc<Pod>, attempt: u32) -> Result<(), RuntimeError> {
+        if attempt > 0 && lock(&self.memory).sandbox_failures == 0 {
+            self.shared.events.normal(
+                &**pod,
+                "SandboxChanged",
+                "Pod sandbox changed, it will be killed and re-created.",
+            );
+        }
         let started = match self.sandbox(pod, attempt).await {
             Ok(spec) => self.shared.runtime.start_sandbox_of(pod, &spec).await,
             Err(error) => Err(error),
@@ -64,6 +71,10 @@ impl Worker {
         let Some(parts) = hurry.unless(parts).await else { return Ok(()) };
         let (sandbox, spec) = match parts {
             Ok(parts) => parts,
+            Err(StartError::Material(error @ MaterialError::AttachLimit)) => {
+                self.fail(pod, Failure::new("VolumeAttachmentLimitExceeded", format!("Pod was rejected: {error}")));
+                return Ok(());
+            }
             Err(error) => return Err(self.not_started(pod, &container, attempt, &error)),
         };
         if hurry.came() {
@@ -83,11 +94,15 @@ impl Worker {
                 (remembered.start_error, remembered.start_failures) = (None, 0);
             }
             if let Some(allocation) = &mut memory.allocation {
-                allocation.actual.insert(id.clone(), container.resources.clone().unwrap_or_default());
+                allocation.actuate(&id, pod, &container);
             }
         }
         logs::link(shared, pod, name, &id, sandbox.log_dir.join(&spec.log_path)).await;
-        shared.events.event(&reference(pod, name), EventType::Normal, "Started", format!("Started container {name}"));
+        // Hollow nodes start pods by the thousand, and create nothing.
+        if shared.runtime.has_files() {
+            shared.events.event(&reference(pod, name), EventType::Normal, "Created", "Container created");
+        }
+        shared.events.event(&reference(pod, name), EventType::Normal, "Started", "Container started");
         if hurry.unless(lifecycle::post_start(shared, pod, &container, &id)).await == Some(false) {
             self.stop_container(snapshot, &id, name, own_grace_s(pod), "FailedPostStartHook", hurry).await?;
         }
@@ -171,6 +186,10 @@ impl Worker {
         }
         drop(memory);
         self.shared.events.event(&reference(pod, name), EventType::Warning, event, message.clone());
+        if let StartError::Runtime(RuntimeError::Image { image, reason: "ErrImagePull", .. }) = error {
+            let said = format!("Back-off pulling image \"{image}\"");
+            self.shared.events.event(&reference(pod, name), EventType::Normal, "BackOff", said);
+        }
         tracing::debug!(pod = %pod.key(), container = name, %message, "container not started");
         RuntimeError::Failed(message)
     }

@@ -71,31 +71,49 @@ impl Worker {
         };
         // The mirror pod may be a new one, without a status.
         let Some(pod) = self.shared.pod(&self.uid) else { return true };
-        let reported = self.shared.status_of(&pod);
+        let api = self.shared.client.namespaced::<Pod>(pod.namespace());
+        let mut written = self.write_status(&pod, &uid).await;
+        if !is_static(&pod) && written.as_ref().is_err_and(ClientError::is_conflict) {
+            written = match api.get(pod.name()).await {
+                Ok(stored) if stored.uid() == uid => {
+                    // The spec stays the one that the worker knows, and so does the generation that it has observed.
+                    let mut newer = Pod { status: stored.status, ..(*pod).clone() };
+                    newer.metadata.resource_version = stored.metadata.resource_version;
+                    self.write_status(&newer, &uid).await
+                }
+                other => other.map(|_| true),
+            };
+        }
+        written.unwrap_or_else(|error| {
+            tracing::debug!(pod = %pod.key(), %error, "a pod's status could not be written");
+            error.is_not_found() || (is_static(&pod) && error.is_conflict())
+        })
+    }
+
+    /// Writes the status that follows from `pod`, if it differs; false if it has to wait.
+    async fn write_status(&self, pod: &Pod, uid: &str) -> Result<bool, ClientError> {
+        let reported = self.shared.status_of(pod);
         if pod.status.as_ref() == Some(&reported) {
-            return true;
+            return Ok(true);
         }
         // Once the API shows the pod's end, others may be given its devices.
         let has_ended = matches!(reported.phase.as_deref(), Some("Succeeded" | "Failed"));
         if has_ended && !self.free_claims().await {
-            return false;
+            return Ok(false);
         }
-        self.report_back_offs(&pod, &reported);
+
         fault::pause(Point::AgentStatus).await;
-        let body = json!({"metadata": {"uid": uid}, "status": status_json(&reported)});
-        let api = self.shared.client.namespaced::<Pod>(pod.namespace());
-        match api.patch_status(pod.name(), &Patch::Merge(body), &PatchOptions::default()).await {
-            Ok(stored) => {
-                // The informer may show the pod as it was before this write for a moment more.
-                self.shared.note_told(&stored);
-                true
-            }
-            Err(error) if error.is_not_found() || error.is_conflict() => true,
-            Err(error) => {
-                tracing::debug!(pod = %pod.key(), %error, "a pod's status could not be written and will be retried");
-                false
-            }
+        let mut body = json!({"metadata": {"uid": uid}, "status": status_json(&reported)});
+        if !is_static(pod) {
+            // The patch replaces all conditions: one that another has written since would be lost.
+            body["metadata"]["resourceVersion"] = pod.resource_version().into();
         }
+        let api = self.shared.client.namespaced::<Pod>(pod.namespace());
+        let stored = api.patch_status(pod.name(), &Patch::Merge(body), &PatchOptions::default()).await?;
+        // The informer may show the pod as it was before this write for a moment more.
+        self.shared.note_told(&stored);
+        self.report_back_offs(pod, &reported);
+        Ok(true)
     }
 
     /// Records a `BackOff` event for each container that enters CrashLoopBackOff.

@@ -14,16 +14,21 @@ use std::{
 };
 
 use futures::FutureExt;
-use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::{
+    api::core::v1::{Node, Pod},
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::Timestamp,
+};
 use keelstone_client::{Object, ObjectRef};
 use keelstone_env::fault::{self, Point};
 use tokio::sync::{watch, Notify};
 
 use crate::{
     act::Hurry,
+    admit,
     agent::Shared,
     checkpoint::Part,
-    constants::CSI_RETRY_S,
+    constants::{CSI_RETRY_S, NODE_READ_S_MAX},
     lifecycle::PreStops,
     logs,
     pod::{asked, grace_s, lock, plan, Action, Allocation, Ending, Failure, PodMemory},
@@ -53,6 +58,8 @@ pub struct Worker {
     pub(crate) reporting: tokio::sync::Mutex<()>,
     /// Whether `memory` has been restored from the status that an earlier agent reported.
     remembers: AtomicBool,
+    /// A resize has had its event `ResizeStarted`, and not yet `ResizeCompleted`.
+    pub(crate) is_resizing: AtomicBool,
     /// The resources that were allocated to the pod, as they are recorded on disk.
     pub(crate) kept: Mutex<Option<Allocation>>,
     /// The pod as it was last seen in the API: what is left when it is gone from there.
@@ -90,6 +97,7 @@ impl Worker {
             status_changed: Notify::new(),
             reporting: tokio::sync::Mutex::default(),
             remembers: AtomicBool::new(false),
+            is_resizing: AtomicBool::new(false),
             kept: Mutex::new(None),
             last: Mutex::new(None),
         }
@@ -180,6 +188,7 @@ impl Worker {
         }
         let now = shared.now_unix_s();
         self.remember(&pod, &sandboxes, now).await;
+        self.read_node_if_wrong(&pod).await;
         self.admit(&pod, &sandboxes);
         let pod = self.given(&pod);
         self.keep_allocation().await;
@@ -250,9 +259,11 @@ impl Worker {
         if let Some(allocation) = &mut memory.allocation {
             let has_ended =
                 |id: &str| sandboxes.iter().flat_map(|s| &s.containers).any(|c| c.id == id && !c.is_running());
-            allocation.actual.retain(|id, _| !has_ended(id));
+            allocation.forget(has_ended);
         }
-        memory.count_ends(pod, sandboxes, now_unix_s);
+        for name in memory.count_ends(pod, sandboxes, now_unix_s) {
+            self.shared.terminations.count(pod, sandboxes, &name);
+        }
         memory.seen = Some(sandboxes.to_vec());
     }
 
@@ -267,6 +278,18 @@ impl Worker {
         let dir = shared.logs.of_pod(pod);
         let newest = move |name: String| logs::newest_run(&dir.join(&name)).map(|run| (name, run));
         shared.env.offload(move || names.into_iter().filter_map(newest).collect()).await
+    }
+
+    /// The scheduler may have seen a label or the end of a taint before this agent has, and a refusal is final.
+    async fn read_node_if_wrong(&self, pod: &Pod) {
+        let shared = &self.shared;
+        if !lock(&self.memory).admitted && shared.node().is_some_and(|node| admit::wrong_node(pod, &node).is_some()) {
+            let nodes = shared.client.resource::<Node>();
+            let read = tokio::time::timeout(Duration::from_secs(NODE_READ_S_MAX), nodes.get(&shared.config.node_name));
+            if let Ok(Ok(node)) = Box::pin(read).await {
+                shared.set_node(node);
+            }
+        }
     }
 
     /// The kubelet's admission: refuses a pod that may not run here at all, before anything of it has run.
@@ -287,7 +310,7 @@ impl Worker {
             false => self.refusal(pod),
         };
         match refusal {
-            Some((reason, message)) => self.fail(pod, Failure::new(reason, message)),
+            Some((reason, message)) => self.fail(pod, Failure::new(reason, format!("Pod was rejected: {message}"))),
             None => {
                 let mut memory = lock(&self.memory);
                 memory.admitted = true;
@@ -296,12 +319,23 @@ impl Worker {
         }
     }
 
+    /// Why the pod is refused. A critical pod that only lacks room is not: others end for it.
     fn refusal(&self, pod: &Pod) -> Option<(String, String)> {
-        crate::admit::refusal(pod, &self.shared.admit_context(&self.uid)).or_else(|| {
-            let runtime = &self.shared.runtime;
-            let what = runtime.lacks(pod)?;
-            Some(("UnsupportedPodSpec".into(), format!("the {} runtime does not implement {what}", runtime.name())))
-        })
+        let (context, runtime) = (self.shared.admit_context(&self.uid), &self.shared.runtime);
+        let refusal = admit::refusal(pod, &context);
+        if refusal.as_ref().is_some_and(|(reason, _)| !reason.starts_with("OutOf")) {
+            return refusal;
+        }
+        if let Some(what) = runtime.lacks(pod) {
+            let message = format!("the {} runtime does not implement {what}", runtime.name());
+            return Some(("UnsupportedPodSpec".into(), message));
+        }
+        let victims = refusal.as_ref().map(|_| admit::victims(pod, &context))?;
+        for victim in &victims {
+            let failure = Failure::new("Preempting", "Preempted in order to admit critical pod");
+            self.shared.end_pod(victim.uid(), Failure { disrupts: true, ..failure });
+        }
+        refusal.filter(|_| victims.is_empty())
     }
 
     /// Terminates the pod with the phase `Failed`, unless that has begun already.

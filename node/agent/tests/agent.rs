@@ -1,6 +1,8 @@
 //! A whole agent over the hollow runtime, against an API in memory.
 #![allow(clippy::disallowed_methods)] // how long real pods take to end, and files of static pods
 
+#[path = "agent/admission.rs"]
+mod admission;
 #[path = "agent/claims.rs"]
 mod claims;
 #[path = "agent/cloud.rs"]
@@ -17,6 +19,8 @@ mod fake;
 mod guards;
 #[path = "agent/life.rs"]
 mod life;
+#[path = "agent/local.rs"]
+mod local;
 #[path = "agent/odd_runtime.rs"]
 mod odd_runtime;
 #[path = "agent/outage.rs"]
@@ -29,6 +33,8 @@ mod reasons;
 mod server;
 #[path = "agent/shutdown.rs"]
 mod shutdown;
+#[path = "agent/status.rs"]
+mod status;
 
 use std::{
     collections::BTreeMap,
@@ -163,6 +169,17 @@ impl World {
         }
     }
 
+    async fn event(&self, start: &str) {
+        self.until(start, || self.events().iter().any(|event| event.starts_with(start))).await;
+    }
+
+    /// Changes an object past the API.
+    fn edit(&self, resource: &str, namespace: &str, name: &str, change: impl FnOnce(&mut Value)) {
+        let mut object = self.api.get(resource, namespace, name).unwrap();
+        change(&mut object);
+        self.api.put(resource, object);
+    }
+
     async fn phase(&self, name: &str, phase: &str) {
         self.until(&format!("{name} is {phase}"), || self.status(name)["phase"] == phase).await;
     }
@@ -218,7 +235,7 @@ async fn a_pod_lives_and_goes() {
     world.until("gone from the node", || world.sandboxes().is_empty()).await;
     assert!(world.api.get("pods", "default", "elsewhere").is_some());
     world.until("events", || world.events().contains(&"Killing: Stopping container main".to_owned())).await;
-    assert!(world.events().contains(&"Started: Started container main".to_owned()), "{:?}", world.events());
+    assert!(world.events().contains(&"Started: Container started".to_owned()), "{:?}", world.events());
 }
 
 #[tokio::test]
@@ -313,7 +330,7 @@ async fn a_pod_that_is_too_much_is_refused() {
     world.phase("big", "Failed").await;
     world.phase("odd", "Failed").await;
     assert_eq!(world.status("big")["reason"], "OutOfcpu");
-    assert_eq!(world.status("odd")["message"], "this node does not implement the type of volume v");
+    assert_eq!(world.status("odd")["message"], "Pod was rejected: this node does not implement the type of volume v");
     assert!(world.sandboxes().is_empty());
     world.until("event", || world.events().iter().any(|e| e.starts_with("UnsupportedPodSpec: "))).await;
 }

@@ -12,6 +12,15 @@ use crate::{
 /// The module `nf_conntrack` brings its settings when the proxy writes its first table.
 const SETTINGS: &str = "/proc/sys/net/netfilter";
 
+/// Settings for TCP connections, each with the kernel's default and the value that takes its place.
+const TCP: [(&str, &str, &str); 3] = [
+    // kube-proxy's time-outs: a half-closed connection keeps its translation for an hour, a silent one for a day.
+    ("nf_conntrack_tcp_timeout_close_wait", "60", "3600"),
+    ("nf_conntrack_tcp_timeout_established", "432000", "86400"),
+    // Else a segment outside the window is not translated back, and the client's answer to it resets the connection.
+    ("nf_conntrack_tcp_be_liberal", "0", "1"),
+];
+
 /// Keeps the machine fit for the traffic of pods until it is dropped.
 pub async fn keep(config: ProxyConfig) {
     for chain in firewall::closed_chains().await {
@@ -29,6 +38,9 @@ pub async fn keep(config: ProxyConfig) {
         if let Err(error) = raise_conntrack(Path::new(SETTINGS), cores) {
             tracing::debug!(%error, "the kernel's table of connections keeps its size");
         }
+        if let Err(error) = tune_tcp(Path::new(SETTINGS)) {
+            tracing::debug!(%error, "the kernel tracks TCP connections as before");
+        }
         tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS)).await;
     }
 }
@@ -41,6 +53,16 @@ fn raise_conntrack(settings: &Path, cores: usize) -> io::Result<()> {
         // 0: no limit.
         if (1..least).contains(&now) {
             fs::write(settings.join(name), least.to_string())?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the kernel's defaults; other values are the operator's, and stay.
+fn tune_tcp(settings: &Path) -> io::Result<()> {
+    for (name, default, value) in TCP {
+        if fs::read_to_string(settings.join(name))?.trim() == default {
+            fs::write(settings.join(name), value)?;
         }
     }
     Ok(())
@@ -66,6 +88,17 @@ mod tests {
             raise_conntrack(&dir, cores).unwrap();
             assert_eq!(files.each_ref().map(|file| fs::read_to_string(file).unwrap()), after);
         }
+        fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn defaults_for_tcp_are_replaced_and_an_operators_value_stays() {
+        let dir = std::env::temp_dir().join(format!("keelstone-tcp-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        let files = TCP.map(|(name, ..)| dir.join(name));
+        files.iter().zip(["60\n", "7200\n", "0\n"]).for_each(|(file, before)| fs::write(file, before).unwrap());
+        tune_tcp(&dir).unwrap();
+        assert_eq!(files.map(|file| fs::read_to_string(file).unwrap()), ["3600", "7200\n", "1"]);
         fs::remove_dir_all(dir).unwrap();
     }
 }

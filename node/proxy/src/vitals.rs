@@ -159,7 +159,8 @@ impl Vitals {
         match path {
             "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", self.state().metrics.text()),
             "/healthz" => answer(StatusCode::OK, "text/plain", "ok".into()),
-            _ => answer(StatusCode::NOT_FOUND, "text/plain", "there are /metrics and /healthz\n".into()),
+            "/proxyMode" => answer(StatusCode::OK, "text/plain", "nftables".into()),
+            _ => answer(StatusCode::NOT_FOUND, "text/plain", "there are /metrics, /healthz and /proxyMode\n".into()),
         }
     }
 }

@@ -9,7 +9,10 @@ use keelstone_client::Object;
 use tokio::sync::{watch, Notify};
 
 use super::{record::Id, request::Texts, Csi};
-use crate::constants::{ATTACH_POLL_MS, ATTACH_POLL_MS_MAX, ATTACH_WAIT_S_MAX};
+use crate::{
+    constants::{ATTACH_POLL_MS, ATTACH_POLL_MS_MAX, ATTACH_WAIT_S_MAX},
+    materials::MaterialError,
+};
 
 /// The volumes that the node's status says it uses.
 pub struct InUse {
@@ -39,9 +42,31 @@ impl InUse {
     }
 }
 
+/// Why a volume is not mounted.
+pub enum Obstacle {
+    /// The node has as many volumes as its driver can attach.
+    Limit,
+    Other(String),
+}
+
+impl<T: Into<String>> From<T> for Obstacle {
+    fn from(said: T) -> Self {
+        Self::Other(said.into())
+    }
+}
+
+impl Obstacle {
+    pub fn of_volume(self, volume: &str) -> MaterialError {
+        match self {
+            Self::Limit => MaterialError::AttachLimit,
+            Self::Other(said) => MaterialError::Volume { volume: volume.to_owned(), said },
+        }
+    }
+}
+
 impl Csi {
     /// Waits until the volume is attached; returns what the driver's controller said then.
-    pub(super) async fn attached(&self, id: &Id) -> Result<Texts, String> {
+    pub(super) async fn attached(&self, id: &Id) -> Result<Texts, Obstacle> {
         let name = id.unique_name();
         let mut why = "the API was not told that the node uses the volume".to_owned();
         let poll = async {
@@ -52,18 +77,18 @@ impl Csi {
             let mut pause_ms = ATTACH_POLL_MS;
             loop {
                 match self.attachment(id, &name).await {
-                    Ok(context) => return context,
-                    Err(said) => why = said,
+                    Err(Obstacle::Other(said)) => why = said,
+                    decided => return decided,
                 }
                 tokio::time::sleep(Duration::from_millis(pause_ms)).await;
                 pause_ms = (pause_ms * 2).min(ATTACH_POLL_MS_MAX);
             }
         };
         let found = tokio::time::timeout(Duration::from_secs(ATTACH_WAIT_S_MAX), poll).await;
-        found.map_err(|_| why)
+        found.unwrap_or(Err(Obstacle::Other(why)))
     }
 
-    async fn attachment(&self, id: &Id, name: &str) -> Result<Texts, String> {
+    async fn attachment(&self, id: &Id, name: &str) -> Result<Texts, Obstacle> {
         let node = self.client.resource::<Node>().get(&self.node).await.map_err(|error| error.to_string())?;
         let listed = node.status.and_then(|status| status.volumes_attached).unwrap_or_default();
         let attachments = self.client.resource::<VolumeAttachment>();
@@ -73,8 +98,14 @@ impl Csi {
         let found = found.ok_or("the volume is not attached to this node yet")?;
         let is_leaving = found.is_terminating();
         let status = found.status.unwrap_or_default();
-        if let Some(said) = status.attach_error.and_then(|error| error.message).filter(|_| !status.attached) {
-            return Err(said);
+        if let Some(error) = status.attach_error.filter(|_| !status.attached) {
+            let is_full = error.error_code == Some(tonic::Code::ResourceExhausted as i32);
+            if is_full && self.limit_period(&id.driver).await.is_some() {
+                // Else the scheduler would send the pod's successor here too.
+                self.update_limit(&id.driver).await;
+                return Err(Obstacle::Limit);
+            }
+            return Err(error.message.unwrap_or_else(|| "the volume cannot be attached".into()).into());
         }
         let is_listed = listed.iter().any(|volume| volume.name == name);
         match status.attached && is_listed && !is_leaving {

@@ -24,7 +24,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use attachment::InUse;
+use attachment::{InUse, Obstacle};
 pub use driver::{CallError, Driver};
 pub use follow::follow_forever;
 use k8s_openapi::api::{
@@ -33,6 +33,7 @@ use k8s_openapi::api::{
 };
 use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
+pub use node::keep_node_forever;
 pub use order::Trace;
 use order::{MountState, Step};
 pub use paths::Paths;
@@ -173,7 +174,7 @@ impl Csi {
         is_gone: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), MaterialError> {
         let mounted = self.try_mount(pod, wish, is_gone, false).await;
-        mounted.map_err(|said| MaterialError::Volume { volume: wish.volume.clone(), said })
+        mounted.map_err(|obstacle| obstacle.of_volume(&wish.volume))
     }
 
     /// Tells the driver of a running pod's volume again, if it has asked for that, as tokens may be new; and lets the volume
@@ -185,7 +186,10 @@ impl Csi {
         let failed = |said| MaterialError::Volume { volume: wish.volume.clone(), said };
         let about = self.about(&wish.driver).await.map_err(failed)?;
         if about.and_then(|about| about.spec.requires_republish) == Some(true) {
-            return self.try_mount(pod, wish, &|| false, true).await.map_err(failed);
+            return self
+                .try_mount(pod, wish, &|| false, true)
+                .await
+                .map_err(|obstacle| obstacle.of_volume(&wish.volume));
         }
         if wish.growth.is_some() {
             self.grow(pod, wish, &*self.driver(&wish.driver).map_err(failed)?).await;
@@ -199,11 +203,11 @@ impl Csi {
         wish: &Wish,
         is_gone: &(dyn Fn() -> bool + Sync),
         again: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Obstacle> {
         let about = self.about(&wish.driver).await?;
         let about = about.as_ref().map(|about| &about.spec);
         if let Some(why) = request::unsuitable(about, wish) {
-            return Err(why);
+            return Err(why.into());
         }
         let attaches = !wish.is_inline && about.and_then(|about| about.attach_required) != Some(false);
         let volume = self.volume(pod.uid(), wish, attaches);

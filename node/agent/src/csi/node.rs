@@ -1,7 +1,7 @@
 //! Drivers that come to this node and leave it, as the API shows them: in the node's CSINode, its labels, and an annotation
 //! that controllers of drivers read.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use k8s_openapi::{
     api::{
@@ -15,6 +15,7 @@ use keelstone_plugin_api::csi::NodeGetInfoResponse;
 use serde_json::{json, Value};
 
 use super::{Csi, Driver};
+use crate::{agent::Shared, constants::CSI_LIMITS_POLL_S};
 
 const NODE_IDS: &str = "csi.volume.kubernetes.io/nodeid";
 
@@ -51,7 +52,47 @@ fn collision(node: &Node, wanted: &BTreeMap<String, String>) -> Option<String> {
     wanted.iter().find_map(other)
 }
 
+/// Makes the CSINode, which a node has also without drivers, and keeps its limits of volumes as the drivers tell them.
+pub async fn keep_node_forever(shared: Arc<Shared>) {
+    let (csi, mut is_made, mut asked) = (&shared.csi, false, BTreeMap::new());
+    loop {
+        if !is_made && shared.node().is_some() {
+            let _one = csi.registering.lock().await;
+            is_made = csi.list("", None).await.is_ok();
+        }
+        let names: Vec<String> = csi.drivers.lock().expect("no panic under this lock").keys().cloned().collect();
+        asked.retain(|name, _| names.contains(name));
+        for name in names {
+            let at = asked.entry(name.clone()).or_insert_with(|| shared.env.now());
+            if csi.limit_period(&name).await.is_some_and(|period| shared.env.now() - *at >= period) {
+                *at = shared.env.now();
+                csi.update_limit(&name).await;
+            }
+        }
+        tokio::time::sleep(Duration::from_secs(CSI_LIMITS_POLL_S)).await;
+    }
+}
+
 impl Csi {
+    /// How often a driver wants to be asked for its limit of volumes; `None` if that does not change.
+    pub(super) async fn limit_period(&self, name: &str) -> Option<Duration> {
+        let period_s = self.about(name).await.ok()??.spec.node_allocatable_update_period_seconds?;
+        u64::try_from(period_s).ok().filter(|period_s| *period_s > 0).map(Duration::from_secs)
+    }
+
+    pub(super) async fn update_limit(&self, name: &str) {
+        let updated = async {
+            let info = self.driver(name)?.info().await.map_err(|error| error.to_string())?;
+            let _one = self.registering.lock().await;
+            // It may have left meanwhile.
+            self.driver(name)?;
+            self.list(name, Some(entry(name, &info))).await.map_err(|error| error.to_string())
+        };
+        if let Err(error) = updated.await {
+            tracing::info!(driver = name, %error, "the node's limit of volumes is not updated");
+        }
+    }
+
     /// A driver has come to this node. `socket` is its path as plug-ins know it.
     ///
     /// # Errors

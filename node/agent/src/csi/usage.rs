@@ -21,7 +21,7 @@ pub struct Mounted {
     pub name: String,
     /// None if it is the pod's own.
     pub claim: Option<String>,
-    driver: String,
+    pub driver: String,
     handle: String,
     target: PathBuf,
     pub usage: Option<Disk>,

@@ -3,13 +3,10 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use k8s_openapi::api::core::v1::{CSIVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod, SecretReference};
-use keelstone_client::{object_key, Object};
-use keelstone_machinery::quantity::Quantity;
+use keelstone_client::Object;
 
 use super::paths;
-
-/// Names of the states in which a claim waits for its node to let the file system grow.
-const GROWTH_IS_DUE: [&str; 2] = ["NodeResizePending", "NodeResizeInProgress"];
+use crate::volumes::growth::Growth;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wish {
@@ -33,22 +30,6 @@ pub struct Wish {
     pub growth: Option<Growth>,
 }
 
-/// The volume has become larger, and what is on it is to follow.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Growth {
-    pub namespace: String,
-    pub claim: String,
-    /// As the volume says it.
-    pub size: String,
-    pub bytes: i64,
-}
-
-impl Growth {
-    pub fn claim_key(&self) -> String {
-        object_key(&self.namespace, &self.claim)
-    }
-}
-
 impl Wish {
     /// `None` if the volume is of another type. `read_only`: as the pod says it.
     pub fn of_volume(volume: &PersistentVolume, claim: &PersistentVolumeClaim, read_only: bool) -> Option<Self> {
@@ -69,7 +50,7 @@ impl Wish {
             stage_secret: source.node_stage_secret_ref.clone(),
             publish_secret: source.node_publish_secret_ref.clone(),
             expand_secret: source.node_expand_secret_ref.clone(),
-            growth: growth(volume, claim),
+            growth: Growth::of(volume, claim),
         })
     }
 
@@ -97,38 +78,5 @@ impl Wish {
 
     pub fn staging(&self) -> PathBuf {
         paths::staging(&self.driver, &self.handle, self.is_device.then_some(self.volume.as_str()))
-    }
-}
-
-fn growth(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> Option<Growth> {
-    let states = claim.status.as_ref()?.allocated_resource_statuses.as_ref()?;
-    states.get("storage").filter(|state| GROWTH_IS_DUE.contains(&state.as_str()))?;
-    let size = volume.spec.as_ref()?.capacity.as_ref()?.get("storage")?.0.clone();
-    let bytes = Quantity::parse(&size).ok()?.milli() / 1000;
-    Some(Growth { namespace: claim.namespace().to_owned(), claim: claim.name().to_owned(), size, bytes })
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_volume_grows_while_its_claim_says_so() {
-        let volume: PersistentVolume = serde_json::from_value(json!({
-            "metadata": {"name": "pv"},
-            "spec": {"capacity": {"storage": "2Gi"}, "csi": {"driver": "d", "volumeHandle": "h"}, "volumeMode": "Block"},
-        }))
-        .unwrap();
-        let wish = |state: serde_json::Value| {
-            let claim =
-                json!({"metadata": {"name": "c", "namespace": "n"}, "status": {"allocatedResourceStatuses": state}});
-            Wish::of_volume(&volume, &serde_json::from_value(claim).unwrap(), false).unwrap()
-        };
-        assert!(wish(json!({})).is_device);
-        assert_eq!(wish(json!({"storage": "ControllerResizeInProgress"})).growth, None);
-        let growth = wish(json!({"storage": "NodeResizePending"})).growth.unwrap();
-        assert_eq!((growth.claim_key().as_str(), growth.size.as_str(), growth.bytes), ("n/c", "2Gi", 2 << 30));
     }
 }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::Object;
+use keelstone_client::{EventType, Object};
 use rank::Candidate;
 use signals::{Condition, Pressure, Shortage, Signal, Stock};
 use storage::Written;
@@ -23,6 +23,7 @@ use crate::{
     constants::{EVICTION_GRACE_S, PRESSURE_POLL_S, STORAGE_POLL_S},
     disk, images,
     metrics::{machine, machine::Memory, usage::NodeUsage},
+    node_events::note_incident,
     pod::Failure,
     statics::is_static,
     termination_message, volumes,
@@ -67,6 +68,8 @@ pub async fn watch_forever(shared: Arc<Shared>) {
         }
         let Some(shortage) = find_shortage(&shared).await else { continue };
         tracing::warn!(signal = shortage.signal.name(), left = shortage.free, "the node runs short");
+        let said = format!("Attempting to reclaim {}", shortage.signal.resource());
+        note_incident(&shared, EventType::Warning, "EvictionThresholdMet", said);
         // Images that nobody uses are cheaper than pods.
         if shortage.signal.condition() == Condition::Disk {
             if let Some(store) = shared.runtime.images() {

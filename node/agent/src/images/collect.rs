@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use keelstone_client::EventType;
 use tokio::time::Instant;
 
 use super::{Image, ImageStore};
@@ -13,6 +14,7 @@ use crate::{
     agent::Shared,
     constants::{IMAGE_AGE_S_MIN, IMAGE_COLLECT_S},
     disk::{self, Disk},
+    node_events::note_incident,
     runtime::RuntimeError,
 };
 
@@ -85,6 +87,7 @@ pub async fn collect_forever(shared: Arc<Shared>) {
         let Some(store) = shared.runtime.images() else { return };
         if let Err(error) = collect(&shared, store).await {
             tracing::info!(%error, "image garbage collection failed");
+            note_incident(&shared, EventType::Warning, "ImageGCFailed", error.to_string());
         }
     }
 }
@@ -99,6 +102,9 @@ async fn collect(shared: &Shared, store: &dyn ImageStore) -> Result<(), RuntimeE
     let removed_bytes = remove_unused(shared, store, excess).await?;
     if removed_bytes < excess {
         tracing::warn!(removed_bytes, wanted_bytes = excess, "images still fill their disk");
+        let said =
+            format!("Unused images freed {removed_bytes} of {excess} bytes: find what else fills the images' disk");
+        note_incident(shared, EventType::Warning, "FreeDiskSpaceFailed", said);
     }
     Ok(())
 }

@@ -44,6 +44,9 @@ pub enum MaterialError {
     /// A volume's source is missing, the node could not make it, or a storage driver has not given it yet.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {said}")]
     Volume { volume: String, said: String },
+    /// A driver whose limit of volumes can change has refused to attach one more: the pod has to go elsewhere.
+    #[error("Node has reached its volume attachment limit, rejecting pod")]
+    AttachLimit,
     /// A driver has not made the pod's devices ready, or not yet.
     #[error("Failed to prepare dynamic resources: {0}")]
     Claims(String),
@@ -55,7 +58,7 @@ impl MaterialError {
     /// This error as the reason why a volume is not mounted.
     pub fn of_volume(self, volume: &str) -> Self {
         match self {
-            Self::Volume { .. } => self,
+            Self::Volume { .. } | Self::AttachLimit => self,
             cause => Self::Volume { volume: volume.to_owned(), said: cause.to_string() },
         }
     }
@@ -121,6 +124,12 @@ pub async fn container_spec(
     }
     let (settings, spec) = (&shared.config.settings, pod.spec.clone().unwrap_or_default());
     let (security, limits) = (Security::of(pod, container), cgroups::limits_of(&spec, container));
+    let mut groups = security.groups();
+    for group in volumes.values().filter_map(|root| root.group) {
+        if !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
     Ok(ContainerSpec {
         name: container.name.clone(),
         attempt,
@@ -141,7 +150,7 @@ pub async fn container_spec(
         run_as_user: security.run_as_user(),
         run_as_non_root: security.run_as_non_root(),
         run_as_group: security.run_as_group(),
-        supplemental_groups: security.groups(),
+        supplemental_groups: groups,
         strict_groups: security.has_strict_groups(),
         add_capabilities: security.capabilities(true),
         drop_capabilities: security.capabilities(false),

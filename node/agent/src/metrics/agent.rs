@@ -1,11 +1,40 @@
 //! `/metrics`: the agent's own numbers.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
+use k8s_openapi::api::core::v1::{Pod, Volume};
 use keelstone_client::Object;
 use keelstone_metrics::Scrape;
 
-use crate::{agent::Shared, runtime::ContainerPhase};
+use crate::{
+    agent::Shared,
+    runtime::{ContainerPhase, SandboxState},
+};
+
+/// Containers that have ended, by their type, exit code and reason.
+#[derive(Default)]
+pub struct Terminations(Mutex<BTreeMap<[String; 3], u64>>);
+
+impl Terminations {
+    fn counts(&self) -> MutexGuard<'_, BTreeMap<[String; 3], u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts the end of the newest run of a container.
+    pub fn count(&self, pod: &Pod, sandboxes: &[SandboxState], name: &str) {
+        let runs = sandboxes.iter().flat_map(|sandbox| &sandbox.containers).filter(|run| run.name == name);
+        if let Some(ContainerPhase::Exited { code, reason, .. }) =
+            runs.max_by_key(|run| run.attempt).map(|run| &run.phase)
+        {
+            let is_main = pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| container.name == name);
+            let kind = if is_main { "container" } else { "init_container" };
+            *self.counts().entry([kind.to_owned(), code.to_string(), reason.clone()]).or_default() += 1;
+        }
+    }
+}
 
 pub fn scrape(shared: &Shared) -> Scrape {
     let mut scrape = Scrape::default();
@@ -34,15 +63,60 @@ pub fn scrape(shared: &Shared) -> Scrape {
         let labels = [("eviction_signal", signal)];
         scrape.counter("kubelet_evictions", "Pods that were ended for others.").sample(&labels, count);
     }
+    for ([kind, code, reason], count) in shared.terminations.counts().iter() {
+        let labels = [("container_type", kind.as_str()), ("exit_code", code.as_str()), ("reason", reason.as_str())];
+        scrape.counter("kubelet_terminated_containers_total", "Containers that have ended.").sample(&labels, *count);
+    }
+    volume_counts(shared, &mut scrape);
     volumes(shared, &mut scrape);
     scrape.process();
     scrape
 }
 
+/// The volumes that pods want, and those that they have: all are set up before a pod's first container starts.
+fn volume_counts(shared: &Shared, scrape: &mut Scrape) {
+    let (of_drivers, mut counts) = (shared.csi.usages(), BTreeMap::<_, u64>::new());
+    for pod in shared.pods().iter().filter(|pod| !shared.has_ended(pod.uid())) {
+        let has_begun = shared.sandboxes_of(pod.uid()).iter().any(|sandbox| !sandbox.containers.is_empty());
+        for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
+            let of_driver = of_drivers.iter().find(|mounted| mounted.pod == pod.uid() && mounted.name == volume.name);
+            let name = of_driver.map(|mounted| format!("csi:{}", mounted.driver));
+            let name =
+                name.or_else(|| plugin(volume).or_else(|| shared.volumes.plugin(pod, volume)).map(str::to_owned));
+            let Some(name) = name.map(|name| format!("kubernetes.io/{name}")) else { continue };
+            *counts.entry((name.clone(), "desired_state_of_world")).or_default() += 1;
+            *counts.entry((name, "actual_state_of_world")).or_default() += u64::from(has_begun);
+        }
+    }
+    for ((name, state), count) in counts {
+        let labels = [("plugin_name", name.as_str()), ("state", state)];
+        scrape.gauge("volume_manager_total_volumes", "Volumes of pods.").sample(&labels, count);
+    }
+}
+
+/// The kubelet's plug-in for a volume that needs no claim and no driver.
+fn plugin(volume: &Volume) -> Option<&'static str> {
+    let all = [
+        (volume.empty_dir.is_some(), "empty-dir"),
+        (volume.host_path.is_some(), "host-path"),
+        (volume.config_map.is_some(), "configmap"),
+        (volume.secret.is_some(), "secret"),
+        (volume.downward_api.is_some(), "downward-api"),
+        (volume.projected.is_some(), "projected"),
+        (volume.image.is_some(), "image"),
+    ];
+    all.into_iter().find_map(|(is_it, name)| is_it.then_some(name))
+}
+
 /// The metrics of the volumes that claims stand for.
 fn volumes(shared: &Shared, scrape: &mut Scrape) {
+    let mut shown = BTreeSet::new();
     for volume in shared.csi.usages() {
         let (Some(claim), Some(disk)) = (volume.claim, volume.usage) else { continue };
+        // Pods may share a claim.
+        if !shown.insert((volume.namespace.clone(), claim.clone())) {
+            continue;
+        }
         let labels = [("namespace", volume.namespace.as_str()), ("persistentvolumeclaim", claim.as_str())];
         for (name, help, value) in [
             ("kubelet_volume_stats_capacity_bytes", "Bytes of the volume.", disk.bytes),

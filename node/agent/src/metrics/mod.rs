@@ -21,6 +21,7 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use agent::Terminations;
 use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_metrics::Scrape;
 use usage::NodeUsage;

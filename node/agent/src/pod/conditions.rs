@@ -1,12 +1,10 @@
 //! The conditions of a pod that the agent reports, with the reasons and messages that clients know. Pure.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, PodCondition, PodStatus};
 
 use super::{
     container::time,
-    resize::Allocation,
+    resize::asked,
     view::{is_sidecar, View},
 };
 
@@ -40,27 +38,27 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
         true => gates_ready(view, old),
         false => no(containers.reason, containers.message.clone()),
     };
-    let mut conditions: BTreeMap<String, PodCondition> =
-        old.conditions.iter().flatten().map(|c| (c.type_.clone(), c.clone())).collect();
-    let mut verdicts = vec![
-        ("PodReadyToStartContainers", sandbox),
-        ("Initialized", initialized(view, old, phase, statuses)),
-        ("ContainersReady", containers),
-        ("Ready", ready),
-    ];
-    verdicts.extend(all_restarting(view, old).map(|verdict| ("AllContainersRestarting", verdict)));
-    let resize = resize(view);
-    conditions.retain(|name, _| !RESIZE.contains(&name.as_str()) || resize.iter().any(|(holds, _)| holds == name));
-    verdicts.extend(resize);
+    let mut verdicts = resize(view);
     if let Some(failure) = view.memory.failed.as_ref().filter(|failure| failure.disrupts) {
         let told = Verdict { holds: true, reason: "TerminationByKubelet", message: failure.message.clone() };
         verdicts.push(("DisruptionTarget", told));
     }
+    verdicts.extend(all_restarting(view, old).map(|verdict| ("AllContainersRestarting", verdict)));
+    // The kubelet's order: scripts take conditions by their index.
+    verdicts.extend([
+        ("PodReadyToStartContainers", sandbox),
+        ("Initialized", initialized(view, old, phase, statuses)),
+        ("Ready", ready),
+        ("ContainersReady", containers),
+        ("PodScheduled", YES),
+    ]);
+    let told = || old.conditions.iter().flatten();
+    let is_own = |name: &str| RESIZE.contains(&name) || verdicts.iter().any(|(own, _)| *own == name);
+    let mut conditions: Vec<PodCondition> = told().filter(|c| !is_own(&c.type_)).cloned().collect();
     for (name, verdict) in verdicts {
-        let condition = condition(view, conditions.get(name), name, verdict);
-        conditions.insert(name.to_owned(), condition);
+        conditions.push(condition(view, told().find(|c| c.type_ == name), name, verdict));
     }
-    conditions.into_values().collect()
+    conditions
 }
 
 /// The conditions of an in-place resize.
@@ -70,14 +68,11 @@ fn resize(view: &View) -> Vec<(&'static str, Verdict)> {
         let reason = if refusal.is_final { "Infeasible" } else { "Deferred" };
         (RESIZE[0], Verdict { holds: true, reason, message: refusal.message.clone() })
     });
-    let changing = |allocation: &Allocation| {
-        let runs = allocation.actual.iter().filter_map(|(id, actual)| {
-            let run = view.sandboxes.iter().flat_map(|s| &s.containers).find(|c| c.id == *id && c.is_running())?;
-            Some(allocation.given.get(&run.name) != Some(actual))
-        });
-        runs.into_iter().any(|changes| changes)
-    };
-    let in_progress = memory.allocation.as_ref().filter(|a| changing(a)).map(|_| {
+    let in_progress = memory.allocation.as_ref().filter(|allocation| {
+        let is_undecided = pending.is_none() && !view.is_over() && allocation.given != asked(view.pod);
+        is_undecided || allocation.is_changing(view.sandboxes)
+    });
+    let in_progress = in_progress.map(|_| {
         let message = memory.resize_error.clone().unwrap_or_default();
         (RESIZE[1], Verdict { holds: true, reason: if message.is_empty() { "" } else { "Error" }, message })
     });

@@ -17,5 +17,5 @@ pub use memory::{backoff_s, lock, pause_s, ContainerMemory, Failure, PodMemory, 
 pub use plan::{grace_s, plan, Action, Plan};
 pub use resize::{asked, with_given, Allocation, Refusal};
 pub use spec::{container, ephemerals, own_grace_s, target};
-pub(crate) use status::add_second_family;
 pub use status::status;
+pub(crate) use status::{add_mounts, add_second_family};

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::{
     memory::{ContainerMemory, PodMemory, ProbeState},
-    resize::{change, Change},
+    resize::{change, of_pod, Change},
     spec::{bounded, ephemerals, own_grace_s, sidecar_place},
     view::{is_changed, is_sidecar, newest, Next, View},
 };
@@ -273,8 +273,12 @@ impl Planner<'_> {
     fn replace(&self, container: &Container, plan: &mut Plan) {
         let Some(run) = self.view.newest(&container.name).filter(|c| c.is_running()) else { return };
         let verdict = |of: fn(&ContainerMemory) -> ProbeState| self.view.memory(&run.name).map(of);
-        let actual = self.view.memory.allocation.as_ref().and_then(|a| a.actual.get(&run.id));
-        let resize = actual.map_or(Change::None, |actual| change(container, actual));
+        let resize = self.view.memory.allocation.as_ref().and_then(|allocation| {
+            let own =
+                allocation.actual.get(&run.id).map(|actual| change(container, container.resources.as_ref(), actual));
+            own.max(allocation.actual_of_pod(&run.id).map(|actual| change(container, of_pod(self.view.pod), actual)))
+        });
+        let resize = resize.unwrap_or(Change::None);
         let (what, probe) = if is_changed(container, run) {
             ("definition changed", &None)
         } else if resize == Change::Restart {

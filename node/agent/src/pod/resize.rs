@@ -9,8 +9,12 @@ use k8s_openapi::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::runtime::SandboxState;
+
 /// The resources that a running container can get more or less of.
 const ELASTIC: [&str; 2] = ["cpu", "memory"];
+/// Stands for `spec.resources` among the names of containers and, after a container's id, among their ids.
+const OF_POD: &str = "/pod";
 
 /// The resources that a pod has got from its node. They are kept on disk: after a restart of the agent the spec may ask for more.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -19,6 +23,46 @@ pub struct Allocation {
     pub given: BTreeMap<String, ResourceRequirements>,
     /// The resources of running containers, by their ids.
     pub actual: BTreeMap<String, ResourceRequirements>,
+}
+
+impl Allocation {
+    /// Notes that a run has the resources of its container and of its pod as a whole.
+    pub(crate) fn actuate(&mut self, id: &str, pod: &Pod, container: &Container) {
+        self.actual.insert(id.to_owned(), container.resources.clone().unwrap_or_default());
+        self.actual.extend(of_pod(pod).map(|resources| (format!("{id}{OF_POD}"), resources.clone())));
+    }
+
+    pub(crate) fn forget(&mut self, has_ended: impl Fn(&str) -> bool) {
+        self.actual.retain(|key, _| !has_ended(key.strip_suffix(OF_POD).unwrap_or(key)));
+    }
+
+    /// The resources of the whole pod under which a run was started or last resized.
+    pub(super) fn actual_of_pod(&self, id: &str) -> Option<&ResourceRequirements> {
+        self.actual.get(&format!("{id}{OF_POD}"))
+    }
+
+    /// The resources of the whole pod, if it has any: given, and in force.
+    pub(super) fn of_pod(&self) -> Option<(&ResourceRequirements, &ResourceRequirements)> {
+        let given = self.given.get(OF_POD)?;
+        let older = self.actual.iter().find(|(key, actual)| key.ends_with(OF_POD) && *actual != given);
+        Some((given, older.map_or(given, |(_, actual)| actual)))
+    }
+
+    /// Whether a running container does not have what was given yet.
+    pub(crate) fn is_changing(&self, sandboxes: &[SandboxState]) -> bool {
+        let differs =
+            |actual: Option<&ResourceRequirements>, name: &str| actual.is_some() && actual != self.given.get(name);
+        let mut runs = sandboxes.iter().flat_map(|s| &s.containers).filter(|run| run.is_running());
+        // Ephemeral containers are given nothing.
+        runs.any(|run| {
+            self.given.contains_key(&run.name)
+                && (differs(self.actual.get(&run.id), &run.name) || differs(self.actual_of_pod(&run.id), OF_POD))
+        })
+    }
+}
+
+pub(super) fn of_pod(pod: &Pod) -> Option<&ResourceRequirements> {
+    pod.spec.as_ref()?.resources.as_ref()
 }
 
 /// Why a pod is not given what its spec asks for.
@@ -35,12 +79,16 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
 
 /// The resources in the spec, by the container's name.
 pub fn asked(pod: &Pod) -> BTreeMap<String, ResourceRequirements> {
-    containers(pod).map(|c| (c.name.clone(), c.resources.clone().unwrap_or_default())).collect()
+    let own = containers(pod).map(|c| (c.name.clone(), c.resources.clone().unwrap_or_default()));
+    own.chain(of_pod(pod).map(|resources| (OF_POD.to_owned(), resources.clone()))).collect()
 }
 
 /// The pod as if its spec asked for what it was given.
 pub fn with_given(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> Pod {
     let mut pod = pod.clone();
+    if let Some((spec, given)) = pod.spec.as_mut().zip(given.get(OF_POD)) {
+        spec.resources = Some(given.clone());
+    }
     let spec = pod.spec.iter_mut();
     let all = spec.flat_map(|s| s.init_containers.iter_mut().flatten().chain(&mut s.containers));
     for container in all {
@@ -52,15 +100,19 @@ pub fn with_given(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> 
 }
 
 /// The step for a running container whose resources differ from the resources that it should have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
     None,
     InPlace,
     Restart,
 }
 
-pub(super) fn change(container: &Container, actual: &ResourceRequirements) -> Change {
-    let given = container.resources.clone().unwrap_or_default();
+pub(super) fn change(
+    container: &Container,
+    given: Option<&ResourceRequirements>,
+    actual: &ResourceRequirements,
+) -> Change {
+    let given = given.cloned().unwrap_or_default();
     let amount = |of: &Option<BTreeMap<String, Quantity>>, name: &str| of.as_ref().and_then(|of| of.get(name).cloned());
     let differs = |name: &&str| {
         amount(&given.requests, name) != amount(&actual.requests, name)
@@ -100,7 +152,8 @@ mod tests {
             (json!({"requests": {"cpu": "1", "memory": "1Gi"}}), Change::InPlace),
             (json!({"requests": {"cpu": "2", "memory": "2Gi"}, "limits": {"cpu": "2"}}), Change::Restart),
         ] {
-            assert_eq!(change(&container(resources.clone()), &actual), expected, "{resources}");
+            let container = container(resources.clone());
+            assert_eq!(change(&container, container.resources.as_ref(), &actual), expected, "{resources}");
         }
     }
 

@@ -1,18 +1,20 @@
 //! A pod's status, from the same view as the plan. Pure.
 
-use k8s_openapi::api::core::v1::{Container, ContainerStatus, HostIP, Pod, PodIP, PodStatus};
+use k8s_openapi::api::core::v1::{
+    Container, ContainerStatus, HostIP, Pod, PodIP, PodStatus, VolumeMount, VolumeMountStatus,
+};
 
 use super::{
     conditions::conditions,
     container::{container_status, time},
     memory::PodMemory,
     phase::phase,
-    spec::ephemerals,
+    spec::{container, ephemerals},
     view::View,
 };
 use crate::runtime::SandboxState;
 
-/// The status of `pod` as it is now. Conditions that others own (PodScheduled) are kept.
+/// The status of `pod` as it is now. Conditions that others own are kept.
 pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip: &str, now_unix_s: i64) -> PodStatus {
     let view = View { pod, sandboxes, memory, now_unix_s };
     let old = pod.status.clone().unwrap_or_default();
@@ -34,7 +36,10 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
     let why = memory.failed.clone().filter(|_| phase == "Failed");
     let (reason, message) =
         why.map_or((old.reason.clone(), old.message.clone()), |why| (Some(why.reason), Some(why.message)));
+    let resources = memory.allocation.as_ref().and_then(|allocation| allocation.of_pod());
     PodStatus {
+        allocated_resources: resources.and_then(|(given, _)| given.requests.clone()),
+        resources: resources.map(|(_, actual)| actual.clone()),
         phase: Some(phase.to_owned()),
         conditions: Some(conditions(&view, &old, phase, &all)),
         host_ip: Some(host_ip.to_owned()),
@@ -49,6 +54,22 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         reason,
         message,
         ..old
+    }
+}
+
+/// Adds the containers' mounts to a [`status`]. `is_recursive`: the runtime can make the mounts below one read-only too.
+pub fn add_mounts(status: &mut PodStatus, pod: &Pod, is_recursive: bool) {
+    let shown = |mount: VolumeMount| {
+        let read_only = mount.read_only.filter(|read_only| *read_only);
+        let is_enabled = is_recursive && matches!(mount.recursive_read_only.as_deref(), Some("Enabled" | "IfPossible"));
+        let recursive_read_only = read_only.map(|_| if is_enabled { "Enabled" } else { "Disabled" }.to_owned());
+        let mut shown = VolumeMountStatus { name: mount.name, mount_path: mount.mount_path, ..Default::default() };
+        (shown.read_only, shown.recursive_read_only) = (read_only, recursive_read_only);
+        shown
+    };
+    for status in status.init_container_statuses.iter_mut().chain(&mut status.container_statuses).flatten() {
+        let mounts = container(pod, &status.name).and_then(|c| c.volume_mounts).filter(|mounts| !mounts.is_empty());
+        status.volume_mounts = mounts.map(|mounts| mounts.into_iter().map(shown).collect());
     }
 }
 

@@ -1,6 +1,6 @@
 //! One question to a container.
 
-use std::{io, time::Duration};
+use std::{borrow::Cow, io, time::Duration};
 
 use k8s_openapi::{
     api::core::v1::{Container, Probe},
@@ -14,7 +14,11 @@ use super::{
     http::{self, Answer},
     prober::Target,
 };
-use crate::runtime::{Runtime, RuntimeError};
+use crate::{
+    constants::VARIABLES_BYTES_MAX,
+    expand::expand,
+    runtime::{Runtime, RuntimeError},
+};
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +35,11 @@ pub enum Outcome {
 pub async fn check(env: &Env, runtime: &dyn Runtime, target: &Target, probe: &Probe, limit: Duration) -> Outcome {
     let Target { container, container_id, address, .. } = target;
     if let Some(exec) = &probe.exec {
-        let command = exec.command.clone().unwrap_or_default();
+        let Some(command) = expanded(container, exec.command.as_deref().unwrap_or_default()) else {
+            return Outcome::Unknown(format!(
+                "with its variables the command has more than {VARIABLES_BYTES_MAX} bytes"
+            ));
+        };
         return match runtime.exec(container_id, &command, limit).await {
             Ok(output) if output.exit_code == 0 => Outcome::Good,
             Ok(output) => Outcome::Bad(String::from_utf8_lossy(&output.output).into_owned()),
@@ -71,6 +79,17 @@ pub async fn check(env: &Env, runtime: &dyn Runtime, target: &Target, probe: &Pr
     Outcome::Unknown(format!("missing probe handler for {}", container.name))
 }
 
+/// A probe's command with the variables that the container's spec names; one with `valueFrom` counts as empty, as for the
+/// kubelet. `None` if it is too long.
+fn expanded(container: &Container, command: &[String]) -> Option<Vec<String>> {
+    let value = |name: &str| {
+        let variable = container.env.iter().flatten().rev().find(|variable| variable.name == name)?;
+        Some(Cow::from(variable.value.as_deref().unwrap_or_default()))
+    };
+    let mut left = VARIABLES_BYTES_MAX;
+    command.iter().map(|word| expand(word, left, value).inspect(|word| left -= word.len())).collect()
+}
+
 /// Why there is no connection, in the words that people search for. Without an error it took too long.
 pub fn not_connected(host: &str, port: u16, error: Option<&io::Error>) -> String {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
@@ -101,5 +120,23 @@ pub fn port_of(container: &Container, port: &IntOrString) -> Result<u16, String>
             IntOrString::Int(number) => format!("invalid port number: {number}"),
             IntOrString::String(name) => format!("couldn't find port: \"{name}\" in container {}", container.name),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_command_gets_the_containers_variables_within_the_bound() {
+        let env =
+            json!([{"name": "PORT", "value": "80"}, {"name": "HALF", "value": "x".repeat(VARIABLES_BYTES_MAX / 2)}]);
+        let container = serde_json::from_value(json!({"name": "c", "env": env})).unwrap();
+        let of = |words: &[&str]| expanded(&container, &words.iter().map(|&word| word.into()).collect::<Vec<_>>());
+        assert_eq!(of(&["-p$(PORT)", "$(hostname)"]).unwrap(), ["-p80", "$(hostname)"]);
+        assert!(of(&["$(HALF)", "$(HALF)"]).is_some());
+        assert_eq!(of(&["$(HALF)", "$(HALF)", "x"]), None);
     }
 }

@@ -54,7 +54,16 @@ impl RuntimeError {
         matches!(self, Self::Unavailable(why) if why == Self::STARTING)
     }
 
+    /// The message of the Node's condition Ready after this error, in the kubelet's words.
+    pub(crate) fn node_message(&self) -> String {
+        match self {
+            Self::Failed(said) if said.starts_with(Self::NO_NETWORK) => said.clone(),
+            _ => format!("container runtime is down: {self}"),
+        }
+    }
+
     const STARTING: &str = "it is still starting";
+    const NO_NETWORK: &str = "container runtime network not ready";
 
     fn timed_out(command: &[String], limit: Duration) -> Self {
         Self::TimedOut(format!("\"{}\" timed out after {}s", command.join(" "), limit.as_secs_f64()))
@@ -301,6 +310,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// A feature that the pod asks for and this runtime lacks: the pod is refused, never run without it.
     fn lacks(&self, _pod: &Pod) -> Option<String> {
         None
+    }
+
+    /// Whether the mounts below a read-only mount can be made read-only too.
+    fn has_recursive_read_only(&self) -> bool {
+        false
     }
 
     /// The runtime's images; none where containers are made of the node's own files.

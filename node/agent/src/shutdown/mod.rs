@@ -14,7 +14,7 @@ use std::{
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::Object;
+use keelstone_client::{EventType, Object};
 pub use logind::Logind;
 use tokio::sync::Notify;
 
@@ -22,6 +22,7 @@ use crate::{
     agent::Shared,
     cgroups::is_critical,
     constants::{SHUTDOWN_POLL_MS, SHUTDOWN_RETRY_S},
+    node_events::note_incident,
     pod::{own_grace_s, Failure},
     runtime::ContainerState,
 };
@@ -86,6 +87,7 @@ pub async fn watch_forever(shared: Arc<Shared>, settings: ShutdownSettings) {
         }
         tracing::info!("the machine goes down: pods are ended");
         shared.shutdown.set(true);
+        note_incident(&shared, EventType::Normal, "Shutdown", "Shutdown manager detected shutdown event");
         end_pods(&shared, &settings).await;
         drop(hold);
         while !matches!(settings.power.changed().await, Ok(false)) {
@@ -93,6 +95,7 @@ pub async fn watch_forever(shared: Arc<Shared>, settings: ShutdownSettings) {
         }
         tracing::info!("the machine goes on");
         shared.shutdown.set(false);
+        note_incident(&shared, EventType::Normal, "Shutdown", "Shutdown manager detected shutdown cancellation");
     }
 }
 

@@ -5,15 +5,15 @@ use k8s_openapi::api::core::v1::{
 };
 use keelstone_client::{Client, Object};
 
-use super::nfs::Share;
+use super::{device::Local, growth::Growth, nfs::Share};
 use crate::{csi::Wish, materials::MaterialError, objects::Objects};
 
 /// A volume that is not made by the agent.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Foreign {
     HostPath(HostPathVolumeSource),
-    /// A folder of the node that was set aside for volumes.
-    Local(String),
+    /// A folder or a device of the node that was set aside for a file system.
+    Local(Local),
     Nfs(Share),
     /// A storage driver gives it.
     Csi(Box<Wish>),
@@ -21,26 +21,32 @@ pub enum Foreign {
     Device(String),
 }
 
-/// The source of the volume; `None` if the agent makes the volume itself.
+/// Names a group that the pods of a volume join, such as the owner of an NFS share.
+const GROUP: &str = "pv.beta.kubernetes.io/gid";
+
+/// What the API says of a volume. Without a source the agent makes the volume itself.
+#[derive(Default)]
+pub struct Found {
+    pub source: Option<Foreign>,
+    pub read_only: bool,
+    pub group: Option<i64>,
+    pub growth: Option<Growth>,
+}
+
+/// The source of the volume.
 ///
 /// # Errors
 /// If its claim is not bound, or to something that this node cannot mount.
-pub async fn foreign(
-    client: &Client,
-    objects: &Objects,
-    pod: &Pod,
-    volume: &Volume,
-) -> Result<Option<(Foreign, bool)>, MaterialError> {
+pub async fn foreign(client: &Client, objects: &Objects, pod: &Pod, volume: &Volume) -> Result<Found, MaterialError> {
     if let Some(csi) = &volume.csi {
-        return Ok(Some((
-            Foreign::Csi(Box::new(Wish::of_pod(pod, &volume.name, csi))),
-            csi.read_only.unwrap_or(false),
-        )));
+        let source = Some(Foreign::Csi(Box::new(Wish::of_pod(pod, &volume.name, csi))));
+        return Ok(Found { source, read_only: csi.read_only.unwrap_or(false), ..Found::default() });
     }
     if let Some(nfs) = &volume.nfs {
-        return Ok(Some((Foreign::Nfs(share(nfs, &[])), nfs.read_only.unwrap_or(false))));
+        let source = Some(Foreign::Nfs(share(nfs, &[])));
+        return Ok(Found { source, read_only: nfs.read_only.unwrap_or(false), ..Found::default() });
     }
-    let Some(name) = claim_name(pod, volume) else { return Ok(None) };
+    let Some(name) = claim_name(pod, volume) else { return Ok(Found::default()) };
     let read_only = volume.persistent_volume_claim.as_ref().is_some_and(|claim| claim.read_only == Some(true));
     let claims = client.namespaced::<PersistentVolumeClaim>(pod.namespace());
     let claim = objects.retry_forbidden(|| claims.get_opt(&name)).await?;
@@ -56,10 +62,12 @@ pub async fn foreign(
     if spec.claim_ref.as_ref().and_then(|r| r.uid.as_deref()) != Some(claim.uid()) {
         return Err(MaterialError::Missing(format!("persistentvolume {bound} is bound to another claim than {name}")));
     }
-    if let Some(wish) = Wish::of_volume(&found, &claim, read_only) {
-        return Ok(Some((Foreign::Csi(Box::new(wish)), read_only)));
-    }
-    Ok(Some((source(bound, &spec)?, read_only)))
+    let source = match Wish::of_volume(&found, &claim, read_only) {
+        Some(wish) => Foreign::Csi(Box::new(wish)),
+        None => source(bound, &spec)?,
+    };
+    let group = found.annotation(GROUP).and_then(|group| group.parse::<u32>().ok()).map(i64::from);
+    Ok(Found { source: Some(source), read_only, group, growth: Growth::of(&found, &claim) })
 }
 
 /// The claim that a volume stands for, if it does.
@@ -109,7 +117,8 @@ fn source(name: &str, spec: &PersistentVolumeSpec) -> Result<Foreign, MaterialEr
         return Ok(Foreign::HostPath(host.clone()));
     }
     if let Some(local) = &spec.local {
-        return Ok(Foreign::Local(local.path.clone()));
+        let options = spec.mount_options.clone().unwrap_or_default();
+        return Ok(Foreign::Local(Local { path: local.path.clone(), fs_type: local.fs_type.clone(), options }));
     }
     match &spec.nfs {
         Some(nfs) => Ok(Foreign::Nfs(share(nfs, spec.mount_options.as_deref().unwrap_or_default()))),
@@ -154,7 +163,10 @@ mod tests {
     #[test]
     fn volumes_are_what_the_node_can_mount() {
         let of = |spec: serde_json::Value| source("pv", &serde_json::from_value(spec).unwrap());
-        assert_eq!(of(json!({"local": {"path": "/data"}})).unwrap(), Foreign::Local("/data".into()));
+        assert_eq!(
+            of(json!({"local": {"path": "/data"}})).unwrap(),
+            Foreign::Local(Local { path: "/data".into(), ..Local::default() })
+        );
         let nfs = of(json!({"nfs": {"server": "s", "path": "/p", "readOnly": true}, "mountOptions": ["hard"]}));
         let share = Share { server: "s".into(), path: "/p".into(), options: vec!["hard".into()], read_only: true };
         assert_eq!(nfs.unwrap(), Foreign::Nfs(share));

@@ -8,6 +8,7 @@
 //! <root>/memory/<pod uid>/.checkpoint/        see `checkpoint`
 //! <root>/pods/<pod uid>/volumes/<volume>/     emptyDir; with `medium: Memory` a file system of its own
 //! <root>/pods/<pod uid>/subpaths/<mount key>  parts of volumes, mounted
+//! <root>/pods/<pod uid>/owned/<volume>        an empty file: this local volume was given to the pod's group
 //! <root>/pods/<pod uid>/etc-hosts
 //! ```
 #![allow(clippy::disallowed_methods)] // links, modes, owners and mounts are beyond what Env's disk offers
@@ -16,9 +17,11 @@ mod capacity;
 mod certificates;
 mod claims;
 mod content;
+mod device;
 mod empty_dir;
 pub mod files;
 mod folders;
+pub(crate) mod growth;
 mod host_path;
 mod hosts;
 mod local;
@@ -44,16 +47,17 @@ use std::{
 pub(crate) use capacity::measure_forever;
 pub(crate) use certificates::key_kind;
 use certificates::Certificates;
-use claims::Foreign;
+use claims::{Foreign, Found};
 pub(crate) use content::fs_group;
 use content::Source;
+use device::Local;
 use files::Files;
 pub use folders::{make_root, memory_dir, mount_memory};
 use k8s_openapi::{
     api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, Volume},
     jiff::Timestamp,
 };
-use keelstone_client::{Client, Object};
+use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 use nfs::Share;
 pub(crate) use refresh::refresh_forever;
@@ -87,6 +91,9 @@ pub struct Root {
     pub image: Option<ImageVolumeSource>,
     /// The path is a block device.
     pub is_device: bool,
+    /// A group that the pod's containers join for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<i64>,
 }
 
 /// A volume as far as the API has a say in it: a part of the pod's checkpoint.
@@ -102,9 +109,16 @@ struct Resolved {
 enum Make {
     EmptyDir(EmptyDirVolumeSource),
     HostPath(HostPathVolumeSource),
-    Local { read_only: bool },
+    Local {
+        read_only: bool,
+    },
     Nfs(Share),
     Device,
+    /// The file system on a device.
+    Disk {
+        local: Local,
+        read_only: bool,
+    },
 }
 
 /// Keeps writers out of a pod's folders once these are being removed.
@@ -222,10 +236,10 @@ impl Volumes {
 
     /// Where a volume is on this node, and what its storage driver is to be asked for. Changes nothing.
     async fn resolve(&self, pod: &Pod, volume: &Volume) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
-        let foreign = claims::foreign(&self.client, &self.objects, pod, volume).await?;
-        let (foreign, read_only) = foreign.map_or((None, false), |(foreign, read_only)| (Some(foreign), read_only));
+        let Found { source: foreign, read_only, group, .. } =
+            claims::foreign(&self.client, &self.objects, pod, volume).await?;
         let path = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
-        let own = Root { path, read_only, is_own: true, image: None, is_device: false };
+        let own = Root { path, read_only, is_own: true, image: None, is_device: false, group };
         let (root, make) = match (foreign.or(volume.host_path.clone().map(Foreign::HostPath)), &volume.empty_dir) {
             (Some(Foreign::Csi(wish)), _) => {
                 let root = Root { path: self.csi.paths.own(&wish.target(pod.uid())), is_device: wish.is_device, ..own };
@@ -234,7 +248,13 @@ impl Volumes {
             (Some(Foreign::Device(path)), _) => {
                 (Root { path: path.into(), is_own: false, is_device: true, ..own }, Some(Make::Device))
             }
-            (Some(Foreign::Local(path)), _) => (Root { path: path.into(), ..own }, Some(Make::Local { read_only })),
+            (Some(Foreign::Local(local)), _) => {
+                let path = local.path.clone();
+                match self.has_files && self.env.offload(move || device::is_device(&path)).await {
+                    true => (own, Some(Make::Disk { local, read_only })),
+                    false => (Root { path: local.path.into(), ..own }, Some(Make::Local { read_only })),
+                }
+            }
             (Some(Foreign::Nfs(share)), _) => (Root { is_own: false, ..own }, Some(Make::Nfs(share))),
             (Some(Foreign::HostPath(host)), _) => {
                 (Root { path: self.host_path(&host), is_own: false, ..own }, Some(Make::HostPath(host)))
@@ -275,6 +295,41 @@ impl Volumes {
         volumes_of(pod).iter().filter_map(provisioned).collect()
     }
 
+    /// The kubelet's plug-in for a volume that was set up without a storage driver, if its spec does not tell.
+    pub(crate) fn plugin(&self, pod: &Pod, volume: &Volume) -> Option<&'static str> {
+        Some(match self.checkpoints.get::<Resolved>(pod.uid(), Part::Volume(&volume.name))?.make? {
+            Make::EmptyDir(_) => "empty-dir",
+            Make::HostPath(_) => "host-path",
+            Make::Nfs(_) => "nfs",
+            Make::Local { .. } | Make::Device | Make::Disk { .. } => "local-volume",
+        })
+    }
+
+    /// Lets the local volumes of a running pod grow whose PersistentVolume has become larger.
+    async fn grow_local(&self, pod: &Pod, events: &EventRecorder) {
+        for volume in volumes_of(pod).iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
+            let Some(Resolved { root, make }) = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name)) else {
+                continue;
+            };
+            let disk = match make {
+                Some(Make::Disk { local, read_only: false }) => Some(local),
+                // Nobody enlarges the volumes of the node's own provisioner.
+                Some(Make::Local { .. } | Make::Device)
+                    if !root.path.starts_with(provisioned::folder(&self.config)) =>
+                {
+                    None
+                }
+                _ => continue,
+            };
+            let found = claims::foreign(&self.client, &self.objects, pod, volume).await;
+            let Ok(Found { growth: Some(growth), .. }) = found else { continue };
+            let grow = move || disk.map_or(Ok(()), |local| device::grow(&local, &root.path));
+            let expand =
+                async { self.env.offload(grow).await.map_err(|error| growth::Failure::Final(error.to_string())) };
+            growth.carry_out(&self.client, events, pod, expand).await;
+        }
+    }
+
     /// Where a path of the host is: plug-ins share folders with the node, and with their own node alone.
     fn host_path(&self, host: &HostPathVolumeSource) -> PathBuf {
         self.csi.paths.own(Path::new(&host.path))
@@ -286,7 +341,7 @@ impl Volumes {
         let mut failures = Vec::new();
         for volume in volumes_of(pod) {
             match claims::foreign(&self.client, &self.objects, pod, volume).await {
-                Ok(Some((Foreign::Csi(wish), _))) => {
+                Ok(Found { source: Some(Foreign::Csi(wish)), .. }) => {
                     self.csi.note(pod, &volume.name, &wish);
                     failures.extend(self.csi.look_after(pod, &wish).await.err());
                 }
@@ -398,6 +453,7 @@ impl Volumes {
             return Ok(());
         }
         let (pod, folders) = (pod.clone(), folders.clone());
+        let owned = self.pod_dir(pod.uid()).join("owned").join(name);
         let made = match make {
             // These write nothing in the pod's folders, so that the pod can end while their file system hangs.
             Make::HostPath(host) => {
@@ -411,7 +467,16 @@ impl Volumes {
             }
             Make::Local { read_only } => {
                 let claims = provisioned::folder(&self.config);
-                self.write(folders, move || Ok(local::make(&path, &claims, &pod, read_only))).await?
+                let make =
+                    move || local::make(&path, &claims).and_then(|()| local::give_once(&path, &owned, &pod, read_only));
+                self.write(folders, move || Ok(make())).await?
+            }
+            Make::Disk { local: disk, read_only } => {
+                let make = move || {
+                    device::mount(&disk, &path, read_only)
+                        .and_then(|()| local::give_once(&path, &owned, &pod, read_only))
+                };
+                self.write(folders, move || Ok(make())).await?
             }
         };
         made.map_err(|error| MaterialError::Volume { volume: name.to_owned(), said: error.to_string() })

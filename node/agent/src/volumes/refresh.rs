@@ -106,4 +106,5 @@ async fn refresh(shared: &Shared, pod: Arc<Pod>) {
         }
     }
     materials::complete_checkpoint(shared, &pod).await;
+    Box::pin(shared.volumes.grow_local(&pod, &shared.events)).await;
 }

@@ -86,7 +86,7 @@ fn claim(world: &World) {
     });
     let claim = world.api.put("persistentvolumeclaims", claim);
     world.api.put("persistentvolumes", json!({"metadata": {"name": "pv"}, "spec": {
-        "capacity": {"storage": "2Mi"}, "accessModes": ["ReadWriteOnce"], "claimRef": {"uid": claim["metadata"]["uid"]},
+        "capacity": {"storage": "1Mi"}, "accessModes": ["ReadWriteOnce"], "claimRef": {"uid": claim["metadata"]["uid"]},
         "csi": {"driver": NAME, "volumeHandle": "v"},
     }}));
 }
@@ -224,6 +224,7 @@ async fn a_volume_grows_in_a_running_pod_that_starts() {
     storage.driver.controller_expand_volume(Request::new(larger)).await.unwrap();
     let _agent = agent(&world).await;
     claim(&world);
+    world.edit("persistentvolumes", "", "pv", |volume| volume["spec"]["capacity"]["storage"] = json!("2Mi"));
     let mut claim = world.api.get("persistentvolumeclaims", "default", "data").unwrap();
     claim["status"]["allocatedResourceStatuses"] = json!({"storage": "NodeResizePending"});
     claim["status"]["conditions"] = json!([{"type": "FileSystemResizePending", "status": "True"}]);
@@ -257,4 +258,25 @@ async fn a_new_agent_without_masters_restarts_a_container_on_its_mounted_volume(
     world.crash_and_await_restart("a").await;
     assert_eq!(second.last_spec().mounts[0], data);
     assert_eq!(storage.calls(), ["stage v", "publish v"]);
+}
+
+#[tokio::test]
+async fn a_driver_whose_limit_changes_is_asked_again_and_a_pod_beyond_it_fails() {
+    let world = World::new();
+    let _storage = Storage::new(&world).await;
+    let spec = json!({"nodeAllocatableUpdatePeriodSeconds": 1, "volumeLifecycleModes": ["Persistent"]});
+    world.api.put("csidrivers", json!({"metadata": {"name": NAME}, "spec": spec}));
+    let _agent = agent(&world).await;
+    let limit = || world.api.get("csinodes", "", NODE).unwrap_or_default()["spec"]["drivers"][0]["allocatable"].clone();
+    world.until("the driver has registered", || limit()["count"] == 7).await;
+    world.edit("csinodes", "", NODE, |node| node["spec"]["drivers"][0]["allocatable"]["count"] = json!(5));
+    world.until("the driver was asked again", || limit()["count"] == 7).await;
+
+    let error = json!({"message": "no more", "errorCode": Code::ResourceExhausted as i32});
+    let status = json!({"attached": false, "attachError": error});
+    world.api.put("volumeattachments", json!({"metadata": {"name": ATTACHMENT}, "status": status}));
+    claim(&world);
+    world.pod("a", pod());
+    world.phase("a", "Failed").await;
+    assert_eq!(world.status("a")["reason"], "VolumeAttachmentLimitExceeded");
 }

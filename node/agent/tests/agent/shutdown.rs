@@ -67,6 +67,8 @@ async fn pods_end_before_the_machine_does() {
 
     say.send(false).await.unwrap();
     world.until("the node is ready again", ready).await;
+    world.event("Shutdown: Shutdown manager detected shutdown event").await;
+    world.event("Shutdown: Shutdown manager detected shutdown cancellation").await;
     world.pod("next", plain());
     world.phase("next", "Running").await;
 }

@@ -25,7 +25,9 @@ fn told(state: Option<&ApiState>) -> String {
 /// Phase, conditions that are true, and the state, last state, readiness and restarts of each container.
 fn brief(status: &PodStatus) -> String {
     let conditions = status.conditions.as_deref().unwrap_or_default();
-    let holds: Vec<&str> = conditions.iter().filter(|c| c.status == "True").map(|c| c.type_.as_str()).collect();
+    let holding = conditions.iter().filter(|c| c.status == "True" && c.type_ != "PodScheduled");
+    let mut holds: Vec<&str> = holding.map(|c| c.type_.as_str()).collect();
+    holds.sort_unstable();
     let mut lines = vec![format!("{} [{}]", status.phase.as_deref().unwrap_or("-"), holds.join(" "))];
     let inits = status.init_container_statuses.iter().flatten();
     for c in inits.chain(status.container_statuses.iter().flatten()) {
@@ -175,7 +177,7 @@ fn conditions_keep_the_time_of_their_last_change() {
         .filter(|c| !first.conditions.iter().flatten().any(|o| o.last_transition_time == c.last_transition_time))
         .map(|c| c.type_.as_str())
         .collect();
-    assert_eq!(changed, ["ContainersReady", "Ready"]);
+    assert_eq!(changed, ["Ready", "ContainersReady"]);
 }
 
 #[test]

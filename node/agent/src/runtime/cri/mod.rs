@@ -337,6 +337,10 @@ impl Runtime for CriRuntime {
         self.lacking(pod)
     }
 
+    fn has_recursive_read_only(&self) -> bool {
+        self.machine.get().is_some_and(|machine| machine.features.recursive_read_only)
+    }
+
     fn images(&self) -> Option<&dyn ImageStore> {
         Some(self)
     }
@@ -369,10 +373,7 @@ impl Runtime for CriRuntime {
     async fn version(&self) -> Result<String, RuntimeError> {
         let version = self.asked_version().await?;
         let status = call(QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
-        let conditions = status.status.unwrap_or_default().conditions;
-        if let Some(unmet) = conditions.iter().find(|c| !c.status && c.r#type.ends_with("Ready")) {
-            return Err(RuntimeError::Unavailable(format!("{} is false: {}", unmet.r#type, unmet.message)));
-        }
+        ready(&status.status.unwrap_or_default().conditions)?;
         Ok(format!("{}://{}", version.runtime_name, version.runtime_version))
     }
 
@@ -538,7 +539,10 @@ impl Runtime for CriRuntime {
         let limits = cgroups::limits_of(&pod.spec.clone().unwrap_or_default(), container);
         let used = self.memory_used_bytes(id).await?;
         if limits.memory_bytes > 0 && used >= u64::try_from(limits.memory_bytes).unwrap_or(0) {
-            let said = format!("container {} has {used} bytes in memory, more than its new limit", container.name);
+            let said = format!(
+                "attempting to set container {:?} memory limit ({}) below current usage ({used})",
+                container.name, limits.memory_bytes
+            );
             return Err(RuntimeError::Refused(said));
         }
         let uid = pod.metadata.uid.clone().unwrap_or_default();
@@ -585,9 +589,36 @@ impl Runtime for CriRuntime {
     }
 }
 
+/// Fails with the first of the runtime's conditions that keeps the node from being ready.
+fn ready(conditions: &[pb::RuntimeCondition]) -> Result<(), RuntimeError> {
+    let Some(unmet) = conditions.iter().find(|c| !c.status && c.r#type.ends_with("Ready")) else { return Ok(()) };
+    let pb::RuntimeCondition { r#type: kind, reason, message, .. } = unmet;
+    Err(match kind.as_str() {
+        "NetworkReady" => RuntimeError::Failed(format!(
+            "{}: {kind}=false reason:{reason} message:{message}",
+            RuntimeError::NO_NETWORK
+        )),
+        _ => RuntimeError::Unavailable(format!("{kind} is false: {message}")),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_runtime_without_a_cni_plugin_is_not_called_down() {
+        let unmet = |kind: &str| {
+            let (reason, message) = ("NetworkPluginNotReady".into(), "no plugin".into());
+            ready(&[pb::RuntimeCondition { r#type: kind.into(), status: false, reason, message }])
+        };
+        assert_eq!(
+            unmet("NetworkReady").unwrap_err().node_message(),
+            "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:no plugin"
+        );
+        assert!(unmet("RuntimeReady").unwrap_err().node_message().starts_with("container runtime is down: "));
+        assert!(unmet("ContainerdHasNoDeprecationWarnings").is_ok());
+    }
 
     #[test]
     fn a_starting_containerd_is_told_from_one_that_fails_or_is_down() {

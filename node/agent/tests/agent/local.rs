@@ -1,0 +1,129 @@
+//! Local volumes: folders and block devices of the node.
+
+use std::{
+    fs::{self, File, Permissions},
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::Path,
+};
+
+use keelstone_programs::run;
+use nix::sys::statvfs::statvfs;
+use serde_json::{json, Value};
+
+use super::{may_mount, outage::Process, World};
+
+/// A loop device on a file of 8 MiB, for as long as this lives.
+struct Disk {
+    device: String,
+    file: tempfile::NamedTempFile,
+}
+
+impl Disk {
+    fn new() -> Option<Self> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(8 << 20).unwrap();
+        let device = run("mkfs.ext4", &["-V"], "").and(run("losetup", &["-f", "--show", file.path().to_str()?], ""));
+        let device = device.inspect_err(|error| keelstone_skip::test(format!("no loop device: {error}"))).ok()?;
+        Some(Self { device: device.trim().to_owned(), file })
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        let _ = run("losetup", &["-d", &self.device], "");
+    }
+}
+
+/// Makes the claim `data` and its local volume; returns the spec of a pod that mounts it.
+fn claim(world: &World, local: Value, read_only: bool) -> Value {
+    let size = json!({"storage": "8Mi"});
+    let claim = json!({"metadata": {"name": "data", "namespace": "default"}, "spec": {"volumeName": "pv"},
+        "status": {"phase": "Bound", "capacity": size}});
+    let uid = world.api.put("persistentvolumeclaims", claim)["metadata"]["uid"].clone();
+    let metadata = json!({"name": "pv", "annotations": {"pv.beta.kubernetes.io/gid": "777"}});
+    let spec = json!({"capacity": size, "claimRef": {"uid": uid}, "local": local, "mountOptions": ["noatime"]});
+    world.api.put("persistentvolumes", json!({"metadata": metadata, "spec": spec}));
+    json!({
+        "containers": [{"name": "main", "image": "i", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data", "readOnly": read_only}}],
+    })
+}
+
+async fn end(world: &World, pod: &str) {
+    world.delete(pod);
+    world.until("the pod is gone", || world.api.get("pods", "default", pod).is_none()).await;
+}
+
+fn is_mounted(disk: &Disk) -> bool {
+    fs::read_to_string("/proc/self/mounts").unwrap().contains(&format!("{} ", disk.device))
+}
+
+#[tokio::test]
+async fn a_folder_goes_to_the_pods_group_once_and_not_at_each_start() {
+    if !may_mount() {
+        return;
+    }
+    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
+    let agent = Process::start(&world).await;
+    let key = folder.path().join("key");
+    File::create(&key).unwrap();
+    let mut spec = claim(&world, json!({"path": folder.path()}), false);
+    spec["securityContext"] = json!({"fsGroup": 1234});
+    world.pod("a", spec);
+    world.phase("a", "Running").await;
+    assert_eq!(key.metadata().unwrap().gid(), 1234);
+    // As an init container does for programs that refuse files of a group.
+    fs::set_permissions(&key, Permissions::from_mode(0o600)).unwrap();
+    world.crash_and_await_restart("a").await;
+    assert_eq!(key.metadata().unwrap().mode() & 0o777, 0o600);
+    assert_eq!(agent.last_spec().supplemental_groups, [1234, 777]);
+}
+
+#[tokio::test]
+async fn a_blank_device_gets_a_file_system_that_outlives_its_pods_and_grows() {
+    let Some(disk) = Disk::new() else { return };
+    let world = World::new();
+    let agent = Process::start(&world).await;
+    let data = || agent.last_spec().mounts[0].host_path.clone();
+    let spec = claim(&world, json!({"path": disk.device}), false);
+    world.pod("a", spec.clone());
+    world.phase("a", "Running").await;
+    fs::write(data().join("file"), "kept").unwrap();
+    end(&world, "a").await;
+    assert!(!is_mounted(&disk));
+
+    disk.file.as_file().set_len(32 << 20).unwrap();
+    run("losetup", &["-c", &disk.device], "").unwrap();
+    world.edit("persistentvolumes", "", "pv", |volume| volume["spec"]["capacity"]["storage"] = json!("32Mi"));
+    for pod in ["b", "c"] {
+        world.pod(pod, spec.clone());
+        world.phase(pod, "Running").await;
+        assert_eq!(fs::read_to_string(data().join("file")).unwrap(), "kept");
+    }
+    let status = || world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
+    world.until("the claim shows the new size", || status()["capacity"]["storage"] == "32Mi").await;
+    let bytes = |path: &Path| statvfs(path).map(|found| found.blocks() * found.fragment_size()).unwrap();
+    assert!(bytes(&data()) > 16 << 20);
+    end(&world, "b").await;
+    end(&world, "c").await;
+}
+
+#[tokio::test]
+async fn a_device_is_not_formatted_for_a_reader_nor_over_partitions() {
+    let Some(disk) = Disk::new() else { return };
+    let world = World::new();
+    let _agent = Process::start(&world).await;
+    let failed = format!("FailedMount: MountVolume.SetUp failed for volume \"data\" : {}", disk.device);
+    world.pod("reader", claim(&world, json!({"path": disk.device}), true));
+    world.event(&format!("{failed} has no file system")).await;
+    end(&world, "reader").await;
+
+    // A master boot record with one partition.
+    let mut sector = [0; 512];
+    sector[446..462].copy_from_slice(&[0, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0]);
+    sector[510..].copy_from_slice(&[0x55, 0xaa]);
+    fs::write(&disk.device, sector).unwrap();
+    world.pod("writer", claim(&world, json!({"path": disk.device}), false));
+    world.event(&format!("{failed} has partitions")).await;
+    assert!(fs::read(&disk.device).unwrap()[512..].iter().all(|byte| *byte == 0));
+}
