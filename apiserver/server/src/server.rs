@@ -241,6 +241,12 @@ impl RunningApiServer {
         self.state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(Box::new(metrics));
     }
 
+    /// Returns a function that switches bootstrap tokens on and off, unless the configuration has them on.
+    pub fn bootstrap_token_switch(&self) -> impl Fn(bool) + Send + Sync + 'static {
+        let state = self.state.clone();
+        move |is_on| state.authenticator.accept_bootstrap_tokens(is_on || state.config.bootstrap_tokens)
+    }
+
     /// Signs and verifies service account tokens with the latest of `keys`, in place of those of the configuration.
     pub fn follow_token_keys(&self, mut keys: watch::Receiver<Arc<TokenKeys>>) {
         let (issuer, mut stop) = (self.state.authenticator.issuer().clone(), self.state.stop.subscribe());

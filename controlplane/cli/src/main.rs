@@ -58,6 +58,8 @@ enum Command {
     Certs(cluster::commands::certs::CertsArguments),
     /// Makes this machine the only master of a cluster that is restored from its backup.
     Restore(cluster::commands::restore::RestoreArguments),
+    /// Lets machines with Kubernetes' own kubelet join by `kubeadm join`.
+    Kubeadm(cluster::commands::kubeadm::KubeadmArguments),
     /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
     Machines(machines::MachinesArguments),
     /// Turns the etcd snapshot and the authorities of a kubeadm cluster into the keys and install scripts of its new masters.
@@ -189,6 +191,7 @@ fn dispatch() -> u8 {
         Command::Remove(arguments) => run(cluster::commands::remove::run(arguments)),
         Command::Certs(arguments) => run(cluster::commands::certs::run(arguments)),
         Command::Restore(arguments) => run(cluster::commands::restore::run(arguments)),
+        Command::Kubeadm(arguments) => serve(cluster::commands::kubeadm::run(arguments)),
         Command::Machines(arguments) => machines::run(arguments),
         Command::Import(arguments) => run(import::run(arguments)),
         Command::Preflight(arguments) => run(preflight::run(arguments)),

@@ -1,4 +1,7 @@
-use std::sync::Arc;
+use std::sync::{
+    atomic::{AtomicBool, Ordering},
+    Arc,
+};
 
 use keelstone_env::Identity;
 use keelstone_machinery::status::{ApiResult, ApiStatus};
@@ -24,13 +27,14 @@ pub struct Authenticator {
     lister: Arc<dyn Lister>,
     issuers: Option<Arc<Issuers>>,
     webhook: Option<TokenWebhook>,
-    bootstrap_tokens: bool,
+    bootstrap_tokens: AtomicBool,
     uses: TokenUses,
 }
 
 impl Authenticator {
     pub fn new(config: AuthnConfig, lister: Arc<dyn Lister>) -> Self {
-        Self { config, lister, issuers: None, webhook: None, bootstrap_tokens: false, uses: TokenUses::default() }
+        let (bootstrap_tokens, uses) = Default::default();
+        Self { config, lister, issuers: None, webhook: None, bootstrap_tokens, uses }
     }
 
     /// Accepts the tokens of these issuers as well.
@@ -48,7 +52,13 @@ impl Authenticator {
     /// Accepts bootstrap tokens as well, if `accepted`.
     #[must_use]
     pub fn with_bootstrap_tokens(self, accepted: bool) -> Self {
-        Self { bootstrap_tokens: accepted, ..self }
+        self.accept_bootstrap_tokens(accepted);
+        self
+    }
+
+    /// Switches bootstrap tokens on or off from now on.
+    pub fn accept_bootstrap_tokens(&self, accepted: bool) {
+        self.bootstrap_tokens.store(accepted, Ordering::Relaxed);
     }
 
     /// The uses of tokens in Secrets that are still to be recorded.
@@ -140,7 +150,7 @@ impl Authenticator {
         now_s: i64,
     ) -> Result<(User, Vec<String>), TokenError> {
         let mut found = self.config.tokens.find(token).cloned();
-        if found.is_none() && self.bootstrap_tokens {
+        if found.is_none() && self.bootstrap_tokens.load(Ordering::Relaxed) {
             found = bootstrap_token::authenticate(token, &*self.lister, now_s);
         }
         if found.is_none() {

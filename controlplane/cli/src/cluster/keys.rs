@@ -127,6 +127,10 @@ impl Keys {
         now <= issued.not_after_unix_s && signers.any(|signer| signer.name == issued.issuer)
     }
 
+    pub fn is_revoked(&self, issued: &Issued) -> bool {
+        self.generations().flat_map(|generation| &generation.signers).any(|signer| signer.revoked.contains(issued))
+    }
+
     /// The certificate for a request in PEM, with the chain that leads to earlier authorities if it is a server's.
     pub fn sign(&self, subject: &Subject, request: &str, now: i64, lifetime_s: i64) -> Result<String, Error> {
         let Some(request) = Request::from_pem(request.as_bytes()).ok().filter(|request| subject.matches(request))

@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
+use keelstone_client::{Client, TcpOptions};
 use keelstone_env::{following_acceptor, Env, ServerTls, TlsFiles};
-use keelstone_store_client::EtcdKv;
+use keelstone_master::Master;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -17,6 +18,7 @@ use tokio::{
 use super::{
     identity::Identity,
     keys::Issued,
+    kubeadm::approver::Approver,
     record::{Record, Settings},
     service::JoinService,
     store::{RecordStore, Seal, RECOVERY_KEY},
@@ -110,10 +112,9 @@ impl MasterKeys {
     }
 
     fn write_kubeconfigs(&self) -> Result<(), Error> {
-        let Settings { plan, virtual_ip, .. } = &self.record.settings;
-        let mut contexts = plan.contexts();
+        let mut contexts = self.record.settings.plan.contexts();
         contexts.sort_by_key(|(name, _)| *name != self.machine.name);
-        let shared = plan.endpoint.clone().or(virtual_ip.map(|address| SocketAddr::new(address, API_PORT).to_string()));
+        let shared = self.record.settings.shared_endpoint();
         contexts.splice(0..0, shared.map(|address| ("keelstone".to_owned(), address)));
         let (pki, ca) = (&self.pki, self.record.keys.bundle(Authority::Api));
         for (user, folder) in [("admin", &pki.parent()), ("super-admin", pki)] {
@@ -124,12 +125,13 @@ impl MasterKeys {
         Ok(())
     }
 
-    /// Starts the join service and the task that follows the record. `encryption` is the master's
+    /// Starts the join service, the task that follows the record and the one for nodes of kubeadm.
+    /// `encryption` is the master's
     /// EncryptionConfiguration: the administrator may have changed it, and new masters and restores need it.
     pub async fn start(
         self,
         env: &Env,
-        kv: Arc<dyn EtcdKv>,
+        master: &Master,
         backup_dir: Option<&Path>,
         encryption: Option<String>,
     ) -> Result<(), Failure> {
@@ -140,8 +142,13 @@ impl MasterKeys {
             listener.map_err(|error| Failure::Failed(format!("the join service's port {JOIN_PORT}: {error}")))?;
         let files = TlsFiles { ca: None, ..PkiFolder(self.pki.dir()).files(&self.machine.name, "ca") };
         let tls = following_acceptor(env, &ServerTls::default(), Some(&files))?;
-        let store = Arc::new(RecordStore::new(kv, self.seal.clone(), self.record.clone()));
+        let store = Arc::new(RecordStore::new(master.store().kv(), self.seal.clone(), self.record.clone()));
         let (seen, records) = watch::channel(self.record.clone());
+        let own = TcpOptions::new(vec![self.machine.at(API_PORT)]).tls(self.tls("admin", "ca")?);
+        let client = Client::tcp(&env.with_tls_files(Some(&PkiFolder(self.pki.dir()).files("admin", "ca"))), own)?;
+        let approver =
+            Approver { client: client.named("keelstone"), store: Arc::clone(&store), records: records.clone() };
+        env.spawn(approver.run(master.api().bootstrap_token_switch()));
         env.spawn(JoinService { env: env.clone(), store: Arc::clone(&store), records }.serve(listener, tls));
         let backup_keys = backup_dir.map(|dir| dir.join(BACKUP_KEYS));
         env.spawn(Follower { env: env.clone(), keys: self, store, seen, backup_keys, encryption, step: 0 }.run());

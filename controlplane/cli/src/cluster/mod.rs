@@ -9,6 +9,7 @@ pub mod commands;
 mod identity;
 mod install;
 mod keys;
+mod kubeadm;
 pub mod master;
 mod protocol;
 mod record;

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
 };
 
 use serde::{Deserialize, Serialize};
@@ -11,12 +11,13 @@ use super::{
     hash,
     identity::Identity,
     keys::{Issued, Keys},
+    kubeadm::kubelets::Kubelets,
     refuse, Error,
 };
 use crate::{
     host::Role,
     machines::{
-        plan::{self, Plan, PlanRequest},
+        plan::{self, Plan, PlanRequest, API_PORT},
         Machine,
     },
     pki::{subjects, Subject},
@@ -39,8 +40,13 @@ pub struct Settings {
 
 impl Settings {
     /// The names of the API beside those of its masters.
-    fn hosts(&self) -> Vec<String> {
+    pub fn hosts(&self) -> Vec<String> {
         self.plan.endpoint_host().into_iter().chain(self.virtual_ip.map(|address| address.to_string())).collect()
+    }
+
+    /// The `host:port` that leads to any master.
+    pub fn shared_endpoint(&self) -> Option<String> {
+        self.plan.endpoint.clone().or(self.virtual_ip.map(|address| SocketAddr::new(address, API_PORT).to_string()))
     }
 
     /// The certificates that a machine keeps.
@@ -86,6 +92,9 @@ pub struct Record {
     machines: BTreeMap<String, Enrolment>,
     /// By their hashes.
     tokens: BTreeMap<String, Token>,
+    /// The nodes that kubeadm has added. `None`: the cluster takes none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubelets: Option<Kubelets>,
 }
 
 impl Record {
@@ -94,7 +103,8 @@ impl Record {
         // Only `init` itself writes a unit that founds a cluster.
         settings.plan.masters_changed = true;
         let (keys, machines, tokens) = (Keys::new(now)?, BTreeMap::new(), BTreeMap::new());
-        let mut record = Self { version: VERSION, serial: 0, settings, keys, encryption, machines, tokens };
+        let mut record =
+            Self { version: VERSION, serial: 0, settings, keys, encryption, machines, tokens, kubelets: None };
         record.check_names(&first.machine, Role::Master, None)?;
         record.enrol(first);
         Ok(record)
@@ -116,7 +126,7 @@ impl Record {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    fn check_room(&self) -> Result<(), Error> {
+    pub fn check_room(&self) -> Result<(), Error> {
         match self.to_json().len() < RECORD_BYTES_MAX {
             true => Ok(()),
             false => {
@@ -173,7 +183,8 @@ impl Record {
         }
         self.check_room()?;
         self.check_names(&who.machine, who.role, Some(source))?;
-        let mut request = PlanRequest::default();
+        self.check_no_kubelet_is(&who.machine)?;
+        let mut request = PlanRequest { taken_ranges: self.kubelet_ranges(), ..PlanRequest::default() };
         match who.role {
             Role::Master => request.masters.push(who.machine.clone()),
             Role::Worker => request.workers.push(who.machine.clone()),
@@ -220,6 +231,9 @@ impl Record {
 
     /// Takes a machine out, if it is in, and revokes its certificates.
     pub fn remove(&mut self, name: &str, now: i64) -> Result<(), Error> {
+        if let Some(kubelet) = self.kubelets.as_mut().and_then(|all| all.remove(name)) {
+            return self.keys.revoke(&Vec::from_iter(kubelet.certificates), now);
+        }
         let Some((_, role)) = self.find(name) else { return Ok(()) };
         if role == Role::Master && self.settings.plan.masters.len() == 1 {
             return refuse(format!("{name} is the last master: let another one join first"));
@@ -235,6 +249,7 @@ impl Record {
             return refuse(format!("{} is the name of a worker: pass another --name", master.machine.name));
         }
         self.check_names(&master.machine, Role::Master, None)?;
+        self.check_no_kubelet_is(&master.machine)?;
         let mut lost: Vec<String> = self.settings.plan.masters.iter().map(|lost| lost.name.clone()).collect();
         self.machines.retain(|name, _| !lost.contains(name));
         lost.retain(|name| *name != master.machine.name);
@@ -295,8 +310,9 @@ impl Record {
         }
         self.keys.drop_old_token_keys(now);
         self.tokens.retain(|_, token| now < token.expires_unix_s);
-        for known in self.machines.values_mut() {
-            known.certificates.retain(|issued| self.keys.accepts(issued, now));
+        let of_kubelets = self.kubelets.iter_mut().flatten().map(|(_, kubelet)| &mut kubelet.certificates);
+        for certificates in self.machines.values_mut().map(|known| &mut known.certificates).chain(of_kubelets) {
+            certificates.retain(|issued| self.keys.accepts(issued, now));
         }
         Ok(())
     }

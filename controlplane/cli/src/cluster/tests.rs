@@ -23,17 +23,17 @@ use crate::{
 
 const YEAR_S: i64 = 365 * DAY_S;
 
-fn now() -> i64 {
+pub(super) fn now() -> i64 {
     Env::os().unix_time_s()
 }
 
-fn who(text: &str) -> Identity {
+pub(super) fn who(text: &str) -> Identity {
     let role = if text.starts_with('m') { Role::Master } else { Role::Worker };
     Identity { machine: machine(text).unwrap(), role, secret: new_secret(), command: "join".into() }
 }
 
 /// One master, with the tokens `master` and `worker`.
-fn founded() -> Record {
+pub(super) fn founded() -> Record {
     let first = who("m1=127.0.0.1");
     let request = plan::PlanRequest { masters: vec![first.machine.clone()], ..Default::default() };
     let plan = plan::join(None, request).unwrap().plan;
@@ -45,7 +45,7 @@ fn founded() -> Record {
     record
 }
 
-fn admit(record: &mut Record, text: &str) -> Identity {
+pub(super) fn admit(record: &mut Record, text: &str) -> Identity {
     let who = who(text);
     record.admit(&who, Some(&who.role.to_string()), who.machine.address, now()).unwrap();
     who

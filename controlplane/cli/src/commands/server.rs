@@ -181,7 +181,7 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
     }
     if let Some(keys) = joined {
         let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
-        keys.start(&env, master.store().kv(), arguments.backup_dir.as_deref(), encryption).await?;
+        keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
     }
     let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
     state.discard_damaged().await;

@@ -39,6 +39,7 @@ const PACKAGED_UNIT_DIR: &str = "/lib/systemd/system";
 pub const SERVER_UNIT: &str = "keelstone-server.service";
 pub const AGENT_UNIT: &str = "keelstone-agent.service";
 pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
+pub const KUBEADM_UNIT: &str = "keelstone-kubeadm.service";
 pub const PODS_UNIT: &str = "keelstone-pods.service";
 pub const RUNTIME_UNIT: &str = "containerd.service";
 

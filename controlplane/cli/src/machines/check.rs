@@ -10,7 +10,7 @@ use super::plan::Plan;
 /// The longest name that is a label of DNS.
 const NAME_LETTERS_MAX: usize = 63;
 /// The default of `--service-cluster-ip-range`, whose first address is in the masters' certificates.
-const SERVICE_RANGE: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(10, 96, 0, 0)), 16);
+pub const SERVICE_RANGE: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(10, 96, 0, 0)), 16);
 /// The names of files that lie beside the machines' files.
 const RESERVED: [&str; 15] = [
     "pki",

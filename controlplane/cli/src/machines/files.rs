@@ -1,6 +1,7 @@
 //! Pure: the text of what a machine is given.
 
 use base64::{engine::general_purpose::STANDARD, Engine};
+use ipnet::IpNet;
 use keelstone_access::authz::removed;
 use serde_json::{json, Map, Value};
 
@@ -144,14 +145,14 @@ fn unit(packaged: &str, name: &str, flags: &[Flag<'_>], more: &[Flag<'_>]) -> St
 }
 
 /// The network of a worker's pods, for containerd. Routes join it with the pod networks of the other workers.
-pub fn pod_network(worker: &Worker) -> String {
-    let everywhere = if worker.pod_cidr.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" };
+pub fn pod_network(pod_cidr: IpNet) -> String {
+    let everywhere = if pod_cidr.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" };
     let network = json!({
         "cniVersion": "0.4.0",
         "name": POD_NETWORK_NAME,
         "plugins": [
             {"type": "bridge", "bridge": POD_BRIDGE, "isGateway": true, "hairpinMode": true,
-             "ipam": {"type": "host-local", "ranges": [[{"subnet": worker.pod_cidr.to_string()}]], "routes": [{"dst": everywhere}]}},
+             "ipam": {"type": "host-local", "ranges": [[{"subnet": pod_cidr.to_string()}]], "routes": [{"dst": everywhere}]}},
             {"type": "portmap", "capabilities": {"portMappings": true}},
         ],
     });
@@ -309,7 +310,7 @@ mod tests {
             server_unit(&plan, master, &[]),
             install_master(&plan, master),
             agent_unit(&plan, worker, &[]),
-            pod_network(worker),
+            pod_network(worker.pod_cidr),
             install_worker(&plan, &worker.machine),
             next_steps("cluster", &change, true),
             encryption(&[0; 32]),

@@ -22,6 +22,7 @@ use keelstone_proxy::IpNet;
 
 use self::plan::{Change, Plan, PlanRequest};
 pub use self::{
+    check::SERVICE_RANGE,
     files::{ENCRYPTION, SNAPSHOT},
     plan::{Imported, Machine},
 };
@@ -238,7 +239,7 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
         let own = dir.join(name);
         write(&own.join("node.kubeconfig"), &kubeconfig(name, &masters)?, 0o600)?;
         write(&own.join("services.kubeconfig"), &kubeconfig(&services_file(name), &masters)?, 0o600)?;
-        write(&own.join(POD_NETWORK), &files::pod_network(worker), 0o644)?;
+        write(&own.join(POD_NETWORK), &files::pod_network(worker.pod_cidr), 0o644)?;
         write(&own.join(AGENT_UNIT), &files::agent_unit(plan, worker, &[]), 0o644)?;
         write(&own.join(PODS_UNIT), files::PODS, 0o644)?;
         if plan.serves_ingresses(name) {

@@ -87,7 +87,7 @@ pub struct Imported {
 }
 
 /// Ranges of addresses as people write them.
-mod text {
+pub mod text {
     use keelstone_proxy::IpNet;
     use serde::{de::Error, Deserialize, Deserializer, Serializer};
 
@@ -114,6 +114,8 @@ pub struct PlanRequest {
     pub ingress: bool,
     pub ingress_workers: Option<Vec<String>>,
     pub imported: Option<Imported>,
+    /// The pod CIDRs of nodes that are not in the plan.
+    pub taken_ranges: Vec<IpNet>,
 }
 
 /// The changes that a call makes.
@@ -236,7 +238,7 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
             "this cluster came from kubeadm, and its network plug-in is not ours: add nodes with `kubeadm join`".into(),
         );
     }
-    moved.extend(plan.take_workers(workers)?);
+    moved.extend(plan.take_workers(workers, &request.taken_ranges)?);
     let mut returning: Vec<String> = plan.workers().into_iter().map(|worker| worker.name).collect();
     returning.retain(|name| plan.removed_workers.remove(name));
     check::check(&plan, known.as_ref())?;
@@ -290,7 +292,7 @@ impl Plan {
     }
 
     /// Returns the workers that have another address now.
-    fn take_workers(&mut self, workers: Vec<Machine>) -> Result<Vec<String>, String> {
+    fn take_workers(&mut self, workers: Vec<Machine>, taken: &[IpNet]) -> Result<Vec<String>, String> {
         let mut moved = Vec::new();
         for machine in workers {
             match self.nodes.iter_mut().find(|worker| worker.machine.name == machine.name) {
@@ -300,7 +302,7 @@ impl Plan {
                     worker.machine = machine;
                 }
                 None => {
-                    let pod_cidr = free_range(self)?;
+                    let pod_cidr = free_range(self, taken)?;
                     self.nodes.push(Worker { machine, pod_cidr });
                 }
             }
@@ -322,11 +324,13 @@ impl Plan {
     }
 }
 
-/// The first range for pods that no worker has. The first of all is left out: its addresses look like the cluster's.
-fn free_range(plan: &Plan) -> Result<IpNet, String> {
+/// The first range for pods that no worker has and that is not `taken`. The first of all is left out: its addresses look
+/// like the cluster's.
+pub fn free_range(plan: &Plan, taken: &[IpNet]) -> Result<IpNet, String> {
     let prefix = if plan.cluster_cidr.addr().is_ipv4() { NODE_PREFIX_V4 } else { NODE_PREFIX_V6 };
     let ranges = plan.cluster_cidr.subnets(prefix).map_err(|_| format!("{} is too small", plan.cluster_cidr))?;
-    let mut free = ranges.skip(1).filter(|range| plan.nodes.iter().all(|worker| worker.pod_cidr != *range));
+    let taken: BTreeSet<&IpNet> = plan.nodes.iter().map(|worker| &worker.pod_cidr).chain(taken).collect();
+    let mut free = ranges.skip(1).filter(|range| !taken.contains(range));
     free.next().ok_or_else(|| format!("{} has no room for the pods of one more worker", plan.cluster_cidr))
 }
 

@@ -17,12 +17,12 @@ use clap::Args;
 use keelstone_agent::{containerd, Runtime};
 
 use crate::{
-    host::{self, pods, service::Service, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, SERVER_UNIT},
+    host::{self, pods, service::Service, AGENT_UNIT, INGRESS_UNIT, KUBEADM_UNIT, PODS_UNIT, SERVER_UNIT},
     Failure,
 };
 
 /// In the order in which they are stopped.
-const UNITS: [&str; 4] = [INGRESS_UNIT, AGENT_UNIT, PODS_UNIT, SERVER_UNIT];
+const UNITS: [&str; 5] = [INGRESS_UNIT, KUBEADM_UNIT, AGENT_UNIT, PODS_UNIT, SERVER_UNIT];
 /// The agent's folders outside its own, at the kubelet's places.
 const LOG_DIRS: [&str; 2] = ["/var/log/pods", "/var/log/containers"];
 /// Where the CNI plug-ins and their caller keep what they have handed out.
@@ -71,10 +71,14 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     }
     if let Some(agent) = &worker {
         remove_pods(agent, arguments.force).await?;
-        remove_pod_network()?;
-        network::remove_workers(agent).await?;
     }
-    if master.is_some() || worker.is_some() {
+    // The kubelet's pods and folders are for `kubeadm reset` to remove.
+    let has_pod_network = worker.is_some() || Path::new(host::UNIT_DIR).join(KUBEADM_UNIT).is_file();
+    if has_pod_network {
+        remove_pod_network()?;
+        network::remove_workers(&worker.map(|agent| agent.value("bridge")).unwrap_or_default()).await?;
+    }
+    if master.is_some() || has_pod_network {
         network::remove_routes()?;
     }
     // The flags are in the last of these folders, and may name the others.

@@ -52,8 +52,8 @@ pub fn remove_virtual_ip(master: &Service) {
     }
 }
 
-/// Removes a worker's tables, rules, interfaces and announced addresses.
-pub async fn remove_workers(agent: &Service) -> Result<(), Failure> {
+/// Removes a worker's tables, rules, interfaces and announced addresses. `bridge` is that of the runtime `process`.
+pub async fn remove_workers(bridge: &str) -> Result<(), Failure> {
     if host::has_program("nft") {
         println!("removing the rules of Services and network policies");
         keelstone_proxy::clean_up().await?;
@@ -67,7 +67,6 @@ pub async fn remove_workers(agent: &Service) -> Result<(), Failure> {
             println!("removed the pods' host ports from {program}");
         }
     }
-    let bridge = agent.value("bridge");
     let is_ours = |name: &str| INTERFACES.contains(&name) || name == bridge;
     for interface in listed("ip", &["-json", "address"], "") {
         let name = text(&interface["ifname"]);

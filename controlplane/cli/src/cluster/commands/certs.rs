@@ -103,7 +103,11 @@ fn rows(file: &Path, now: i64) -> Vec<[String; 5]> {
 
 async fn rotate(revoke_tokens: bool, timeout: Duration) -> Result<(), Failure> {
     let now = Env::os().unix_time_s();
-    change_keys(|record| record.keys.begin_rotation(now), timeout).await?;
+    let begin = |record: &mut Record| {
+        record.check_no_kubelets("a kubelet cannot follow a rotation, and must join again after it")?;
+        record.keys.begin_rotation(now)
+    };
+    change_keys(begin, timeout).await?;
     if revoke_tokens {
         eprintln!("pods get new tokens");
         sleep(TOKEN_RENEWAL_TIME).await;

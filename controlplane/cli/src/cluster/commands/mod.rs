@@ -3,6 +3,7 @@
 pub mod certs;
 pub mod init;
 pub mod join;
+pub mod kubeadm;
 pub mod remove;
 pub mod restore;
 pub mod token;

@@ -16,7 +16,7 @@ const NAMED_PODS_MAX: usize = 5;
 
 #[derive(Args)]
 pub struct RemoveArguments {
-    /// The name of a master or a worker.
+    /// The name of a master, a worker or a node of kubeadm.
     name: String,
     /// Removes a worker that still has pods. Only for a machine that is off: its pods start elsewhere at once.
     #[arg(long)]
@@ -27,17 +27,20 @@ pub async fn run(arguments: RemoveArguments) -> Result<(), Failure> {
     let (name, now) = (&arguments.name, Env::os().unix_time_s());
     let mut keys = MasterKeys::installed()?;
     keys.record = keys.store()?.read().await?;
-    let Some((machine, role)) = keys.record.find(name) else {
-        let all: Vec<String> = keys.record.settings.plan.machines().into_iter().map(|machine| machine.name).collect();
+    let (found, is_kubelet) = (keys.record.find(name), keys.record.kubelet(name).is_some());
+    if found.is_none() && !is_kubelet {
+        let machines = keys.record.settings.plan.machines().into_iter().map(|machine| machine.name);
+        let all: Vec<String> = machines.chain(keys.record.all_kubelets().map(|(name, _)| name.clone())).collect();
         return Err(Failure::Usage(format!("the cluster has no machine {name}, but {}", all.join(", "))));
-    };
+    }
+    let master = found.filter(|(_, role)| *role == Role::Master).map(|(machine, _)| machine);
     // On a copy: what the record would refuse must not be begun.
     keys.record.clone().remove(name, now)?;
     // The record goes last, because a repetition finds the machine by it.
-    match role {
-        Role::Master => remove_member(&keys, &machine).await?,
-        Role::Worker if arguments.force => delete_node(&keys, name).await?,
-        Role::Worker => {
+    match &master {
+        Some(master) => remove_member(&keys, master).await?,
+        None if arguments.force => delete_node(&keys, name).await?,
+        None => {
             check_drained(&keys, name).await?;
             delete_node(&keys, name).await?;
         }
@@ -45,12 +48,13 @@ pub async fn run(arguments: RemoveArguments) -> Result<(), Failure> {
     eprintln!("revoking the certificates of {name}");
     keys.store()?.update(|record| record.remove(name, now)).await?;
     sleep(FOLLOW_TIME).await;
-    if role == Role::Worker {
+    if master.is_none() {
         // Its agent may have registered again before the revocation.
         delete_node(&keys, name).await?;
     }
-    println!("{name} is removed, and its certificates are revoked. If the machine still exists, run `keelstone reset` on it.");
-    if role == Role::Master {
+    let reset = if is_kubelet { "`kubeadm reset` and `keelstone reset`" } else { "`keelstone reset`" };
+    println!("{name} is removed, and its certificates are revoked. If the machine still exists, run {reset} on it.");
+    if master.is_some() {
         println!(
             "A master has the authorities' keys: if its disk may be in other hands, run `keelstone certs rotate`."
         );
