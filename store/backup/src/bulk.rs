@@ -1,10 +1,16 @@
-//! Writes of large files on a disk that a running store uses too.
+//! Large files on a machine whose disk and processors a running store uses too.
 
-use std::io;
+use std::{io, time::Duration};
 
 use keelstone_env::DiskFile;
+use tokio::time::{sleep_until, Instant};
 
-use crate::constants::UNSYNCED_BYTES_MAX;
+use crate::constants::{BULK_BYTES_PER_S_MAX, UNSYNCED_BYTES_MAX};
+
+/// Waits until `bytes`, whose transfer began at `begun`, are within [`BULK_BYTES_PER_S_MAX`].
+pub async fn throttle(begun: Instant, bytes: u64) {
+    sleep_until(begun + Duration::from_millis(bytes.saturating_mul(1000) / BULK_BYTES_PER_S_MAX)).await;
+}
 
 /// Writes the next `bytes` of a file, and syncs at every multiple of [`UNSYNCED_BYTES_MAX`]: the syncs of the store's log
 /// wait behind all that the disk is given at once. What lies behind the last multiple stays unsynced. Blocks.
@@ -60,6 +66,15 @@ mod tests {
             self.lengths.push(self.len()?);
             Ok(())
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_transfer_above_the_limit_waits() {
+        let begun = Instant::now();
+        throttle(begun, 3 * BULK_BYTES_PER_S_MAX).await;
+        assert_eq!(begun.elapsed().as_secs(), 3);
+        throttle(begun, 2 * BULK_BYTES_PER_S_MAX).await;
+        assert_eq!(begun.elapsed().as_secs(), 3);
     }
 
     proptest! {

@@ -19,6 +19,8 @@ pub const BOLT_NESTING_MAX: usize = 16;
 pub const COPY_BYTES: usize = 1 << 20;
 /// The part of a full backup or a download that is written and not yet synced, in bytes; at the limit it is synced.
 pub const UNSYNCED_BYTES_MAX: u64 = 256 << 10;
+/// The rate of a periodic full backup, and of the upload of any, in bytes a second; above it they pause.
+pub const BULK_BYTES_PER_S_MAX: u64 = 16 << 20;
 /// A message of `Maintenance.Snapshot`, in bytes; etcd's.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 32 << 10;
 /// A log segment is closed once it is this long, in bytes.

@@ -11,5 +11,5 @@ pub mod constants;
 mod error;
 pub mod etcd;
 
-pub use bulk::write_in_steps;
+pub use bulk::{throttle, write_in_steps};
 pub use error::BackupError;

@@ -7,7 +7,7 @@ use std::{
 
 use keelstone_backup::{
     archive::{Folder, Target},
-    BackupError,
+    throttle, BackupError,
 };
 use tokio::time::Instant;
 
@@ -142,9 +142,9 @@ impl Uploader {
             if self.remote.env.now() > end {
                 break;
             }
-            let source = Arc::clone(&upload.source);
+            let (source, begun, bytes) = (Arc::clone(&upload.source), self.remote.env.now(), range.end - range.start);
             let read = move || {
-                let mut plain = vec![0; usize::try_from(range.end - range.start).unwrap_or(0)];
+                let mut plain = vec![0; usize::try_from(bytes).unwrap_or(0)];
                 source.read_exact_at(&mut plain, range.start).map(|()| plain)
             };
             let plain = match self.remote.env.offload(read).await {
@@ -159,6 +159,9 @@ impl Uploader {
             self.garbage.remove(&name);
             self.uploaded_bytes += self.remote.write(&self.dir, &name, plain).await?;
             upload.done += 1;
+            if kind == "full" {
+                throttle(begun, bytes).await;
+            }
         }
         Ok(())
     }

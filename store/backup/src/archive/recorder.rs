@@ -24,7 +24,7 @@ use super::{
 use crate::{
     constants::{FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES},
     etcd::EtcdFile,
-    write_in_steps, BackupError,
+    throttle, write_in_steps, BackupError,
 };
 
 /// The settings of a backup.
@@ -63,6 +63,13 @@ pub struct Recorder {
     progress: watch::Sender<Progress>,
     /// Held while the log is written, so that nothing is under way any more when [`Recorder::run`] returns.
     writing: Arc<Mutex<()>>,
+}
+
+/// How fast a full backup is taken. One that a user or the log waits for is not throttled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Speed {
+    Unlimited,
+    Throttled,
 }
 
 impl Recorder {
@@ -123,7 +130,7 @@ impl Recorder {
     pub async fn full_once(&self) -> Result<i64, BackupError> {
         let full = async {
             let cluster_id = self.check_cluster().await?;
-            let revision = self.full().await?;
+            let revision = self.full(Speed::Unlimited).await?;
             // A log that is further says more, and belongs to the same cluster.
             if self.blocking(read_progress).await?.is_none_or(|said| said.revision < revision) {
                 self.tell(&Log::after(revision), cluster_id).await?;
@@ -164,7 +171,7 @@ impl Recorder {
                         self.compare_leases(&mut log).await?;
                     }
                     if full.is_none() && now >= next_full {
-                        full = Some(Box::pin(self.full()));
+                        full = Some(Box::pin(self.full(Speed::Throttled)));
                     }
                     self.tell(&log, cluster_id).await?;
                 }
@@ -235,12 +242,12 @@ impl Recorder {
 
     /// A full backup, and a log that begins behind it.
     async fn begin_chain(&self) -> Result<Log, Broken> {
-        let revision = self.full().await?;
+        let revision = self.full(Speed::Unlimited).await?;
         Ok(Log::after(revision))
     }
 
     /// Receives a full backup, checks it and gives it its name; then old ones go.
-    async fn full(&self) -> Result<i64, Broken> {
+    async fn full(&self, speed: Speed) -> Result<i64, Broken> {
         self.check_owner().await?;
         let mut stream = self.source.snapshot().await?;
         let first = first_bytes(&mut stream).await?;
@@ -250,12 +257,15 @@ impl Recorder {
         let (folder, path) = (self.folder.clone(), incoming.clone());
         let created = move || folder.disk().open(&path, OpenMode::CreateNew).map_err(BackupError::at(&path));
         let mut file: Box<dyn DiskFile> = self.env.offload(created).await?;
-        let (mut offset, mut next) = (0, Some(first));
+        let (begun, mut offset, mut next) = (self.env.now(), 0, Some(first));
         while let Some(bytes) = next {
             let at = offset;
             offset += bytes.len() as u64;
             let written = self.env.offload(move || write_in_steps(&mut *file, &bytes, at).map(|()| file)).await;
             file = written.map_err(BackupError::at(&incoming))?;
+            if speed == Speed::Throttled {
+                throttle(begun, offset).await;
+            }
             next = stream.next().await.transpose()?;
         }
         let (folder, keep) = (self.folder.clone(), self.options.keep);
