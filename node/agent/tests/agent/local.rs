@@ -3,11 +3,9 @@
 use std::{
     fs::{self, File, Permissions},
     os::unix::fs::{MetadataExt, PermissionsExt},
-    path::Path,
 };
 
 use keelstone_programs::run;
-use nix::sys::statvfs::statvfs;
 use serde_json::{json, Value};
 
 use super::{may_mount, outage::Process, World};
@@ -15,7 +13,7 @@ use super::{may_mount, outage::Process, World};
 /// A loop device on a file of 8 MiB, for as long as this lives.
 struct Disk {
     device: String,
-    file: tempfile::NamedTempFile,
+    _file: tempfile::NamedTempFile,
 }
 
 impl Disk {
@@ -24,7 +22,7 @@ impl Disk {
         file.as_file().set_len(8 << 20).unwrap();
         let device = run("mkfs.ext4", &["-V"], "").and(run("losetup", &["-f", "--show", file.path().to_str()?], ""));
         let device = device.inspect_err(|error| keelstone_skip::test(format!("no loop device: {error}"))).ok()?;
-        Some(Self { device: device.trim().to_owned(), file })
+        Some(Self { device: device.trim().to_owned(), _file: file })
     }
 }
 
@@ -80,7 +78,7 @@ async fn a_folder_goes_to_the_pods_group_once_and_not_at_each_start() {
 }
 
 #[tokio::test]
-async fn a_blank_device_gets_a_file_system_that_outlives_its_pods_and_grows() {
+async fn a_blank_device_gets_a_file_system_that_outlives_its_pods() {
     let Some(disk) = Disk::new() else { return };
     let world = World::new();
     let agent = Process::start(&world).await;
@@ -92,20 +90,30 @@ async fn a_blank_device_gets_a_file_system_that_outlives_its_pods_and_grows() {
     end(&world, "a").await;
     assert!(!is_mounted(&disk));
 
-    disk.file.as_file().set_len(32 << 20).unwrap();
-    run("losetup", &["-c", &disk.device], "").unwrap();
-    world.edit("persistentvolumes", "", "pv", |volume| volume["spec"]["capacity"]["storage"] = json!("32Mi"));
     for pod in ["b", "c"] {
         world.pod(pod, spec.clone());
         world.phase(pod, "Running").await;
         assert_eq!(fs::read_to_string(data().join("file")).unwrap(), "kept");
     }
-    let status = || world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
-    world.until("the claim shows the new size", || status()["capacity"]["storage"] == "32Mi").await;
-    let bytes = |path: &Path| statvfs(path).map(|found| found.blocks() * found.fragment_size()).unwrap();
-    assert!(bytes(&data()) > 16 << 20);
     end(&world, "b").await;
     end(&world, "c").await;
+}
+
+/// The growth of a device's file system needs `CAP_SYS_RESOURCE`, which containers lack: `make e2e-machines` has that case.
+#[tokio::test]
+async fn a_claim_gets_the_size_of_its_grown_volume() {
+    if !may_mount() {
+        return;
+    }
+    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
+    let _agent = Process::start(&world).await;
+    let spec = claim(&world, json!({"path": folder.path()}), false);
+    world.edit("persistentvolumes", "", "pv", |volume| volume["spec"]["capacity"]["storage"] = json!("32Mi"));
+    world.pod("a", spec);
+    world.event("FileSystemResizeSuccessful: ").await;
+    let status = || world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
+    world.until("the claim shows the new size", || status()["capacity"]["storage"] == "32Mi").await;
+    end(&world, "a").await;
 }
 
 #[tokio::test]

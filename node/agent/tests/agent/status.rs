@@ -82,12 +82,9 @@ async fn a_resize_of_the_whole_pod_is_allocated_or_refused() {
     assert_eq!(world.status("web")["allocatedResources"], json!({"cpu": "1"}));
     world.edit("pods", "default", "web", |pod| pod["spec"]["resources"] = cpu("2"));
     world.event("ResizeStarted: Pod resize started: ").await;
-    // The hollow runtime resizes nothing.
-    world.event("ResizeError: Pod resize error: ").await;
-    world.until("allocated", || world.status("web")["allocatedResources"] == json!({"cpu": "2"})).await;
-    assert_eq!(world.status("web")["resources"], cpu("1"));
-    world.edit("pods", "default", "web", |pod| pod["spec"]["resources"] = cpu("1"));
     world.event("ResizeCompleted: Pod resize completed: ").await;
+    world.until("resized", || world.status("web")["resources"] == cpu("2")).await;
+    assert_eq!(world.status("web")["allocatedResources"], json!({"cpu": "2"}));
 }
 
 #[tokio::test]
