@@ -116,3 +116,7 @@ pub(crate) const PROBES_MAX: usize = 256;
 pub(crate) const PROBE_WITNESSES_MAX: usize = 16;
 /// The pause after a node's condition could not be written.
 pub(crate) const PROBE_WRITE_RETRY_MS: u64 = 1_000;
+/// A pod that empties a volume is stopped after this time; the next one goes on with what is left.
+pub const RECYCLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(60 * 60);
+/// The least time between two attempts to empty a volume.
+pub const RECYCLE_RETRY: std::time::Duration = std::time::Duration::from_secs(60);

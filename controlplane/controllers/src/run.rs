@@ -45,7 +45,7 @@ use crate::{
     storage_migration::StorageMigration,
     taint_eviction::TaintEviction,
     token_secrets::TokenSecrets,
-    volumes::{AttributesClassKeeper, ClaimBinder, EphemeralVolumes, VolumeKeeper},
+    volumes::{AttributesClassKeeper, ClaimBinder, EphemeralVolumes, UnusedClaims, VolumeKeeper, VolumeRecycler},
 };
 
 /// Runs all controllers under one leadership, until it ends. Dropping the future stops them all at once.
@@ -123,6 +123,8 @@ fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfi
         StorageMigration::controller(client, informers),
         ClaimBinder::controller(client, informers),
         VolumeKeeper::controller(client, informers),
+        VolumeRecycler::controller(client, informers),
+        UnusedClaims::controller(client, informers),
         EphemeralVolumes::controller(client, informers),
         ClaimMaker::controller(client, informers),
         ClaimKeeper::controller(client, informers),

@@ -11,10 +11,7 @@ pub fn counts(quota: &Value, group: &str, resource: &str, object: &Value) -> boo
         let scope = scope.as_str().unwrap_or_default();
         match (group, resource) {
             ("", "pods") => of_pod(&object["spec"], scope, operator, values),
-            ("", "persistentvolumeclaims") => {
-                scope == "VolumeAttributesClass"
-                    && is_in(&object["spec"]["volumeAttributesClassName"], operator, values)
-            }
+            ("", "persistentvolumeclaims") => scope == "VolumeAttributesClass" && of_claim(object, operator, values),
             _ => false,
         }
     };
@@ -33,6 +30,21 @@ fn of_pod(spec: &Value, scope: &str, operator: &str, values: &Value) -> bool {
             ["podAffinity", "podAntiAffinity"].iter().any(|kind| looks_elsewhere(&spec["affinity"][kind]))
         }
         _ => false,
+    }
+}
+
+/// While the attributes of its volume change, a claim counts for each class that it has or is to get.
+fn of_claim(claim: &Value, operator: &str, values: &Value) -> bool {
+    let status = &claim["status"];
+    let names = [
+        &claim["spec"]["volumeAttributesClassName"],
+        &status["currentVolumeAttributesClassName"],
+        &status["modifyVolumeStatus"]["targetVolumeAttributesClassName"],
+    ];
+    let mut names = names.into_iter().filter(|name| name.as_str().is_some_and(|name| !name.is_empty())).peekable();
+    match names.peek() {
+        None => is_in(&Value::Null, operator, values),
+        Some(_) => names.any(|name| is_in(name, operator, values)),
     }
 }
 
@@ -89,5 +101,19 @@ mod tests {
         assert!(class("In", json!(["high"])) && class("Exists", Value::Null) && class("NotIn", json!(["low"])));
         assert!(!class("In", json!(["low"])) && !class("DoesNotExist", Value::Null));
         assert!(!counts(&json!({"spec": {"scopes": ["BestEffort"]}}), "", "secrets", &json!({})));
+    }
+
+    #[test]
+    fn a_claim_counts_for_its_old_and_its_new_attributes_class() {
+        let changing = json!({"spec": {"volumeAttributesClassName": "new"}, "status": {"currentVolumeAttributesClassName": "old"}});
+        for (claim, operator, class, wanted) in [
+            (&changing, "In", "old", true),
+            (&changing, "In", "new", true),
+            (&changing, "In", "other", false),
+            (&changing, "DoesNotExist", "", false),
+            (&json!({}), "DoesNotExist", "", true),
+        ] {
+            assert_eq!(of_claim(claim, operator, &json!([class])), wanted, "{operator} {class}");
+        }
     }
 }

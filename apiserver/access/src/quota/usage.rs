@@ -88,7 +88,9 @@ fn of_service(service: &Value) -> Amounts {
 }
 
 fn of_claim(claim: &Value) -> Amounts {
-    let class = claim["spec"]["storageClassName"].as_str().unwrap_or_default();
+    // The binder, too, prefers the old annotation.
+    let annotated = claim["metadata"]["annotations"]["volume.beta.kubernetes.io/storage-class"].as_str();
+    let class = annotated.or(claim["spec"]["storageClassName"].as_str()).unwrap_or_default();
     let own = [("persistentvolumeclaims", Some(Quantity::from_units(1))), ("requests.storage", storage(claim))];
     let mut used = Amounts::new();
     for (name, amount) in own {
@@ -134,6 +136,8 @@ mod tests {
         assert!(service(json!({"type": "NodePort", "ports": ports})).ends_with("services.nodeports=2"));
         let few = json!({"type": "LoadBalancer", "allocateLoadBalancerNodePorts": false, "ports": ports});
         assert_eq!(service(few), "services=1 services.loadbalancers=1 services.nodeports=1");
+        let annotated = json!({"metadata": {"annotations": {"volume.beta.kubernetes.io/storage-class": "gold"}}});
+        assert!(of_claim(&annotated).contains_key("gold.storageclass.storage.k8s.io/persistentvolumeclaims"));
         let claim = json!({"spec": {"storageClassName": "gold", "resources": {"requests": {"storage": "1Gi"}}}});
         assert_eq!(
             shown("persistentvolumeclaims", claim),

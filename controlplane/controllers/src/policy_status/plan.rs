@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_cel::{kind_type, policy::type_faults, Type};
 use keelstone_machinery::{
@@ -7,22 +7,42 @@ use keelstone_machinery::{
 };
 use serde_json::{json, Value};
 
+use super::custom::custom_type;
 use crate::{common::discovery::ServedResource, constants::CHECKED_KINDS_MAX};
 
 /// The status that a policy is to have: what is wrong with its expressions for the kinds that its rules name. `None` if it has
 /// it.
 pub fn plan(policy: &Value, served: &[ServedResource]) -> Option<Value> {
+    plan_with(policy, served, &[])
+}
+
+/// The names of the CustomResourceDefinitions that the kinds of a policy and of its parameters would have.
+pub(super) fn definition_names(policy: &Value, served: &[ServedResource]) -> BTreeSet<String> {
+    let spec = &policy["spec"];
+    let named = kinds(&spec["matchConstraints"]["resourceRules"], served).into_iter().chain(param_kind(spec));
+    let name = |kind: GroupVersionKind| {
+        let resource = served.iter().find(|resource| resource.gvr.group == kind.group && resource.kind == kind.kind)?;
+        Some(format!("{}.{}", resource.gvr.resource, kind.group))
+    };
+    named.filter(|kind| Facts::global().kind(kind).is_none()).filter_map(name).collect()
+}
+
+fn param_kind(spec: &Value) -> Option<GroupVersionKind> {
+    let (group, version) = parse_api_version(spec["paramKind"]["apiVersion"].as_str()?);
+    Some(GroupVersionKind::new(group, version, spec["paramKind"]["kind"].as_str()?))
+}
+
+/// [`plan`], with the kinds of these CustomResourceDefinitions beside the built-in ones.
+pub(super) fn plan_with(policy: &Value, served: &[ServedResource], definitions: &[Value]) -> Option<Value> {
     let (generation, status) = (&policy["metadata"]["generation"], &policy["status"]);
     if status["observedGeneration"] == *generation && status["typeChecking"].is_object() {
         return None;
     }
     let (spec, mut found) = (&policy["spec"], BTreeMap::<String, Vec<String>>::new());
-    let params = &spec["paramKind"];
-    let text = |name: &str| params[name].as_str().unwrap_or_default();
-    let (group, version) = parse_api_version(text("apiVersion"));
-    let of_kind = |kind: &GroupVersionKind| kind_type(Facts::global(), kind);
-    let params =
-        params.is_object().then(|| of_kind(&GroupVersionKind::new(group, version, text("kind"))).unwrap_or(Type::Dyn));
+    let of_kind = |kind: &GroupVersionKind| {
+        kind_type(Facts::global(), kind).or_else(|| definitions.iter().find_map(|one| custom_type(one, kind)))
+    };
+    let params = param_kind(spec).map(|kind| of_kind(&kind).unwrap_or(Type::Dyn));
     for kind in kinds(&spec["matchConstraints"]["resourceRules"], served) {
         let Some(ty) = of_kind(&kind) else { continue };
         for (place, fault) in type_faults(spec, ty, params.clone()) {

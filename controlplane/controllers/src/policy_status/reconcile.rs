@@ -3,10 +3,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicy;
 use keelstone_client::{Client, Object, Patch, PatchOptions, Store};
+use keelstone_machinery::gvk::GroupVersionResource;
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 use serde_json::json;
 
-use super::plan::plan;
+use super::plan::{definition_names, plan_with};
 use crate::common::discovery;
 
 /// Keeps the status of ValidatingAdmissionPolicies.
@@ -43,7 +44,14 @@ impl Reconciler for PolicyStatus {
         }
         let served = discovery::served(&self.client).await?;
         let object = serde_json::to_value(&*policy).unwrap_or_default();
-        let Some(status) = plan(&object, &served.resources) else { return Ok(Action::Done) };
+        let api =
+            self.client.dynamic(&GroupVersionResource::new("apiextensions.k8s.io", "v1", "customresourcedefinitions"));
+        let mut definitions = Vec::new();
+        for name in definition_names(&object, &served.resources) {
+            // A kind of an aggregated API has none.
+            definitions.extend(api.get_opt(&name).await?.map(|definition| definition.0));
+        }
+        let Some(status) = plan_with(&object, &served.resources, &definitions) else { return Ok(Action::Done) };
         let patch = Patch::Merge(json!({
             "metadata": {"uid": policy.uid(), "resourceVersion": policy.resource_version()}, "status": status,
         }));

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::constants::CONTROLLER_WORKERS;
 
-const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const OLD_STORAGE_PROVISIONER: &str = "volume.beta.kubernetes.io/storage-provisioner";
 /// Index of claims that name no volume.
@@ -132,9 +132,7 @@ impl ClaimBinder {
             claim = self.patch(&claim, json!({"metadata": metadata, "spec": {"volumeName": volume.name()}})).await?;
         }
         if !is_bound(&claim) {
-            let has = volume.spec.unwrap_or_default();
-            let status = json!({"phase": "Bound", "accessModes": has.access_modes, "capacity": has.capacity});
-            self.show(&claim, status).await?;
+            self.show(&claim, claim::bound_status(&volume)).await?;
         }
         Ok(())
     }
@@ -192,7 +190,8 @@ impl ClaimBinder {
             return Ok(false);
         }
         if claim.status.as_ref().and_then(|status| status.phase.as_deref()) != Some("Lost") {
-            self.show(claim, json!({"phase": "Lost"})).await?;
+            let lost = json!({"phase": "Lost", "accessModes": null, "capacity": null, "currentVolumeAttributesClassName": null});
+            self.show(claim, lost).await?;
             self.events.warning(claim, "ClaimLost", why);
         }
         Ok(true)

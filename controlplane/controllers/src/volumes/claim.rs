@@ -5,13 +5,17 @@ use k8s_openapi::api::{
     storage::v1::StorageClass,
 };
 use keelstone_client::Object;
+use keelstone_machinery::quantity::Quantity;
 use keelstone_runtime::claims::{
     best, capacity, class_of, fits_a_folder, is_bound, is_reserved_for, serves, volume_of, waits_for_pod, wanted,
     FOLDER_PROVISIONER, NO_PROVISIONER, OLD_CLASS, SELECTED_NODE,
 };
+use serde_json::{json, Value};
 
 /// The binder has tied the claim to its volume once; if the volume goes, its data is lost.
 pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
+/// A resizer has grown the volume from this size, and its file system has not grown yet.
+const PRE_RESIZE_CAPACITY: &str = "volume.alpha.kubernetes.io/pre-resize-capacity";
 const DEFAULT_MARKS: [&str; 2] =
     ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
@@ -92,6 +96,20 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
     }
 }
 
+/// The status of a claim that has just got this volume.
+pub(super) fn bound_status(volume: &PersistentVolume) -> Value {
+    let has = volume.spec.clone().unwrap_or_default();
+    let mut status = json!({
+        "phase": "Bound", "accessModes": has.access_modes, "capacity": has.capacity,
+        "currentVolumeAttributesClassName": has.volume_attributes_class_name,
+    });
+    // The difference from the volume's size tells the node to grow the file system.
+    if let Some(size) = volume.annotation(PRE_RESIZE_CAPACITY).filter(|size| Quantity::parse(size).is_ok()) {
+        status["capacity"]["storage"] = size.into();
+    }
+    status
+}
+
 /// The class for a waiting claim that was made while no class was the default. Of several defaults the newest counts.
 pub fn late_class(claim: &PersistentVolumeClaim, classes: &[Arc<StorageClass>]) -> Option<String> {
     let is_open = claim.spec.as_ref().is_some_and(|spec| spec.storage_class_name.is_none());
@@ -141,8 +159,6 @@ fn keep(claim: &PersistentVolumeClaim, volume: Option<&Arc<PersistentVolume>>) -
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{json, Value};
-
     use super::*;
 
     fn claim(annotations: Value, volume: &str) -> PersistentVolumeClaim {

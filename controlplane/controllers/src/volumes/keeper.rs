@@ -95,9 +95,9 @@ impl Reconciler for VolumeKeeper {
         }
         let phase = volume::phase(&volume, claim.as_ref());
         let shown = volume.status.as_ref().and_then(|status| status.phase.as_deref());
-        if phase.is_some() && phase != shown {
-            let change =
-                json!({"metadata": {"resourceVersion": volume.resource_version()}, "status": {"phase": phase}});
+        // A released volume stays failed until it has been reclaimed.
+        if phase.is_some() && phase != shown && (phase, shown) != (Some("Released"), Some("Failed")) {
+            let change = json!({"metadata": {"resourceVersion": volume.resource_version()}, "status": {"phase": phase, "message": null}});
             api.patch_status(key, &Patch::Merge(change), &PatchOptions::default()).await?;
         }
         let Some(node) = folder::node_of(&volume) else { return Ok(Action::Done) };

@@ -8,9 +8,13 @@ mod ephemeral;
 mod folder;
 mod keeper;
 mod protect;
+mod recycler;
+mod unused;
 pub mod volume;
 
 pub use attributes_class::AttributesClassKeeper;
 pub use binder::ClaimBinder;
 pub use ephemeral::EphemeralVolumes;
 pub use keeper::VolumeKeeper;
+pub use recycler::VolumeRecycler;
+pub use unused::UnusedClaims;

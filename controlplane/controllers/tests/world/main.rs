@@ -19,4 +19,5 @@ mod replaced;
 mod reports;
 mod tokens;
 mod unreachable;
+mod volumes;
 mod workloads;

@@ -184,3 +184,33 @@ async fn a_stateful_set_controls_its_claims_unless_another_does() {
     let are_left = || async { world.names("persistentvolumeclaims", "default").await == ["data-db-1", "data-db-2"] };
     world.until("the claims of the other owner alone", are_left).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_is_checked_against_the_schemas_of_custom_resources() {
+    let world = start(&[]).await;
+    let spec = json!({"type": "object", "properties": {"replicas": {"type": "integer"}}});
+    let version = json!({"name": "v1", "served": true, "storage": true,
+        "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}});
+    let definition = json!({"metadata": {"name": "herds.example.com"}, "spec": {"group": "example.com",
+        "scope": "Namespaced", "names": {"plural": "herds", "kind": "Herd"}, "versions": [version]}});
+    world.create("customresourcedefinitions", definition).await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    let cases = [
+        ("object.spec.replicas <= params.spec.replicas && object.metadata.labels['a'] == object.kind", ""),
+        ("object.spec.replicas > '1'", "found no matching overload for '_>_' applied to '(int, string)'"),
+        ("params.spec.retries < 10", "undefined field 'retries'"),
+    ];
+    let rule =
+        json!({"apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["herds"], "operations": ["*"]});
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "paramKind": {"apiVersion": "example.com/v1", "kind": "Herd"},
+        "validations": cases.map(|(expression, _)| json!({"expression": expression}))});
+    let policies = "validatingadmissionpolicies";
+    world.create(policies, json!({"metadata": {"name": "p"}, "spec": spec})).await.unwrap();
+    let checked = || async { world.get(policies, "", "p").await.unwrap()["status"]["typeChecking"].take() };
+    world.until("the check", || async { checked().await.is_object() }).await;
+    let warnings = checked().await["expressionWarnings"].take();
+    assert_eq!(warnings.as_array().map(Vec::len), Some(2), "{warnings}");
+    for (index, (_, wanted)) in cases[1..].iter().enumerate() {
+        assert!(warnings[index]["warning"].as_str().unwrap().contains(wanted), "{warnings}");
+    }
+}
