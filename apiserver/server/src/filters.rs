@@ -1,6 +1,6 @@
 //! The filter chain: every request passes it, from the network or from within the process.
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use http::{header, HeaderMap, Method, Request, Response};
@@ -13,6 +13,7 @@ use keelstone_access::{
 use keelstone_env::Identity;
 use keelstone_machinery::{
     cluster_header::CLUSTER_HEADER,
+    codec,
     fence::FENCE_HEADER,
     status::{ApiResult, ApiStatus},
 };
@@ -138,27 +139,43 @@ async fn run_filters(
         Ok(user) => context.user = user,
         Err(error) => return respond::status(&error, style),
     }
+    let time_max = match (!long_running).then(|| time_max(&context.query)).transpose() {
+        Ok(time_max) => time_max,
+        Err(error) => return respond::status(&error, style),
+    };
     let attributes = context.info.attributes(&context.user);
     let class = state.flow.classify(&attributes, context.info.is_read());
     // A request that lasts for as long as its client wants takes no seat; a watch takes one until it is open.
     let takes_seat = !long_running || context.info.verb == "watch";
     let work = authorize_and_handle(state, context, &attributes, &class, body, takes_seat);
-    let result = if long_running {
-        work.await
-    } else {
-        match timeout(REQUEST_TIMEOUT, work).await {
-            Ok(result) => result,
-            Err(_) => {
-                let text = "request did not complete within requested timeout - context deadline exceeded";
-                Err(ApiStatus::new(504, "Timeout", format!("Timeout: {text}")))
-            }
-        }
+    let result = match time_max {
+        None => work.await,
+        Some(time_max) => timeout(time_max, work).await.unwrap_or_else(|_| {
+            let text = "request did not complete within requested timeout - context deadline exceeded";
+            Err(ApiStatus::new(504, "Timeout", format!("Timeout: {text}")))
+        }),
     };
     let mut response = result.unwrap_or_else(|error| respond::status(&error, style));
     if takes_seat {
         class.show(response.headers_mut());
     }
     response
+}
+
+/// How long a request may take. The parameter `timeout` can only shorten that.
+///
+/// # Errors
+/// 400 if the parameter is no duration.
+fn time_max(query: &Query) -> ApiResult<Duration> {
+    let text = query.get("timeout");
+    let wanted_ns = if text.is_empty() { Some(0) } else { codec::parse_duration(text) };
+    match wanted_ns {
+        Some(..=0) => Ok(REQUEST_TIMEOUT),
+        Some(wanted_ns) => Ok(Duration::from_nanos(wanted_ns.unsigned_abs()).min(REQUEST_TIMEOUT)),
+        None => Err(ApiStatus::bad_request(format!(
+            "invalid timeout specified in the request URL - {text:?} is no duration such as 30s"
+        ))),
+    }
 }
 
 /// Authenticates the request and applies impersonation; returns the user that it runs as.

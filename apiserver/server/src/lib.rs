@@ -56,6 +56,7 @@ mod version;
 mod virtual_resources;
 mod webhook;
 mod websocket;
+mod zpages;
 
 pub use authentication::TokenWebhookConfig;
 pub use body::{Body, BoxError};

@@ -8,7 +8,7 @@ use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_machinery::openapi::{self, Described, V2Part};
 use sha2::{Digest, Sha512};
 
-use crate::{body::Body, discovery::Other, documents::Shown, negotiate, query::Query, respond};
+use crate::{body::Body, discovery::Other, documents::Shown, negotiate, query::Query, respond, usage};
 
 /// The media types that clients ask for. The older name holds an `@`, which content types must not, so the answer to
 /// both bears the newer name.
@@ -51,7 +51,10 @@ struct GroupVersion {
 }
 
 fn described(resources: &[Shown], is_v2: bool) -> Vec<Described<'static>> {
-    let schema = |shown: &Shown| shown.resource.as_ref().and_then(|resource| resource.openapi(is_v2));
+    let schema = |shown: &Shown| match &shown.resource {
+        Some(resource) => resource.openapi(is_v2),
+        None => usage::definition(shown.info, is_v2),
+    };
     resources.iter().map(|shown| Described { info: shown.info, schema: schema(shown) }).collect()
 }
 

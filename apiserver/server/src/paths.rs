@@ -6,12 +6,15 @@ use http::{header, Method, Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use serde_json::{json, Value};
 
-use crate::{body::Body, context::Context, health, metrics, respond, state::State};
+use crate::{body::Body, context::Context, health, metrics, respond, state::State, zpages};
 
 const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 /// The writes of the users that a plan of perturbation names.
 const PERTURBATION: &str = "/debug/perturbation";
 const JWKS: &str = "/openid/v1/jwks";
+/// The paths that tell of the server itself.
+const OF_SERVER: [&str; 8] =
+    ["/flagz", "/healthz", "/livez", "/metrics", "/metrics/slis", "/readyz", "/statusz", "/version"];
 
 /// # Errors
 /// 404, 405, 406.
@@ -41,7 +44,10 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
     match path.strip_suffix('/').unwrap_or(path) {
         "" => Ok(respond::json(&root(state), true)),
         "/version" => Ok(respond::json(&state.config.build.to_json(), true)),
-        "/metrics" => Ok(respond::text(StatusCode::OK, metrics::render(state))),
+        "/metrics" => Ok(metrics::answer(state, accept)),
+        "/metrics/slis" => Ok(respond::text(StatusCode::OK, state.health_results.render(state.started_unix_s))),
+        "/statusz" => zpages::statusz(state, &OF_SERVER, accept),
+        "/flagz" => zpages::flagz(state, accept),
         PERTURBATION => {
             let perturber = state.perturber.as_ref().ok_or_else(ApiStatus::no_such_path)?;
             let report = serde_json::to_value(perturber.report());
@@ -64,17 +70,7 @@ pub fn nowhere() -> Response<Body> {
 fn root(state: &State) -> Value {
     let served = state.served.newest();
     let mut paths: Vec<&str> = served.discovery.paths().collect();
-    paths.extend([
-        WELL_KNOWN,
-        "/healthz",
-        "/livez",
-        "/metrics",
-        "/openapi/v2",
-        "/openapi/v3",
-        JWKS,
-        "/readyz",
-        "/version",
-    ]);
+    paths.extend(OF_SERVER.into_iter().chain([WELL_KNOWN, "/openapi/v2", "/openapi/v3", JWKS]));
     paths.sort_unstable();
     json!({"paths": paths})
 }

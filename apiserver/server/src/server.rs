@@ -1,4 +1,5 @@
 use std::{
+    collections::BTreeMap,
     io,
     sync::{atomic::AtomicBool, Arc, OnceLock},
 };
@@ -29,7 +30,7 @@ use crate::{
     documents::Served,
     drain::Drain,
     flow::{self, Flow},
-    health::{self, LastFailures},
+    health::{self, LastFailures, Task},
     listener,
     lister::{self, CacheLister},
     local::LocalService,
@@ -95,13 +96,17 @@ impl ApiServer {
         };
         let state = Arc::new(build(env, config, kv, resources)?);
         let mut tasks = vec![
-            state.env.spawn(bootstrap::run(state.clone(), state.stop.subscribe())),
+            state
+                .tasks
+                .observe(Task::Bootstrap, state.env.spawn(bootstrap::run(state.clone(), state.stop.subscribe()))),
             state.env.spawn(compact(state.clone(), state.stop.subscribe())),
-            state.env.spawn(custom::run(state.clone(), state.stop.subscribe())),
-            state.env.spawn(aggregation::run(state.clone(), state.stop.subscribe())),
+            state.tasks.observe(Task::Definitions, state.env.spawn(custom::run(state.clone(), state.stop.subscribe()))),
+            state
+                .tasks
+                .observe(Task::Aggregation, state.env.spawn(aggregation::run(state.clone(), state.stop.subscribe()))),
             state.env.spawn(authentication::follow(state.clone(), state.stop.subscribe())),
             state.env.spawn(authorization::follow(state.clone(), state.stop.subscribe())),
-            state.env.spawn(flow::follow(state.clone(), state.stop.subscribe())),
+            state.tasks.observe(Task::Flow, state.env.spawn(flow::follow(state.clone(), state.stop.subscribe()))),
         ];
         let address = listener.as_ref().map(|l| l.address());
         if let Some(listener) = listener {
@@ -182,6 +187,10 @@ fn build(
         served: Served::new(&registry, &format!("{}:{}", config.advertise_host, config.advertise_port)),
         metrics: Metrics::default(),
         last_failures: LastFailures::default(),
+        health_results: health::Results::default(),
+        tasks: health::Tasks::default(),
+        started_unix_s: env.unix_time_s(),
+        flags: OnceLock::new(),
         bodies: Memory::new(USER_BODY_BYTES_MAX, LEVEL_BODY_BYTES_MAX),
         answers: Memory::new(USER_ANSWER_BYTES_MAX, LEVEL_ANSWER_BYTES_MAX),
         flow: Flow::new(env.clone(), config.reads_in_flight_max + config.writes_in_flight_max),
@@ -239,6 +248,11 @@ impl RunningApiServer {
     /// Adds what `metrics` returns, in the Prometheus text form, to `/metrics`.
     pub fn report(&self, metrics: impl Fn() -> String + Send + 'static) {
         self.state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(Box::new(metrics));
+    }
+
+    /// Has `/flagz` show these flags of the program, by their names without dashes. Only the first call counts.
+    pub fn show_flags(&self, flags: BTreeMap<String, String>) {
+        let _ = self.state.flags.set(flags);
     }
 
     /// Returns a function that switches bootstrap tokens on and off, unless the configuration has them on.

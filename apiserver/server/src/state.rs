@@ -1,6 +1,9 @@
-use std::sync::{
-    atomic::{AtomicBool, Ordering},
-    Arc, OnceLock,
+use std::{
+    collections::BTreeMap,
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc, OnceLock,
+    },
 };
 
 use keelstone_access::{
@@ -25,7 +28,7 @@ use crate::{
     documents::Served,
     drain::Drain,
     flow::Flow,
-    health::LastFailures,
+    health::{self, LastFailures},
     memory::Memory,
     metrics::Metrics,
     perturb::Perturber,
@@ -60,6 +63,11 @@ pub struct State {
     pub served: Served,
     pub metrics: Metrics,
     pub last_failures: LastFailures,
+    pub health_results: health::Results,
+    pub tasks: health::Tasks,
+    pub started_unix_s: i64,
+    /// The program's flags, for `/flagz`.
+    pub flags: OnceLock<BTreeMap<String, String>>,
     /// The memory limits of request bodies, and of responses that are not read yet.
     pub bodies: Memory,
     pub answers: Memory,

@@ -47,7 +47,7 @@ pub fn table(
     with_columns: bool,
     now_unix_s: i64,
 ) -> Value {
-    let columns: Vec<Value> = if with_columns { resource.column_definitions() } else { Vec::new() };
+    let columns = with_columns.then(|| resource.column_definitions());
     let rows: Vec<Value> = objects.map(|object| row(resource, &object, include, now_unix_s)).collect();
     json!({
         "kind": "Table", "apiVersion": META_V1, "metadata": metadata,

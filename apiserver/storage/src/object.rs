@@ -10,7 +10,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{constants::OBJECT_BYTES_USUAL, selection::Selectable};
+use crate::{constants::OBJECT_BYTES_USUAL, selection::Selectable, untyped::Cuts};
 
 /// An object as read from the store: immutable. All its holders share its encoded forms, and each form is made at
 /// most once. The tree of its values needs several times their memory: it is made on demand, and belongs to the
@@ -28,6 +28,7 @@ struct Shared {
     is_stale: bool,
     selectable: Selectable,
     json: OnceLock<Bytes>,
+    type_fields: OnceLock<Cuts>,
     /// `None` if it has no such form.
     protobuf: OnceLock<Option<Bytes>>,
     /// Set if this object is read often enough that its tree is kept.
@@ -50,6 +51,7 @@ impl StoredObject {
             is_stale: false,
             selectable,
             json: OnceLock::new(),
+            type_fields: OnceLock::new(),
             protobuf: OnceLock::new(),
             kept_value: OnceLock::new(),
         };
@@ -118,6 +120,11 @@ impl StoredObject {
     /// The JSON form: encoded at the first call, shared by all that follow.
     pub fn json(&self) -> &Bytes {
         self.shared.json.get_or_init(|| self.value.get().map(|value| encode(value)).unwrap_or_default())
+    }
+
+    /// The parts of the JSON form without `apiVersion` and `kind`. Only the first call searches for these fields.
+    pub(crate) fn untyped_json(&self) -> [Bytes; 3] {
+        self.shared.type_fields.get_or_init(|| Cuts::find(self.json())).apply(self.json())
     }
 
     /// The protobuf form with its envelope: encoded at the first call, shared by all that follow.

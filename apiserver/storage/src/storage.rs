@@ -9,7 +9,7 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{untyped, Predicate, StoredObject, Unreadable};
+use crate::{Predicate, StoredObject, Unreadable};
 
 /// How fresh a read must be: `resourceVersion` and `resourceVersionMatch` as the registry understood them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,19 +107,19 @@ impl ListPage {
 
     /// [`Self::to_json`] in parts, which share the bytes of the objects.
     pub fn json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
-        self.parts(api_version, list_kind, |json| [json.clone()])
+        self.parts(api_version, list_kind, |object| [object.json().clone()])
     }
 
     /// [`Self::json_parts`] whose items have no `apiVersion` and `kind`.
     pub fn untyped_json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
-        self.parts(api_version, list_kind, untyped::parts)
+        self.parts(api_version, list_kind, StoredObject::untyped_json)
     }
 
     fn parts<P: IntoIterator<Item = Bytes>>(
         &self,
         api_version: &str,
         list_kind: &str,
-        of: fn(&Bytes) -> P,
+        of: fn(&StoredObject) -> P,
     ) -> Vec<Bytes> {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());
@@ -138,7 +138,8 @@ impl ListPage {
         let items = self
             .objects
             .iter()
-            .flat_map(|object| [Bytes::from_static(b",")].into_iter().chain(of(object.json())))
+            .flat_map(|object| [Bytes::from_static(b",")].into_iter().chain(of(object)))
+            .filter(|part| !part.is_empty())
             .skip(1);
         [head.into()].into_iter().chain(items).chain([Bytes::from_static(b"]}")]).collect()
     }

@@ -6,19 +6,33 @@ use serde_json::Deserializer;
 
 const TYPE_KEYS: [&[u8]; 2] = [b"\"apiVersion\"", b"\"kind\""];
 
-/// The parts of `json` around the two fields. Keys are sorted, so `metadata` follows both, and neither it nor `spec` is read.
-pub fn parts(json: &Bytes) -> Vec<Bytes> {
-    let (mut parts, mut kept_from, mut at) = (Vec::new(), 0, 1);
-    while parts.len() < TYPE_KEYS.len() {
-        let Some((key, next)) = field(json, at) else { break };
-        if TYPE_KEYS.contains(&key) {
-            parts.push(json.slice(kept_from..at));
-            kept_from = next;
+/// Where the two fields are in an object's JSON: the begin and the end of each.
+#[derive(Clone, Copy)]
+pub struct Cuts([(u32, u32); 2]);
+
+impl Cuts {
+    /// Keys are sorted, so `metadata` follows both fields, and neither it nor `spec` is read.
+    pub fn find(json: &[u8]) -> Self {
+        let (mut cuts, mut found, mut at) = ([(0, 0); 2], 0, 1);
+        while let Some((key, next)) = (found < cuts.len()).then(|| field(json, at)).flatten() {
+            if let (true, Ok(begin), Ok(end)) = (TYPE_KEYS.contains(&key), at.try_into(), next.try_into()) {
+                // A second field that is absent is an empty cut after the first.
+                cuts[found..].fill((end, end));
+                cuts[found] = (begin, end);
+                found += 1;
+            }
+            at = next;
         }
-        at = next;
+        Self(cuts)
     }
-    parts.push(json.slice(kept_from..));
-    parts
+
+    /// The parts of `json` around the two fields.
+    pub fn apply(self, json: &Bytes) -> [Bytes; 3] {
+        let [first, second] = self.0.map(|(begin, end)| begin as usize..end as usize);
+        // Static bytes spare the count of references, which all readers of the object share.
+        let head = if first.start == 1 { Bytes::from_static(b"{") } else { json.slice(..first.start) };
+        [head, json.slice(first.end..second.start), json.slice(second.end..)]
+    }
 }
 
 /// The key of the field that begins `at`, and where the next field begins; `None` for the last field.
@@ -47,10 +61,12 @@ mod tests {
                 r#"{"a":1,"b":{"kind":"x","c":2},"d":"\",\"kind\":1,","e":true,"metadata":{}}"#,
             ),
             (r#"{"metadata":{},"spec":null}"#, r#"{"metadata":{},"spec":null}"#),
+            (r#"{"a":1,"kind":"K","metadata":{}}"#, r#"{"a":1,"metadata":{}}"#),
             ("{}", "{}"),
             ("", ""),
         ] {
-            assert_eq!(parts(&given.into()).concat(), wanted.as_bytes(), "{given}");
+            let parts = Cuts::find(given.as_bytes()).apply(&given.into());
+            assert_eq!(parts.concat(), wanted.as_bytes(), "{given}");
         }
     }
 }

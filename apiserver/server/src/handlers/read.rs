@@ -66,23 +66,23 @@ impl Call<'_> {
         let (api_version, kind) = (info.gvk().api_version(), info.list_kind());
         // One tree at a time.
         let values = page.objects.iter().map(|o| o.tree());
-        // In protobuf the items of a list have no kind, and Go programs compare them with objects whose kind is cleared.
-        let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
+        // As in Kubernetes, only the items of custom resources have their kind: Go programs compare the others with
+        // objects whose kind is cleared.
+        let parts = || match self.store.resource().schema().is_custom() {
+            true => page.json_parts(&api_version, &kind),
+            false => page.untyped_json_parts(&api_version, &kind),
+        };
         Ok(match form {
             Form::Object if style.encoding == Encoding::Protobuf => {
                 let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(page)});
                 let items = page.objects.iter().map(|o| o.protobuf().cloned());
                 respond::list(respond::PROTOBUF, codec::parts::list_parts(&list, items)?)
             }
-            Form::Object if style.encoding == Encoding::Json && !style.pretty => {
-                let parts = match is_untyped && !self.store.resource().schema().is_custom() {
-                    true => page.untyped_json_parts(&api_version, &kind),
-                    false => page.json_parts(&api_version, &kind),
-                };
-                respond::list(respond::JSON, parts)
-            }
-            Form::Object => respond::encoded(StatusCode::OK, &page.to_json(&api_version, &kind), style),
+            Form::Object if style.encoding == Encoding::Json && !style.pretty => respond::list(respond::JSON, parts()),
+            Form::Object => respond::encoded(StatusCode::OK, &parts().concat().into(), style),
             Form::Partial => {
+                // In protobuf these items have no kind either.
+                let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
                 let mut list = table::partial_list(values, metadata(page));
                 for item in list["items"].as_array_mut().filter(|_| is_untyped).into_iter().flatten() {
                     *item = Map::from_iter([("metadata".to_owned(), item["metadata"].take())]).into();

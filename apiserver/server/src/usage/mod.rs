@@ -3,6 +3,7 @@
 
 mod figures;
 mod nodes;
+mod schema;
 
 use std::collections::BTreeSet;
 
@@ -17,6 +18,7 @@ use keelstone_machinery::{
 use keelstone_registry::ListParams;
 use keelstone_storage::StoredObject;
 pub use nodes::Figures;
+pub use schema::definition;
 use serde_json::{json, Value};
 
 use crate::{body::Body, context::Context, respond, state::State};

@@ -1,5 +1,7 @@
 //! Requests of other people's charts, clients and scripts, with the answers that Kubernetes gives.
 
+use std::time::Duration;
+
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -90,7 +92,7 @@ async fn the_spare_bits_of_base64_are_ignored() {
 
 /// client-go clears the kind of a single object, and its users compare such objects with the items of lists.
 #[tokio::test(start_paused = true)]
-async fn items_have_no_kind_for_a_client_that_prefers_protobuf() {
+async fn the_items_of_a_list_have_no_kind() {
     let server = TestServer::start().await;
     let path = format!("{CORE}/secrets");
     let secret = json!({"metadata": {"name": "a"}, "data": {"apiVersion": "YQ==", "kind": "YQ=="}, "immutable": true});
@@ -99,7 +101,7 @@ async fn items_have_no_kind_for_a_client_that_prefers_protobuf() {
     untyped.as_object_mut().unwrap().retain(|key, _| key != "kind" && key != "apiVersion");
     let partial = ";as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
     for (accept, item) in [
-        ("application/json".to_owned(), &typed),
+        ("application/json".to_owned(), &untyped),
         ("application/vnd.kubernetes.protobuf, */*".to_owned(), &untyped),
         (
             format!("application/vnd.kubernetes.protobuf{partial},application/json{partial},application/json"),
@@ -111,4 +113,35 @@ async fn items_have_no_kind_for_a_client_that_prefers_protobuf() {
         assert_eq!(list["items"], json!([item]), "{accept}");
         assert!(list["kind"].as_str().unwrap().ends_with("List"));
     }
+    let (_, pretty) = server.json(admin(), "GET", &format!("{path}?pretty=true"), &Value::Null).await;
+    assert_eq!(pretty["items"], json!([untyped]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_can_shorten_the_time_of_its_request() {
+    let kv = keelstone_storage::testing::MemoryKv::new();
+    let slow = crate::support::slow::SlowKv::new(kv.clone(), "/registry/core/secrets/", Duration::from_secs(2));
+    let running = crate::support::start_on(keelstone_env::Env::os(), slow, |_| {}).await;
+    let server = TestServer { running, kv };
+    let secret = json!({"metadata": {"generateName": "a"}});
+    for (timeout, wanted) in [("1s", 504), ("3s", 201), ("0s", 201), ("-1s", 201), ("9h", 201), ("", 201), ("3", 400)] {
+        let (code, answer) = server.json(admin(), "POST", &format!("{CORE}/secrets?timeout={timeout}"), &secret).await;
+        assert_eq!(code, wanted, "{timeout}: {answer}");
+    }
+    let watch = format!("{CORE}/secrets?watch=1&timeout=soon&timeoutSeconds=1");
+    assert_eq!(server.json(admin(), "GET", &watch, &Value::Null).await.0, 200);
+    server.stop().await;
+}
+
+/// Go cannot tell a document's empty set of schemas from none, so such a document changes when a client writes it again.
+#[tokio::test(start_paused = true)]
+async fn the_kinds_of_resource_metrics_have_schemas() {
+    let server = TestServer::start().await;
+    let (_, document) = server.json(admin(), "GET", "/openapi/v3/apis/metrics.k8s.io/v1beta1", &Value::Null).await;
+    for (kind, field) in [("NodeMetrics", "usage"), ("PodMetrics", "containers")] {
+        let fields = &document["components"]["schemas"][format!("io.k8s.metrics.v1beta1.{kind}")]["properties"];
+        let metadata = fields["metadata"]["$ref"].as_str().unwrap();
+        assert!(fields[field].is_object() && document.pointer(&metadata[1..]).is_some(), "{fields}");
+    }
+    server.stop().await;
 }

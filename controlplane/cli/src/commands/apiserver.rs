@@ -1,4 +1,4 @@
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use clap::Args;
 use keelstone_apiserver::ApiServer;
@@ -58,7 +58,7 @@ pub struct ApiserverArguments {
     perturbation: Option<PathBuf>,
 }
 
-pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
+pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
     let env = Env::os();
     let pki = PkiFolder(&arguments.pki_dir);
     let mut config = arguments.tokens.config(&arguments.name, &pki)?;
@@ -82,6 +82,7 @@ pub async fn run(arguments: ApiserverArguments) -> Result<(), Failure> {
         TlsFiles { certificate: arguments.etcd_cert_file, key: arguments.etcd_key_file, ca: arguments.etcd_ca_file };
     let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&files)), store)?);
     let server = ApiServer::start(env, config, kv).await?;
+    server.show_flags(flags);
     server.follow_token_keys(token_keys);
     tracing::info!(api = server.address(), "the API server serves");
     asked_to_stop().await?;

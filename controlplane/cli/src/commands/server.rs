@@ -1,4 +1,4 @@
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::Args;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
@@ -133,7 +133,7 @@ pub struct ServerArguments {
     skew: skew::SkewArguments,
 }
 
-pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
     let joined = crate::cluster::master::MasterKeys::open(&arguments.pki_dir)?;
     if let Some(keys) = &joined {
         keys.write_files(Env::os().unix_time_s())?;
@@ -168,6 +168,7 @@ pub async fn run(mut arguments: ServerArguments) -> Result<(), Failure> {
     files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
     let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
     master.api().follow_token_keys(token_keys);
+    master.api().show_flags(flags);
     if let Some(tls) = nodes {
         let options = TcpOptions::new(masters).tls(tls);
         let pinned = master.pin(options.cluster.clone());

@@ -9,12 +9,13 @@ mod tests;
 mod yaml;
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
 };
 
-use clap::Args;
+use clap::{Args, CommandFactory};
 
 use self::settings::{Setting, Settings};
 use crate::Failure;
@@ -75,6 +76,20 @@ impl Flags {
         flags.words = all.iter().flat_map(|setting| setting.words.clone()).collect();
         flags.settings = all.into_iter().filter(|setting| !setting.place.is_empty()).collect();
         flags
+    }
+
+    /// The values of all flags of `command` by their long names, with their defaults. Lists are joined by commas.
+    pub fn values(&self, command: &str) -> BTreeMap<String, String> {
+        let Some(definition) = crate::Arguments::command().find_subcommand(command).cloned() else {
+            return BTreeMap::new();
+        };
+        let matches = definition.clone().no_binary_name(true).try_get_matches_from(&self.words).unwrap_or_default();
+        let value = |id: &str| {
+            let values = matches.try_get_raw(id).ok().flatten().into_iter().flatten();
+            values.map(|value| value.to_string_lossy()).collect::<Vec<_>>().join(",")
+        };
+        let flags = definition.get_arguments();
+        flags.filter_map(|flag| Some((flag.get_long()?.to_owned(), value(flag.get_id().as_str())))).collect()
     }
 
     /// Whether a file has the last word on this flag.

@@ -36,7 +36,12 @@ fn opens_whole_and_goes_on(commit: &str, kinds: usize) {
     for (path, old) in lists {
         // The controllers are at work again, so the question is for the same revision.
         let revision = old["metadata"]["resourceVersion"].as_str().unwrap();
-        let new = cluster.get(0, &format!("{path}?resourceVersion={revision}&resourceVersionMatch=Exact")).unwrap();
+        let mut new = cluster.get(0, &format!("{path}?resourceVersion={revision}&resourceVersionMatch=Exact")).unwrap();
+        // The releases repeated the list's kind in each item.
+        let (version, kind) = (new["apiVersion"].clone(), json!(new["kind"].as_str().unwrap().strip_suffix("List")));
+        for item in new["items"].as_array_mut().unwrap().iter_mut().filter(|item| item["kind"].is_null()) {
+            (item["apiVersion"], item["kind"]) = (version.clone(), kind.clone());
+        }
         assert!(has_all_of(&new["items"], &old["items"]), "{path}: {new:#}\nwas {old:#}");
     }
 

@@ -110,12 +110,9 @@ fn walk(ours: &Value, theirs: &Value, at: &str, out: &mut Vec<(String, String)>)
         (Value::Object(a), Value::Object(b)) => {
             let keys: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
             for key in keys {
-                // The items of our lists bear their kinds.
-                let is_kind = ["apiVersion", "kind"].contains(&key.as_str()) && at.starts_with("/body/items/");
                 let at = format!("{at}/{}", key.replace('~', "~0").replace('/', "~1"));
                 match (a.get(key), b.get(key)) {
                     (Some(a), Some(b)) => walk(a, b, &at, out),
-                    (_, None) if is_kind => {}
                     (a, b) => out.push((at, both(a, b))),
                 }
             }

@@ -4,7 +4,13 @@
 //! ready, but all are alive and still answer reads from memory: a balancer that finds no ready master should go on
 //! with the masters that are alive.
 
+mod hooks;
+mod results;
+
 use std::sync::{Mutex, PoisonError};
+
+pub use hooks::{Task, Tasks};
+pub use results::Results;
 
 use http::{Response, StatusCode};
 use keelstone_access::{user::ALL_UNAUTHENTICATED, User};
@@ -36,6 +42,10 @@ impl LastFailures {
 }
 
 const ENDPOINTS: [&str; 3] = ["healthz", "livez", "readyz"];
+/// The checks that fail while the server starts.
+const CACHES: &str = "informer-sync";
+const BOOTSTRAP: &str = "poststarthook/bootstrap";
+const NO_ANSWER: &str = "the store does not answer";
 
 /// Whether a path is that of `/healthz`, `/livez` or `/readyz` as a whole.
 pub fn is_probe(path: &str) -> bool {
@@ -46,13 +56,15 @@ pub fn is_probe(path: &str) -> bool {
 /// fails.
 pub async fn answer(state: &State, path: &str, query: &Query, user: &User) -> Option<Response<Body>> {
     let mut parts = path.trim_matches('/').splitn(2, '/');
-    let endpoint = parts.next().filter(|e| ENDPOINTS.contains(e))?;
+    let endpoint = parts.next().and_then(|name| ENDPOINTS.into_iter().find(|endpoint| *endpoint == name))?;
     let single = parts.next();
     let excluded: Vec<&str> = query.all("exclude").collect();
     let mut outcomes = checks(state, endpoint).await;
     if endpoint == "readyz" {
         state.last_failures.log(&outcomes);
     }
+    let hooks = state.tasks.hooks(&outcomes, &excluded, state.is_stopping());
+    outcomes.extend(hooks);
     if user.in_group(ALL_UNAUTHENTICATED) {
         let reasons = outcomes.iter_mut().filter_map(|(_, outcome)| outcome.as_mut().err());
         reasons.for_each(|reason| "reason withheld".clone_into(reason));
@@ -63,23 +75,31 @@ pub async fn answer(state: &State, path: &str, query: &Query, user: &User) -> Op
             return None;
         }
     }
+    state.health_results.record(endpoint, outcomes.iter().filter(|(name, _)| !excluded.contains(name)));
     let verbose = query.find("verbose").is_some();
     Some(render(endpoint, &outcomes, &excluded, verbose))
 }
 
 /// True if all checks of `/readyz` pass.
 pub async fn is_ready(state: &State) -> bool {
-    checks(state, "readyz").await.iter().all(|(_, outcome)| outcome.is_ok())
+    let outcomes = checks(state, "readyz").await;
+    let hooks = state.tasks.hooks(&outcomes, &[], state.is_stopping());
+    outcomes.iter().chain(&hooks).all(|(_, outcome)| outcome.is_ok())
 }
 
 async fn checks(state: &State, endpoint: &str) -> Vec<Outcome> {
-    let mut outcomes: Vec<Outcome> = vec![("ping", Ok(()))];
+    // The log has no buffer that could be stuck: whoever logs writes.
+    let mut outcomes: Vec<Outcome> = vec![("ping", Ok(())), ("log", Ok(()))];
     if endpoint == "readyz" {
         outcomes.push(("etcd", store(state).await));
-        outcomes.push(("informer-sync", caches(state)));
-        outcomes.push(("poststarthook/bootstrap", bootstrap(state)));
+        outcomes.push((CACHES, caches(state)));
+        outcomes.push((BOOTSTRAP, bootstrap(state)));
         let stopping = if state.is_stopping() { Err("the server is stopping".into()) } else { Ok(()) };
         outcomes.push(("shutdown", stopping));
+    } else {
+        // A member without a leader is alive: to restart its master would bring no quorum back.
+        let answer = timeout(READY_CHECK_TIMEOUT, state.kv.has_leader()).await;
+        outcomes.push(("etcd", answer.map(drop).map_err(|_| NO_ANSWER.into())));
     }
     // Only here: a master whose scheduler fails still serves the API, and its process need not end.
     if endpoint == "healthz" {
@@ -94,7 +114,7 @@ pub(crate) async fn store(state: &State) -> Result<(), String> {
         Ok(Ok(true)) => Ok(()),
         Ok(Ok(false)) => Err("the store has no leader".into()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("the store does not answer".into()),
+        Err(_) => Err(NO_ANSWER.into()),
     }
 }
 

@@ -1,13 +1,23 @@
+//! `/metrics`, and the counters of requests.
+
+mod native;
+mod protobuf;
+
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use http::{HeaderValue, Response, StatusCode};
 use keelstone_machinery::ResourceInfo;
 use keelstone_metrics::{Histogram, Scrape};
 
-use crate::{request_info::RequestInfo, state::State};
+use self::native::NativeBuckets;
+use crate::{body::Body, negotiate, request_info::RequestInfo, respond, state::State};
+
+const DURATIONS: &str = "apiserver_request_duration_seconds";
+const PROTOBUF: &str = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
 
 /// Upper bounds in seconds of the request duration histogram.
 const BUCKETS_S: [f64; 10] = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.8, 2.0, 5.0, 10.0];
@@ -44,7 +54,7 @@ pub struct Labels {
 #[derive(Default)]
 struct Inner {
     requests: BTreeMap<(Labels, u16), u64>,
-    durations: BTreeMap<Labels, Histogram>,
+    durations: BTreeMap<Labels, (Histogram, NativeBuckets)>,
     stale_tokens: u64,
 }
 
@@ -57,7 +67,10 @@ impl Metrics {
     pub fn record(&self, labels: Labels, code: u16, duration: Option<Duration>) {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(duration) = duration {
-            inner.durations.entry(labels).or_insert_with(|| Histogram::new(&BUCKETS_S)).observe(duration);
+            let new = || (Histogram::new(&BUCKETS_S), NativeBuckets::default());
+            let (classic, native) = inner.durations.entry(labels).or_insert_with(new);
+            classic.observe(duration);
+            native.observe(duration);
         }
         *inner.requests.entry((labels, code)).or_default() += 1;
     }
@@ -67,28 +80,51 @@ impl Metrics {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).stale_tokens += 1;
     }
 
-    fn collect(&self, scrape: &mut Scrape) {
+    /// Returns the native buckets of the durations. They are of the same moment, so that they add up to the counts.
+    fn collect(&self, scrape: &mut Scrape) -> Vec<NativeBuckets> {
         let inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let requests = scrape.counter("apiserver_request_total", "Requests by their status code.");
         for ((labels, code), count) in &inner.requests {
             requests.sample(&[&labels.pairs()[..], &[("code", &code.to_string())]].concat(), *count);
         }
-        let durations =
-            scrape.histogram("apiserver_request_duration_seconds", "How long requests took, without watches.");
-        inner.durations.iter().for_each(|(labels, histogram)| durations.sample(&labels.pairs(), histogram));
+        let durations = scrape.histogram(DURATIONS, "How long requests took, without watches.");
+        inner.durations.iter().for_each(|(labels, (histogram, _))| durations.sample(&labels.pairs(), histogram));
         let stale =
             scrape.counter("serviceaccount_stale_tokens_total", "Requests of pods with a token past its warnafter.");
         stale.sample(&[], inner.stale_tokens);
+        inner.durations.values().map(|(_, native)| native.clone()).collect()
     }
 }
 
-/// The text of `/metrics`.
-pub fn render(state: &State) -> String {
+/// The answer to `/metrics`: Prometheus' text, or its protobuf if the client wants that most.
+pub fn answer(state: &State, accept: &str) -> Response<Body> {
+    let (text, natives) = render(state);
+    let is_protobuf = |clause: &negotiate::Clause| {
+        clause.media_type == "application/vnd.google.protobuf"
+            && clause.parameter("proto") == "io.prometheus.client.MetricFamily"
+            && clause.parameter("encoding") == "delimited"
+    };
+    let clauses = negotiate::clauses(accept);
+    let first = clauses.iter().find(|clause| is_protobuf(clause) || clause.media_type == "text/plain");
+    if !first.is_some_and(is_protobuf) {
+        return respond::text(StatusCode::OK, text);
+    }
+    // The other parts of a master report in text, so text is what all have in common.
+    let mut families = protobuf::families(&text);
+    let durations = families.iter_mut().filter(|family| family.name == DURATIONS).flat_map(|family| &mut family.metric);
+    // The samples are in the order of their collection.
+    for (metric, native) in durations.zip(&natives) {
+        native.add_to(metric.histogram.get_or_insert_default());
+    }
+    respond::bytes(StatusCode::OK, HeaderValue::from_static(PROTOBUF), protobuf::encode(&families).into())
+}
+
+fn render(state: &State) -> (String, Vec<NativeBuckets>) {
     let mut scrape = Scrape::default();
     let build = state.config.build.labels();
     let build: Vec<_> = build.iter().map(|(name, value)| (*name, value.as_str())).collect();
     scrape.gauge("kubernetes_build_info", "The version and the commit, in the labels.").sample(&build, 1.0);
-    state.metrics.collect(&mut scrape);
+    let natives = state.metrics.collect(&mut scrape);
     state.flow.collect(&mut scrape);
     state.webhooks.collect(&mut scrape);
     state.audit.iter().for_each(|audit| audit.collect(&mut scrape));
@@ -102,7 +138,7 @@ pub fn render(state: &State) -> String {
     }
     let text = scrape.finish() + &state.companions.get().map(|companions| companions.metrics()).unwrap_or_default();
     let reporters = state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-    reporters.iter().fold(text, |text, metrics| text + &metrics())
+    (reporters.iter().fold(text, |text, metrics| text + &metrics()), natives)
 }
 
 impl Labels {
