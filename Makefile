@@ -127,7 +127,7 @@ lint: lint-code lint-python doc ## formatting, clippy with the determinism bans,
 lint-python:
 	@$(SCRIPTS)/deps python
 	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,guide}
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,guide}
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,guide}
 
 lint-code: deps-build deny
 	cargo fmt --all --check
@@ -269,6 +269,15 @@ OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng
 
 e2e-operators: deps build-chaos ## other projects' operators work while the leader loses its power: OPERATORS="flux flannel" KEEP=1 (root, Go)
 	@chaos/e2e/operators/run $(BIN)/keelstone $(BIN)/keelstone-chaos $(DIR)/operators $(OPERATORS)
+
+e2e-kubeadm: deps build-chaos ## Kubernetes' own kubeadm and kubelet join a cluster; the kubelet beside our agent (root, micromamba)
+	@kubeadm="$$($(SCRIPTS)/program kubeadm)" && KUBEADM="$$kubeadm" \
+		chaos/e2e/on-bed chaos/e2e/kubeadm/cases.txt $(BIN)/keelstone-chaos $(DIR)/kubeadm $(BIN)/keelstone
+
+e2e-clients: deps build-chaos ## the clients for Python, Java (fabric8) and JavaScript watch, exec, forward and apply (root, micromamba)
+	@$(SCRIPTS)/deps clients
+	@clients="$$(chaos/e2e/clients/fetch)" && CLIENTS="$$clients" \
+		chaos/e2e/on-bed chaos/e2e/clients/cases.txt $(BIN)/keelstone-chaos $(DIR)/clients $(BIN)/keelstone
 
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \

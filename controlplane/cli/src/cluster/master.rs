@@ -125,9 +125,8 @@ impl MasterKeys {
         Ok(())
     }
 
-    /// Starts the join service, the task that follows the record and the one for nodes of kubeadm.
-    /// `encryption` is the master's
-    /// EncryptionConfiguration: the administrator may have changed it, and new masters and restores need it.
+    /// Starts the join service, the task that follows the record and the one for nodes of kubeadm. `encryption` is the
+    /// master's EncryptionConfiguration: the administrator may have changed it, and new masters and restores need it.
     pub async fn start(
         self,
         env: &Env,

@@ -85,6 +85,13 @@ fn prepare() -> Result<(), Failure> {
             return Err(Failure::Failed(format!("the program {program} is missing: install the package {package}")));
         }
     }
+    // containerd 1 does not tell the kubelet its driver, and with two drivers pods restart without end.
+    if host::containerd().is_some_and(|config| !config.has_systemd_cgroups) {
+        println!(
+            "warning: containerd has the cgroup driver cgroupfs, and kubeadm's default is systemd: set SystemdCgroup = true \
+             in /etc/containerd/config.toml, or cgroupDriver: cgroupfs in the ConfigMap kube-system/kubelet-config"
+        );
+    }
     // kubeadm checks this before the unit has a reason to set it.
     let forwarding = "/proc/sys/net/ipv4/ip_forward";
     std::fs::write(forwarding, "1").map_err(|error| Failure::Failed(format!("{forwarding}: {error}")))?;
