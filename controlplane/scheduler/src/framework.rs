@@ -53,6 +53,11 @@ pub trait Judge: Send {
         None
     }
 
+    /// An error that `filter` has met on some node. It keeps the pod off all nodes, so that its owner notices.
+    fn error(&self) -> Option<String> {
+        None
+    }
+
     /// The node's score, up to [`crate::constants::SCORE_MAX`], as far as it depends on no other node.
     fn score(&self, _node: &NodeInfo) -> i64 {
         0

@@ -58,6 +58,13 @@ impl Judges {
         self.0.iter().find_map(|plugin| plugin.judge.filter(node))
     }
 
+    /// The first error that a plugin's filter has met.
+    pub fn error(&self) -> Option<String> {
+        self.0
+            .iter()
+            .find_map(|plugin| Some(format!("running {:?} filter plugin: {}", plugin.name, plugin.judge.error()?)))
+    }
+
     pub fn marks(&self, node: &NodeInfo) -> Vec<i64> {
         let mut marks = Vec::with_capacity(self.0.last().map_or(0, |plugin| plugin.marks.end));
         for plugin in &self.0 {

@@ -85,6 +85,9 @@ fn make(plugins: &[Box<dyn Plugin>], snapshot: &Snapshot, pod: &Arc<PodInfo>) ->
 
 /// The decision; the pod takes no other node than `only`, if there is one.
 fn decide(ranking: &mut Ranking, snapshot: &Snapshot, pod: &PodInfo, only: Option<&str>, nodes: usize) -> Decision {
+    if let Some(error) = ranking.judges.error() {
+        return Decision::Nowhere(error, Preemption::Useless(String::new()));
+    }
     let nominated = snapshot.nominations().node_of(&pod.key).and_then(|name| snapshot.node(name));
     if let Some(node) = nominated.filter(|node| only.is_none_or(|only| *node.name == *only)) {
         let expected = snapshot.nominations().before(pod.priority(), &node.name, &pod.key);

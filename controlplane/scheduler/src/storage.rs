@@ -121,12 +121,16 @@ impl Waiting {
         self.claims.is_empty()
     }
 
-    /// How the claims get volumes on the node; `None` if one of them cannot.
-    pub fn choose(&self, node: &NodeInfo) -> Option<Vec<Choice>> {
+    /// How the claims get volumes on the node.
+    ///
+    /// # Errors
+    /// Why the first claim that cannot get one does not, in kube-scheduler's words.
+    pub fn choose(&self, node: &NodeInfo) -> Result<Vec<Choice>, &'static str> {
+        const NO_VOLUME: &str = "node(s) didn't find available persistent volumes to bind";
         let mut taken: Vec<&str> = Vec::new();
         let choose = |(claim, class, rooms): &Open| {
             if let Some(selected) = claim.annotation(SELECTED_NODE) {
-                return (*selected == *node.name).then(|| Choice::Make(claim.clone()));
+                return (*selected == *node.name).then(|| Choice::Make(claim.clone())).ok_or(NO_VOLUME);
             }
             let can_have = |volume: &&Arc<PersistentVolume>| {
                 !taken.contains(&volume.name())
@@ -135,10 +139,13 @@ impl Waiting {
             };
             if let Some(volume) = claims::best(claim, self.volumes.iter().filter(can_have)) {
                 taken.push(volume.name());
-                return Some(Choice::Keep(claim.clone(), volume.clone()));
+                return Ok(Choice::Keep(claim.clone(), volume.clone()));
             }
-            let is_room = || rooms.as_ref().is_none_or(|rooms| has_room(rooms, claims::wanted(claim), node));
-            (can_make(class.as_ref()?, claim, node) && is_room()).then(|| Choice::Make(claim.clone()))
+            if !class.as_ref().is_some_and(|class| can_make(class, claim, node)) {
+                return Err(NO_VOLUME);
+            }
+            let has_capacity = rooms.as_ref().is_none_or(|rooms| has_room(rooms, claims::wanted(claim), node));
+            has_capacity.then(|| Choice::Make(claim.clone())).ok_or("node(s) did not have enough free storage")
         };
         self.claims.iter().map(choose).collect()
     }

@@ -23,6 +23,7 @@ use keelstone_runtime::devices::allocation;
 use crate::storage::Objects;
 pub use follow::{DeviceChange, DeviceChanges};
 pub use inventory::Inventory;
+pub(crate) use search::SELECTOR_FAILED;
 pub use selectors::Selectors;
 pub use taken::Taken;
 

@@ -19,6 +19,9 @@ use crate::{
     node_info::NodeInfo,
 };
 
+/// In the error of a search in which a selector could not be evaluated for a device.
+pub(crate) const SELECTOR_FAILED: &str = "CEL runtime error";
+
 /// Why the search does not go on where it is.
 enum Stop {
     /// The claim would have more devices than it can list. Another alternative may need fewer.
@@ -205,7 +208,7 @@ impl<'a> Search<'a> {
             let compiled = self.inventory.selectors.get(&cel.expression);
             let compiled = compiled.as_ref().as_ref().map_err(|error| format!("CEL compile error: {error}"))?;
             let matches = seen(&slice.spec.driver, device).and_then(|device| compiled.matches(&device));
-            if !matches.map_err(|error| format!("device {id}: CEL runtime error: {error}"))? {
+            if !matches.map_err(|error| format!("device {id}: {SELECTOR_FAILED}: {error}"))? {
                 return Ok(false);
             }
         }

@@ -1,4 +1,9 @@
-use std::{borrow::Cow, cell::RefCell, collections::BTreeMap, sync::Arc};
+use std::{
+    borrow::Cow,
+    cell::{OnceCell, RefCell},
+    collections::BTreeMap,
+    sync::Arc,
+};
 
 use k8s_openapi::api::{
     core::v1::NodeSelector,
@@ -12,7 +17,7 @@ use keelstone_runtime::{
 
 use crate::{
     constants::DYNAMIC_RESOURCES_WEIGHT,
-    devices::Inventory,
+    devices::{Inventory, SELECTOR_FAILED},
     extended::{write::is_discarded, Extended},
     framework::{normalize_by_max, Group, Judge, Plugin, Refusal},
     node_info::NodeInfo,
@@ -36,6 +41,8 @@ struct DynamicResourcesState {
     inventory: Option<Inventory>,
     /// The results found so far, by node: pods that come or go do not change them.
     by_node: RefCell<BTreeMap<Arc<str>, NodeAllocation>>,
+    /// The first failure of a selector on a node that the filters before this one have passed.
+    error: OnceCell<String>,
 }
 
 impl Plugin for DynamicResources {
@@ -71,7 +78,7 @@ fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<Option<DynamicRes
     }
     let searches = extended.is_some() || claims.iter().any(|claim| is_open(claim));
     let inventory = searches.then(|| snapshot.devices.inventory());
-    Ok(Some(DynamicResourcesState { claims, extended, inventory, by_node: RefCell::default() }))
+    Ok(Some(DynamicResourcesState { claims, extended, inventory, by_node: RefCell::default(), error: OnceCell::new() }))
 }
 
 /// Whether the claim is not allocated yet.
@@ -173,7 +180,15 @@ impl DynamicResourcesState {
 
 impl Judge for DynamicResourcesState {
     fn filter(&self, node: &NodeInfo) -> Option<Refusal> {
-        self.find(node).err().and_then(Refusal::by_node)
+        let why = self.find(node).err()?;
+        if why.contains(SELECTOR_FAILED) {
+            self.error.get_or_init(|| why.to_string());
+        }
+        Refusal::by_node(why)
+    }
+
+    fn error(&self) -> Option<String> {
+        self.error.get().cloned()
     }
 
     /// How good the alternatives are that claims get.

@@ -67,7 +67,7 @@ fn prepare_state(pod: &PodInfo, snapshot: &Snapshot) -> Result<VolumeBindingStat
 /// The volume choices to carry out for the pod's claims before it can start on this node.
 pub fn choices(pod: &PodInfo, snapshot: &Snapshot, node: &str) -> Vec<Choice> {
     let state = prepare_state(pod, snapshot).ok();
-    let chosen = state.and_then(|state| state.waiting.choose(snapshot.node(node)?));
+    let chosen = state.and_then(|state| state.waiting.choose(snapshot.node(node)?).ok());
     chosen.unwrap_or_default()
 }
 
@@ -77,8 +77,8 @@ impl Judge for VolumeBindingState {
         if !self.bound.iter().all(|volume| reaches(volume, node)) {
             reasons.push("node(s) didn't match PersistentVolume's node affinity".into());
         }
-        if self.waiting.choose(node).is_none() {
-            reasons.push("node(s) didn't find available persistent volumes to bind".into());
+        if let Err(reason) = self.waiting.choose(node) {
+            reasons.push(reason.into());
         }
         (!reasons.is_empty()).then_some(Refusal { reasons, by_pods: false })
     }

@@ -6,9 +6,9 @@ use k8s_openapi::api::{
     core::v1::Node,
     resource::v1::{DeviceClass, ResourceClaim, ResourceSlice},
 };
-use keelstone_scheduler::Snapshot;
+use keelstone_scheduler::{default_plugins, schedule, Decision, PodInfo, Snapshot};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{json, Value};
 
 #[derive(Deserialize)]
 struct Offer {
@@ -79,4 +79,33 @@ fn claims_get_the_devices_that_kubernetes_gives_them() {
     }
     assert!(asked > 0, "{path} has no cases");
     assert!(differing.is_empty(), "{} differences in {asked} answers:\n{}", differing.len(), differing.join("\n"));
+}
+
+#[test]
+fn a_selector_that_fails_on_one_candidate_node_keeps_the_pod_off_all() {
+    fn parse<T: serde::de::DeserializeOwned>(value: Value) -> Arc<T> {
+        serde_json::from_value(value).unwrap()
+    }
+    let mut snapshot = Snapshot::default();
+    for (name, attributes) in [("a", json!({})), ("b", json!({"fast": {"bool": true}}))] {
+        let metadata = json!({"name": name, "labels": {"name": name}});
+        snapshot.set_node(parse(json!({"metadata": metadata, "status": {"allocatable": {"pods": "9"}}})));
+        let pool = json!({"name": name, "generation": 1, "resourceSliceCount": 1});
+        let spec = json!({"driver": "gpu", "nodeName": name, "pool": pool, "devices": [{"name": "d", "attributes": attributes}]});
+        snapshot.devices.slices.set(parse(json!({"metadata": metadata, "spec": spec})));
+    }
+    snapshot.devices.classes.set(parse(json!({"metadata": {"name": "any"}, "spec": {}})));
+    let exactly = json!({"deviceClassName": "any", "allocationMode": "ExactCount", "count": 1,
+        "selectors": [{"cel": {"expression": "device.attributes['gpu'].fast"}}]});
+    let metadata = json!({"name": "one", "namespace": "n", "uid": "u"});
+    let requests = json!({"devices": {"requests": [{"name": "r", "exactly": exactly}]}});
+    snapshot.devices.claims.set(parse(json!({"metadata": metadata, "spec": requests})));
+    let decide = |nodes: Value| {
+        let claims = json!([{"name": "c", "resourceClaimName": "one"}]);
+        let spec = json!({"containers": [], "nodeSelector": nodes, "resourceClaims": claims});
+        schedule(&default_plugins(), &snapshot, &PodInfo::new(parse(json!({"metadata": metadata, "spec": spec}))))
+    };
+    let decision = decide(json!({}));
+    assert!(matches!(&decision, Decision::Nowhere(why, _) if why.contains("CEL runtime error")), "{decision:?}");
+    assert_eq!(decide(json!({"name": "b"})), Decision::Node("b".into()));
 }
