@@ -24,9 +24,7 @@ impl ResourceStore {
     ) -> ApiResult<StoredObject> {
         self.check_new()?;
         self.check_identity(namespace, None, &mut object)?;
-        if !matches!(meta::resource_version(&object), "" | "0") {
-            return Err(ApiStatus::bad_request("resourceVersion should not be set on objects to be created"));
-        }
+        let has_version = !matches!(meta::resource_version(&object), "" | "0");
         self.fill_defaults(&mut object)?;
         self.track_new(request, &mut object);
         hook.mutate(Operation::Create, &mut object, None).await?;
@@ -44,6 +42,10 @@ impl ResourceStore {
             let attempt = self.prepare_new(request, attempt)?;
             hook.warn(self.resource.warnings(&attempt, None));
             hook.validate(Operation::Create, Some(&attempt), None).await?;
+            // Kubernetes checks this in its storage, so a refusal by admission comes first.
+            if has_version {
+                return Err(ApiStatus::bad_request("resourceVersion should not be set on objects to be created"));
+            }
             let key = self.key(namespace, meta::name(&attempt))?;
             let ttl_s = self.resource.ttl_s(&attempt);
             let name = meta::name(&attempt).to_owned();

@@ -76,14 +76,23 @@ fn check_admin(request: &Request, lister: &Arc<dyn Lister>, path: Option<String>
 /// Only a user who may bind claims allocates or reserves devices. Writing a device's status needs the permission for
 /// its driver.
 fn check_writer(request: &Request, rights: &dyn Authorize, new: &Value, old: &Value, causes: &mut Causes) {
-    let may = |verb: &str, subresource: &str, namespace: &str, name: &str| {
-        let asked = Attributes::resource(&request.user, verb, GROUP, "resourceclaims", namespace, name);
-        rights.authorize(&Attributes { subresource: subresource.into(), ..asked }).allowed
+    // Admission sees a patch as an update, so the permission for either counts.
+    let refusal = |prefixes: &[&str], subresource: &str, namespace: &str, name: &str| {
+        let asked = |verb: String| Attributes {
+            subresource: subresource.into(),
+            ..Attributes::resource(&request.user, &verb, GROUP, "resourceclaims", namespace, name)
+        };
+        let mut verbs = prefixes.iter().flat_map(|prefix| ["update", "patch"].map(|verb| format!("{prefix}{verb}")));
+        let is_allowed = verbs.any(|verb| rights.authorize(&asked(verb)).allowed);
+        (!is_allowed).then(|| asked(format!("{}update", prefixes[0])).forbidden("").message)
     };
-    if ["allocation", "reservedFor"].iter().any(|field| new[field] != old[field]) && !may("update", "binding", "", "") {
-        let text = "changing status.allocation or status.reservedFor requires resource=\"resourceclaims/binding\", \
-                    verb=\"update\" permission";
-        causes.forbidden(&Path::from("status.allocation"), text);
+    let is_rebound = ["allocation", "reservedFor"].iter().any(|field| new[field] != old[field]);
+    if let Some(why) = is_rebound.then(|| refusal(&[""], "binding", "", "")).flatten() {
+        let text = format!(
+            "changing status.allocation or status.reservedFor requires resource=\"resourceclaims/binding\", \
+             verb=\"update\" permission: {why}"
+        );
+        causes.forbidden(&Path::from("status.allocation"), &text);
     }
     if !new["allocation"].is_object() {
         return;
@@ -91,12 +100,12 @@ fn check_writer(request: &Request, rights: &dyn Authorize, new: &Value, old: &Va
     let is_local = node_of(&new["allocation"]).is_some_and(|node| {
         request.user.service_account_name().is_some() && request.user.extra.get(NODE_OF_ACCOUNT) == Some(&vec![node])
     });
-    let verbs =
-        if is_local { &["associated-node:update", "arbitrary-node:update"][..] } else { &["arbitrary-node:update"] };
+    let prefixes = if is_local { &["associated-node:", "arbitrary-node:"][..] } else { &["arbitrary-node:"] };
+    let verbs = prefixes.iter().map(|prefix| format!("{prefix}update")).collect::<Vec<_>>().join(" ");
     for driver in changed_drivers(new, old) {
-        if !verbs.iter().any(|verb| may(verb, "driver", &request.namespace, driver)) {
+        if let Some(why) = refusal(prefixes, "driver", &request.namespace, driver) {
             let text = format!(
-                "changing status.devices requires resource=\"resourceclaims/driver\", verb={verbs:?} permission for {driver:?}"
+                "changing status.devices requires resource=\"resourceclaims/driver\", verb=\"[{verbs}]\" permission: {why}"
             );
             causes.forbidden(&Path::from("status.devices"), &text);
         }
@@ -149,7 +158,7 @@ mod tests {
     fn a_driver_writes_about_its_devices() {
         let mut lister = FixedLister::default();
         let group = "rbac.authorization.k8s.io";
-        let verbs = ["arbitrary-node:update"];
+        let verbs = ["arbitrary-node:patch"];
         let rule = json!({"verbs": verbs, "apiGroups": [GROUP], "resources": ["resourceclaims/driver"], "resourceNames": ["a"]});
         lister.add(group, "clusterroles", json!({"metadata": {"name": "r"}, "rules": [rule]}));
         let subject = json!({"apiGroup": group, "kind": "User", "name": "driver"});

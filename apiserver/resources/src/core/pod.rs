@@ -107,10 +107,6 @@ impl Resource for Pods {
         set(object, "status", status);
         label_keys::merge(object);
         app_armor::take_over(object);
-        let period = "terminationGracePeriodSeconds";
-        if let Some(spec) = get_mut(object, "spec").filter(|spec| int(spec, period).is_some_and(|period| period < 0)) {
-            set(spec, period, 1);
-        }
     }
 
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
@@ -296,6 +292,13 @@ mod tests {
         assert_eq!(Pods.grace_period_s(&pod("w", "Running"), Some(-1)), Some(1));
         assert_eq!(Pods.grace_period_s(&pod("", "Pending"), Some(5)), Some(0));
         assert_eq!(Pods.grace_period_s(&pod("w", "Failed"), None), Some(0));
+    }
+
+    #[test]
+    fn a_negative_grace_period_is_one_second_in_every_write() {
+        let mut pod = json!({"spec": {"terminationGracePeriodSeconds": -5}});
+        Pods.default(&mut pod);
+        assert_eq!(pod["spec"]["terminationGracePeriodSeconds"], 1);
     }
 
     #[test]

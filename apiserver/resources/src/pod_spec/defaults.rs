@@ -60,6 +60,9 @@ pub fn pod_only(spec: &mut Value) {
         }
     }
     default_if_absent(spec, "enableServiceLinks", true);
+    if int(spec, "terminationGracePeriodSeconds").is_some_and(|seconds| seconds < 0) {
+        spec["terminationGracePeriodSeconds"] = 1.into();
+    }
 }
 
 /// Amounts finer than a thousandth are rounded up, as the API has always kept them.
