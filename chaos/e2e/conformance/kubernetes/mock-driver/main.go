@@ -3,12 +3,14 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"io"
 	"net"
 	"os"
 	"strings"
 
+	"github.com/container-storage-interface/spec/lib/go/csi"
 	"k8s.io/klog/v2"
 	"k8s.io/kubernetes/test/e2e/storage/drivers/csi-test/driver"
 	"k8s.io/kubernetes/test/e2e/storage/drivers/csi-test/mock/service"
@@ -37,11 +39,22 @@ func main() {
 	config.DisableAttach = !*attach
 	mock := service.New(config)
 	// Without an interceptor it logs each call, which is what the tests read.
-	servers := &driver.CSIDriverServers{Controller: mock, Identity: mock, Node: mock}
+	servers := &driver.CSIDriverServers{Controller: mock, Identity: mock, Node: inlineVolumes{mock}}
 	if err := driver.NewCSIDriver(servers).Start(listen(*endpoint), nil); err != nil {
 		klog.Exit(err)
 	}
 	select {}
+}
+
+// inlineVolumes publishes the inline volumes of pods, on which the suite's mock panics.
+type inlineVolumes struct{ csi.NodeServer }
+
+func (node inlineVolumes) NodePublishVolume(ctx context.Context, request *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
+	if request.VolumeContext["csi.storage.k8s.io/ephemeral"] != "true" {
+		return node.NodeServer.NodePublishVolume(ctx, request)
+	}
+	service.MockVolumes[request.VolumeId] = service.Volume{ISEphemeral: true}
+	return &csi.NodePublishVolumeResponse{}, os.MkdirAll(request.TargetPath, 0o755)
 }
 
 // listen takes tcp://ADDRESS, unix://PATH or PATH.
