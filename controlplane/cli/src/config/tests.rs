@@ -167,7 +167,7 @@ fn the_flags_that_take_lists_and_maps_exist() {
 
 #[test]
 fn the_values_of_flags_include_those_of_the_file_and_the_defaults() {
-    let file = "server: {name: m1, data-dir: /a, pki-dir: /p, masters: [a:1, b:2]}";
+    let file = "server: {name: m1, data-dir: /a, pki-dir: /p, initial-cluster: m1=a:3, masters: [a:1, b:2]}";
     let values = expand("server", "--config=FILE", file).0.values("server");
     let shown = ["name", "masters", "listen", "virtual-ip"].map(|flag| values[flag].as_str());
     assert_eq!(shown, ["m1", "a:1,b:2", "127.0.0.1:6443", ""]);
