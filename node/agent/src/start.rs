@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
-use keelstone_client::{EventType, Object};
+use keelstone_client::{EventType, Object, ObjectRef};
 
 use crate::{
     act::Hurry,
@@ -84,7 +84,12 @@ impl Worker {
         lock(&self.memory).starting = hook.map(|_| name.to_owned());
         // From here on the start is not cancelled: a container that starts unnoticed might run beside the
         // pod's replacement.
-        let id = match shared.runtime.start_container(sandbox_id, &sandbox, &spec).await {
+        let started = shared.runtime.start_container(sandbox_id, &sandbox, &spec).await;
+        // Hollow nodes start pods by the thousand, and create nothing.
+        if shared.runtime.has_files() && matches!(started, Ok(_) | Err(RuntimeError::Failed(_))) {
+            shared.events.event(&reference(pod, name), EventType::Normal, "Created", "Container created");
+        }
+        let id = match started {
             Ok(id) => id,
             Err(error) => return Err(self.not_started(pod, &container, attempt, &StartError::Runtime(error))),
         };
@@ -98,10 +103,6 @@ impl Worker {
             }
         }
         logs::link(shared, pod, name, &id, sandbox.log_dir.join(&spec.log_path)).await;
-        // Hollow nodes start pods by the thousand, and create nothing.
-        if shared.runtime.has_files() {
-            shared.events.event(&reference(pod, name), EventType::Normal, "Created", "Container created");
-        }
         shared.events.event(&reference(pod, name), EventType::Normal, "Started", "Container started");
         if hurry.unless(lifecycle::post_start(shared, pod, &container, &id)).await == Some(false) {
             self.stop_container(snapshot, &id, name, own_grace_s(pod), "FailedPostStartHook", hurry).await?;
@@ -185,7 +186,9 @@ impl Worker {
             remembered.image = container.image.clone().unwrap_or_default();
         }
         drop(memory);
-        self.shared.events.event(&reference(pod, name), EventType::Warning, event, message.clone());
+        // Volumes, claims and policies are the pod's, whichever container waits for them.
+        let about = if reason == "ContainerCreating" { ObjectRef::of(pod) } else { reference(pod, name) };
+        self.shared.events.event(&about, EventType::Warning, event, message.clone());
         if let StartError::Runtime(RuntimeError::Image { image, reason: "ErrImagePull", .. }) = error {
             let said = format!("Back-off pulling image \"{image}\"");
             self.shared.events.event(&reference(pod, name), EventType::Normal, "BackOff", said);

@@ -27,6 +27,8 @@ fn no(reason: &'static str, message: impl Into<String>) -> Verdict {
 /// All conditions of the pod: conditions that others own are kept. `statuses` covers all containers.
 pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[ContainerStatus]) -> Vec<PodCondition> {
     let sandbox = match (view.sandbox(), view.sandboxes.is_empty()) {
+        // A kubelet makes the sandbox only after the volumes; Jobs and queues take this condition as the sign of both.
+        (Some(sandbox), _) if sandbox.containers.is_empty() && is_preparing(view) => no("PodSandboxNotReady", ""),
         (Some(_), _) => YES,
         // A pod that is over needs no sandbox.
         (None, _) if view.is_over() => no("PodSandboxNotReady", ""),
@@ -59,6 +61,12 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
         conditions.push(condition(view, told().find(|c| c.type_ == name), name, verdict));
     }
     conditions
+}
+
+/// A container waits for the pod's volumes, claimed devices or network policies.
+fn is_preparing(view: &View) -> bool {
+    let mut errors = view.memory.containers.values().filter_map(|container| container.start_error.as_ref());
+    errors.any(|(reason, _)| reason == "ContainerCreating")
 }
 
 /// The conditions of an in-place resize.

@@ -32,7 +32,12 @@ async fn a_volume_without_its_source_is_a_failed_mount() {
         let waiting = || world.status(name)["containerStatuses"][0]["state"]["waiting"].clone();
         world.until("the cause is shown", || waiting()["message"].is_string()).await;
         assert_eq!(waiting()["reason"], "ContainerCreating");
+        let condition = &world.status(name)["conditions"][0];
+        assert_eq!((&condition["type"], &condition["status"]), (&json!("PodReadyToStartContainers"), &json!("False")));
     }
+    let is_of_container =
+        |event: &Value| event["reason"] == "FailedMount" && event["involvedObject"]["fieldPath"].is_string();
+    assert!(!world.api.all("events").iter().any(is_of_container));
     let mut spec = mounting(secret);
     spec["initContainers"] = json!([{"name": "init", "image": "i", "command": ["exit", "0"]}]);
     world.pod("init", spec);
@@ -41,6 +46,7 @@ async fn a_volume_without_its_source_is_a_failed_mount() {
     assert_eq!(waiting()["reason"], "PodInitializing");
     world.api.put("secrets", json!({"metadata": {"name": "absent", "namespace": "default"}}));
     world.phase("secret", "Running").await;
+    assert_eq!(world.status("secret")["conditions"][0]["status"], "True");
 }
 
 #[tokio::test(start_paused = true)]

@@ -45,7 +45,8 @@ async fn a_command_that_does_not_exist_is_a_run_that_has_failed() {
     let shown = world.container("always");
     assert_start_error(&shown["lastState"]["terminated"]);
     assert!(shown["restartCount"].as_i64() > Some(0), "{shown}");
-    assert!(!world.events().iter().any(|event| event.starts_with("Started")), "{:#?}", world.events());
+    let has_event = |reason: &str| world.events().iter().any(|event| event.starts_with(reason));
+    assert!(has_event("Created") && !has_event("Started"), "{:#?}", world.events());
 }
 
 #[tokio::test]
