@@ -43,7 +43,9 @@ async fn passed_on(
         return Err("service unavailable".into());
     }
     let backend = remote.backends(state).await?.into_iter().next().ok_or("service unavailable")?;
-    let query = context.raw_query.as_deref().map(|query| format!("?{query}")).unwrap_or_default();
+    // The hash in the URL of an OpenAPI document is this server's. The other would redirect to its own, which is refused.
+    let query = context.raw_query.as_deref().filter(|_| !context.info.path.starts_with("/openapi/"));
+    let query = query.map(|query| format!("?{query}")).unwrap_or_default();
     let url = format!("{}{query}", context.info.path).parse::<Uri>().map_err(|error| error.to_string())?;
     let mut request = Request::new(body);
     *request.method_mut() = context.method.clone();

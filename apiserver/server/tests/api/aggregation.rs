@@ -163,7 +163,8 @@ async fn requests_are_passed_on_in_the_users_name() {
     assert_eq!(groups["groups"].as_array().unwrap().last().unwrap()["name"], "g.example");
     assert_eq!(world.send("GET", "/apis/g.example", &Value::Null).await.1["preferredVersion"]["version"], "v1");
     let (_, index) = world.send("GET", "/openapi/v3", &Value::Null).await;
-    assert!(index["paths"]["apis/g.example/v1"].is_object());
+    let with_hash = index["paths"]["apis/g.example/v1"]["serverRelativeURL"].as_str().unwrap();
+    assert_eq!(world.send("GET", with_hash, &Value::Null).await.1["path"], "/openapi/v3/apis/g.example/v1");
     let (_, document) = world.send("GET", "/openapi/v2", &Value::Null).await;
     let is_there = |path: &str| document["paths"][path].is_object();
     assert!(is_there("/apis/g.example/v1/things") && is_there("/api/v1/pods") && !is_there("/apis/other/v1"));
