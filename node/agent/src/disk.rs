@@ -45,8 +45,8 @@ pub async fn of(env: &Env, path: &Path) -> io::Result<Disk> {
     answered.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the file system does not answer")))
 }
 
-/// The bytes that a file, or all in a folder, take of their file system; 0 if there is none. Links are not followed, and what
-/// is mounted there is not counted.
+/// The bytes that a file, or all in a folder, take of their file system; 0 if there is none. Links are not followed, and
+/// folders that are mounted there are not counted.
 pub async fn size_of(env: &Env, path: &Path) -> u64 {
     let path = path.to_owned();
     env.offload(move || size(&path)).await
@@ -60,8 +60,11 @@ fn size(path: &Path) -> u64 {
     }
     let (mut bytes, mut shared) = (0_u64, BTreeSet::new());
     let count = |_: &File, _: &OsStr, found: &Metadata| {
-        // A file with several names is counted once.
-        let counts = found.dev() == top.dev() && (found.is_dir() || found.nlink() < 2 || shared.insert(found.ino()));
+        let counts = match found.is_dir() {
+            true => found.dev() == top.dev(),
+            // On an overlay, files have another device than their folders. A file with several names is counted once.
+            false => found.nlink() < 2 || shared.insert(found.ino()),
+        };
         bytes = bytes.saturating_add(if counts { taken(found) } else { 0 });
         Ok(counts)
     };

@@ -140,13 +140,21 @@ fn addresses(config: &AgentConfig) -> Vec<NodeAddress> {
     internal.chain([address("Hostname", config.node_name.clone())]).collect()
 }
 
+/// The extended resources that are still allocatable, though their capacity has been removed.
+fn withdrawn<'a>(told: Option<&'a NodeStatus>, status: &'a NodeStatus) -> impl Iterator<Item = &'a String> {
+    let allocatable = told.into_iter().flat_map(|told| told.allocatable.iter().flat_map(BTreeMap::keys));
+    allocatable
+        .filter(|name| name.contains('/') && status.allocatable.as_ref().is_some_and(|own| !own.contains_key(*name)))
+}
+
 /// A strategic patch merges addresses by their type, and a dual-stack node has two of one type: its list is replaced.
 /// Addresses of the types that others write stay.
 fn status_patch(told: Option<&NodeStatus>, status: &NodeStatus) -> Value {
     let was_unreachable = is_called_unreachable(told);
+    let mut patch = json!({"status": status});
+    withdrawn(told, status).for_each(|name| patch["status"]["allocatable"][name] = Value::Null);
     let [told, own] = [told, Some(status)].map(|of| of.and_then(|of| of.addresses.as_deref()).unwrap_or_default());
     let types = |all: &[NodeAddress]| all.iter().map(|address| address.type_.clone()).collect::<BTreeSet<_>>();
-    let mut patch = json!({"status": status});
     if !own.is_empty() && [told, own].iter().any(|all| types(all).len() < all.len()) {
         let own_types = types(own);
         let all = own.iter().chain(told.iter().filter(|address| !own_types.contains(&address.type_)));
@@ -174,6 +182,7 @@ fn is_news(told: Option<&NodeStatus>, status: &NodeStatus, now: Timestamp) -> bo
     // A volume that is not used any more is news too.
     is_old
         || is_called_unreachable(told)
+        || withdrawn(told, status).next().is_some()
         || in_use(told) != in_use(Some(status))
         || !says(&serde_json::to_value(told).unwrap_or_default(), &serde_json::to_value(status).unwrap_or_default())
 }
@@ -269,6 +278,11 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
     for (name, (all, healthy)) in shared.devices.counts() {
         capacity.insert(name.clone(), Quantity(all.to_string()));
         allocatable.insert(name, Quantity(healthy.to_string()));
+    }
+    // An administrator advertises an extended resource by its capacity alone.
+    let advertised = node.status.iter().flat_map(|told| told.capacity.iter().flatten());
+    for (name, amount) in advertised.filter(|(name, _)| name.contains('/')) {
+        allocatable.entry(name.clone()).or_insert_with(|| amount.clone());
     }
     let has_addresses = node.status.iter().flat_map(|told| &told.addresses).any(|all| !all.is_empty());
     let are_the_clouds = shared.options.external_cloud_provider && has_addresses;

@@ -148,3 +148,20 @@ async fn a_node_has_an_event_for_each_change() {
                     NodeNotSchedulable NodeReady NodeSchedulable Rebooted Starting";
     assert_eq!(reasons.join(" "), expected);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_extended_resource_is_allocatable_for_as_long_as_it_is_advertised() {
+    let world = World::new();
+    let _agent = world.agent().await;
+    let node = || world.api.get("nodes", "", NODE).unwrap_or_default();
+    world.until("the node has a status", || node()["status"]["capacity"].is_object()).await;
+    let mut capacity = node()["status"]["capacity"].take();
+    let without = capacity.clone();
+    capacity["example.com/dongle"] = json!("4");
+    for (capacity, expected) in [(capacity, json!("4")), (without, Value::Null)] {
+        let mut changed = node();
+        changed["status"]["capacity"] = capacity;
+        world.api.put("nodes", changed);
+        world.until("allocatable follows", || node()["status"]["allocatable"]["example.com/dongle"] == expected).await;
+    }
+}
