@@ -23,6 +23,7 @@ use crate::{
     leader::Leadership,
     object::{DynamicObject, Object},
     transport::{Body, TcpOptions, TcpTransport, Transport, TransportError},
+    RequestMeter,
 };
 
 /// Decides, just before a mutating request is sent, whether it still may be.
@@ -59,14 +60,23 @@ pub struct Client {
     name: Arc<str>,
     guard: Option<Arc<dyn WriteGuard>>,
     decoder: Decoder,
+    meter: Arc<RequestMeter>,
     pub(crate) shared: Option<SharedObjects>,
 }
 
 impl Client {
     /// A client over any transport; see [`crate::InProcess`].
     pub fn new(env: Env, transport: impl Transport) -> Self {
-        let decoder = Decoder::default();
-        Self { env, transport: Arc::new(transport), name: "keelstone".into(), guard: None, decoder, shared: None }
+        let (decoder, meter) = (Decoder::default(), Arc::default());
+        Self {
+            env,
+            transport: Arc::new(transport),
+            name: "keelstone".into(),
+            guard: None,
+            decoder,
+            meter,
+            shared: None,
+        }
     }
 
     /// A client over TCP that fails over between masters.
@@ -85,6 +95,15 @@ impl Client {
     /// The same client, whose informers share their objects with those of other clients of the same cluster.
     pub fn sharing(&self, objects: &SharedObjects) -> Self {
         Self { shared: Some(objects.clone()), ..self.clone() }
+    }
+
+    /// The same client, whose requests are counted together with those of other clients.
+    pub fn metered(&self, meter: &Arc<RequestMeter>) -> Self {
+        Self { meter: meter.clone(), ..self.clone() }
+    }
+
+    pub fn meter(&self) -> &Arc<RequestMeter> {
+        &self.meter
     }
 
     /// The same client, whose writes are refused once `guard` says so.
@@ -246,7 +265,10 @@ impl Client {
             if let (true, Some(guard)) = (mutating, &self.guard) {
                 guard.check()?;
             }
+            let begun = self.env.now();
             let sent = timeout_at(deadline, self.transport.send(copy(&request))).await;
+            let status = sent.as_ref().ok().and_then(|sent| sent.as_ref().ok()).map(Response::status);
+            self.meter.record(request.method(), status, self.env.now() - begun);
             let response = match sent {
                 Ok(Ok(response)) => response,
                 Ok(Err(TransportError::NotSent(text))) => return Err(ClientError::Transport(text)),

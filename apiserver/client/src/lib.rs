@@ -14,6 +14,7 @@ mod error;
 mod events;
 mod informer;
 mod leader;
+mod meter;
 mod object;
 mod options;
 mod query;
@@ -29,6 +30,7 @@ pub use error::{ClientError, ClientResult};
 pub use events::{EventRecorder, EventType, ObjectRef};
 pub use informer::{Informer, InformerOptions};
 pub use leader::{FailureDetector, LeaderConfig, LeaderElector, Leadership};
+pub use meter::RequestMeter;
 pub use object::{object_key, split_key, DynamicObject, Object};
 pub use options::{
     DeleteOptions, ListOptions, LogOptions, Patch, PatchOptions, Propagation, VersionMatch, WatchOptions,

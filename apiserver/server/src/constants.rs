@@ -208,3 +208,11 @@ pub const CLUSTER_UID_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub const NODE_CONNECT_TIMEOUT: Duration = BACKEND_CONNECT_TIMEOUT;
 #[deprecated(since = "0.2.0", note = "the API server no longer reads this")]
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A request that takes this long is logged with the times of its phases.
+pub const SLOW_REQUEST_TIME: Duration = Duration::from_millis(500);
+/// More slow requests in one second are only counted, in the next line.
+pub const SLOW_LINES_PER_S_MAX: u32 = 10;
+/// Log lines have so much of a client's own audit id, and of a path.
+pub const LOGGED_AUDIT_ID_BYTES_MAX: usize = 64;
+pub const LOGGED_PATH_CHARS_MAX: usize = 512;

@@ -9,6 +9,7 @@ use crate::{
     audit::Trail,
     backend::Upgrade,
     connections::Connection,
+    metrics::Labels,
     negotiate::{negotiate, Encoding, Form, Negotiated},
     options,
     perturb::Perturbed,
@@ -23,6 +24,7 @@ const MANAGER_CHARS_MAX: usize = 128;
 /// One request without its body.
 pub struct Context {
     pub info: RequestInfo,
+    pub labels: Labels,
     /// The requested resource's store, if the resource is a stored one.
     pub store: Option<Arc<ResourceStore>>,
     pub query: Query,

@@ -1,6 +1,6 @@
 //! The filter chain: every request passes it, from the network or from within the process.
 
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use http::{header, HeaderMap, Method, Request, Response};
@@ -17,11 +17,13 @@ use keelstone_machinery::{
     fence::FENCE_HEADER,
     status::{ApiResult, ApiStatus},
 };
-use keelstone_storage::Fence;
+use keelstone_storage::{Fence, Phase, Spent};
 use tokio::time::timeout;
+use tracing::Instrument;
 
 use crate::{
     aggregation,
+    audit::AUDIT_ID,
     backend::Upgrade,
     body::{self, Body},
     cluster_uid::Expectation,
@@ -29,13 +31,13 @@ use crate::{
     constants::{REQUEST_TIMEOUT, RETRY_AFTER_S},
     context::Context,
     fence,
-    flow::Class,
+    flow::{Class, Seat},
     handlers, health,
     metrics::Labels,
     paths, perturb,
     query::Query,
     request_info::RequestInfo,
-    respond,
+    request_log, respond,
     state::State,
     unread,
 };
@@ -54,10 +56,16 @@ pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>
     let expected = request.headers_mut().remove(CLUSTER_HEADER);
     let cluster = expected.map(|expected| Expectation::new(&state, expected));
     let fenced = fence::accept(&mut request);
+    let (audit_id, span) = request_log::identify(&state.env, request.headers_mut());
     let mut response = match cluster.as_ref().map_or(Ok(()), Expectation::check) {
-        Ok(()) => serve_here(state.clone(), caller, request).await,
+        Ok(()) => {
+            // By reference: each wrapper would else copy this large future.
+            let served = pin!(serve_here(state.clone(), caller, request));
+            Spent::scope(served).instrument(span).await
+        }
         Err(refusal) => respond::status(&refusal, respond::Style::default()),
     };
+    response.headers_mut().insert(AUDIT_ID, audit_id);
     if let Some(cluster) = cluster {
         cluster.answer(&mut response);
     }
@@ -84,9 +92,10 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
     let trail = state.audit.as_ref().map(|audit| audit.arrive(&mut head.headers));
     let connection = head.extensions.remove::<Arc<Connection>>();
     let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| head.headers.contains_key(header::UPGRADE));
-    let labels = Labels::new(&info, store.as_ref().map(|store| store.info()));
+    let labels = Labels::new(&info, &query, &head.headers, store.as_ref().map(|store| store.info()));
     let context = Context {
         info,
+        labels,
         store,
         query,
         raw_query: head.uri.query().map(str::to_owned),
@@ -119,8 +128,11 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
             respond::status(&ApiStatus::internal(text), style)
         }
     };
-    let duration = (!long_running).then(|| state.env.now() - started);
-    state.metrics.record(labels, response.status().as_u16(), duration);
+    let (duration, spent) = ((!long_running).then(|| state.env.now() - started), Spent::so_far());
+    state.metrics.record(labels, response.status().as_u16(), duration, spent);
+    if let Some(duration) = duration {
+        state.slow_requests.note(&state.env, labels.verb, &path, response.status(), duration, spent);
+    }
     if is_head {
         return respond::without_body(response);
     }
@@ -134,7 +146,7 @@ async fn run_filters(
     body: Body,
     long_running: bool,
 ) -> Response<Body> {
-    let style = context.error_style();
+    let (style, labels) = (context.error_style(), context.labels);
     match authenticate_and_impersonate(state, &caller, &context).await {
         Ok(user) => context.user = user,
         Err(error) => return respond::status(&error, style),
@@ -151,6 +163,7 @@ async fn run_filters(
     let result = match time_max {
         None => work.await,
         Some(time_max) => timeout(time_max, work).await.unwrap_or_else(|_| {
+            state.metrics.record_termination(labels, 504);
             let text = "request did not complete within requested timeout - context deadline exceeded";
             Err(ApiStatus::new(504, "Timeout", format!("Timeout: {text}")))
         }),
@@ -280,7 +293,7 @@ async fn authorize_and_handle(
         if let Some(fence) = fence {
             fence.check().await?;
         }
-        let seat = state.flow.enter(class, &context).await?;
+        let seat = take_seat(state, class, &context).await?;
         let answer = Box::pin(aggregation::forward(state, &remote, &context, body)).await;
         seat.leave();
         return Ok(answer);
@@ -305,7 +318,7 @@ async fn authorize_and_handle(
         return Fence::scope(fence, handle(state, context, body)).await;
     }
     let watching = state.flow.watch(&context);
-    let seat = state.flow.enter(class, &context).await?;
+    let seat = take_seat(state, class, &context).await?;
     let answer = Fence::scope(fence, handle(state, context, body)).await;
     seat.leave();
     let answer = answer?;
@@ -317,6 +330,13 @@ async fn authorize_and_handle(
     let mut room = state.answers.room(class.level(), &attributes.user.name);
     room.grow(bytes)?;
     Ok(unread::holding(answer, room))
+}
+
+/// # Errors
+/// 429 if priority and fairness has no seat for the request.
+async fn take_seat(state: &State, class: &Class, context: &Context) -> ApiResult<Seat> {
+    let _timer = Phase::Queue.timer(&state.env);
+    state.flow.enter(class, context).await.inspect_err(|_| state.metrics.record_termination(context.labels, 429))
 }
 
 /// Runs the handler, with the faults that a perturbation plan injects before and after it.

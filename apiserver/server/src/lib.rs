@@ -44,6 +44,7 @@ mod paths;
 pub mod perturb;
 mod query;
 mod request_info;
+mod request_log;
 mod required_caches;
 mod respond;
 mod server;
@@ -60,7 +61,7 @@ mod zpages;
 
 pub use authentication::TokenWebhookConfig;
 pub use body::{Body, BoxError};
-pub use companions::Companions;
+pub use companions::{Companions, ControlPlane};
 pub use config::{ApiServerConfig, ServiceCidr};
 pub use issuer_client::HttpsProxy;
 pub use keelstone_storage::Encryption;

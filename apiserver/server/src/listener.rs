@@ -90,12 +90,12 @@ async fn connection(
 ) {
     let first_request = Arc::new(Notify::new());
     let mut closing = pin!(closing(&state, &first_request));
-    let (stream, untrusted) = match tls {
-        None => (TlsStream { io, peer: None, alpn: None }, None),
+    let (stream, untrusted, expiry_unix_s) = match tls {
+        None => (TlsStream { io, peer: None, alpn: None }, None, None),
         Some(tls) => tokio::select! {
             biased;
             () = &mut closing => return,
-            accepted = tls.accept_untrusted(io) => match accepted {
+            accepted = tls.accept_with_expiry(io) => match accepted {
                 Ok(stream) => stream,
                 Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
             },
@@ -118,6 +118,9 @@ async fn connection(
     let service = service_fn(move |mut request: Request<Incoming>| {
         requested.notify_one();
         permit.begin(certificate.as_ref());
+        if let Some(expiry_unix_s) = expiry_unix_s {
+            served.metrics.record_client_certificate(expiry_unix_s - served.env.unix_time_s());
+        }
         request.extensions_mut().insert(permit.clone());
         let (state, late, refused) = (served.clone(), late.clone(), refused.clone());
         let caller = Caller::Connection { certificate: certificate.clone(), is_untrusted };

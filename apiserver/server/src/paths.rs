@@ -11,6 +11,7 @@ use crate::{body::Body, context::Context, health, metrics, respond, state::State
 const WELL_KNOWN: &str = "/.well-known/openid-configuration";
 /// The writes of the users that a plan of perturbation names.
 const PERTURBATION: &str = "/debug/perturbation";
+pub const CLUSTER_STATUS: &str = "/statusz/cluster";
 const JWKS: &str = "/openid/v1/jwks";
 /// The paths that tell of the server itself.
 const OF_SERVER: [&str; 8] =
@@ -41,12 +42,15 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
         let make = move || served.openapi.answer(&path, &accept, &query, &known);
         return state.env.offload(make).await.ok_or_else(ApiStatus::no_such_path);
     }
+    let control_plane = || state.control_plane.get().ok_or_else(ApiStatus::no_such_path);
     match path.strip_suffix('/').unwrap_or(path) {
         "" => Ok(respond::json(&root(state), true)),
         "/version" => Ok(respond::json(&state.config.build.to_json(), true)),
         "/metrics" => Ok(metrics::answer(state, accept)),
         "/metrics/slis" => Ok(respond::text(StatusCode::OK, state.health_results.render(state.started_unix_s))),
         "/statusz" => zpages::statusz(state, &OF_SERVER, accept),
+        CLUSTER_STATUS => Ok(respond::json(&control_plane()?.status().await, context.pretty())),
+        "/metrics/store" => Ok(respond::text(StatusCode::OK, control_plane()?.store_metrics())),
         "/flagz" => zpages::flagz(state, accept),
         PERTURBATION => {
             let perturber = state.perturber.as_ref().ok_or_else(ApiStatus::no_such_path)?;

@@ -186,6 +186,7 @@ fn build(
         definitions: Definitions::new(&cacher),
         served: Served::new(&registry, &format!("{}:{}", config.advertise_host, config.advertise_port)),
         metrics: Metrics::default(),
+        slow_requests: Default::default(),
         last_failures: LastFailures::default(),
         health_results: health::Results::default(),
         tasks: health::Tasks::default(),
@@ -199,6 +200,7 @@ fn build(
         node_tls,
         usage: usage::Figures::default(),
         companions: OnceLock::new(),
+        control_plane: OnceLock::new(),
         reporters: Default::default(),
         cluster_uid: OnceLock::new(),
         bootstrapped: AtomicBool::new(false),
@@ -243,6 +245,11 @@ impl RunningApiServer {
     /// Has `/healthz` and `/metrics` tell of what else runs in this process. Only the first call counts.
     pub fn accompany(&self, companions: Arc<dyn Companions>) {
         let _ = self.state.companions.set(companions);
+    }
+
+    /// Serves `/statusz/cluster` and `/metrics/store`, and the other members as ComponentStatuses. Only the first call counts.
+    pub fn show_control_plane(&self, control_plane: Arc<dyn crate::ControlPlane>) {
+        let _ = self.state.control_plane.set(control_plane);
     }
 
     /// Adds what `metrics` returns, in the Prometheus text form, to `/metrics`.

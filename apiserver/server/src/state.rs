@@ -22,7 +22,7 @@ use crate::{
     aggregation::Aggregation,
     allocate::Pools,
     audit::Audit,
-    companions::Companions,
+    companions::{Companions, ControlPlane},
     config::ApiServerConfig,
     custom::Definitions,
     documents::Served,
@@ -32,6 +32,7 @@ use crate::{
     memory::Memory,
     metrics::Metrics,
     perturb::Perturber,
+    request_log::SlowRequests,
     required_caches::RequiredCaches,
     usage,
     webhook::{Client, Webhooks},
@@ -62,6 +63,7 @@ pub struct State {
     /// The discovery and OpenAPI documents of all kinds.
     pub served: Served,
     pub metrics: Metrics,
+    pub slow_requests: SlowRequests,
     pub last_failures: LastFailures,
     pub health_results: health::Results,
     pub tasks: health::Tasks,
@@ -81,6 +83,7 @@ pub struct State {
     pub usage: usage::Figures,
     /// The other components that run in this process.
     pub companions: OnceLock<Arc<dyn Companions>>,
+    pub control_plane: OnceLock<Arc<dyn ControlPlane>>,
     /// Further parts of `/metrics`.
     pub reporters: std::sync::Mutex<Vec<Box<dyn Fn() -> String + Send>>>,
     /// See [`crate::cluster_uid`].

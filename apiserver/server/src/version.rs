@@ -1,5 +1,6 @@
 //! The version that `/version` and the metric `kubernetes_build_info` report.
 
+use keelstone_metrics::Scrape;
 use serde_json::{json, Value};
 
 use crate::constants::{GIT_VERSION, VERSION_MAJOR, VERSION_MINOR};
@@ -27,9 +28,9 @@ impl BuildInfo {
         }
     }
 
-    /// The labels of `kubernetes_build_info`, named as in Kubernetes.
-    pub(crate) fn labels(&self) -> [(&'static str, String); 9] {
-        [
+    /// Adds `kubernetes_build_info`, with the labels that it has in Kubernetes.
+    pub fn collect(&self, scrape: &mut Scrape) {
+        let labels = [
             ("build_date", self.date.clone()),
             ("compiler", COMPILER.to_owned()),
             ("git_commit", self.commit.clone()),
@@ -39,7 +40,9 @@ impl BuildInfo {
             ("major", VERSION_MAJOR.to_owned()),
             ("minor", VERSION_MINOR.to_owned()),
             ("platform", platform()),
-        ]
+        ];
+        let labels: Vec<_> = labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        scrape.gauge("kubernetes_build_info", "The version and the commit, in the labels.").sample(&labels, 1.0);
     }
 
     /// The body of `/version`.

@@ -15,7 +15,7 @@ use crate::{
     error::{is_transient, StoreError},
     fence::Fence,
     lease_pool::LeasePool,
-    Freshness,
+    Freshness, Phase,
 };
 
 /// The store's client, with deadlines, safe retries and shared leases.
@@ -103,7 +103,16 @@ impl StoreAccess {
     }
 
     pub async fn range(&self, deadline: Deadline, request: pb::RangeRequest) -> Result<pb::RangeResponse, StoreError> {
+        let _timer = Phase::Quorum.timer(&self.env);
         self.retry(deadline, || self.kv.range(request.clone())).await
+    }
+
+    /// One attempt of a write. The syncs of this master's log in that time count as the request's time on the disk.
+    async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, KvError> {
+        let (timer, synced) = (Phase::Quorum.timer(&self.env), self.kv.log_sync_time());
+        let answer = self.kv.txn(request).await;
+        Phase::Disk.add(self.kv.log_sync_time().saturating_sub(synced).min(timer.elapsed()));
+        answer
     }
 
     /// The store's current revision, confirmed by a quorum.
@@ -168,7 +177,7 @@ impl StoreAccess {
                 }
             }
             let attempt_end = deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT);
-            let why = match timeout_at(attempt_end, self.kv.txn(request)).await {
+            let why = match timeout_at(attempt_end, self.txn(request)).await {
                 Ok(Ok(answer)) => match cas_outcome(answer) {
                     CasOutcome::Lost { current } if fence.is_some() && revision_of_key(&current) == expected => {
                         freshness = Freshness::Latest;

@@ -27,6 +27,7 @@ mod predicate;
 mod selection;
 mod storage;
 pub mod testing;
+mod trace;
 mod unreadable;
 mod untyped;
 
@@ -45,6 +46,7 @@ pub use storage::{
     Freshness, ListOptions, ListPage, Outcome, Preconditions, Storage, Update, Verdict, WatchEvent, WatchEvents,
     WatchOptions, WatchStart,
 };
+pub use trace::{Phase, PhaseTimer, Spent};
 pub use unreadable::{Unreadable, UNSAFE_DELETE_OPTION};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.

@@ -20,6 +20,7 @@ mod private;
 mod probe;
 mod reset;
 mod skew;
+mod status;
 mod up;
 mod version;
 mod virtual_ip;
@@ -42,8 +43,13 @@ enum Command {
     Up(up::UpArguments),
     /// Stops the cluster that `up` started; its data stays.
     Down(up::ClusterArguments),
-    /// Lists the cluster's processes and whether they are running.
-    Status(up::ClusterArguments),
+    /// Shows the masters, leaders, nodes, certificates and backups of a cluster, and what to do about each problem. The
+    /// exit code is 0 if it is healthy, 3 if it is degraded, 4 if it accepts no writes, and 1 if no master answers.
+    Status(status::command::StatusArguments),
+    /// Opens a web page with the control plane, the objects, their logs and their history, with your kubeconfig's rights.
+    Dashboard(status::dashboard::DashboardArguments),
+    /// Collects the status, metrics and flags of all masters and this machine's logs and settings in an archive, without secrets.
+    SupportBundle(status::bundle::BundleArguments),
     /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
     Kill(up::KillArguments),
     /// Makes this machine the first master of a new cluster, and prints the commands by which others join.
@@ -183,7 +189,12 @@ fn dispatch() -> u8 {
     let ended = match command {
         Command::Up(arguments) => run(up::up(arguments)),
         Command::Down(arguments) => up::down(&arguments),
-        Command::Status(arguments) => up::status(&arguments),
+        Command::Status(arguments) => match run(status::command::run(arguments)) {
+            Ok(code) => return code,
+            Err(failure) => Err(failure),
+        },
+        Command::Dashboard(arguments) => run(status::dashboard::run(arguments)),
+        Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => up::kill(&arguments),
         Command::Init(arguments) => run(cluster::commands::init::run(arguments)),
         Command::Join(arguments) => run(cluster::commands::join::run(arguments)),
@@ -254,7 +265,7 @@ fn runtime() -> tokio::runtime::Builder {
     builder
 }
 
-fn run(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = runtime().build()?;
     let ended = runtime.block_on(command);
     // The process ends next. A shutdown would wait for threads that wait for containers, or cancel the blocking work of

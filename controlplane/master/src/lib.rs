@@ -78,6 +78,7 @@ pub struct Master {
     api: RunningApiServer,
     stop: CancellationToken,
     parts: Vec<JoinHandle<()>>,
+    leading: Parts,
 }
 
 impl Master {
@@ -111,14 +112,14 @@ impl Master {
         let name = config.api.name.clone();
         let api = ApiServer::start(env.clone(), config.api, store.kv()).await?;
         let stop = CancellationToken::new();
-        let parts = Parts::new(&env);
-        api.accompany(Arc::new(LeadingParts(parts.clone())));
+        let leading = Parts::new(&env);
+        api.accompany(Arc::new(LeadingParts(leading.clone())));
         let cluster = ClusterPin::default();
         let candidate = Candidate {
             name,
             stop: stop.clone(),
             election: config.election,
-            parts,
+            parts: leading.clone(),
             raft: store.raft().clone(),
             pinned: pin(&api, cluster.clone()).boxed().shared(),
         };
@@ -126,7 +127,9 @@ impl Master {
         let component = |tls, files, name| {
             let options = TcpOptions { tls, cluster: cluster.clone(), ..TcpOptions::new(config.masters.clone()) };
             let transport = TcpTransport::new(&env.with_tls_files(files), options).map(TcpTransport::preferring_first);
-            transport.map(|transport| Client::new(env.clone(), transport).named(name).sharing(&objects))
+            transport.map(|transport| {
+                Client::new(env.clone(), transport).named(name).sharing(&objects).metered(leading.requests())
+            })
         };
         let scheduler_client = component(config.scheduler_tls, files.scheduler.as_ref(), SCHEDULER)?;
         let controllers_client = component(config.controllers_tls, files.controllers.as_ref(), CONTROLLERS)?;
@@ -140,7 +143,7 @@ impl Master {
                 keelstone_controllers::run_following(context, informers, controllers.clone(), keys.clone())
             }),
         ];
-        Ok(Self { store, api, stop, parts })
+        Ok(Self { store, api, stop, parts, leading })
     }
 
     pub fn store(&self) -> &RunningStore {
@@ -149,6 +152,12 @@ impl Master {
 
     pub fn api(&self) -> &RunningApiServer {
         &self.api
+    }
+
+    /// Returns a function that says whether this master leads the scheduler, and the controllers.
+    pub fn leadership(&self) -> impl Fn() -> [bool; 2] + Send + Sync + 'static {
+        let leading = self.leading.clone();
+        move || [SCHEDULER, CONTROLLERS].map(|name| leading.leads(name))
     }
 
     /// Sets the `cluster` of a client beside this master to the master's own. The client waits for that.

@@ -21,6 +21,9 @@ pub struct Metrics {
     /// By profile and result, as is the duration.
     pub schedule_attempts: IntCounterVec,
     pub attempt_duration: HistogramVec,
+    pub algorithm_duration: Histogram,
+    /// By the number of attempts.
+    pub pod_scheduling_duration: HistogramVec,
     pub preemption_victims: Histogram,
 }
 
@@ -79,6 +82,19 @@ impl Default for Metrics {
                 "How long decision and binding took.",
                 attempt,
                 (0.001, 2.0, 15),
+            ),
+            algorithm_duration: histograms(
+                "scheduler_scheduling_algorithm_duration_seconds",
+                "How long the decision took.",
+                &[],
+                (0.001, 2.0, 15),
+            )
+            .with_label_values::<&str>(&[]),
+            pod_scheduling_duration: histograms(
+                "scheduler_pod_scheduling_sli_duration_seconds",
+                "From the first attempt to place a pod until it was bound.",
+                &["attempts"],
+                (0.01, 2.0, 20),
             ),
             preemption_victims: histograms(
                 "scheduler_preemption_victims",

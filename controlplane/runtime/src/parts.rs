@@ -4,7 +4,9 @@ use std::{
     time::Duration,
 };
 
+use keelstone_client::RequestMeter;
 use keelstone_env::Env;
+use keelstone_metrics::Scrape;
 use prometheus::IntCounter;
 use tokio::time::Instant;
 
@@ -16,6 +18,7 @@ pub struct Parts {
     env: Env,
     by_name: Arc<Mutex<BTreeMap<String, Part>>>,
     metrics: Metrics,
+    requests: Arc<RequestMeter>,
 }
 
 struct Part {
@@ -25,11 +28,21 @@ struct Part {
 
 impl Parts {
     pub fn new(env: &Env) -> Self {
-        Self { env: env.clone(), by_name: Arc::default(), metrics: Metrics::default() }
+        Self { env: env.clone(), by_name: Arc::default(), metrics: Metrics::default(), requests: Arc::default() }
     }
 
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// The meter for the parts' clients.
+    pub fn requests(&self) -> &Arc<RequestMeter> {
+        &self.requests
+    }
+
+    /// Whether this process holds the part's lease.
+    pub fn leads(&self, name: &str) -> bool {
+        self.metrics.leading.with_label_values(&[name]).get() > 0
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Part>> {
@@ -60,7 +73,9 @@ impl Parts {
 
     /// The restarts and the metrics of the parts, in Prometheus' text format.
     pub fn render(&self) -> String {
-        self.metrics.render()
+        let mut requests = Scrape::default();
+        self.requests.collect(&mut requests);
+        self.metrics.render() + &requests.finish()
     }
 
     /// Why a part failed last, if that was in the last [`RESTART_CALM_S`].

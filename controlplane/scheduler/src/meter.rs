@@ -9,6 +9,9 @@ use crate::{
     queue::Queue,
 };
 
+/// From this number on, attempts share one label value, as in kube-scheduler.
+const ATTEMPTS_LABELLED_MAX: u32 = 15;
+
 pub struct Meter {
     metrics: Metrics,
     pending: [Level; 3],
@@ -31,6 +34,17 @@ impl Meter {
         let labels = [scheduler_of(&pod.pod), result];
         self.metrics.schedule_attempts.with_label_values(&labels).inc();
         self.metrics.attempt_duration.with_label_values(&labels).observe(took.as_secs_f64());
+    }
+
+    pub fn decision(&self, took: Duration) {
+        self.metrics.algorithm_duration.observe(took.as_secs_f64());
+    }
+
+    /// A pod was bound, so long after the first of its attempts.
+    pub fn bound(&self, attempts: u32, took: Duration) {
+        let attempts =
+            if attempts < ATTEMPTS_LABELLED_MAX { attempts.to_string() } else { format!("{ATTEMPTS_LABELLED_MAX}+") };
+        self.metrics.pod_scheduling_duration.with_label_values(&[attempts]).observe(took.as_secs_f64());
     }
 
     pub fn preemption(&self, victims: usize) {

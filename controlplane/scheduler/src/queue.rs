@@ -31,6 +31,7 @@ struct Entry {
     pod: Arc<PodInfo>,
     rank: Rank,
     attempts: u32,
+    first_attempt: Instant,
     /// The pod is not tried before this time.
     not_before: Instant,
     stage: Stage,
@@ -60,7 +61,10 @@ impl Queue {
             let rank = (Reverse(pod.priority()), self.arrivals);
             let key = pod.key.clone();
             self.active.insert((rank, key.clone()));
-            self.entries.insert(key, Entry { pod, rank, attempts: 0, not_before: now, stage: Stage::Active });
+            self.entries.insert(
+                key,
+                Entry { pod, rank, attempts: 0, first_attempt: now, not_before: now, stage: Stage::Active },
+            );
             return;
         };
         let changed = entry.pod.spec() != pod.spec()
@@ -141,9 +145,17 @@ impl Queue {
         let (_, key) = self.active.first().cloned()?;
         self.put(&key, Stage::Taken(self.changes));
         let entry = self.entries.get_mut(&key)?;
+        if entry.attempts == 0 {
+            entry.first_attempt = now;
+        }
         entry.attempts = entry.attempts.saturating_add(1);
         entry.not_before = now + backoff(entry.attempts);
         Some(entry.pod.clone())
+    }
+
+    /// How often a pod has been popped, and when first.
+    pub fn attempts(&self, key: &str) -> Option<(u32, Instant)> {
+        self.entries.get(key).map(|entry| (entry.attempts, entry.first_attempt))
     }
 
     /// Marks the pod as unschedulable. It waits for a change, unless the cluster has changed since it was popped.

@@ -1,12 +1,13 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
 use keelstone_client::{parse_version, Client, EventRecorder, Informer, InformerOptions, Object, Store, StoreEvent};
 use keelstone_env::Env;
+use keelstone_metrics::Scrape;
 use tokio::{sync::Notify, task::JoinHandle, time::Instant};
 
 use crate::{
@@ -56,6 +57,9 @@ pub struct Shared {
     pub images: Images,
     pub usage: metrics::Latest,
     pub(crate) terminations: metrics::Terminations,
+    pub(crate) durations: metrics::Durations,
+    /// The program's part of `/metrics`.
+    pub(crate) reporter: OnceLock<Reporter>,
     pub eviction: Eviction,
     pub shutdown: Shutdown,
     state: Mutex<State>,
@@ -67,6 +71,8 @@ pub struct Shared {
     /// Counts the polls of the runtime.
     observed: tokio::sync::watch::Sender<u64>,
 }
+
+type Reporter = Box<dyn Fn(&mut Scrape) + Send + Sync>;
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -252,7 +258,13 @@ impl Shared {
 
     /// One poll of the runtime (the kubelet's PLEG relist); wakes the workers of pods that changed.
     async fn poll_runtime(self: &Arc<Self>) {
-        match self.runtime.observe().await {
+        let begun = self.env.now();
+        self.durations
+            .relist_interval
+            .observe([], begun - *self.answered.lock().unwrap_or_else(PoisonError::into_inner));
+        let observed = self.runtime.observe().await;
+        self.durations.relist.observe([], self.env.now() - begun);
+        match observed {
             Err(error) => tracing::debug!(%error, "listing the runtime's sandboxes and containers failed"),
             Ok(all) => {
                 *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = self.env.now();
@@ -465,6 +477,11 @@ pub struct Agent {
 }
 
 impl Agent {
+    /// Lets the program add metrics of its own to `/metrics`. Only the first call counts.
+    pub fn report(&self, reporter: impl Fn(&mut Scrape) + Send + Sync + 'static) {
+        let _ = self.shared.reporter.set(Box::new(reporter));
+    }
+
     /// Starts the agent: its server, its node object and lease, and its pods.
     ///
     /// # Errors
@@ -520,6 +537,8 @@ impl Agent {
             images: Images::new(&env, &config),
             usage: metrics::Latest::default(),
             terminations: metrics::Terminations::default(),
+            durations: metrics::Durations::default(),
+            reporter: OnceLock::new(),
             eviction: Eviction::default(),
             shutdown: Shutdown::default(),
             env: env.clone(),

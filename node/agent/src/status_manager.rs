@@ -113,6 +113,10 @@ impl Worker {
         // The informer may show the pod as it was before this write for a moment more.
         self.shared.note_told(&stored);
         self.report_back_offs(pod, &reported);
+        let was_running = pod.status.as_ref().is_some_and(|status| status.phase == reported.phase);
+        if reported.phase.as_deref() == Some("Running") && !was_running {
+            self.shared.durations.pod_start.observe([], self.shared.env.now() - self.begun);
+        }
         Ok(true)
     }
 

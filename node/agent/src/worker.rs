@@ -21,7 +21,10 @@ use k8s_openapi::{
 };
 use keelstone_client::{Object, ObjectRef};
 use keelstone_env::fault::{self, Point};
-use tokio::sync::{watch, Notify};
+use tokio::{
+    sync::{watch, Notify},
+    time::Instant,
+};
 
 use crate::{
     act::Hurry,
@@ -49,6 +52,7 @@ pub(crate) const PANICKED: Duration = Duration::from_secs(30);
 pub struct Worker {
     pub(crate) shared: Arc<Shared>,
     pub(crate) uid: String,
+    pub(crate) begun: Instant,
     pub(crate) wake: Arc<Notify>,
     pub(crate) memory: Arc<Mutex<PodMemory>>,
     pub(crate) pre_stops: PreStops,
@@ -89,6 +93,7 @@ pub(crate) enum SyncOutcome {
 impl Worker {
     pub fn new(shared: Arc<Shared>, uid: &str) -> Self {
         Self {
+            begun: shared.env.now(),
             shared,
             uid: uid.to_owned(),
             wake: Arc::new(Notify::new()),
@@ -155,8 +160,11 @@ impl Worker {
             return SyncOutcome::WaitFor(pauses.into_iter().flatten().min().unwrap_or(IDLE));
         }
         let (hurry, hurried) = watch::channel(false);
+        let operation = if plan.actions.contains(&Action::StartSandbox { attempt: 0 }) { "create" } else { "sync" };
+        let begun = self.shared.env.now();
         let acting = self.carry_out(&snapshot, plan.actions, Hurry(hurried));
         let results = self.accompany(&snapshot, &hurry, acting).await;
+        self.shared.durations.pod_worker.observe([operation], self.shared.env.now() - begun);
         self.shared.observe_now().await;
         self.status_changed.notify_one();
         match results.contains(&false) && !*hurry.borrow() {

@@ -82,7 +82,7 @@ mod tests {
         let env = Env::os();
         let other = env.net().bind("127.0.0.1:0").await.unwrap();
         let port = other.port();
-        let mut checks = Checks::new(&env, &Arc::new(Vitals::new(&env)));
+        let mut checks = Checks::new(&env, &Arc::new(Vitals::new(&env, Arc::default())));
         checks.put("n/s", Some(port), 1).await;
         checks.put("n/s", Some(port), 2).await;
         drop(other);

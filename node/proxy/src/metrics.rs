@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use keelstone_client::RequestMeter;
 use keelstone_metrics::{Histogram, Scrape};
 
 use crate::family::Family;
@@ -82,7 +83,7 @@ impl Measured {
 
 impl Metrics {
     /// All metrics in Prometheus' text form.
-    pub fn text(&self) -> String {
+    pub fn text(&self, requests: &RequestMeter) -> String {
         let mut scrape = Scrape::default();
         for (family, measured) in &self.families {
             let labels = [("ip_family", family.label())];
@@ -108,6 +109,7 @@ impl Metrics {
             let family = scrape.counter(name, "Answers by status.");
             answers.iter().for_each(|(status, count)| family.sample(&[("code", &status.to_string())], *count));
         }
+        requests.collect(&mut scrape);
         scrape.process();
         scrape.finish()
     }

@@ -99,7 +99,7 @@ pub async fn run_on(client: Client, config: ProxyConfig, filter: Arc<dyn PacketF
         return Err(ProxyError::KubeProxy(rules));
     }
     let env = client.env().clone();
-    let vitals = Arc::new(Vitals::new(&env));
+    let vitals = Arc::new(Vitals::new(&env, client.meter().clone()));
     let _servers = vitals.clone().serve(&config).await?;
 
     let labels = || InformerOptions::labels(SELECTOR);

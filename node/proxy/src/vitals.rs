@@ -6,6 +6,7 @@ use std::{
 };
 
 use http::StatusCode;
+use keelstone_client::RequestMeter;
 use keelstone_env::Env;
 use serde_json::json;
 use tokio::time::Instant;
@@ -23,6 +24,7 @@ use crate::{
 pub struct Vitals {
     env: Env,
     state: Mutex<State>,
+    requests: Arc<RequestMeter>,
 }
 
 #[derive(Default)]
@@ -35,8 +37,8 @@ struct State {
 }
 
 impl Vitals {
-    pub fn new(env: &Env) -> Self {
-        Self { env: env.clone(), state: Mutex::default() }
+    pub fn new(env: &Env, requests: Arc<RequestMeter>) -> Self {
+        Self { env: env.clone(), state: Mutex::default(), requests }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -157,7 +159,9 @@ impl Vitals {
 
     fn metrics(&self, path: &str) -> Answer {
         match path {
-            "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", self.state().metrics.text()),
+            "/metrics" => {
+                answer(StatusCode::OK, "text/plain; version=0.0.4", self.state().metrics.text(&self.requests))
+            }
             "/healthz" => answer(StatusCode::OK, "text/plain", "ok".into()),
             "/proxyMode" => answer(StatusCode::OK, "text/plain", "nftables".into()),
             _ => answer(StatusCode::NOT_FOUND, "text/plain", "there are /metrics, /healthz and /proxyMode\n".into()),

@@ -63,6 +63,10 @@ pub trait EtcdKv: Send + Sync + 'static {
     async fn has_leader(&self) -> Result<bool, KvError> {
         Ok(self.status().await?.leader != 0)
     }
+    /// The time that the member has spent on syncs of its log so far, if it is in this process.
+    fn log_sync_time(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
     /// Opens a watch. The first response has `created`; with `progress_notify` a response without events
     /// says how far the watch is complete. Never resumes by itself; [`crate::resume`] does.
     async fn watch(&self, request: pb::WatchCreateRequest) -> Result<WatchStream, KvError> {

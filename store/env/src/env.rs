@@ -132,6 +132,17 @@ impl Env {
         receiver.await.expect("offloaded work ended without a result: it panicked")
     }
 
+    /// As [`Env::offload`], for work of many seconds that no request waits for: it must not take a processor from one.
+    pub async fn offload_background<T, F>(&self, work: F) -> T
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        self.offload.run_in_background(Box::new(move || drop(sender.send(work())))).await;
+        receiver.await.expect("offloaded work ended without a result: it panicked")
+    }
+
     /// See [`Offload::has_threads`].
     pub fn has_threads(&self) -> bool {
         self.offload.has_threads()

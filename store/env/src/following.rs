@@ -212,6 +212,10 @@ impl TlsAcceptor for Following<dyn TlsAcceptor> {
     async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
         self.current().await.accept_untrusted(io).await
     }
+
+    async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
+        self.current().await.accept_with_expiry(io).await
+    }
 }
 
 #[async_trait]

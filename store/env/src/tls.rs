@@ -87,6 +87,10 @@ pub trait TlsAcceptor: Send + Sync + 'static {
     async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
         Ok((self.accept(io).await?, None))
     }
+    /// As [`TlsAcceptor::accept_untrusted`], with the end of the client's trusted certificate in seconds since 1970.
+    async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
+        self.accept_untrusted(io).await.map(|(stream, untrusted)| (stream, untrusted, None))
+    }
 }
 
 /// Why a client's certificate is not trusted.

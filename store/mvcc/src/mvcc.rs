@@ -206,6 +206,11 @@ impl Mvcc {
         Ok(())
     }
 
+    /// The bytes that count against the quota, as they were measured last.
+    pub fn in_use_bytes(&self) -> u64 {
+        self.shared.in_use_bytes()
+    }
+
     /// Whether the store would be beyond its quota with `more_bytes` more.
     pub fn exceeds_quota(&self, more_bytes: u64) -> bool {
         let quota = self.shared.options.quota_bytes;

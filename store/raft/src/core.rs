@@ -73,6 +73,9 @@ pub(crate) struct Core {
     pub first_witness: AtomicU64,
     /// Held by the task that changes the membership.
     pub changing: Mutex<()>,
+    pub reporter: std::sync::OnceLock<crate::members::reports::Reporter>,
+    /// How often this member has found its state damaged since its start.
+    pub damages: AtomicU64,
     /// The data folder is this process's alone; empty after the shutdown.
     pub data_lock: std::sync::Mutex<Option<DiskLock>>,
 }

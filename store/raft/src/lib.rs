@@ -41,6 +41,7 @@ pub use members::data_dir::{has_log, lock_data_dir, DataOwner};
 pub use members::discover::{discover, Discovered};
 pub use members::membership::MemberChanged;
 pub use members::recover::{plan_recovery, recover, Recovery};
+pub use members::reports::MemberReport;
 pub use members::rules::MemberChange;
 pub use node::RaftNode;
 #[cfg(madsim)]

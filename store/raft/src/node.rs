@@ -157,6 +157,8 @@ impl RaftNode {
             keeper,
             first_witness: AtomicU64::new(0),
             changing: tokio::sync::Mutex::new(()),
+            reporter: Default::default(),
+            damages: AtomicU64::new(0),
             data_lock: Mutex::new(Some(data_lock)),
         });
         // All others wait for `start_checks`.

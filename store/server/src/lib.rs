@@ -12,6 +12,7 @@ mod error;
 mod features;
 pub mod flags;
 mod gateway;
+mod gauges;
 mod grpc;
 mod health_checks;
 mod listeners;
@@ -29,6 +30,7 @@ mod watch;
 
 pub use config::{InitialMember, MoreListener, PeerTls, StoreConfig};
 pub use error::StoreError;
+pub use gauges::StoreGauges;
 #[cfg(feature = "rocks")]
 pub use keelstone_engine_rocks::{RocksEngine, RocksOptions};
 pub use keelstone_raft::{has_log, DataOwner, Recovery, Timing};

@@ -1,4 +1,7 @@
-use std::sync::Arc;
+use std::{
+    sync::{atomic::Ordering::Relaxed, Arc},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -39,6 +42,10 @@ fn taken<T>(answer: Held<T>) -> T {
 
 #[async_trait]
 impl EtcdKv for LocalKv {
+    fn log_sync_time(&self) -> Duration {
+        Duration::from_micros(self.member.metrics.meters.log_sync_us.load(Relaxed))
+    }
+
     async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, KvError> {
         self.member.range(request, &Credentials::INTERNAL).await.map(taken).map_err(kv_error)
     }

@@ -236,7 +236,10 @@ impl Member {
         let caller = self.caller(credentials)?;
         self.metrics.proposals_pending.fetch_add(1, Relaxed);
         let late = || RaftError::Unknown("the request timed out".into());
+        let begun = self.env.now();
         let result = self.within(self.raft.propose_for(op, caller), late).await;
+        self.metrics.proposals_us.fetch_add((self.env.now() - begun).as_micros() as u64, Relaxed);
+        self.metrics.proposals_ended.fetch_add(1, Relaxed);
         self.metrics.proposals_pending.fetch_sub(1, Relaxed);
         if matches!(&result, Err(error) if !matches!(error, RaftError::Api(_))) {
             self.metrics.proposals_failed.fetch_add(1, Relaxed);

@@ -65,6 +65,7 @@ async fn check_one(state: &State, caller: &ApiCaller, service: &Value, remote: &
         Some(missing) => Err(missing),
         None => ask(state, remote).await.map_err(|why| ("FailedDiscoveryCheck", why)),
     };
+    state.aggregation.note_check(meta::name(service), asked.as_ref().err().map(|(reason, _)| *reason));
     let (status, reason, message) = match &asked {
         Ok(_) => ("True", "Passed", "all checks passed"),
         Err((reason, why)) => ("False", *reason, why.as_str()),

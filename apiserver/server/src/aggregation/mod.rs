@@ -11,11 +11,12 @@ pub use own::group_priority;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
 };
 
 use keelstone_access::User;
 use keelstone_machinery::gvk::GroupResource;
+use keelstone_metrics::Scrape;
 use keelstone_storage::Cacher;
 use remote::Remote;
 use serde_json::Value;
@@ -30,6 +31,15 @@ const SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
 #[derive(Default)]
 pub struct Aggregation {
     by_name: RwLock<BTreeMap<String, Arc<Remote>>>,
+    /// By the name of an APIService that has been checked.
+    outages: Mutex<BTreeMap<String, Outages>>,
+}
+
+#[derive(Default)]
+struct Outages {
+    is_unavailable: bool,
+    /// How often it has become unavailable, by the reason.
+    begun: BTreeMap<&'static str, u64>,
 }
 
 impl Aggregation {
@@ -46,7 +56,38 @@ impl Aggregation {
         let mut by_name = self.by_name.write().unwrap_or_else(PoisonError::into_inner);
         match service.and_then(Remote::read) {
             Some(remote) => drop(by_name.insert(name.to_owned(), Arc::new(remote))),
-            None => drop(by_name.remove(name)),
+            None => drop((by_name.remove(name), self.outages().remove(name))),
+        }
+    }
+
+    fn outages(&self) -> MutexGuard<'_, BTreeMap<String, Outages>> {
+        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes a check of an APIService, with the reason if it has failed.
+    fn note_check(&self, name: &str, failure: Option<&'static str>) {
+        // It may have been deleted during the check.
+        let by_name = self.by_name.read().unwrap_or_else(PoisonError::into_inner);
+        if !by_name.contains_key(name) {
+            return;
+        }
+        let mut all = self.outages();
+        let outages = all.entry(name.to_owned()).or_default();
+        if let (Some(reason), false) = (failure, outages.is_unavailable) {
+            *outages.begun.entry(reason).or_default() += 1;
+        }
+        outages.is_unavailable = failure.is_some();
+    }
+
+    pub fn collect(&self, scrape: &mut Scrape) {
+        for (name, outages) in self.outages().iter() {
+            let now = scrape.gauge("aggregator_unavailable_apiservice", "Whether an APIService is unavailable.");
+            now.sample(&[("name", name)], outages.is_unavailable);
+            let begun = scrape.counter("aggregator_unavailable_apiservice_total", "How often it became unavailable.");
+            outages
+                .begun
+                .iter()
+                .for_each(|(reason, count)| begun.sample(&[("name", name), ("reason", reason)], *count));
         }
     }
 

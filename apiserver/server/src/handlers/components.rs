@@ -43,9 +43,14 @@ pub(super) async fn answer(state: &State, context: &Context) -> ApiResult<Respon
 
 async fn components(state: &State) -> Vec<Value> {
     let companions = state.companions.get().into_iter().flat_map(|companions| companions.checks());
-    let parts = companions.map(|(name, outcome)| (name.trim_start_matches("kube-"), outcome));
-    let parts: Vec<(&str, Result<(), String>)> = parts.chain([("etcd-0", health::store(state).await)]).collect();
-    let component = |(name, outcome): (&str, Result<(), String>)| {
+    let mut parts: Vec<_> =
+        companions.map(|(name, outcome)| (name.trim_start_matches("kube-").to_owned(), outcome)).collect();
+    let mut members = vec![health::store(state).await];
+    if let Some(control_plane) = state.control_plane.get() {
+        members.extend(control_plane.other_members().await);
+    }
+    parts.extend((0..).zip(members).map(|(number, outcome)| (format!("etcd-{number}"), outcome)));
+    let component = |(name, outcome): (String, Result<(), String>)| {
         let (status, message) = match outcome {
             Ok(()) => ("True", "ok".to_owned()),
             Err(why) => ("False", why),

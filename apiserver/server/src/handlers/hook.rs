@@ -15,6 +15,7 @@ use keelstone_machinery::{
     status::ApiResult,
 };
 use keelstone_registry::{DeleteOptions, Operation, WriteHook};
+use keelstone_storage::Phase;
 use serde_json::{json, Value};
 
 use super::Call;
@@ -246,6 +247,7 @@ impl WriteHook for Hook<'_> {
     }
 
     async fn mutate(&self, operation: Operation, object: &mut Value, old: Option<&Value>) -> ApiResult<()> {
+        let _timer = Phase::Admission.timer(&self.call.state.env);
         let request = self.request(operation, Some(object), old);
         let (state, mut notes) = (self.call.state, Notes::default());
         state.required_caches.admit(&state.env, &request).await?;
@@ -282,6 +284,7 @@ impl WriteHook for Hook<'_> {
     }
 
     async fn validate(&self, operation: Operation, object: Option<&Value>, old: Option<&Value>) -> ApiResult<()> {
+        let _timer = Phase::Admission.timer(&self.call.state.env);
         let request = self.request(operation, object, old);
         self.call.state.required_caches.admit(&self.call.state.env, &request).await?;
         self.call.check_finalize(object)?;

@@ -1,94 +1,124 @@
 //! `/metrics`, and the counters of requests.
 
+mod labels;
 mod native;
 mod protobuf;
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use http::{HeaderValue, Response, StatusCode};
-use keelstone_machinery::ResourceInfo;
 use keelstone_metrics::{Histogram, Scrape};
+use keelstone_storage::{Phase, Spent};
 
+pub use self::labels::Labels;
 use self::native::NativeBuckets;
-use crate::{body::Body, negotiate, request_info::RequestInfo, respond, state::State};
+use crate::{body::Body, negotiate, respond, state::State};
 
 const DURATIONS: &str = "apiserver_request_duration_seconds";
 const PROTOBUF: &str = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
 
-/// Upper bounds in seconds of the request duration histogram.
-const BUCKETS_S: [f64; 10] = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.8, 2.0, 5.0, 10.0];
-
-/// The verbs that are counted by their names.
-const VERBS: [&str; 12] = [
-    "GET",
-    "LIST",
-    "WATCH",
-    "CREATE",
-    "UPDATE",
-    "PATCH",
-    "DELETE",
-    "DELETECOLLECTION",
-    "HEAD",
-    "OPTIONS",
-    "POST",
-    "PUT",
+/// kube-apiserver's buckets. The error budgets of its alerts select single ones, and have none of the first two.
+const BUCKETS_S: [f64; 23] = [
+    0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 10.0, 15.0, 20.0, 30.0,
+    45.0, 60.0,
 ];
-/// The label value that stands for every verb and subresource that is not served.
-const OTHER: &str = "other";
-
-/// The labels that a request is counted under. They hold no text of a client, or clients could make rows without end:
-/// each new text makes a row that stays.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Labels {
-    verb: &'static str,
-    group: &'static str,
-    version: &'static str,
-    resource: &'static str,
-    subresource: &'static str,
-}
+/// From half an hour to a year.
+const CERTIFICATE_BUCKETS_S: [f64; 14] = [
+    0.0,
+    1_800.0,
+    3_600.0,
+    7_200.0,
+    21_600.0,
+    43_200.0,
+    86_400.0,
+    172_800.0,
+    345_600.0,
+    604_800.0,
+    2_592_000.0,
+    7_776_000.0,
+    15_552_000.0,
+    31_104_000.0,
+];
 
 #[derive(Default)]
 struct Inner {
     requests: BTreeMap<(Labels, u16), u64>,
     durations: BTreeMap<Labels, (Histogram, NativeBuckets)>,
+    /// Without the time in queues and webhooks. These two do not tell dry runs from others.
+    own_durations: BTreeMap<Labels, Histogram>,
+    terminations: BTreeMap<(Labels, u16), u64>,
     stale_tokens: u64,
 }
 
 /// Counters under the names that operators' dashboards use.
-#[derive(Default)]
-pub struct Metrics(Mutex<Inner>);
+pub struct Metrics {
+    inner: Mutex<Inner>,
+    client_certificates: Histogram,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self { inner: Mutex::default(), client_certificates: Histogram::new(&CERTIFICATE_BUCKETS_S) }
+    }
+}
 
 impl Metrics {
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Counts a finished request; `duration` is `None` for watches, whose duration says nothing.
-    pub fn record(&self, labels: Labels, code: u16, duration: Option<Duration>) {
-        let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub fn record(&self, labels: Labels, code: u16, duration: Option<Duration>, spent: Spent) {
+        let mut inner = self.lock();
         if let Some(duration) = duration {
             let new = || (Histogram::new(&BUCKETS_S), NativeBuckets::default());
             let (classic, native) = inner.durations.entry(labels).or_insert_with(new);
             classic.observe(duration);
             native.observe(duration);
+            let own =
+                inner.own_durations.entry(labels.without_dry_run()).or_insert_with(|| Histogram::new(&BUCKETS_S[2..]));
+            own.observe(duration.saturating_sub(spent.on(Phase::Queue) + spent.on(Phase::Webhook)));
         }
         *inner.requests.entry((labels, code)).or_default() += 1;
     }
 
+    /// Counts a request that the server has ended to protect itself.
+    pub fn record_termination(&self, labels: Labels, code: u16) {
+        *self.lock().terminations.entry((labels.without_dry_run(), code)).or_default() += 1;
+    }
+
+    /// Counts a request with a client certificate that is valid for so much longer.
+    pub fn record_client_certificate(&self, left_s: i64) {
+        self.client_certificates.observe(Duration::from_secs(left_s.try_into().unwrap_or(0)));
+    }
+
     /// Counts a request with a pod's token that is good only because it was extended.
     pub fn record_stale_token(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).stale_tokens += 1;
+        self.lock().stale_tokens += 1;
     }
 
     /// Returns the native buckets of the durations. They are of the same moment, so that they add up to the counts.
     fn collect(&self, scrape: &mut Scrape) -> Vec<NativeBuckets> {
-        let inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let inner = self.lock();
         let requests = scrape.counter("apiserver_request_total", "Requests by their status code.");
         for ((labels, code), count) in &inner.requests {
-            requests.sample(&[&labels.pairs()[..], &[("code", &code.to_string())]].concat(), *count);
+            requests.sample(&[&labels.with_dry_run()[..], &[("code", &code.to_string())]].concat(), *count);
         }
         let durations = scrape.histogram(DURATIONS, "How long requests took, without watches.");
-        inner.durations.iter().for_each(|(labels, (histogram, _))| durations.sample(&labels.pairs(), histogram));
+        inner.durations.iter().for_each(|(labels, (histogram, _))| durations.sample(&labels.with_dry_run(), histogram));
+        let own = scrape.histogram("apiserver_request_sli_duration_seconds", "The same without queues and webhooks.");
+        inner.own_durations.iter().for_each(|(labels, histogram)| own.sample(&labels.pairs(), histogram));
+        let ended =
+            scrape.counter("apiserver_request_terminations_total", "Requests ended by a time-out or an overload.");
+        for ((labels, code), count) in &inner.terminations {
+            ended.sample(&[&labels.pairs()[..], &[("code", &code.to_string())]].concat(), *count);
+        }
+        let help = "How much longer the client certificates of requests were valid.";
+        scrape.histogram("apiserver_client_certificate_expiration_seconds", help).value(&self.client_certificates);
         let stale =
             scrape.counter("serviceaccount_stale_tokens_total", "Requests of pods with a token past its warnafter.");
         stale.sample(&[], inner.stale_tokens);
@@ -121,9 +151,9 @@ pub fn answer(state: &State, accept: &str) -> Response<Body> {
 
 fn render(state: &State) -> (String, Vec<NativeBuckets>) {
     let mut scrape = Scrape::default();
-    let build = state.config.build.labels();
-    let build: Vec<_> = build.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    scrape.gauge("kubernetes_build_info", "The version and the commit, in the labels.").sample(&build, 1.0);
+    state.config.build.collect(&mut scrape);
+    scrape.process();
+    state.aggregation.collect(&mut scrape);
     let natives = state.metrics.collect(&mut scrape);
     state.flow.collect(&mut scrape);
     state.webhooks.collect(&mut scrape);
@@ -139,27 +169,4 @@ fn render(state: &State) -> (String, Vec<NativeBuckets>) {
     let text = scrape.finish() + &state.companions.get().map(|companions| companions.metrics()).unwrap_or_default();
     let reporters = state.reporters.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     (reporters.iter().fold(text, |text, metrics| text + &metrics()), natives)
-}
-
-impl Labels {
-    /// `served` is the resource that the request is about, if it is one that is served.
-    pub fn new(info: &RequestInfo, served: Option<&'static ResourceInfo>) -> Self {
-        let verb = VERBS.into_iter().find(|verb| verb.eq_ignore_ascii_case(&info.verb)).unwrap_or(OTHER);
-        let subresource = |resource: &'static ResourceInfo| match info.subresource.as_str() {
-            "" => "",
-            name => resource.subresource(name).map_or(OTHER, |served| served.name),
-        };
-        Self {
-            verb,
-            group: served.map_or("", |r| r.group),
-            version: served.map_or("", |r| r.version),
-            resource: served.map_or("", |r| r.plural),
-            subresource: served.map_or("", subresource),
-        }
-    }
-
-    fn pairs(&self) -> [(&str, &str); 5] {
-        let Self { verb, group, version, resource, subresource } = *self;
-        [("verb", verb), ("group", group), ("version", version), ("resource", resource), ("subresource", subresource)]
-    }
 }

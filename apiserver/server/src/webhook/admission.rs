@@ -11,6 +11,7 @@ use keelstone_machinery::{
     patch::json_patch,
     status::{ApiResult, ApiStatus, Cause},
 };
+use keelstone_storage::Phase;
 use serde_json::{json, Value};
 
 use super::{
@@ -76,6 +77,7 @@ impl Webhooks {
         if all.is_empty() {
             return Ok(false);
         }
+        let _timer = Phase::Webhook.timer(&self.env);
         rounds.begin(object.as_deref());
         let mut changed = false;
         for (index, hook) in all.iter().enumerate() {
@@ -134,7 +136,9 @@ impl Webhooks {
             }
         }
         let answers = shown.iter().map(|(hook, view)| self.call(hook, input.request, view, false));
+        let timer = (!shown.is_empty()).then(|| Phase::Webhook.timer(&self.env));
         let answers = join_all(answers).await;
+        drop(timer);
         let mut outcome = Ok(());
         for (index, ((hook, _), answer)) in shown.iter().zip(answers).enumerate() {
             let key = format!("{VALIDATION}round_0_index_{index}");

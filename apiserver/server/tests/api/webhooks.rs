@@ -242,6 +242,25 @@ async fn a_slow_webhook_fails_no_write_that_it_allows() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_webhook_takes_nothing_from_the_servers_error_budget() {
+    let world = World::new().await;
+    world.configure("validating", "slow", "/slow", &["configmaps"], &[("timeoutSeconds", json!(30))]).await;
+    world.make(MAPS, &map("a")).await;
+    assert_eq!(world.send("POST", &format!("{MAPS}?timeout=2s"), &map("b")).await.0, 504);
+    let request = Request::get("/metrics").body(Full::new(Bytes::new())).unwrap();
+    let answer = world.running.local_service(admin()).oneshot(request).await.unwrap();
+    let metrics = String::from_utf8(answer.into_body().collect().await.unwrap().to_bytes().into()).unwrap();
+    let value = |name: &str| -> f64 {
+        let is_it =
+            |line: &&str| [name, r#"resource="configmaps""#, r#"verb="POST""#].iter().all(|part| line.contains(part));
+        metrics.lines().find(is_it).and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect(name)
+    };
+    assert!(value("apiserver_request_duration_seconds_sum") >= 27.0);
+    assert!(value("apiserver_request_sli_duration_seconds_sum") < 1.0);
+    assert_eq!(value("apiserver_request_terminations_total"), 1.0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn failures_count_as_the_policy_says() {
     let world = World::new().await;
     let away = json!({"url": "https://127.0.0.1:9/", "caBundle": world.ca});

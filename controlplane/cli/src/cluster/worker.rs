@@ -4,6 +4,10 @@ use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
     path::Path,
+    sync::{
+        atomic::{AtomicU64, Ordering::Relaxed},
+        Arc,
+    },
 };
 
 use keelstone_env::Env;
@@ -19,7 +23,7 @@ use crate::{
     host::Role,
     kubeconfig,
     machines::plan::API_PORT,
-    pki::{subjects, Pki},
+    pki::{subjects, Pki, Subject},
     Failure,
 };
 
@@ -32,13 +36,14 @@ pub struct WorkerKeys {
     who: Identity,
 }
 
-/// If `join` has installed the worker of this kubeconfig, starts the task that keeps its files current.
-pub fn start(env: &Env, kubeconfig: &Path) -> Result<(), Failure> {
+/// If `join` has installed the worker of this kubeconfig, starts the task that keeps its files current. It counts
+/// in `renew_errors` the attempts that fail while a certificate is due.
+pub fn start(env: &Env, kubeconfig: &Path, renew_errors: Arc<AtomicU64>) -> Result<(), Failure> {
     let pki = Pki::at(&kubeconfig.with_file_name(Role::Worker.folder()));
     let Some(who) = Identity::read(&pki)? else { return Ok(()) };
     let keys = WorkerKeys { pki, who };
     let view = keys.read_view()?;
-    env.spawn(keys.follow(view));
+    env.spawn(keys.follow(view, renew_errors));
     Ok(())
 }
 
@@ -52,7 +57,7 @@ impl WorkerKeys {
         self.pki.path(VIEW).exists()
     }
 
-    async fn follow(self, mut view: View) {
+    async fn follow(self, mut view: View, renew_errors: Arc<AtomicU64>) {
         let (mut step, mut turn, mut failures) = (0, 0, 0);
         loop {
             let hosts = hosts(&view);
@@ -68,6 +73,8 @@ impl WorkerKeys {
                 }
                 Err(error) => {
                     (turn, failures) = (turn + 1, failures + 1);
+                    let is_due = self.due(&view, Env::os().unix_time_s()).next().is_some();
+                    renew_errors.fetch_add(is_due.into(), Relaxed);
                     if failures % FAILURES_PER_WARNING == 0 {
                         tracing::warn!(%error, "this worker cannot check its certificates; it keeps trying");
                     }
@@ -79,6 +86,14 @@ impl WorkerKeys {
         }
     }
 
+    /// The subjects whose certificates are missing or have to be renewed.
+    fn due<'a>(&'a self, view: &'a View, now_unix_s: i64) -> impl Iterator<Item = Subject> + 'a {
+        view.settings.subjects(&self.who.machine, Role::Worker).into_iter().filter(move |subject| {
+            let known = self.pki.read(&pem(&subject.file)).ok().and_then(|text| Issued::of(&text));
+            known.is_none_or(|issued| issued.is_due(&view.signer, now_unix_s))
+        })
+    }
+
     /// Asks one master for its view, once that differs from `digest` or after a while. Returns when the files fit that
     /// view and no certificate is due.
     pub(super) async fn sync(&self, host: &str, authorities: &str, step: u64, digest: String) -> Result<View, Error> {
@@ -87,15 +102,12 @@ impl WorkerKeys {
         let view = first.view;
         self.write_view(&view)?;
         let (mut keys, mut requests) = (BTreeMap::new(), BTreeMap::new());
-        for subject in view.settings.subjects(&self.who.machine, Role::Worker) {
-            let known = self.pki.read(&pem(&subject.file)).ok().and_then(|text| Issued::of(&text));
-            if known.is_none_or(|issued| issued.is_due(&view.signer, first.now_unix_s)) {
-                let (key, request) = subject.new_request()?;
-                // Before the request, so that a full disk wastes no certificate.
-                self.pki.write("next.key", &key)?;
-                keys.insert(subject.file.clone(), key);
-                requests.insert(subject.file, request);
-            }
+        for subject in self.due(&view, first.now_unix_s) {
+            let (key, request) = subject.new_request()?;
+            // Before the request, so that a full disk wastes no certificate.
+            self.pki.write("next.key", &key)?;
+            keys.insert(subject.file.clone(), key);
+            requests.insert(subject.file, request);
         }
         if !requests.is_empty() {
             let signed: Update = protocol::call(host, Some(&view.authorities), &ask(String::new(), requests)).await?;

@@ -185,7 +185,8 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
         }
     }
     let env = Env::os();
-    crate::cluster::worker::start(&env, &arguments.kubeconfig)?;
+    let renew_errors = Arc::default();
+    crate::cluster::worker::start(&env, &arguments.kubeconfig, Arc::clone(&renew_errors))?;
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =
         ClusterPin::in_file(&env, pin.clone()).map_err(|e| Failure::Usage(format!("{}: {e}", pin.display())))?;
@@ -200,6 +201,7 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     let mut options = arguments.options();
     options.tls_files = credentials.tls_files().cloned();
     let agent = Agent::start_with(env, config, options, client, runtime).await?;
+    agent.report(move |scrape| super::agent_metrics::collect(scrape, &credentials, &renew_errors));
     skew::note_start(&arguments.root_dir);
     tracing::info!(node = %arguments.name, port = agent.port(), runtime = %arguments.runtime, "the agent serves");
     asked_to_stop().await

@@ -10,21 +10,19 @@ use clap::{Args, FromArgMatches};
 use keelstone_apiserver::machine_authorities;
 use keelstone_backup::archive::{RecorderOptions, Target};
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
-use keelstone_env::Env;
+use keelstone_env::{lower_thread_priority, Env};
 use keelstone_master::Master;
 use keelstone_offsite::{
     constants::{TRIAL_INTERVAL, UPLOAD_INTERVAL},
     Authorities, CredentialSource, Key, Offsite, OffsiteOptions, Remote, S3Bucket, S3Options, S3Url, Scratch,
 };
-use nix::{libc, sys::statvfs::statvfs};
+use nix::sys::statvfs::statvfs;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{duration, read};
 use crate::{config, Failure};
 
-/// The niceness of the threads that upload and restore on trial: a tenth of a processor when all are busy.
-const NICENESS: libc::c_int = 10;
 /// How long a master that stops waits for its last upload.
 const LAST_UPLOAD_TIME_MAX: Duration = Duration::from_secs(3);
 /// The engine of a trial restore keeps this much in its cache, and as much unflushed.
@@ -192,6 +190,7 @@ pub struct Prepared<'a> {
 
 /// A master's off-site backup at work.
 pub struct Uploading {
+    pub offsite: Arc<Offsite>,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -228,7 +227,11 @@ impl Prepared<'_> {
         master.api().report(move || reported.metrics());
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
-        Ok(Uploading { stop, task: background_threads()?.spawn(async move { offsite.run(stopped).await }) })
+        Ok(Uploading {
+            offsite: Arc::clone(&offsite),
+            stop,
+            task: background_threads()?.spawn(async move { offsite.run(stopped).await }),
+        })
     }
 }
 
@@ -244,13 +247,7 @@ impl Uploading {
 
 /// Threads that give way to the master's, for as long as the process lives.
 fn background_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
-    let give_way = || {
-        // SAFETY: the call takes only numbers. On Linux it changes the calling thread alone.
-        #[allow(unsafe_code)]
-        unsafe {
-            libc::setpriority(libc::PRIO_PROCESS, 0, NICENESS);
-        }
-    };
-    let runtime = crate::runtime().worker_threads(1).thread_name("backup").on_thread_start(give_way).build()?;
+    let runtime =
+        crate::runtime().worker_threads(1).thread_name("backup").on_thread_start(lower_thread_priority).build()?;
     Ok(Box::leak(Box::new(runtime)))
 }

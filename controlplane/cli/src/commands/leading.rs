@@ -109,11 +109,11 @@ async fn stand<F: Future<Output = ()>>(
     work: impl FnMut(LeaderContext) -> F,
 ) -> Result<(), Failure> {
     let env = Env::os();
-    let client = credentials(&arguments.kubeconfig)?.client(&env)?.named(component);
+    let (parts, stop) = (Parts::new(&env), CancellationToken::new());
+    let client = credentials(&arguments.kubeconfig)?.client(&env)?.named(component).metered(parts.requests());
     let host = super::read(Path::new("/proc/sys/kernel/hostname"))?.trim().to_owned();
     let identity = format!("{}_{}", arguments.name.clone().unwrap_or(host), env.random().uuid());
     let config = LeaderConfig::new("kube-system", component, &identity);
-    let (parts, stop) = (Parts::new(&env), CancellationToken::new());
     let address = arguments.listen_status.as_deref().unwrap_or_default();
     let _status = leading_status::serve(&env, address, component, &parts).await?;
     let work = run_part(&client, config, &stop, &parts, work);

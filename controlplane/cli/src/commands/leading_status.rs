@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use keelstone_env::Env;
+use keelstone_metrics::Scrape;
 use keelstone_proxy::http::{answer, Answer, Server};
 use keelstone_runtime::Parts;
 
@@ -26,7 +27,14 @@ fn status(path: &str, part: &str, parts: &Parts) -> Answer {
         }
         // A candidate that waits for the lease is as well as the leader.
         "/healthz" | "/livez" | "/readyz" => text(StatusCode::OK, "ok"),
-        "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", parts.render()),
+        "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", metrics(parts)),
         _ => text(StatusCode::NOT_FOUND, "there are /healthz, /livez, /readyz and /metrics"),
     }
+}
+
+fn metrics(parts: &Parts) -> String {
+    let mut scrape = Scrape::default();
+    crate::version::build().collect(&mut scrape);
+    scrape.process();
+    parts.render() + &scrape.finish()
 }

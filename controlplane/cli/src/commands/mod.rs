@@ -2,6 +2,7 @@
 
 mod access;
 pub mod agent;
+mod agent_metrics;
 pub mod apiserver;
 mod audit;
 pub mod backup;

@@ -35,6 +35,9 @@ pub struct NodeServices {
     /// `nft` is installed and no kube-proxy serves the node.
     #[arg(long, value_enum, default_value = "auto")]
     service_proxy: ServiceProxy,
+    /// The listen address for the service proxy's /metrics, which needs no credentials; empty disables it.
+    #[arg(long, default_value = "127.0.0.1:10249")]
+    proxy_metrics_bind_address: String,
     /// The node's cluster DNS server. none: another program; auto: this process, if it is also the service proxy.
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
@@ -219,6 +222,8 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
         let mut config =
             ProxyConfig::new(&arguments.name, services.cluster_cidr.clone(), services.service_cidr.clone());
         config.node_addresses = addresses;
+        config.metrics_address =
+            Some(services.proxy_metrics_bind_address.clone()).filter(|address| !address.is_empty());
         // They are a part of their own: a proxy that cannot start must not leave pods without isolation.
         config.policies = None;
         if let Some(Policies::Own(gate)) = parts.policies.clone() {

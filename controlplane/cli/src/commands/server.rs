@@ -7,6 +7,7 @@ use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, Con
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_master::{ClientFiles, Election, Master, MasterConfig, MasterError};
+use keelstone_status::Installation;
 use keelstone_store_server::{PeerTls, StoreConfig, StoreServer};
 
 use super::{
@@ -24,7 +25,7 @@ use super::{
     tokens::TokenArguments,
     PkiFolder,
 };
-use crate::{host::Role, skew, Failure};
+use crate::{host::Role, skew, status::monitor, up, Failure};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
@@ -158,7 +159,7 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     };
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
-    let masters = config.masters.clone();
+    let (masters, advertised) = (config.masters.clone(), config.api.advertise_host.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
     let (pki, mut files) = (PkiFolder(&arguments.pki_dir), ClientFiles::default());
     files.scheduler = Some(pki.files("scheduler", "ca"));
@@ -180,11 +181,14 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
             pod_routes(&routes_env, client, own.iter().map(SocketAddr::ip).collect(), cluster_cidr);
         });
     }
+    let settings = monitor_settings(&arguments, &advertised, &master, joined.is_some());
     if let Some(keys) = joined {
         let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
         keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
     }
     let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
+    let monitor =
+        monitor::start(settings, &master, uploading.as_ref().map(|uploading| uploading.offsite.clone())).await;
     state.discard_damaged().await;
     skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
@@ -194,6 +198,7 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
         ended = store_ended(master.store()) => ended,
         Some(never) = async { Some(virtual_ip.as_mut()?.keep(&master).await) } => match never {},
     };
+    monitor.abort();
     stop_within(master.shutdown()).await;
     if let Some(address) = virtual_ip {
         address.release().await;
@@ -202,6 +207,23 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
         uploading.finish().await;
     }
     ended
+}
+
+fn monitor_settings(arguments: &ServerArguments, host: &str, master: &Master, has_joined: bool) -> monitor::Settings {
+    let port = master.api().address().and_then(|address| address.rsplit(':').next()).unwrap_or_default();
+    let installation = match arguments.data_dir.parent().filter(|dir| up::has_cluster(dir)) {
+        _ if has_joined => Installation::Init,
+        Some(dir) => Installation::Up(dir.display().to_string()),
+        None => Installation::Other,
+    };
+    let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
+    monitor::Settings {
+        name: arguments.name.clone(),
+        address: if is_bare_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") },
+        installation,
+        data_dir: arguments.data_dir.clone(),
+        pki_dir: arguments.pki_dir.clone(),
+    }
 }
 
 /// The member's tasks get threads of their own, for as long as the process lives. Behind the thousands of tasks of an

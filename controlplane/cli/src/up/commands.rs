@@ -15,10 +15,12 @@ use super::{
 };
 use crate::{commands::perturbation, pki::Pki, Failure};
 
+pub const DEFAULT_DIR: &str = "run";
+
 #[derive(Args)]
 pub struct ClusterArguments {
     /// The directory of the cluster's data, keys, logs and kubeconfig.
-    #[arg(long, default_value = "run")]
+    #[arg(long, default_value = DEFAULT_DIR)]
     dir: PathBuf,
 }
 
@@ -80,10 +82,13 @@ fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
     Ok(dir.canonicalize()?)
 }
 
-fn existing(arguments: &ClusterArguments) -> Result<(PathBuf, ClusterSpec, Processes), Failure> {
-    let none =
-        || Failure::Usage(format!("there is no cluster in {}; `keelstone up` makes one", arguments.dir.display()));
-    let dir = arguments.dir.canonicalize().map_err(|_| none())?;
+pub fn has_cluster(dir: &Path) -> bool {
+    matches!(ClusterSpec::load(dir), Ok(Some(_)))
+}
+
+fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Failure> {
+    let none = || Failure::Usage(format!("there is no cluster in {}; `keelstone up` makes one", dir.display()));
+    let dir = dir.canonicalize().map_err(|_| none())?;
     let spec = ClusterSpec::load(&dir)?.ok_or_else(none)?;
     let processes = Processes::new(&dir)?;
     Ok((dir, spec, processes))
@@ -190,7 +195,7 @@ fn no_network(why: std::io::Error) {
 }
 
 pub fn down(arguments: &ClusterArguments) -> Result<(), Failure> {
-    let (dir, spec, processes) = existing(arguments)?;
+    let (dir, spec, processes) = existing(&arguments.dir)?;
     let names = processes.names();
     let (containerds, others): (Vec<String>, Vec<String>) =
         names.into_iter().partition(|name| spec.workers.iter().any(|w| containerd_name(&w.name) == *name));
@@ -216,8 +221,8 @@ pub fn down(arguments: &ClusterArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-pub fn status(arguments: &ClusterArguments) -> Result<(), Failure> {
-    let (_, _, processes) = existing(arguments)?;
+pub fn status(dir: &Path) -> Result<(), Failure> {
+    let (_, _, processes) = existing(dir)?;
     for name in processes.names() {
         match processes.running(&name) {
             Some(process) => println!("{name}\trunning\tpid {}", process.pid),
@@ -228,7 +233,7 @@ pub fn status(arguments: &ClusterArguments) -> Result<(), Failure> {
 }
 
 pub fn kill(arguments: &KillArguments) -> Result<(), Failure> {
-    let (dir, spec, processes) = existing(&arguments.cluster)?;
+    let (dir, spec, processes) = existing(&arguments.cluster.dir)?;
     let signal = match (arguments.stop, arguments.go_on) {
         (true, false) => Signal::SIGSTOP,
         (false, true) => Signal::SIGCONT,
@@ -237,7 +242,10 @@ pub fn kill(arguments: &KillArguments) -> Result<(), Failure> {
     };
     for name in &arguments.names {
         if !processes.signal(name, signal) {
-            return Err(Failure::Usage(format!("{name} does not run; `keelstone status` lists the running processes")));
+            return Err(Failure::Usage(format!(
+                "{name} does not run; `keelstone status --dir {}` lists the processes",
+                dir.display()
+            )));
         }
         println!("{signal} to {name}");
         if let Some(worker) = spec.workers.iter().find(|w| arguments.containers && w.name == *name) {

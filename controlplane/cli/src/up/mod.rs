@@ -10,5 +10,5 @@ mod process;
 mod ready;
 mod spec;
 
-pub use commands::{down, kill, status, up, ClusterArguments, KillArguments, UpArguments};
+pub use commands::{down, has_cluster, kill, status, up, ClusterArguments, KillArguments, UpArguments, DEFAULT_DIR};
 pub use spec::MASTERS_MAX;

@@ -97,6 +97,7 @@ impl Cluster {
             );
         }
         println!("\nNow type:\n  export KUBECONFIG={}\n  kubectl get nodes", self.kubeconfig_path().display());
+        println!("  {} dashboard", self.program.display());
     }
 }
 

@@ -16,6 +16,7 @@ mod restore;
 mod s3;
 mod site;
 mod space;
+mod status;
 mod upgrade;
 
 use common::{eventually, fails, free_address, ok, run};

@@ -222,6 +222,7 @@ impl Scheduler {
             placer.rankings = Rankings::default();
             Decision::Nowhere(format!("the scheduler failed: {error}"), Preemption::Useless(String::new()))
         });
+        self.meter.decision(self.client.env().now() - now);
         if matches!(decision, Decision::Nowhere(..)) {
             self.meter.attempt(&pod, "unschedulable", self.client.env().now() - now);
         }
@@ -324,6 +325,11 @@ impl Scheduler {
                     Outcome::Settled | Outcome::Failed(_) => "error",
                 };
                 self.meter.attempt(&pod, result, self.now() - begun);
+                if matches!(outcome, Outcome::Bound) {
+                    // The informer may have shown the binding first, and taken the pod out of the queue.
+                    let (attempts, first) = self.queue.attempts(&pod.key).unwrap_or((1, begun));
+                    self.meter.bound(attempts, self.now() - first);
+                }
                 decided.iter().for_each(|(uid, version)| self.cache.snapshot.devices.decided(uid, *version));
                 (pod, node, outcome)
             }

@@ -39,7 +39,7 @@ impl Usage {
 }
 
 /// A controller's folder of this cgroup.
-fn folder(controller: &str, path: &str) -> PathBuf {
+pub(super) fn folder(controller: &str, path: &str) -> PathBuf {
     let inside = path.trim_start_matches('/');
     match is_unified() {
         true => Path::new(ROOT).join(inside),

@@ -1,17 +1,18 @@
 //! `/metrics`: the agent's own numbers.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use k8s_openapi::api::core::v1::{Pod, Volume};
+use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::Object;
 use keelstone_metrics::Scrape;
 
 use crate::{
     agent::Shared,
     runtime::{ContainerPhase, SandboxState},
+    volumes::CSI_PLUGIN,
 };
 
 /// Containers that have ended, by their type, exit code and reason.
@@ -69,6 +70,11 @@ pub fn scrape(shared: &Shared) -> Scrape {
     }
     volume_counts(shared, &mut scrape);
     volumes(shared, &mut scrape);
+    shared.durations.collect(&mut scrape);
+    shared.volumes.durations.add_to(scrape.histogram("storage_operation_duration_seconds", "Set-ups of a volume."));
+    shared.runtime.collect(&mut scrape);
+    shared.client.meter().collect(&mut scrape);
+    shared.reporter.get().into_iter().for_each(|reporter| reporter(&mut scrape));
     scrape.process();
     scrape
 }
@@ -80,10 +86,8 @@ fn volume_counts(shared: &Shared, scrape: &mut Scrape) {
         let has_begun = shared.sandboxes_of(pod.uid()).iter().any(|sandbox| !sandbox.containers.is_empty());
         for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
             let of_driver = of_drivers.iter().find(|mounted| mounted.pod == pod.uid() && mounted.name == volume.name);
-            let name = of_driver.map(|mounted| format!("csi:{}", mounted.driver));
-            let name =
-                name.or_else(|| plugin(volume).or_else(|| shared.volumes.plugin(pod, volume)).map(str::to_owned));
-            let Some(name) = name.map(|name| format!("kubernetes.io/{name}")) else { continue };
+            let name = of_driver.map(|mounted| format!("{CSI_PLUGIN}:{}", mounted.driver));
+            let Some(name) = name.or_else(|| shared.volumes.plugin(pod, volume).map(str::to_owned)) else { continue };
             *counts.entry((name.clone(), "desired_state_of_world")).or_default() += 1;
             *counts.entry((name, "actual_state_of_world")).or_default() += u64::from(has_begun);
         }
@@ -94,30 +98,15 @@ fn volume_counts(shared: &Shared, scrape: &mut Scrape) {
     }
 }
 
-/// The kubelet's plug-in for a volume that needs no claim and no driver.
-fn plugin(volume: &Volume) -> Option<&'static str> {
-    let all = [
-        (volume.empty_dir.is_some(), "empty-dir"),
-        (volume.host_path.is_some(), "host-path"),
-        (volume.config_map.is_some(), "configmap"),
-        (volume.secret.is_some(), "secret"),
-        (volume.downward_api.is_some(), "downward-api"),
-        (volume.projected.is_some(), "projected"),
-        (volume.image.is_some(), "image"),
-    ];
-    all.into_iter().find_map(|(is_it, name)| is_it.then_some(name))
-}
-
 /// The metrics of the volumes that claims stand for.
 fn volumes(shared: &Shared, scrape: &mut Scrape) {
-    let mut shown = BTreeSet::new();
-    for volume in shared.csi.usages() {
-        let (Some(claim), Some(disk)) = (volume.claim, volume.usage) else { continue };
-        // Pods may share a claim.
-        if !shown.insert((volume.namespace.clone(), claim.clone())) {
-            continue;
-        }
-        let labels = [("namespace", volume.namespace.as_str()), ("persistentvolumeclaim", claim.as_str())];
+    // Pods may share a claim.
+    let mut claims = shared.usage.get().map(|usage| usage.local_claims.clone()).unwrap_or_default();
+    claims.extend(
+        shared.csi.usages().into_iter().filter_map(|volume| Some(((volume.namespace, volume.claim?), volume.usage?))),
+    );
+    for ((namespace, claim), disk) in claims {
+        let labels = [("namespace", namespace.as_str()), ("persistentvolumeclaim", claim.as_str())];
         for (name, help, value) in [
             ("kubelet_volume_stats_capacity_bytes", "Bytes of the volume.", disk.bytes),
             ("kubelet_volume_stats_available_bytes", "Bytes that can still be written.", disk.bytes_free),

@@ -3,7 +3,7 @@
 use keelstone_metrics::Scrape;
 
 use super::usage::{Interface, NodeUsage};
-use crate::cgroups::usage::Usage;
+use crate::cgroups::{disks::DiskIo, usage::Usage};
 
 /// Name, help, value.
 type Count<T> = (&'static str, &'static str, fn(&T) -> f64);
@@ -39,6 +39,12 @@ const NETWORK: [Count<Interface>; 8] = [
     ("container_network_transmit_packets_total", "Packets sent.", |i| i.sent_packets as f64),
     ("container_network_transmit_errors_total", "Errors while sending.", |i| i.sent_errors as f64),
     ("container_network_transmit_packets_dropped_total", "Packets dropped while sending.", |i| i.sent_drops as f64),
+];
+const DISKS: [Count<DiskIo>; 4] = [
+    ("container_fs_reads_total", "Reads from a device.", |d| d.reads as f64),
+    ("container_fs_reads_bytes_total", "Bytes read from a device.", |d| d.read_bytes as f64),
+    ("container_fs_writes_total", "Writes to a device.", |d| d.writes as f64),
+    ("container_fs_writes_bytes_total", "Bytes written to a device.", |d| d.written_bytes as f64),
 ];
 
 fn add(scrape: &mut Scrape, labels: &[(&str, &str)], usage: &Usage, unix_ms: i64) {
@@ -78,6 +84,12 @@ pub fn scrape(node: &NodeUsage) -> Scrape {
                 name,
             ];
             add(&mut scrape, &labels, &container.usage, unix_ms);
+            for (device, io) in &container.disks {
+                let labels = [&labels[..], &[("device", device.as_str())]].concat();
+                for (name, help, value) in DISKS {
+                    scrape.counter(name, help).sample_at(&labels, value(io), unix_ms);
+                }
+            }
             let help = "Bytes that it has written in its own layer.";
             scrape.gauge("container_fs_usage_bytes", help).sample_at(&labels, container.layer_bytes, unix_ms);
             let help = "When it started, in seconds since 1970.";

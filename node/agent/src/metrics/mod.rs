@@ -4,6 +4,7 @@
 //! /metrics           the agent itself
 //! /metrics/resource  processors and memory
 //! /metrics/cadvisor  all that is counted of containers
+//! /metrics/probes    the results of containers' probes
 //! /stats/summary     the same for programs that read JSON: the API server answers `kubectl top` from it
 //! ```
 //!
@@ -11,6 +12,7 @@
 
 mod agent;
 mod containers;
+mod durations;
 pub mod machine;
 mod resource;
 mod summary;
@@ -22,6 +24,7 @@ use std::{
 };
 
 pub(crate) use agent::Terminations;
+pub(crate) use durations::{Durations, RuntimeCalls};
 use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_metrics::Scrape;
 use usage::NodeUsage;
@@ -72,6 +75,15 @@ pub async fn of_resources(call: Call) -> Response<Body> {
 
 pub async fn of_containers(call: Call) -> Response<Body> {
     answer(call.shared.usage.get().map(|usage| containers::scrape(&usage)).unwrap_or_default())
+}
+
+pub async fn of_probes(call: Call) -> Response<Body> {
+    answer(call.shared.probes.scrape())
+}
+
+/// A kubelet counts its health checks here. The agent has none, but kube-prometheus takes an error for a target that is down.
+pub async fn of_health_checks() -> Response<Body> {
+    answer(Scrape::default())
 }
 
 pub async fn summary(call: Call) -> Response<Body> {

@@ -1,14 +1,18 @@
 //! The resource usage of the node and its pods at this moment.
 #![allow(clippy::disallowed_methods)] // the kernel's interface
 
-use std::fs;
+use std::{collections::BTreeMap, fs};
 
 use keelstone_client::Object;
 
 use super::machine::Memory;
 use crate::{
     agent::Shared,
-    cgroups::usage::{self, Usage},
+    cgroups::{
+        disks::{self, DiskIo},
+        usage::{self, Usage},
+    },
+    disk::{self, Disk},
     runtime::PodIdentity,
 };
 
@@ -36,6 +40,7 @@ pub struct ContainerUsage {
     /// The bytes that the container has written in its own layer.
     pub layer_bytes: u64,
     pub layer_files: u64,
+    pub disks: BTreeMap<String, DiskIo>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +64,8 @@ pub struct NodeUsage {
     pub memory_total_bytes: u64,
     pub cores: u64,
     pub pods: Vec<PodUsage>,
+    /// The file systems of the claims with local volumes, by namespace and name.
+    pub local_claims: BTreeMap<(String, String), Disk>,
 }
 
 impl NodeUsage {
@@ -90,10 +97,14 @@ struct PodToMeasure {
 
 pub async fn measure(shared: &Shared) -> NodeUsage {
     let layers = shared.runtime.layers().await.unwrap_or_default();
-    let mut to_measure = Vec::new();
+    let (mut to_measure, mut local_claims) = (Vec::new(), BTreeMap::new());
     for pod in shared.pods() {
         let Some(sandbox) = shared.sandboxes_of(pod.uid()).into_iter().find(|s| s.ready) else { continue };
         let Ok(Some(cgroup)) = shared.runtime.cgroup(&pod).await else { continue };
+        for (claim, path) in shared.volumes.local_claims(&pod) {
+            let disk = disk::of(&shared.env, &path).await;
+            local_claims.extend(disk.map(|disk| ((pod.namespace().to_owned(), claim), disk)));
+        }
         let running = sandbox.containers.iter().filter(|c| c.is_running());
         let containers = running.map(|c| {
             let id = c.id.split_once("://").map_or(c.id.as_str(), |(_, id)| id).to_owned();
@@ -114,7 +125,7 @@ pub async fn measure(shared: &Shared) -> NodeUsage {
         to_measure.push(PodToMeasure { usage, on_host: pod.spec.as_ref().and_then(|s| s.host_network) == Some(true) });
     }
     let (env, own) = (shared.env.clone(), shared.runtime.node_cgroup().to_owned());
-    shared.env.offload(move || measured(&env, &own, to_measure)).await
+    NodeUsage { local_claims, ..shared.env.offload(move || measured(&env, &own, to_measure)).await }
 }
 
 fn measured(env: &keelstone_env::Env, own_cgroup: &str, to_measure: Vec<PodToMeasure>) -> NodeUsage {
@@ -139,6 +150,7 @@ fn measured(env: &keelstone_env::Env, own_cgroup: &str, to_measure: Vec<PodToMea
         memory_total_bytes: memory.total_bytes,
         cores: std::thread::available_parallelism().map_or(1, |n| n.get() as u64),
         pods: to_measure.into_iter().map(measured_pod).collect(),
+        local_claims: BTreeMap::new(),
     }
 }
 
@@ -150,6 +162,7 @@ fn measured_pod(to_measure: PodToMeasure) -> PodUsage {
         // Runtimes put different words around the id.
         if let Some(own) = children.iter().find(|path| path.contains(&container.id)) {
             container.usage = usage::of(own).unwrap_or_default();
+            container.disks = disks::of(own);
             container.cgroup.clone_from(own);
         }
     }

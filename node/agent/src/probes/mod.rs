@@ -10,12 +10,13 @@ mod prober;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex},
+    sync::{atomic::AtomicU64, Arc, Mutex},
 };
 
 use k8s_openapi::api::core::v1::{Pod, Probe};
-use keelstone_client::{EventRecorder, Object};
+use keelstone_client::{EventRecorder, Object, ObjectRef};
 use keelstone_env::Env;
+use keelstone_metrics::Scrape;
 use prober::{Prober, Target};
 use tokio::{sync::Notify, task::AbortHandle};
 
@@ -47,8 +48,19 @@ pub struct Probes {
     events: EventRecorder,
     node_address: String,
     since_unix_ns: i64,
-    tasks: Mutex<BTreeMap<ProbeKey, AbortHandle>>,
+    tasks: Mutex<BTreeMap<ProbeKey, Task>>,
 }
+
+/// A probe at work.
+struct Task {
+    abort: AbortHandle,
+    pod: ObjectRef,
+    container: String,
+    results: Arc<Results>,
+}
+
+/// How often a probe was successful, has failed, and had no answer.
+type Results = [AtomicU64; 3];
 
 impl Probes {
     pub fn new(env: &Env, runtime: Arc<dyn Runtime>, events: &EventRecorder, node_address: &str) -> Self {
@@ -105,7 +117,7 @@ impl Probes {
         tasks.retain(|key, task| {
             let keep = key.0 != uid || wanted.contains_key(key);
             if !keep {
-                task.abort();
+                task.abort.abort();
             }
             keep
         });
@@ -113,7 +125,9 @@ impl Probes {
             if tasks.contains_key(&key) {
                 continue;
             }
+            let (container, results) = (target.container.name.clone(), Arc::<Results>::default());
             let prober = Prober {
+                results: results.clone(),
                 env: self.env.clone(),
                 runtime: self.runtime.clone(),
                 events: self.events.clone(),
@@ -124,15 +138,36 @@ impl Probes {
                 wake: wake.clone(),
                 since_unix_ns: self.since_unix_ns,
             };
-            tasks.insert(key, self.env.spawn(prober.run()).abort_handle());
+            let abort = self.env.spawn(prober.run()).abort_handle();
+            tasks.insert(key, Task { abort, pod: ObjectRef::of(pod), container, results });
         }
+    }
+
+    /// The results of the probes of the containers that run.
+    pub fn scrape(&self) -> Scrape {
+        let mut scrape = Scrape::default();
+        for ((uid, _, kind), task) in self.tasks.lock().expect("no panic under this lock").iter() {
+            let kind = kind.to_string();
+            for (result, count) in ["successful", "failed", "unknown"].into_iter().zip(&*task.results) {
+                let labels = [
+                    ("probe_type", kind.as_str()),
+                    ("result", result),
+                    ("container", &task.container),
+                    ("pod", &task.pod.name),
+                    ("namespace", &task.pod.namespace),
+                    ("pod_uid", uid),
+                ];
+                scrape.counter("prober_probe_total", "Probes of a container by their result.").sample(&labels, count);
+            }
+        }
+        scrape
     }
 
     /// Ends a pod's probes.
     pub fn forget(&self, uid: &str) {
         self.tasks.lock().expect("no panic under this lock").retain(|key, task| {
             if key.0 == uid {
-                task.abort();
+                task.abort.abort();
             }
             key.0 != uid
         });

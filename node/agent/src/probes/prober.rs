@@ -1,7 +1,7 @@
 //! The life of one probe of one running container.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{atomic::Ordering::Relaxed, Arc, Mutex},
     time::Duration,
 };
 
@@ -46,6 +46,7 @@ pub struct Prober {
     pub probe: Probe,
     pub memory: Arc<Mutex<PodMemory>>,
     pub wake: Arc<Notify>,
+    pub(super) results: Arc<super::Results>,
     /// When the agent began.
     pub since_unix_ns: i64,
 }
@@ -71,7 +72,9 @@ impl Prober {
                 // An earlier agent has seen it.
                 return;
             }
-            match self.ask().await {
+            let verdict = self.ask().await;
+            self.results[verdict.map_or(2, |is_good| usize::from(!is_good))].fetch_add(1, Relaxed);
+            match verdict {
                 Some(true) => (good, bad) = (good.saturating_add(1), 0),
                 Some(false) => (good, bad) = (0, bad.saturating_add(1)),
                 None => continue,

@@ -292,6 +292,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// The runtime's name: `cri`, `process` or `hollow`.
     fn name(&self) -> &'static str;
 
+    /// Adds the metrics of its own calls.
+    fn collect(&self, _scrape: &mut keelstone_metrics::Scrape) {}
+
     /// The address of the other family, if a sandbox that was observed has one.
     fn second_address(&self, _sandbox: &str) -> Option<String> {
         None

@@ -53,6 +53,18 @@ const ROUTES: &[Route] = &[
         rights: &["metrics"],
         answer: |call| metrics::of_containers(call).boxed(),
     },
+    Route {
+        path: &["metrics", "probes"],
+        methods: GET,
+        rights: &["metrics"],
+        answer: |call| metrics::of_probes(call).boxed(),
+    },
+    Route {
+        path: &["metrics", "slis"],
+        methods: GET,
+        rights: &["metrics"],
+        answer: |_| metrics::of_health_checks().boxed(),
+    },
     Route { path: &["metrics"], methods: GET, rights: &["metrics"], answer: |call| metrics::of_agent(call).boxed() },
     Route {
         path: &["stats", "summary"],

@@ -59,6 +59,7 @@ use k8s_openapi::{
 };
 use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
+use keelstone_metrics::Histograms;
 use nfs::Share;
 pub(crate) use refresh::refresh_forever;
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,8 @@ use crate::{
 
 /// `/etc/hosts`, in the pod's folder.
 pub const HOSTS_FILE: &str = "etc-hosts";
+pub(crate) const CSI_PLUGIN: &str = "kubernetes.io/csi";
+const SET_UP_BUCKETS_S: [f64; 13] = [0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 15.0, 25.0, 50.0, 120.0, 300.0, 600.0];
 
 /// A volume on this node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -154,6 +157,8 @@ pub struct Volumes {
     /// False: nothing is written, as no container would see it.
     has_files: bool,
     pods: Mutex<BTreeMap<String, Arc<Folders>>>,
+    /// Of set-ups: by operation, plug-in and status.
+    pub(crate) durations: Histograms<3>,
 }
 
 impl Volumes {
@@ -177,6 +182,7 @@ impl Volumes {
             certificates: Certificates::new(env, client, &config.node_name),
             has_files,
             pods: Mutex::default(),
+            durations: Histograms::new(["operation_name", "volume_plugin", "status"], &SET_UP_BUCKETS_S),
         }
     }
 
@@ -199,18 +205,34 @@ impl Volumes {
         let mounted = mounted_names(pod);
         // The source of files that nobody sees need not exist.
         for volume in volumes_of(pod).iter().filter(|v| !is_from_api(v) || mounted.contains(v.name.as_str())) {
-            let set_up = Box::pin(self.set_up(pod, volume, pod_ips, &folders, live));
-            let resolved = match needs_api(volume) {
-                true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await,
-                false => set_up.await,
-            };
-            let Resolved { root, make } = resolved.map_err(|error| error.of_volume(&volume.name))?;
-            if let Some(make) = make {
-                self.make(pod, &folders, &volume.name, root.path.clone(), make).await?;
-            }
-            roots.insert(volume.name.clone(), root);
+            let begun = self.env.now();
+            let root = self.prepare_one(pod, volume, pod_ips, &folders, live).await;
+            let status = if root.is_ok() { "success" } else { "fail-unknown" };
+            let labels = ["volume_mount", self.plugin(pod, volume).unwrap_or(CSI_PLUGIN), status];
+            self.durations.observe(labels, self.env.now() - begun);
+            roots.insert(volume.name.clone(), root?);
         }
         Ok(roots)
+    }
+
+    async fn prepare_one(
+        &self,
+        pod: &Arc<Pod>,
+        volume: &Volume,
+        pod_ips: &[String],
+        folders: &Arc<Folders>,
+        live: bool,
+    ) -> Result<Root, MaterialError> {
+        let set_up = Box::pin(self.set_up(pod, volume, pod_ips, folders, live));
+        let resolved = match needs_api(volume) {
+            true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await,
+            false => set_up.await,
+        };
+        let Resolved { root, make } = resolved.map_err(|error| error.of_volume(&volume.name))?;
+        if let Some(make) = make {
+            self.make(pod, folders, &volume.name, root.path.clone(), make).await?;
+        }
+        Ok(root)
     }
 
     /// The part of a volume's making that may need the API.
@@ -284,25 +306,42 @@ impl Volumes {
         }
     }
 
-    /// The pod's claims whose volumes are folders of the node's own provisioner, with these folders.
-    fn provisioned(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
-        let folder = provisioned::folder(&self.config);
-        let provisioned = |volume: &Volume| {
+    /// The pod's claims whose volumes are file systems of this node, with their folders.
+    pub(crate) fn local_claims(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
+        let local = |volume: &Volume| {
             let claim = claims::claim_name(pod, volume)?;
-            let Resolved { root, .. } = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name))?;
-            (root.path.parent() == Some(folder.as_path())).then_some((claim, root.path))
+            let Resolved { root, make } = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name))?;
+            matches!(make?, Make::Local { .. } | Make::Disk { .. } | Make::HostPath(_)).then_some((claim, root.path))
         };
-        volumes_of(pod).iter().filter_map(provisioned).collect()
+        volumes_of(pod).iter().filter_map(local).collect()
     }
 
-    /// The kubelet's plug-in for a volume that was set up without a storage driver, if its spec does not tell.
+    /// Those of them that the node's own provisioner has made.
+    fn provisioned(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
+        let folder = provisioned::folder(&self.config);
+        self.local_claims(pod).into_iter().filter(|(_, path)| path.parent() == Some(folder.as_path())).collect()
+    }
+
+    /// The kubelet's plug-in for a volume; `None` for one of a storage driver, and for a claim before its set-up.
     pub(crate) fn plugin(&self, pod: &Pod, volume: &Volume) -> Option<&'static str> {
-        Some(match self.checkpoints.get::<Resolved>(pod.uid(), Part::Volume(&volume.name))?.make? {
-            Make::EmptyDir(_) => "empty-dir",
-            Make::HostPath(_) => "host-path",
-            Make::Nfs(_) => "nfs",
-            Make::Local { .. } | Make::Device | Make::Disk { .. } => "local-volume",
-        })
+        let by_spec = [
+            (volume.empty_dir.is_some(), "kubernetes.io/empty-dir"),
+            (volume.host_path.is_some(), "kubernetes.io/host-path"),
+            (volume.config_map.is_some(), "kubernetes.io/configmap"),
+            (volume.secret.is_some(), "kubernetes.io/secret"),
+            (volume.downward_api.is_some(), "kubernetes.io/downward-api"),
+            (volume.projected.is_some(), "kubernetes.io/projected"),
+            (volume.image.is_some(), "kubernetes.io/image"),
+        ];
+        let by_checkpoint = || {
+            Some(match self.checkpoints.get::<Resolved>(pod.uid(), Part::Volume(&volume.name))?.make? {
+                Make::EmptyDir(_) => "kubernetes.io/empty-dir",
+                Make::HostPath(_) => "kubernetes.io/host-path",
+                Make::Nfs(_) => "kubernetes.io/nfs",
+                Make::Local { .. } | Make::Device | Make::Disk { .. } => "kubernetes.io/local-volume",
+            })
+        };
+        by_spec.into_iter().find_map(|(is_it, name)| is_it.then_some(name)).or_else(by_checkpoint)
     }
 
     /// Lets the local volumes of a running pod grow whose PersistentVolume has become larger.

@@ -44,7 +44,7 @@ impl Source for MvccSource {
             about.applied_index = export.applied().index;
             EtcdSnapshot::new(export, about).map_err(failed)
         };
-        let mut snapshot = env.offload(prepare).await?;
+        let mut snapshot = env.offload_background(prepare).await?;
         let stream = async_stream::try_stream! {
             loop {
                 let read = move || (snapshot.next_bytes(), snapshot);

@@ -269,7 +269,7 @@ impl Recorder {
             next = stream.next().await.transpose()?;
         }
         let (folder, keep) = (self.folder.clone(), self.options.keep);
-        self.env.offload(move || finish_full(&folder, file, &incoming, unix_ms, keep)).await
+        self.env.offload_background(move || finish_full(&folder, file, &incoming, unix_ms, keep)).await
     }
 
     /// Makes what waits durable.

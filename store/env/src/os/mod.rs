@@ -57,7 +57,29 @@ impl Offload for BlockingPool {
         })
     }
 
+    fn run_in_background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        // A thread of its own: only root could raise the priority of the pool's thread again.
+        let on_own_thread = move || {
+            let thread = std::thread::spawn(move || {
+                lower_thread_priority();
+                work();
+            });
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        };
+        self.run(Box::new(on_own_thread))
+    }
+
     fn has_threads(&self) -> bool {
         true
+    }
+}
+
+/// From now on the calling thread gets a tenth of a processor when all are busy.
+pub fn lower_thread_priority() {
+    const NICENESS: nix::libc::c_int = 10;
+    // SAFETY: the call takes only numbers. On Linux it changes the calling thread alone.
+    #[allow(unsafe_code)]
+    unsafe {
+        nix::libc::setpriority(nix::libc::PRIO_PROCESS, 0, NICENESS);
     }
 }

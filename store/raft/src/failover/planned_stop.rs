@@ -44,7 +44,7 @@ impl RaftNode {
 async fn choose_successor(core: &Core) -> Option<u64> {
     let voters = core.status.borrow().voters.clone();
     let asked = voters.into_iter().filter(|id| *id != core.config.id).map(|id| async move {
-        let found = core.client_of(id)?.describe(peer::DescribeRequest { confirmed: false }).await.ok()?.into_inner();
+        let found = core.client_of(id)?.describe(peer::DescribeRequest::default()).await.ok()?.into_inner();
         (found.member_id == id && !found.declines_leadership && !found.catching_up).then_some(id)
     });
     let mut answers = asked.collect::<FuturesUnordered<_>>().filter_map(ready);

@@ -94,7 +94,7 @@ impl Core {
     pub(super) async fn call_until_decided(&self, member: u64, mut client: Client) -> Finding {
         let mut pause = RETRY_PAUSE_MIN;
         loop {
-            match client.describe(peer::DescribeRequest { confirmed: false }).await.map(tonic::Response::into_inner) {
+            match client.describe(peer::DescribeRequest::default()).await.map(tonic::Response::into_inner) {
                 Ok(found) if (found.cluster_id, found.member_id) == (self.config.cluster_id, member) => {
                     self.peers.contacts.note_answer(member);
                     return Finding::Alive;

@@ -35,7 +35,7 @@ pub(crate) struct Description {
 /// with a leader answers, and with all that is committed.
 pub(crate) async fn describe(peers: &Peers, key: u64, address: &str, confirmed: bool) -> Option<Description> {
     let mut client = peers.client(key, address).ok()?;
-    let call = client.describe(peer::DescribeRequest { confirmed });
+    let call = client.describe(peer::DescribeRequest { confirmed, with_report: false });
     let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
     let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;
     // An older release leaves out the end of its log and the membership there.
@@ -77,6 +77,7 @@ impl Core {
             instance: self.instance,
             predecessors,
             declines_leadership: self.declines_leadership(),
+            ..Default::default()
         })
     }
 

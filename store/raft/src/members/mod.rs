@@ -11,5 +11,6 @@ pub(crate) mod membership;
 pub(crate) mod ownership;
 pub(crate) mod presence;
 pub(crate) mod recover;
+pub(crate) mod reports;
 pub(crate) mod rules;
 pub(crate) mod start_checks;

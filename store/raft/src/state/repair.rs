@@ -30,6 +30,13 @@ pub(crate) const DAMAGED: &str = "this member's state is damaged and cannot be r
 /// Saves a copy of the member's state. After an error the state stays as it is, and the call is repeated.
 pub type StateKeeper = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
+impl crate::RaftNode {
+    /// How often this member's state has differed from the others' or was damaged, since its start.
+    pub fn damages(&self) -> u64 {
+        self.core().damages.load(Ordering::Relaxed)
+    }
+}
+
 pub(crate) async fn run(core: Arc<Core>) {
     let (mut said, mut kept) = (false, false);
     loop {
@@ -40,6 +47,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         }
         let is_alone = core.members().len() < 2;
         if !std::mem::replace(&mut said, true) {
+            core.damages.fetch_add(1, Ordering::Relaxed);
             tracing::error!(is_alone, "this member's state is damaged: it is replaced with another member's");
         }
         // A lone member keeps its state: the data that can still be read is better than nothing.

@@ -11,7 +11,7 @@ impl RaftNode {
         let members = self.core().members();
         let address = members.get(&member).map(|info| info.peer_address.as_str()).unwrap_or_default();
         let mut client = self.core().peers.client(member, address)?;
-        let call = client.describe(peer::DescribeRequest { confirmed: false });
+        let call = client.describe(peer::DescribeRequest::default());
         match tokio::time::timeout(DESCRIBE_TIME_MAX, call).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(status)) => Err(RaftError::Unknown(status.message().to_owned())),

@@ -333,10 +333,12 @@ impl Peer for PeerHandler {
         &self,
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
-        if request.into_inner().confirmed {
+        let (request, core) = (request.into_inner(), self.node.core());
+        if request.confirmed {
             self.node.read_index().await.map_err(unavailable)?;
         }
-        self.node.core().description().map(Response::new).map_err(unavailable)
+        let report = if request.with_report { core.report() } else { Vec::new() };
+        Ok(Response::new(peer::DescribeResponse { report: report.into(), ..core.description().map_err(unavailable)? }))
     }
 
     async fn change_members(

@@ -84,7 +84,9 @@ impl DiskFile for MeteredFile {
     fn sync(&mut self) -> io::Result<()> {
         let started = Instant::now();
         let result = self.file.sync();
-        self.meters.log_sync.observe(started.elapsed());
+        let took = started.elapsed();
+        self.meters.log_sync.observe(took);
+        self.meters.log_sync_us.fetch_add(took.as_micros() as u64, Relaxed);
         result
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct Traffic {
 pub(crate) struct Meters {
     /// Syncs of the log's files, and of snapshots that are being received.
     pub log_sync: Histogram,
+    /// Their sum again, which every write of an API server reads: reading a histogram takes a lock.
+    pub log_sync_us: AtomicU64,
     pub log_written_bytes: AtomicU64,
     /// Batches of applied commands becoming visible in the engine.
     pub engine_write: Histogram,
@@ -42,6 +44,7 @@ impl Default for Meters {
     fn default() -> Self {
         Self {
             log_sync: etcd_histogram(),
+            log_sync_us: AtomicU64::default(),
             log_written_bytes: AtomicU64::default(),
             engine_write: etcd_histogram(),
             slow_applies: AtomicU64::default(),

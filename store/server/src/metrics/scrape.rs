@@ -145,6 +145,8 @@ fn conditions(scrape: &mut Scrape, member: &Member) {
         let id = format!("{:x}", alarm.member_id);
         alarms.sample(&[("alarm_type", alarm.alarm().as_str_name()), ("server_id", &id)], 1.0);
     }
+    let help = "How often this member's state differed from the others' or was damaged.";
+    scrape.counter("keelstone_store_state_damaged_total", help).value(member.raft.damages());
     let reclaims = member.reclaiming.try_lock().is_err();
     scrape.gauge("etcd_disk_defrag_inflight", "Whether space is being given back.").value(reclaims);
     let features =

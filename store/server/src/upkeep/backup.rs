@@ -7,6 +7,7 @@ use keelstone_backup::{
     etcd::About,
     BackupError,
 };
+use tokio::sync::watch;
 
 use crate::{
     constants::{BACKUP_RETRY_PAUSE, CLUSTER_VERSION_OF_SNAPSHOTS},
@@ -32,6 +33,9 @@ pub(crate) async fn keep(member: Arc<Member>, options: RecorderOptions) {
             Ok(()) => was_damaged = true,
             Err(error) => {
                 tracing::error!(%error, dir = %options.dir.display(), "the backup failed; it will be tried again");
+                let failed =
+                    Progress { error: Some(error.to_string()), ..member.backup_progress().unwrap_or_default() };
+                *member.backup.lock().unwrap_or_else(PoisonError::into_inner) = Some(watch::channel(failed).1);
             }
         }
         tokio::select! {

@@ -69,11 +69,7 @@ fn list(dirs: &[PathBuf]) -> Result<(), Failure> {
         return Err(Failure::Usage(format!("there is no certificate in {}", dirs[0].display())));
     }
     rows.insert(0, ["FILE", "SUBJECT", "ISSUER", "EXPIRES", "DAYS LEFT"].map(str::to_owned));
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
-    for row in &rows {
-        let cells: Vec<String> = row.iter().enumerate().map(|(at, cell)| format!("{cell:0$}", width(at))).collect();
-        println!("{}", cells.join("  ").trim_end());
-    }
+    println!("{}", keelstone_status::table(&rows).join("\n"));
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 
-use super::{call, error, gone_is_fine, messages::image_spec, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
+use super::{error, gone_is_fine, messages::image_spec, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
 use crate::{
     images::{Credential, Image, ImageStore},
     runtime::SandboxSpec,
@@ -30,7 +30,7 @@ impl ImageStore for CriRuntime {
         let auth = credential.map(|c| pb::AuthConfig { username: c.user.clone(), password: c.password.clone() });
         let sandbox_config = Some(self.sandbox_config(sandbox, None).await?);
         let request = pb::PullImageRequest { image: Some(image_spec(name, name)), auth, sandbox_config };
-        match self.images.clone().pull_image(request).await {
+        match self.counted("pull_image", self.images.clone().pull_image(request)).await {
             Ok(pulled) => Ok(pulled.into_inner().image_ref),
             // An error that the runtime itself returns is about the registry, even if its code says "unavailable".
             Err(status) if std::error::Error::source(&status).is_none() => {
@@ -41,7 +41,8 @@ impl ImageStore for CriRuntime {
     }
 
     async fn images(&self) -> Result<Vec<Image>, RuntimeError> {
-        let listed = call(QUICK_CALL, self.images.clone().list_images(pb::ListImagesRequest {})).await?;
+        let listed =
+            self.call("list_images", QUICK_CALL, self.images.clone().list_images(pb::ListImagesRequest {})).await?;
         Ok(listed.images.into_iter().map(seen).collect())
     }
 
@@ -53,11 +54,13 @@ impl ImageStore for CriRuntime {
 
     async fn remove(&self, id: &str) -> Result<(), RuntimeError> {
         let request = pb::RemoveImageRequest { image: Some(image_spec(id, "")) };
-        gone_is_fine(call(CALL, self.images.clone().remove_image(request)).await).map(drop)
+        gone_is_fine(self.call("remove_image", CALL, self.images.clone().remove_image(request)).await).map(drop)
     }
 
     async fn folder(&self) -> Result<Option<PathBuf>, RuntimeError> {
-        let told = call(QUICK_CALL, self.images.clone().image_fs_info(pb::ImageFsInfoRequest {})).await?;
+        let told = self
+            .call("image_fs_info", QUICK_CALL, self.images.clone().image_fs_info(pb::ImageFsInfoRequest {}))
+            .await?;
         let mut folders = told.image_filesystems.into_iter().filter_map(|f| f.fs_id).map(|f| f.mountpoint);
         Ok(folders.find(|f| !f.is_empty()).map(PathBuf::from))
     }

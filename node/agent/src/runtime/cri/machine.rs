@@ -4,7 +4,7 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-use super::{call, pb, CriRuntime, RuntimeError, QUICK_CALL};
+use super::{pb, CriRuntime, RuntimeError, QUICK_CALL};
 use crate::cgroups::{self, Driver};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,8 @@ impl CriRuntime {
     /// The machine, once its runtime answers.
     pub(super) async fn machine(&self) -> Result<&Machine, RuntimeError> {
         let query = || async {
-            let status = call(QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
+            let status =
+                self.call("status", QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
             let machine = |features| Machine {
                 is_unified: cgroups::is_unified(),
                 has_swap_limits: cgroups::has_swap_limits(),
@@ -55,7 +56,10 @@ impl CriRuntime {
     /// The runtime's cgroup driver. Older runtimes do not report it: then the setting counts.
     pub(super) async fn driver(&self) -> Result<Driver, RuntimeError> {
         let ask = || async {
-            match call(QUICK_CALL, self.runtime().runtime_config(pb::RuntimeConfigRequest {})).await {
+            match self
+                .call("runtime_config", QUICK_CALL, self.runtime().runtime_config(pb::RuntimeConfigRequest {}))
+                .await
+            {
                 Ok(config) => match config.linux.map(|linux| linux.cgroup_driver()) {
                     Some(pb::CgroupDriver::Systemd) => Ok(Driver::Systemd),
                     Some(pb::CgroupDriver::Cgroupfs) => Ok(Driver::Cgroupfs),

@@ -41,6 +41,7 @@ use crate::{
     cgroups::{self, Driver, Limits, PodCgroup, Qos},
     constants::{CRI_ANSWER_BYTES_MAX, CRI_CALL_S_MAX, CRI_QUICK_CALL_S_MAX, EXEC_BYTES_MAX},
     images::{ImageName, ImageStore},
+    metrics::RuntimeCalls,
     socket,
 };
 
@@ -63,6 +64,7 @@ pub struct CriRuntime {
     runtime: RuntimeServiceClient<Channel>,
     images: ImageServiceClient<Channel>,
     cache: StatusCache,
+    calls: RuntimeCalls,
     /// `containerd://`, once it has said its name.
     scheme: OnceCell<String>,
     machine: OnceCell<Machine>,
@@ -77,18 +79,6 @@ enum Earlier {
     Removed,
     /// A complete one: the agent did not hear of its success.
     Whole(String),
-}
-
-/// Awaits a CRI call with the time-out `limit`.
-async fn call<T>(
-    limit: Duration,
-    answer: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, RuntimeError> {
-    match tokio::time::timeout(limit, answer).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(error(&status)),
-        Err(_) => Err(RuntimeError::Unavailable(format!("no answer within {} s", limit.as_secs()))),
-    }
 }
 
 fn error(status: &Status) -> RuntimeError {
@@ -146,6 +136,7 @@ impl CriRuntime {
             runtime: RuntimeServiceClient::new(channel.clone()).max_decoding_message_size(CRI_ANSWER_BYTES_MAX),
             images: ImageServiceClient::new(channel),
             cache: StatusCache::default(),
+            calls: RuntimeCalls::default(),
             scheme: OnceCell::new(),
             machine: OnceCell::new(),
             driver: OnceCell::new(),
@@ -153,12 +144,48 @@ impl CriRuntime {
         }
     }
 
+    /// Awaits a CRI call with the time-out `limit`.
+    async fn call<T>(
+        &self,
+        operation: &'static str,
+        limit: Duration,
+        answer: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, RuntimeError> {
+        let answer = async {
+            match tokio::time::timeout(limit, answer).await {
+                Ok(Ok(response)) => Ok(response.into_inner()),
+                Ok(Err(status)) => Err(error(&status)),
+                Err(_) => Err(RuntimeError::Unavailable(format!("no answer within {} s", limit.as_secs()))),
+            }
+        };
+        self.counted(operation, answer).await
+    }
+
+    /// Counts a CRI call under the kubelet's name for the operation.
+    async fn counted<T, E>(&self, operation: &'static str, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+        let begun = self.env.now();
+        let answer = call.await;
+        self.calls.record(operation, self.env.now() - begun, answer.is_err());
+        answer
+    }
+
+    async fn change_cgroup<T: Send + 'static>(
+        &self,
+        operation: &'static str,
+        change: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let begun = self.env.now();
+        let outcome = self.env.offload(change).await;
+        self.calls.cgroups.observe([operation], self.env.now() - begun);
+        outcome
+    }
+
     fn runtime(&self) -> RuntimeServiceClient<Channel> {
         self.runtime.clone()
     }
 
     async fn asked_version(&self) -> Result<pb::VersionResponse, RuntimeError> {
-        call(QUICK_CALL, self.runtime().version(pb::VersionRequest { version: "v1".into() })).await
+        self.call("version", QUICK_CALL, self.runtime().version(pb::VersionRequest { version: "v1".into() })).await
     }
 
     async fn scheme(&self) -> Result<&str, RuntimeError> {
@@ -169,18 +196,22 @@ impl CriRuntime {
     async fn list_sandboxes(&self, labels: BTreeMap<String, String>) -> Result<Vec<pb::PodSandbox>, RuntimeError> {
         let filter = pb::PodSandboxFilter { id: String::new(), label_selector: labels };
         let request = pb::ListPodSandboxRequest { filter: Some(filter) };
-        Ok(listed(call(QUICK_CALL, self.runtime().list_pod_sandbox(request)).await)?.items)
+        Ok(listed(self.call("list_podsandbox", QUICK_CALL, self.runtime().list_pod_sandbox(request)).await)?.items)
     }
 
     async fn list_containers(&self, sandbox: &str) -> Result<Vec<pb::Container>, RuntimeError> {
         let filter = pb::ContainerFilter { pod_sandbox_id: sandbox.to_owned(), ..Default::default() };
         let request = pb::ListContainersRequest { filter: Some(filter) };
-        Ok(listed(call(QUICK_CALL, self.runtime().list_containers(request)).await)?.containers)
+        Ok(listed(self.call("list_containers", QUICK_CALL, self.runtime().list_containers(request)).await)?.containers)
     }
 
     async fn sandbox_status(&self, id: &str) -> Result<pb::PodSandboxStatus, RuntimeError> {
         let request = pb::PodSandboxStatusRequest { pod_sandbox_id: id.to_owned(), verbose: false };
-        Ok(call(QUICK_CALL, self.runtime().pod_sandbox_status(request)).await?.status.unwrap_or_default())
+        Ok(self
+            .call("podsandbox_status", QUICK_CALL, self.runtime().pod_sandbox_status(request))
+            .await?
+            .status
+            .unwrap_or_default())
     }
 
     async fn address(&self, id: &str) -> Result<String, RuntimeError> {
@@ -205,7 +236,7 @@ impl CriRuntime {
         // Asked before the status: a start that has ended by now has left the state `created` behind.
         let starting = self.cache.is_starting(&key);
         let request = pb::ContainerStatusRequest { container_id: listed.id.clone(), verbose: false };
-        let status = match call(QUICK_CALL, self.runtime().container_status(request)).await {
+        let status = match self.call("container_status", QUICK_CALL, self.runtime().container_status(request)).await {
             Err(RuntimeError::NotFound(_)) => return Ok(None),
             answered => answered?.status.unwrap_or_default(),
         };
@@ -222,7 +253,11 @@ impl CriRuntime {
 
     async fn has_exited(&self, id: &str) -> bool {
         let request = pb::ContainerStatusRequest { container_id: id.to_owned(), verbose: false };
-        let status = call(QUICK_CALL, self.runtime().container_status(request)).await.ok().and_then(|a| a.status);
+        let status = self
+            .call("container_status", QUICK_CALL, self.runtime().container_status(request))
+            .await
+            .ok()
+            .and_then(|a| a.status);
         status.is_some_and(|status| status.state() == pb::ContainerState::ContainerExited)
     }
 
@@ -233,7 +268,7 @@ impl CriRuntime {
 
     async fn run_sandbox(&self, config: &pb::PodSandboxConfig, handler: &str) -> Result<String, RuntimeError> {
         let request = pb::RunPodSandboxRequest { config: Some(config.clone()), runtime_handler: handler.to_owned() };
-        Ok(call(CALL, self.runtime().run_pod_sandbox(request)).await?.pod_sandbox_id)
+        Ok(self.call("run_podsandbox", CALL, self.runtime().run_pod_sandbox(request)).await?.pod_sandbox_id)
     }
 
     /// The earlier sandbox that may hold the name of the one that did not start. Runtimes report a name conflict in
@@ -257,17 +292,17 @@ impl CriRuntime {
     async fn remove_sandbox_alone(&self, id: &str) -> Result<(), RuntimeError> {
         self.stop_sandbox(id).await?;
         let request = pb::RemovePodSandboxRequest { pod_sandbox_id: id.to_owned() };
-        gone_is_fine(call(CALL, self.runtime().remove_pod_sandbox(request)).await).map(drop)
+        gone_is_fine(self.call("remove_podsandbox", CALL, self.runtime().remove_pod_sandbox(request)).await).map(drop)
     }
 
     async fn image_status(&self, image: &str) -> Result<Option<pb::Image>, RuntimeError> {
         let image = Some(messages::image_spec(image, ""));
         let request = pb::ImageStatusRequest { image, verbose: false };
-        Ok(call(QUICK_CALL, self.images.clone().image_status(request)).await?.image)
+        Ok(self.call("image_status", QUICK_CALL, self.images.clone().image_status(request)).await?.image)
     }
 
     async fn create_container(&self, request: pb::CreateContainerRequest) -> Result<String, RuntimeError> {
-        match call(CALL, self.runtime().create_container(request)).await {
+        match self.call("create_container", CALL, self.runtime().create_container(request)).await {
             Err(RuntimeError::Failed(said)) => Err(RuntimeError::Refused(said)),
             answered => Ok(answered?.container_id),
         }
@@ -302,7 +337,7 @@ impl CriRuntime {
     async fn set_cgroup(&self, uid: &str, cgroup: &PodCgroup) -> Result<(), RuntimeError> {
         let (driver, parent) = (self.driver().await?, self.options.cgroup_parent.clone());
         let (pod, cgroup) = (uid.to_owned(), cgroup.clone());
-        let set = self.env.offload(move || cgroups::set(driver, &parent, &pod, &cgroup)).await;
+        let set = self.change_cgroup("update", move || cgroups::set(driver, &parent, &pod, &cgroup)).await;
         set.map_err(|error| RuntimeError::Failed(format!("the cgroup of pod {uid}: {error}")))
     }
 
@@ -310,14 +345,21 @@ impl CriRuntime {
     async fn remove_cgroup(&self, uid: &str) -> Result<(), RuntimeError> {
         let (driver, parent, uid) = (self.driver().await?, self.options.cgroup_parent.clone(), uid.to_owned());
         if !uid.is_empty() {
-            self.env.offload(move || cgroups::remove(driver, &parent, &uid)).await;
+            self.change_cgroup("destroy", move || cgroups::remove(driver, &parent, &uid)).await;
         }
         Ok(())
     }
 
     /// The current working set of a running container.
     async fn memory_used_bytes(&self, id: &str) -> Result<u64, RuntimeError> {
-        let all = call(QUICK_CALL, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
+        let all = self
+            .call(
+                "list_container_stats",
+                QUICK_CALL,
+                self.runtime().list_container_stats(pb::ListContainerStatsRequest {}),
+            )
+            .await?
+            .stats;
         let own = all.into_iter().find(|s| s.attributes.as_ref().is_some_and(|a| a.id == bare(id)));
         Ok(own.and_then(|s| s.memory?.working_set_bytes).map_or(0, |bytes| bytes.value))
     }
@@ -325,6 +367,10 @@ impl CriRuntime {
 
 #[async_trait]
 impl Runtime for CriRuntime {
+    fn collect(&self, scrape: &mut keelstone_metrics::Scrape) {
+        self.calls.collect(scrape);
+    }
+
     fn second_address(&self, sandbox: &str) -> Option<String> {
         self.cache.addresses(sandbox)?.1
     }
@@ -356,12 +402,19 @@ impl Runtime for CriRuntime {
 
     async fn limit_pods(&self, limits: &Limits) -> Result<(), RuntimeError> {
         let (driver, parent, limits) = (self.driver().await?, self.options.cgroup_parent.clone(), limits.clone());
-        let set = self.env.offload(move || cgroups::set_pods(driver, &parent, &limits)).await;
+        let set = self.change_cgroup("update", move || cgroups::set_pods(driver, &parent, &limits)).await;
         set.map_err(|error| RuntimeError::Failed(format!("the cgroup of all pods: {error}")))
     }
 
     async fn layers(&self) -> Result<Layers, RuntimeError> {
-        let all = call(QUICK_CALL, self.runtime().list_container_stats(pb::ListContainerStatsRequest {})).await?.stats;
+        let all = self
+            .call(
+                "list_container_stats",
+                QUICK_CALL,
+                self.runtime().list_container_stats(pb::ListContainerStatsRequest {}),
+            )
+            .await?
+            .stats;
         let layers = all.into_iter().filter_map(|stats| {
             let layer = stats.writable_layer.unwrap_or_default();
             let number = |value: Option<pb::UInt64Value>| value.map_or(0, |v| v.value);
@@ -372,7 +425,8 @@ impl Runtime for CriRuntime {
 
     async fn version(&self) -> Result<String, RuntimeError> {
         let version = self.asked_version().await?;
-        let status = call(QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
+        let status =
+            self.call("status", QUICK_CALL, self.runtime().status(pb::StatusRequest { verbose: false })).await?;
         ready(&status.status.unwrap_or_default().conditions)?;
         Ok(format!("{}://{}", version.runtime_name, version.runtime_version))
     }
@@ -460,7 +514,7 @@ impl Runtime for CriRuntime {
 
     async fn stop_sandbox(&self, id: &str) -> Result<(), RuntimeError> {
         let request = pb::StopPodSandboxRequest { pod_sandbox_id: id.to_owned() };
-        gone_is_fine(call(CALL, self.runtime().stop_pod_sandbox(request)).await).map(drop)
+        gone_is_fine(self.call("stop_podsandbox", CALL, self.runtime().stop_pod_sandbox(request)).await).map(drop)
     }
 
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError> {
@@ -515,7 +569,7 @@ impl Runtime for CriRuntime {
             answered => answered?,
         };
         let start = pb::StartContainerRequest { container_id: id.clone() };
-        if let Err(error) = call(CALL, self.runtime().start_container(start)).await {
+        if let Err(error) = self.call("start_container", CALL, self.runtime().start_container(start)).await {
             // A start that the runtime has tried is a run that has ended: the restart policy decides what follows.
             if !matches!(error, RuntimeError::Unavailable(_)) && self.has_exited(&id).await {
                 return Err(error);
@@ -532,7 +586,10 @@ impl Runtime for CriRuntime {
     async fn stop_container(&self, id: &str, grace: Duration) -> Result<(), RuntimeError> {
         let timeout = i64::try_from(grace.as_secs()).unwrap_or(i64::MAX);
         let request = pb::StopContainerRequest { container_id: bare(id).to_owned(), timeout };
-        gone_is_fine(call(grace.saturating_add(CALL), self.runtime().stop_container(request)).await).map(drop)
+        gone_is_fine(
+            self.call("stop_container", grace.saturating_add(CALL), self.runtime().stop_container(request)).await,
+        )
+        .map(drop)
     }
 
     async fn resize_container(&self, id: &str, pod: &Pod, container: &Container) -> Result<(), RuntimeError> {
@@ -550,7 +607,7 @@ impl Runtime for CriRuntime {
         let grown = self.set_cgroup(&uid, &PodCgroup::of(pod)).await;
         let linux = Some(messages::resources(&limits));
         let request = pb::UpdateContainerResourcesRequest { container_id: bare(id).to_owned(), linux };
-        call(CALL, self.runtime().update_container_resources(request)).await?;
+        self.call("update_container", CALL, self.runtime().update_container_resources(request)).await?;
         match grown {
             Ok(()) => Ok(()),
             Err(_) => self.set_cgroup(&uid, &PodCgroup::of(pod)).await,
@@ -559,12 +616,12 @@ impl Runtime for CriRuntime {
 
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError> {
         let request = pb::RemoveContainerRequest { container_id: bare(id).to_owned() };
-        gone_is_fine(call(CALL, self.runtime().remove_container(request)).await).map(drop)
+        gone_is_fine(self.call("remove_container", CALL, self.runtime().remove_container(request)).await).map(drop)
     }
 
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError> {
         let request = pb::ReopenContainerLogRequest { container_id: bare(id).to_owned() };
-        call(QUICK_CALL, self.runtime().reopen_container_log(request)).await.map(drop)
+        self.call("reopen_container_log", QUICK_CALL, self.runtime().reopen_container_log(request)).await.map(drop)
     }
 
     async fn streams(&self, request: &StreamRequest) -> Result<StreamServer, RuntimeError> {
@@ -574,7 +631,11 @@ impl Runtime for CriRuntime {
     async fn exec(&self, id: &str, command: &[String], limit: Duration) -> Result<ExecOutput, RuntimeError> {
         let timeout = i64::try_from(limit.as_secs().max(1)).unwrap_or(i64::MAX);
         let request = pb::ExecSyncRequest { container_id: bare(id).to_owned(), cmd: command.to_vec(), timeout };
-        let asked = tokio::time::timeout(limit.saturating_add(QUICK_CALL), self.runtime().exec_sync(request)).await;
+        let asked = tokio::time::timeout(
+            limit.saturating_add(QUICK_CALL),
+            self.counted("exec_sync", self.runtime().exec_sync(request)),
+        )
+        .await;
         let output = match asked {
             Err(_) => return Err(RuntimeError::Unavailable("no answer to a command".into())),
             Ok(Err(status)) if status.code() == Code::DeadlineExceeded => {

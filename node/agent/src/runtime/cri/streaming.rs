@@ -3,7 +3,7 @@
 use http::{HeaderValue, Uri};
 use keelstone_env::BoxedIo;
 
-use super::{bare, call, pb, CriRuntime, QUICK_CALL};
+use super::{bare, pb, CriRuntime, QUICK_CALL};
 use crate::runtime::{RuntimeError, StreamRequest, StreamServer};
 
 impl CriRuntime {
@@ -19,7 +19,7 @@ impl CriRuntime {
                     stdout: streams.stdout,
                     stderr: streams.stderr,
                 };
-                call(QUICK_CALL, runtime.exec(request)).await?.url
+                self.call("exec", QUICK_CALL, runtime.exec(request)).await?.url
             }
             StreamRequest::Attach { container, streams } => {
                 let request = pb::AttachRequest {
@@ -29,13 +29,17 @@ impl CriRuntime {
                     stdout: streams.stdout,
                     stderr: streams.stderr,
                 };
-                call(QUICK_CALL, runtime.attach(request)).await?.url
+                self.call("attach", QUICK_CALL, runtime.attach(request)).await?.url
             }
             StreamRequest::PortForward { sandbox, ports } => {
                 let port = ports.into_iter().map(i32::from).collect();
-                call(QUICK_CALL, runtime.port_forward(pb::PortForwardRequest { pod_sandbox_id: sandbox, port }))
-                    .await?
-                    .url
+                self.call(
+                    "port_forward",
+                    QUICK_CALL,
+                    runtime.port_forward(pb::PortForwardRequest { pod_sandbox_id: sandbox, port }),
+                )
+                .await?
+                .url
             }
         };
         let failed = |why: String| RuntimeError::Failed(format!("the runtime's server of streams at {url}: {why}"));

@@ -114,7 +114,11 @@ impl TlsAcceptor for RustlsAcceptor {
     }
 
     async fn accept_untrusted(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>)> {
-        let Some((lenient, authorities)) = &self.lenient else { return Ok((self.accept(io).await?, None)) };
+        self.accept_with_expiry(io).await.map(|(stream, untrusted, _)| (stream, untrusted))
+    }
+
+    async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
+        let Some((lenient, authorities)) = &self.lenient else { return Ok((self.accept(io).await?, None, None)) };
         let stream = lenient.accept(io).await?;
         let session = stream.get_ref().1;
         let (peer, untrusted) = match session.peer_certificates().and_then(<[_]>::split_first) {
@@ -125,8 +129,11 @@ impl TlsAcceptor for RustlsAcceptor {
             },
         };
         let alpn = agreed(session.alpn_protocol());
+        let leaf = session.peer_certificates().and_then(<[_]>::first).filter(|_| peer.is_some());
+        let expiry =
+            leaf.and_then(|leaf| Some(X509Certificate::from_der(leaf).ok()?.1.validity().not_after.timestamp()));
         let io = if untrusted.is_none() { self.guarded(stream) } else { Box::new(stream) };
-        Ok((TlsStream { io, peer, alpn }, untrusted))
+        Ok((TlsStream { io, peer, alpn }, untrusted, expiry))
     }
 }
 

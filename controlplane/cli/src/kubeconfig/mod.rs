@@ -1,5 +1,7 @@
 //! Kubeconfig files (API document "Organizing Cluster Access Using kubeconfig Files").
 
+mod user;
+
 use std::{
     io,
     path::{Path, PathBuf},
@@ -12,6 +14,7 @@ use keelstone_client::{ChangingTransport, Client, ClusterPin, TcpOptions};
 use keelstone_env::{follow_files, unusable_file, ClientTls, Env, TlsFiles};
 use serde_json::{json, Value};
 use tokio::sync::watch;
+pub use user::{KubeconfigArguments, UserConfig};
 
 /// With a time-out factor of 1 a client leaves a master without a quorum within 5 s; an agent does within two
 /// periods of its lease.

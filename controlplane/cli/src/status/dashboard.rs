@@ -1,0 +1,68 @@
+//! `keelstone dashboard`.
+
+use std::{io::Write, process::Stdio, sync::Arc};
+
+use async_trait::async_trait;
+use clap::Args;
+use http::Response;
+use keelstone_client::Body;
+use keelstone_dashboard::{Cluster, Dashboard};
+use keelstone_env::Env;
+use serde_json::{json, Value};
+use tempfile::NamedTempFile;
+
+use super::servers::Servers;
+use crate::{commands::asked_to_stop, kubeconfig::KubeconfigArguments, Failure};
+
+#[derive(Args)]
+pub struct DashboardArguments {
+    #[command(flatten)]
+    cluster: KubeconfigArguments,
+    /// The port on 127.0.0.1; 0: any free one.
+    #[arg(long, default_value_t = 0)]
+    port: u16,
+    /// Only prints the URL, and opens no browser.
+    #[arg(long)]
+    url: bool,
+}
+
+pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
+    let (servers, port) = (Servers::connect(&arguments.cluster).await?, arguments.port);
+    let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(servers)).await;
+    let dashboard =
+        dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; --port chooses another")))?;
+    writeln!(std::io::stdout(), "{}", dashboard.url())?;
+    eprintln!("Whoever has this URL on this machine reads the cluster with your rights. Ctrl-C ends the dashboard.");
+    let _page = if arguments.url {
+        None
+    } else {
+        open(&dashboard.url()).inspect_err(|why| eprintln!("No browser was opened: {why}")).ok()
+    };
+    tokio::select! {
+        never = dashboard.serve() => match never {},
+        stopped = asked_to_stop() => stopped,
+    }
+}
+
+/// Opens a private page that leads to the URL: other users of the machine could read the URL itself in the list of processes.
+fn open(url: &str) -> std::io::Result<NamedTempFile> {
+    let mut page = tempfile::Builder::new().prefix("keelstone-dashboard").suffix(".html").tempfile()?;
+    write!(page, r#"<!doctype html><meta http-equiv="refresh" content="0; url={url}"><a href="{url}">Keelstone</a>"#)?;
+    let browser = std::env::var("BROWSER").unwrap_or("xdg-open".into());
+    let mut command = tokio::process::Command::new(&browser);
+    command.arg(page.path()).stdin(Stdio::null()).stdout(Stdio::null());
+    crate::private::with_usual_umask(|| command.spawn())
+        .map_err(|error| std::io::Error::other(format!("{browser}: {error}")))?;
+    Ok(page)
+}
+
+#[async_trait]
+impl Cluster for Servers {
+    async fn status(&self) -> Result<Value, String> {
+        Servers::status(self).await.map(|(status, _)| json!(status))
+    }
+
+    async fn get(&self, path: &str, accept: &str) -> Result<Response<Body>, String> {
+        Servers::get(self, &self.any, path, accept).await
+    }
+}

@@ -1,0 +1,98 @@
+//! `keelstone status` and `support-bundle` while masters fail, and what the masters themselves tell of it.
+
+use std::{fs, process::Command};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::{
+    common::{eventually, ok, run},
+    masters::{Cluster, CONFIG_MAPS},
+};
+
+const NAMES: [&str; 3] = ["m1", "m2", "m3"];
+
+/// The exit code, and the status or the error.
+fn status(kubeconfig: &str) -> (i32, Value) {
+    let output = run(&["status", "--kubeconfig", kubeconfig, "-o", "json"]);
+    let error = || String::from_utf8_lossy(&output.stderr).into();
+    (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| error()))
+}
+
+fn events(cluster: &Cluster, master: usize) -> Vec<String> {
+    let list = cluster.get(master, "/api/v1/namespaces/kube-system/events").unwrap_or_default();
+    let all = list["items"].as_array().into_iter().flatten();
+    all.map(|event| {
+        format!("{} {}", event["reason"].as_str().unwrap(), event["involvedObject"]["name"].as_str().unwrap())
+    })
+    .collect()
+}
+
+#[test]
+fn a_lost_master_and_a_lost_quorum_are_told_with_the_next_command() {
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let [dir, kubeconfig] = ["", "kubeconfig"].map(|name| cluster.path(name).display().to_string());
+    let mut now = (0, Value::Null);
+    eventually("all is well", || {
+        now = status(&kubeconfig);
+        now.0 == 0 && now.1["controllersLeader"].is_string()
+    });
+    assert_eq!((&now.1["spareFailures"], &now.1["nodes"]["count"]), (&1.into(), &0.into()), "{now:?}");
+    assert!(ok(&["status", "--dir", &dir]).contains("m1\trunning\tpid "));
+    let metric = |master, line: &str| cluster.ask(master, "GET", "/metrics", "").contains(line);
+    eventually("every master has seen all", || {
+        (0..3).all(|master| metric(master, "keelstone_cluster_spare_failures 1"))
+    });
+
+    let as_nobody = cluster.path("nobody").display().to_string();
+    fs::write(&as_nobody, fs::read_to_string(&kubeconfig).unwrap().replace("  user:\n", "  user:\n    as: nobody\n"))
+        .unwrap();
+    let (code, error) = status(&as_nobody);
+    assert!(code == 1 && error.to_string().contains("system:monitoring allows it"), "{error}");
+
+    let lost = NAMES.iter().position(|name| now.1["storeLeader"] == *name).unwrap();
+    let (frozen, left) = ((lost + 1) % 3, (lost + 2) % 3);
+    cluster.kill(&[NAMES[lost]]);
+    eventually("another master leads", || {
+        now = status(&kubeconfig);
+        now.0 == 3 && now.1["spareFailures"] == 0
+    });
+    assert!(now.1["problems"][0]["advice"].as_str().unwrap().starts_with("`keelstone up --dir "), "{now:?}");
+    assert!(cluster
+        .ask(left, "GET", "/api/v1/componentstatuses", "")
+        .contains(&format!("{} does not answer", NAMES[lost])));
+    let told = |reason: &str| events(&cluster, left).contains(&format!("{reason} apiserver-{}", NAMES[lost]));
+    eventually("the loss is an event", || told("MasterLost"));
+
+    cluster.kill(&["--stop", NAMES[frozen]]);
+    eventually("the master that is left says so", || {
+        now = status(&kubeconfig);
+        now.0 == 4 && now.1["problems"][0]["reason"] == "QuorumLost"
+    });
+    assert_eq!(now.1["nodes"]["count"], 0, "{now:?}");
+    let refused = cluster.ask(left, "POST", &format!("{CONFIG_MAPS}?timeout=600ms"), r#"{"metadata": {"name": "a"}}"#);
+    let id = refused.lines().find_map(|line| line.strip_prefix("audit-id: ")).expect(&refused);
+    let log = fs::read_to_string(cluster.path("logs").join(format!("{}.log", NAMES[left]))).unwrap();
+    let line = log.lines().find(|line| line.contains(id)).expect(id);
+    let quorum_ms = line.split(' ').find_map(|field| field.strip_prefix("quorum_ms=")?.parse::<u64>().ok());
+    assert!(line.contains("a slow request") && quorum_ms > Some(0), "{line}");
+
+    the_bundle_has_what_is_left_and_no_key(&cluster, NAMES[left], NAMES[lost]);
+    cluster.kill(&["--continue", NAMES[frozen]]);
+    ok(&["up", "--dir", &dir]);
+    eventually("the return is an event", || told("MasterReturned") && status(&kubeconfig).0 == 0);
+}
+
+fn the_bundle_has_what_is_left_and_no_key(cluster: &Cluster, left: &str, lost: &str) {
+    let [dir, archive] = ["", "bundle.tar.gz"].map(|name| cluster.path(name).display().to_string());
+    let key = fs::read_to_string(cluster.path("pki/admin.key")).unwrap();
+    fs::write(cluster.path("logs/careless.log"), format!("the key is {key}")).unwrap();
+    ok(&["support-bundle", "--dir", &dir, "-o", &archive]);
+    let tar =
+        |flags: &str| String::from_utf8(Command::new("tar").args([flags, &archive]).output().unwrap().stdout).unwrap();
+    let (names, all) = (tar("-tzf"), tar("-xzOf"));
+    for name in ["status.json", &format!("logs/{lost}.log"), &format!("masters/{left}/store-metrics.txt")] {
+        assert!(names.contains(name), "{name} in {names}");
+    }
+    assert!(all.contains("the key is [redacted]") && !all.contains("PRIVATE KEY") && !all.contains("key-data"));
+}

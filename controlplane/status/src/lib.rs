@@ -1,0 +1,16 @@
+//! The health of a cluster: what its masters report, the problems that follow from that, and what to do about each.
+//!
+//! Pure. The masters, `keelstone status` and the dashboard all show what this crate decides.
+
+mod changes;
+mod cluster;
+pub mod constants;
+mod problems;
+mod report;
+mod text;
+
+pub use changes::{Change, Changes};
+pub use cluster::{ClusterStatus, Health, Installation, Master, Nodes, Observation, Role};
+pub use problems::{Problem, Reason};
+pub use report::{Backup, Certificate, Report};
+pub use text::table;

@@ -1,0 +1,45 @@
+//! What a master says of itself. Masters of different releases read each other's reports, so every field has a default.
+
+use serde::{Deserialize, Serialize};
+
+/// Durations are by the reporting master's own clock, so that a skewed clock elsewhere raises no alarm.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Report {
+    pub version: String,
+    /// The API server, as `host:port`.
+    pub address: String,
+    pub uptime_seconds: u64,
+    pub leads_scheduler: bool,
+    pub leads_controllers: bool,
+    pub store_bytes: u64,
+    /// 0: no quota.
+    pub quota_bytes: u64,
+    pub disk_free_bytes: Option<u64>,
+    /// The writes that this master has proposed since its start, and their time in all. Two reports give a latency.
+    pub writes: u64,
+    pub write_seconds: f64,
+    /// The certificate in its folder of keys that ends first.
+    pub certificate: Option<Certificate>,
+    /// The backup folder, and its copy in a bucket.
+    pub backup: Option<Backup>,
+    pub upload: Option<Backup>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Certificate {
+    pub file: String,
+    /// Negative once it has ended.
+    pub left_seconds: i64,
+    pub lifetime_seconds: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Backup {
+    /// Since it was last complete; `None` if it has not been since the master's start.
+    pub age_seconds: Option<u64>,
+    pub error: Option<String>,
+}
