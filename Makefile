@@ -63,7 +63,7 @@ down: ## stops that cluster; the data stays
 
 # The docs are built at a low priority, in the time that the tests leave while they wait.
 test: deps build lint-code build-tests ## all that CI runs; ends with what was skipped (COMPLETE=1: nothing may be)
-	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python)
+	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python lint-web)
 
 where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
 	@$(SCRIPTS)/where "$$WORD"
@@ -121,13 +121,22 @@ help: ## lists the targets
 fmt: ## formats the code
 	cargo fmt --all
 
-lint: lint-code lint-python doc ## formatting, clippy with the determinism bans, `deny`, `doc`, and the types of the tests in Python
+lint: lint-code lint-python lint-web doc ## formatting, clippy with the determinism bans, `deny`, `doc`, and the types and linters of Python and JavaScript
 
 # Debian's programs, so that all get the same verdict.
 lint-python:
 	@$(SCRIPTS)/deps python
-	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,guide}
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,guide}
+	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,guide,monitoring}
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,guide,monitoring}
+
+WEB := controlplane/dashboard
+
+$(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
+	@$(SCRIPTS)/deps web
+	cd $(WEB) && npm ci --ignore-scripts --no-audit --no-fund
+
+lint-web: $(WEB)/node_modules/.package-lock.json
+	cd $(WEB) && npm run --silent lint && node --test --test-reporter dot tests/changes.test.js
 
 lint-code: deps-build deny
 	cargo fmt --all --check
@@ -278,6 +287,16 @@ e2e-clients: deps build-chaos ## the clients for Python, Java (fabric8) and Java
 	@$(SCRIPTS)/deps clients
 	@clients="$$(chaos/e2e/clients/fetch)" && CLIENTS="$$clients" \
 		chaos/e2e/on-bed chaos/e2e/clients/cases.txt $(BIN)/keelstone-chaos $(DIR)/clients $(BIN)/keelstone
+
+e2e-dashboard: deps $(WEB)/node_modules/.package-lock.json ## the dashboard in Chromium, through a fail-over and with 10,000 pods; screenshots in run/dashboard (root)
+	@$(call programs,keelstone)
+	@$(WEB)/tests/run $(BIN)/keelstone $(DIR)/dashboard
+
+e2e-monitoring: deps build-chaos ## follows docs/guides/monitoring.md: Prometheus runs the mixins' queries, and each alert fires (root, Go, micromamba; KUBE_PROMETHEUS=a clone of it)
+	@$(SCRIPTS)/deps monitoring
+	@prometheus="$$($(SCRIPTS)/program prometheus)" && etcd="$$($(SCRIPTS)/go-build --source go.etcd.io/etcd/v3@v3.7.3)" && \
+		PROMETHEUS="$$prometheus" ETCD_MIXIN="$$etcd/contrib/mixin" KUBE_PROMETHEUS=$(abspath $(KUBE_PROMETHEUS)) \
+		chaos/e2e/on-bed chaos/e2e/monitoring/cases.txt $(BIN)/keelstone-chaos $(DIR)/monitoring $(BIN)/keelstone
 
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
