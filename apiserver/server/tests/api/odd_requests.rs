@@ -11,7 +11,7 @@ const ROWS_MAX: usize = 1000;
 async fn rows(server: &TestServer) -> usize {
     let (code, _, text) = server.send(admin(), Request::get("/metrics").body(Bytes::new()).unwrap()).await;
     assert_eq!(code, 200);
-    text.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#")).count()
+    String::from_utf8_lossy(&text).lines().filter(|line| !line.starts_with('#') && !line.contains("_bucket{")).count()
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, run},
+    common::{eventually, ok, run, KEELSTONE},
     masters::{Cluster, CONFIG_MAPS},
 };
 
@@ -30,7 +30,11 @@ fn events(cluster: &Cluster, master: usize) -> Vec<String> {
 
 #[test]
 fn a_lost_master_and_a_lost_quorum_are_told_with_the_next_command() {
-    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    // The masters of other tests log nothing.
+    let (dir, mut up) = (TempDir::new().unwrap(), Command::new(KEELSTONE));
+    up.args(["up", "--workers=0", "--runtime=hollow", "--port=0", "--dir"]).arg(dir.path());
+    assert!(up.env("KEELSTONE_LOG", "info,openraft=off").output().unwrap().status.success());
+    let cluster = Cluster::up_in(dir);
     let [dir, kubeconfig] = ["", "kubeconfig"].map(|name| cluster.path(name).display().to_string());
     let mut now = (0, Value::Null);
     eventually("all is well", || {
