@@ -42,8 +42,8 @@ impl ResourceStore {
             let attempt = self.prepare_new(request, attempt)?;
             hook.warn(self.resource.warnings(&attempt, None));
             hook.validate(Operation::Create, Some(&attempt), None).await?;
-            // Kubernetes checks this in its storage, so a refusal by admission comes first.
-            if has_version {
+            // Kubernetes checks this in its storage, so a refusal by admission comes first, and a dry run passes.
+            if has_version && !request.dry_run {
                 return Err(ApiStatus::bad_request("resourceVersion should not be set on objects to be created"));
             }
             let key = self.key(namespace, meta::name(&attempt))?;

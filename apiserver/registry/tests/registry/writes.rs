@@ -236,7 +236,9 @@ static REQUEST: WriteRequest =
 async fn a_dry_run_answers_as_if_and_writes_nothing() {
     let w = world().await;
     let dry = WriteRequest { dry_run: true, ..request() };
-    let made = w.widgets.create(&dry, "d", widget("a"), &NoHook).await.unwrap();
+    let mut copy = widget("a");
+    copy["metadata"]["resourceVersion"] = "5".into();
+    let made = w.widgets.create(&dry, "d", copy, &NoHook).await.unwrap();
     assert_eq!(made.value()["spec"]["size"], 1);
     assert_eq!(w.widgets.get("d", "a", "").await.unwrap_err().code, 404);
     create(&w.widgets, widget("a")).await;

@@ -255,8 +255,18 @@ impl Client {
 }
 
 /// The path to which reviews are posted. It says how long their sender waits.
+///
+/// Kubernetes' client cleans the path, and envtest relies on that: it configures `//validate`.
 fn path(target: &Target, within: Duration) -> String {
-    format!("{}?timeout={}s", target.path, within.as_millis().div_ceil(1000))
+    let mut segments = Vec::new();
+    for segment in target.path.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => drop(segments.pop()),
+            name => segments.push(name),
+        }
+    }
+    format!("/{}?timeout={}s", segments.join("/"), within.as_millis().div_ceil(1000))
 }
 
 async fn read(mut body: Incoming) -> Result<Bytes, String> {
@@ -291,5 +301,18 @@ fn refusal(code: StatusCode, body: &[u8]) -> String {
         500.. => format!("an error on the server ({said:?}) has prevented the request from succeeding"),
         400 => "the server rejected our request for an unknown reason".into(),
         other => format!("the server responded with the status code {other} but did not return more information"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_a_review_is_cleaned() {
+        for (given, sent) in [("/", "/"), ("//validate", "/validate"), ("/a/./b/", "/a/b"), ("/../a/b/../c", "/a/c")] {
+            let target = Target { path: given.into(), ..Target::default() };
+            assert_eq!(path(&target, Duration::from_millis(1500)), format!("{sent}?timeout=2s"));
+        }
     }
 }
