@@ -298,6 +298,10 @@ e2e-monitoring: deps build-chaos ## follows docs/guides/monitoring.md: Prometheu
 		PROMETHEUS="$$prometheus" ETCD_MIXIN="$$etcd/contrib/mixin" KUBE_PROMETHEUS=$(abspath $(KUBE_PROMETHEUS)) \
 		chaos/e2e/on-bed chaos/e2e/monitoring/cases.txt $(BIN)/keelstone-chaos $(DIR)/monitoring $(BIN)/keelstone
 
+e2e-envtest: deps-build ## the test suites of controller-runtime and of JobSet, unchanged, on `keelstone envtest` (Go)
+	@$(call programs,keelstone)
+	@chaos/e2e/envtest/run test $(BIN)/keelstone $(DIR)/envtest
+
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
 		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade
@@ -399,6 +403,10 @@ bench-api: deps ## compares a master with kube-apiserver and etcd (QUICK=1: two 
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
 		--etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+
+bench-envtest: deps-build ## envtest's start and memory beside kube-apiserver and etcd (MEASURED=PROGRAM names a program); prints figures, asserts none (Go)
+	@$(if $(MEASURED),true,$(call release-programs,keelstone))
+	@chaos/e2e/envtest/run bench $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone) $(DIR)/envtest
 
 bench-controllers: deps ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)

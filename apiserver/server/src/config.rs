@@ -86,6 +86,10 @@ pub struct ApiServerConfig {
     pub audit_webhook: Option<AuditWebhookConfig>,
     /// What `/version` and `kubernetes_build_info` report.
     pub build: BuildInfo,
+    /// Connections wait until the server has been ready once: for clients that take its first answer for that.
+    pub accepts_only_when_ready: bool,
+    /// Makes the StorageClass `local` and the Service `kube-dns`, which Keelstone's own nodes serve.
+    pub bootstraps_node_services: bool,
 }
 
 impl ApiServerConfig {
@@ -161,6 +165,8 @@ impl ApiServerConfig {
             audit: None,
             audit_webhook: None,
             build: BuildInfo::default(),
+            accepts_only_when_ready: false,
+            bootstraps_node_services: true,
         }
     }
 }

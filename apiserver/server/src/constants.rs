@@ -216,3 +216,6 @@ pub const SLOW_LINES_PER_S_MAX: u32 = 10;
 /// Log lines have so much of a client's own audit id, and of a path.
 pub const LOGGED_AUDIT_ID_BYTES_MAX: usize = 64;
 pub const LOGGED_PATH_CHARS_MAX: usize = 512;
+
+/// How often a server that accepts connections only when it is ready checks for that.
+pub const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -17,11 +17,12 @@ use tokio::{
 use crate::{
     connections::{Connection, Connections},
     constants::{
-        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, LAST_NEWCOMER_TIMEOUT, SHUTDOWN_TIMEOUT,
-        STREAMS_PER_CONNECTION_MAX,
+        HEADER_READ_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, LAST_NEWCOMER_TIMEOUT, READY_POLL_INTERVAL,
+        SHUTDOWN_TIMEOUT, STREAMS_PER_CONNECTION_MAX,
     },
     drain::Awaited,
     filters::{serve, Caller},
+    health,
     state::State,
     unread,
 };
@@ -33,6 +34,9 @@ pub async fn run(
     tls: Option<Arc<dyn TlsAcceptor>>,
     mut stop: watch::Receiver<bool>,
 ) {
+    while state.config.accepts_only_when_ready && !state.is_stopping() && !health::is_ready(&state).await {
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
+    }
     let connections = Connections::new();
     // Each connection holds a receiver.
     let open = watch::Sender::new(());

@@ -8,6 +8,7 @@ mod balancer;
 mod cluster;
 mod commands;
 mod config;
+mod envtest;
 mod etcd;
 mod host;
 mod import;
@@ -52,6 +53,8 @@ enum Command {
     SupportBundle(status::bundle::BundleArguments),
     /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
     Kill(up::KillArguments),
+    /// Fills a directory for KUBEBUILDER_ASSETS, so that Go tests with controller-runtime's envtest run on Keelstone, and prints it.
+    Envtest(envtest::EnvtestArguments),
     /// Makes this machine the first master of a new cluster, and prints the commands by which others join.
     Init(cluster::commands::init::InitArguments),
     /// Makes this machine a worker or a master of a cluster.
@@ -163,9 +166,14 @@ fn dispatch() -> u8 {
     private::begin();
     let mut arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let program = arguments.next().unwrap_or_default();
-    if std::path::Path::new(&program).file_name().is_some_and(|name| name == "etcd") {
-        // A link of this name stands in for etcd in unit files, scripts and test beds.
-        return etcd::run(&arguments.collect::<Vec<_>>());
+    // Links of these names stand in for other programs in unit files, scripts and test beds.
+    match program.rsplit('/').next() {
+        Some("etcd") => return etcd::run(&arguments.collect::<Vec<_>>()),
+        Some(envtest::APISERVER) => {
+            begin_log();
+            return exit_code(serve(envtest::run_apiserver()), &config::Flags::default());
+        }
+        _ => {}
     }
     let (command, flags) = match parse(&arguments.collect::<Vec<_>>()) {
         Ok(parsed) => parsed,
@@ -183,9 +191,7 @@ fn dispatch() -> u8 {
         // Before any thread is started: the shim makes namespaces.
         return u8::try_from(keelstone_agent::runtime::process::shim_main(dir)).unwrap_or(1);
     }
-    let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    begin_log();
     let ended = match command {
         Command::Up(arguments) => run(up::up(arguments)),
         Command::Down(arguments) => up::down(&arguments),
@@ -196,6 +202,7 @@ fn dispatch() -> u8 {
         Command::Dashboard(arguments) => run(status::dashboard::run(arguments)),
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => up::kill(&arguments),
+        Command::Envtest(arguments) => envtest::run(&arguments),
         Command::Init(arguments) => run(cluster::commands::init::run(arguments)),
         Command::Join(arguments) => run(cluster::commands::join::run(arguments)),
         Command::Token(arguments) => run(cluster::commands::token::run(arguments)),
@@ -224,6 +231,17 @@ fn dispatch() -> u8 {
         Command::Man { dir } => manual::write_pages(&dir),
         Command::ContainerShim { .. } => Ok(()),
     };
+    exit_code(ended, &flags)
+}
+
+fn begin_log() {
+    let filter = tracing_subscriber::EnvFilter::try_from_env("KEELSTONE_LOG")
+        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=off"));
+    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+}
+
+/// Prints a failure.
+fn exit_code(ended: Result<(), Failure>, flags: &config::Flags) -> u8 {
     match ended {
         Ok(()) => 0,
         Err(Failure::Usage(text)) => {

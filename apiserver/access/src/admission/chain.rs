@@ -128,7 +128,9 @@ impl Admission {
         if request.is("", "pods") {
             namespace::check_create(request, &self.lister).await?;
             limit_range::add_defaults(request, object, &self.lister);
-            account::add_service_account(request, object, &self.lister, self.env.random()).await?;
+            if self.config.service_accounts {
+                account::add_service_account(request, object, &self.lister, self.env.random()).await?;
+            }
             pod_defaults::add_priority(request, object, &self.lister).await?;
             runtime_class::add_runtime_class(request, object, &self.lister).await?;
         } else if request.is("", "nodes") {
@@ -158,7 +160,9 @@ impl Admission {
             Operation::Update | Operation::Connect => {}
         }
         limit_range::check(request, object, &self.lister)?;
-        account::check(request, object, &self.lister).await?;
+        if self.config.service_accounts {
+            account::check(request, object, &self.lister).await?;
+        }
         if self.config.deny_service_external_ips {
             external_ips::check(request, object, old)?;
         }

@@ -18,6 +18,8 @@ pub struct AdmissionConfig {
     pub pod_security: PodSecurityConfig,
     /// DenyServiceExternalIPs: no Service gains an address in `externalIPs`.
     pub deny_service_external_ips: bool,
+    /// ServiceAccount: a pod gets an account, which must exist, and its token.
+    pub service_accounts: bool,
 }
 
 impl Default for AdmissionConfig {
@@ -27,6 +29,7 @@ impl Default for AdmissionConfig {
             unreachable_toleration_s: TOLERATION_S_DEFAULT,
             pod_security: PodSecurityConfig::default(),
             deny_service_external_ips: false,
+            service_accounts: true,
         }
     }
 }

@@ -30,6 +30,9 @@ pub async fn ensure(caller: &ApiCaller, config: &ApiServerConfig) -> ApiResult<(
     stream::iter(ensured).buffer_unordered(BOOTSTRAP_WRITES_MAX).try_collect::<()>().await?;
     defaults::ensure(caller, &config.service_ranges()).await?;
     ensure_service(caller, config.service_cidr).await?;
+    if !config.bootstraps_node_services {
+        return Ok(());
+    }
     storage::ensure_class(caller).await?;
     node_services::ensure_dns(caller, config.service_cidr).await
 }

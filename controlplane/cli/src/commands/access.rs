@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
+use clap::{
+    builder::{PossibleValue, PossibleValuesParser},
+    Args,
+};
 use keelstone_access::{
     authn::{AuthenticationConfig, StaticTokens},
     authz::{AuthorizationConfig, WebhookFlags},
@@ -16,6 +19,23 @@ use super::{duration, read};
 use crate::Failure;
 
 const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
+/// These are always on. Configurations for kube-apiserver often name them all the same.
+const DEFAULT_PLUGINS: [&str; 14] = [
+    "DefaultStorageClass",
+    "DefaultTolerationSeconds",
+    "LimitRanger",
+    "MutatingAdmissionPolicy",
+    "MutatingAdmissionWebhook",
+    "NamespaceLifecycle",
+    "NodeRestriction",
+    "PodSecurity",
+    "Priority",
+    "ResourceQuota",
+    "RuntimeClass",
+    "ServiceAccount",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionWebhook",
+];
 
 #[derive(Args)]
 pub struct AccessArguments {
@@ -56,7 +76,7 @@ pub struct AccessArguments {
     #[arg(long, default_value = "30s", value_parser = duration)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
     /// Admission plugins to enable beside the default ones. DenyServiceExternalIPs rejects new externalIPs on Services.
-    #[arg(long, value_delimiter = ',', value_parser = [DENY_EXTERNAL_IPS])]
+    #[arg(long, value_delimiter = ',', value_parser = admission_plugins())]
     enable_admission_plugins: Vec<String>,
 }
 
@@ -91,6 +111,11 @@ impl AccessArguments {
             self.enable_admission_plugins.iter().any(|name| name == DENY_EXTERNAL_IPS);
         Ok(())
     }
+}
+
+fn admission_plugins() -> PossibleValuesParser {
+    let defaults = DEFAULT_PLUGINS.map(|name| PossibleValue::new(name).hide(true));
+    PossibleValuesParser::new(defaults.into_iter().chain([DENY_EXTERNAL_IPS.into()]))
 }
 
 /// A variable of the environment, or else its twin in lower case.

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use keelstone_apiserver::ApiServer;
+use keelstone_apiserver::{ApiServer, ApiServerConfig, RunningApiServer};
 use keelstone_env::{ClientTls, Env, TlsFiles};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
@@ -23,17 +23,27 @@ pub struct ApiserverArguments {
     /// The API server's listen address, as host:port.
     #[arg(long, default_value = "127.0.0.1:6443")]
     listen: String,
-    /// The client endpoints of the store or of etcd: host:port,...
+    #[command(flatten)]
+    common: CommonArguments,
+    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
+    #[arg(long)]
+    perturbation: Option<PathBuf>,
+}
+
+/// The flags that the API server also has under the name `kube-apiserver`.
+#[derive(Args)]
+pub struct CommonArguments {
+    /// The client endpoints of the store or of etcd: host:port,... or their URLs.
     #[arg(long, value_delimiter = ',', required = true)]
     etcd_servers: Vec<String>,
     /// The CA certificate that verifies the store; without it the connection has no TLS.
-    #[arg(long)]
+    #[arg(long, alias = "etcd-cafile")]
     etcd_ca_file: Option<PathBuf>,
     /// The client certificate for the store.
-    #[arg(long)]
+    #[arg(long, alias = "etcd-certfile")]
     etcd_cert_file: Option<PathBuf>,
     /// The private key of --etcd-cert-file.
-    #[arg(long)]
+    #[arg(long, alias = "etcd-keyfile")]
     etcd_key_file: Option<PathBuf>,
     /// The CIDR of Services' cluster IPs: IPv4, and after a comma IPv6 for a dual-stack cluster.
     #[arg(long, default_value = "10.96.0.0/16")]
@@ -53,49 +63,69 @@ pub struct ApiserverArguments {
     encryption_provider_config: Option<PathBuf>,
     #[command(flatten)]
     audit: AuditArguments,
-    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
-    #[arg(long)]
-    perturbation: Option<PathBuf>,
 }
 
 pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
-    let env = Env::os();
     let pki = PkiFolder(&arguments.pki_dir);
-    let mut config = arguments.tokens.config(&arguments.name, &pki)?;
-    let token_keys = arguments.tokens.follow(&env, &pki)?;
+    let mut config = arguments.common.config(&arguments.name, &pki)?;
     let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
-    config.build = crate::version::build();
     config.listen = Some(arguments.listen.clone());
     pki.secure(&mut config)?;
-    config.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
-    config.node_port_range = arguments.service_node_port_range;
-    admission(&mut config.admission, arguments.admission_control_config_file.as_deref())?;
-    arguments.access.apply(&mut config)?;
-    config.encryption = encryption(arguments.encryption_provider_config.as_deref())?;
-    config.audit = arguments.audit.config()?;
-    config.audit_webhook = arguments.audit.webhook()?;
     config.perturbation = perturbation(arguments.perturbation.as_deref())?;
-    let mut store = GrpcKvOptions::new(arguments.etcd_servers.clone());
-    store.tls = store_tls(&arguments)?;
-    let files =
-        TlsFiles { certificate: arguments.etcd_cert_file, key: arguments.etcd_key_file, ca: arguments.etcd_ca_file };
-    let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&files)), store)?);
-    let server = ApiServer::start(env, config, kv).await?;
+    let server = arguments.common.start(config, &pki).await?;
     server.show_flags(flags);
-    server.follow_token_keys(token_keys);
-    tracing::info!(api = server.address(), "the API server serves");
     asked_to_stop().await?;
     server.shutdown().await;
     Ok(())
 }
 
-fn store_tls(arguments: &ApiserverArguments) -> Result<Option<ClientTls>, Failure> {
-    let Some(ca) = &arguments.etcd_ca_file else { return Ok(None) };
-    let identity = match (&arguments.etcd_cert_file, &arguments.etcd_key_file) {
-        (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
-        (None, None) => None,
-        _ => return Err(Failure::Usage("--etcd-cert-file and --etcd-key-file go together".into())),
-    };
-    Ok(Some(ClientTls { ca: read(ca)?, identity, alpn: vec!["h2".into()] }))
+impl CommonArguments {
+    /// Without an address and certificates.
+    pub fn config(&self, name: &str, pki: &PkiFolder<'_>) -> Result<ApiServerConfig, Failure> {
+        let mut config = self.tokens.config(name, pki)?;
+        config.build = crate::version::build();
+        config.set_service_ranges(&self.service_cluster_ip_range).map_err(Failure::Usage)?;
+        config.node_port_range = self.service_node_port_range;
+        admission(&mut config.admission, self.admission_control_config_file.as_deref())?;
+        self.access.apply(&mut config)?;
+        config.encryption = encryption(self.encryption_provider_config.as_deref())?;
+        config.audit = self.audit.config()?;
+        config.audit_webhook = self.audit.webhook()?;
+        Ok(config)
+    }
+
+    pub async fn start(&self, config: ApiServerConfig, pki: &PkiFolder<'_>) -> Result<RunningApiServer, Failure> {
+        let env = Env::os();
+        let token_keys = self.tokens.follow(&env, pki)?;
+        let address = |url: &String| {
+            url.split_once("://").map_or(url.as_str(), |(_, rest)| rest.trim_end_matches('/')).to_owned()
+        };
+        let store = GrpcKvOptions {
+            tls: self.store_tls()?,
+            ..GrpcKvOptions::new(self.etcd_servers.iter().map(address).collect())
+        };
+        let (certificate, key, ca) =
+            (self.etcd_cert_file.clone(), self.etcd_key_file.clone(), self.etcd_ca_file.clone());
+        let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&TlsFiles { certificate, key, ca })), store)?);
+        let server = ApiServer::start(env, config, kv).await?;
+        server.follow_token_keys(token_keys);
+        tracing::info!(api = server.address(), "the API server serves");
+        Ok(server)
+    }
+
+    fn store_tls(&self) -> Result<Option<ClientTls>, Failure> {
+        let Some(ca) = &self.etcd_ca_file else {
+            return match self.etcd_servers.iter().find(|url| url.starts_with("https://")) {
+                Some(url) => Err(Failure::Usage(format!("{url} needs --etcd-ca-file"))),
+                None => Ok(None),
+            };
+        };
+        let identity = match (&self.etcd_cert_file, &self.etcd_key_file) {
+            (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
+            (None, None) => None,
+            _ => return Err(Failure::Usage("--etcd-cert-file and --etcd-key-file go together".into())),
+        };
+        Ok(Some(ClientTls { ca: read(ca)?, identity, alpn: vec!["h2".into()] }))
+    }
 }

@@ -2,12 +2,13 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
-use clap::Args;
+use clap::{Args, Parser};
 use keelstone_agent::{
     constants::OBSERVE_EVERY_MS,
     runtime::{HollowMachine, HollowRuntime},
     Agent, AgentClock, AgentConfig, Capacity, Settings,
 };
+use keelstone_client::Client;
 use keelstone_env::Env;
 
 use super::{asked_to_stop, credentials};
@@ -21,18 +22,25 @@ const NODES_MAX: i64 = 30_000;
 const CLIENTS_MAX: u32 = 1_000;
 /// A node whose runtime was not asked for three minutes is not ready.
 const OBSERVE_MS_MAX: u64 = 60_000;
+const LEASE_RENEW_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub struct HollowArguments {
     /// The number of nodes. Up to 1,000 have their own connections; more share them.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=NODES_MAX))]
     nodes: u32,
-    /// The prefix of the nodes' names.
-    #[arg(long, default_value = "hollow-")]
-    prefix: String,
     /// An administrator's kubeconfig, which all nodes use.
     #[arg(long)]
     kubeconfig: PathBuf,
+    #[command(flatten)]
+    each: HollowNodes,
+}
+
+#[derive(Parser)]
+pub struct HollowNodes {
+    /// The prefix of the nodes' names.
+    #[arg(long, default_value = "hollow-")]
+    prefix: String,
     /// The maximum number of pods on each node.
     #[arg(long, default_value_t = keelstone_agent::constants::PODS_MAX)]
     max_pods: usize,
@@ -52,20 +60,30 @@ pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
     let (env, credentials) = (Env::os(), credentials(&arguments.kubeconfig)?);
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
     for number in 0..arguments.nodes {
-        let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
-        let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
-        let config = config(&arguments, number, &pods);
         if number < CLIENTS_MAX {
-            clients.push(credentials.agent_client(&env, config.lease_renew_period)?);
+            clients.push(credentials.agent_client(&env, LEASE_RENEW_PERIOD)?);
         }
-        let client = clients[(number % CLIENTS_MAX) as usize].clone();
-        agents.push(Agent::start(env.clone(), config, client, runtime).await?);
+        agents.push(arguments.each.start(&env, number, clients[(number % CLIENTS_MAX) as usize].clone()).await?);
     }
     tracing::info!(nodes = arguments.nodes, "the nodes pretend to run pods");
     asked_to_stop().await
 }
 
-fn config(arguments: &HollowArguments, number: u32, pods: &str) -> AgentConfig {
+impl Default for HollowNodes {
+    fn default() -> Self {
+        Self::parse_from(["hollow"])
+    }
+}
+
+impl HollowNodes {
+    pub async fn start(&self, env: &Env, number: u32, client: Client) -> Result<Agent, Failure> {
+        let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
+        let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
+        Ok(Agent::start(env.clone(), config(self, number, &pods), client, runtime).await?)
+    }
+}
+
+fn config(arguments: &HollowNodes, number: u32, pods: &str) -> AgentConfig {
     let name = format!("{}{number}", arguments.prefix);
     let labels = [
         ("kubernetes.io/hostname", name.as_str()),
@@ -89,7 +107,7 @@ fn config(arguments: &HollowArguments, number: u32, pods: &str) -> AgentConfig {
             pods: arguments.max_pods,
         },
         status_period: Duration::from_secs(10),
-        lease_renew_period: Duration::from_secs(10),
+        lease_renew_period: LEASE_RENEW_PERIOD,
         lease_duration_s: 40,
         server_tls: None,
         clock: AgentClock { observe_every: Duration::from_millis(arguments.observe_every_ms) },
