@@ -311,7 +311,8 @@ mod tests {
     #[test]
     fn the_path_of_a_review_is_cleaned() {
         for (given, sent) in [("/", "/"), ("//validate", "/validate"), ("/a/./b/", "/a/b"), ("/../a/b/../c", "/a/c")] {
-            let target = Target { path: given.into(), ..Target::default() };
+            let target = Target::read(&serde_json::json!({"service": {"namespace": "n", "name": "s", "path": given}}));
+            let target = target.unwrap();
             assert_eq!(path(&target, Duration::from_millis(1500)), format!("{sent}?timeout=2s"));
         }
     }
