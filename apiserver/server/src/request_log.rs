@@ -20,7 +20,9 @@ use crate::{
 pub fn identify(env: &Env, headers: &mut HeaderMap) -> (HeaderValue, tracing::Span) {
     let given = headers.get(AUDIT_ID).filter(|id| id.to_str().is_ok_and(|id| !id.is_empty())).cloned();
     let id = given.unwrap_or_else(|| {
-        let id = HeaderValue::try_from(env.random().uuid()).expect("a uuid is ASCII");
+        let mut id = HeaderValue::try_from(env.random().uuid()).expect("a uuid is ASCII");
+        // Keeps the id out of HTTP/2's table of headers, where it would push out those that repeat.
+        id.set_sensitive(true);
         headers.insert(AUDIT_ID, id.clone());
         id
     });

@@ -17,7 +17,7 @@ pub struct Labels {
     resource: &'static str,
     subresource: &'static str,
     scope: &'static str,
-    is_dry_run: bool,
+    pub(super) is_dry_run: bool,
 }
 
 impl Labels {
@@ -61,8 +61,8 @@ impl Labels {
         ]
     }
 
-    pub(super) fn with_dry_run(&self) -> Vec<(&str, &str)> {
-        [self.pairs(), vec![("dry_run", if self.is_dry_run { "All" } else { "" })]].concat()
+    pub(super) fn with_dry_run(&self, is_dry_run: bool) -> Vec<(&str, &str)> {
+        [self.pairs(), vec![("dry_run", if is_dry_run { "All" } else { "" })]].concat()
     }
 }
 

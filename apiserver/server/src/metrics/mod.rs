@@ -46,12 +46,19 @@ const CERTIFICATE_BUCKETS_S: [f64; 14] = [
 
 #[derive(Default)]
 struct Inner {
-    requests: BTreeMap<(Labels, u16), u64>,
-    durations: BTreeMap<Labels, (Histogram, NativeBuckets)>,
-    /// Without the time in queues and webhooks. These two do not tell dry runs from others.
-    own_durations: BTreeMap<Labels, Histogram>,
+    /// One entry has all that a request counts, as comparing labels costs more than counting. No key is a dry run's.
+    requests: BTreeMap<Labels, Requests>,
     terminations: BTreeMap<(Labels, u16), u64>,
     stale_tokens: u64,
+}
+
+#[derive(Default)]
+struct Requests {
+    /// By whether they are dry runs, and their code.
+    counts: BTreeMap<(bool, u16), u64>,
+    durations: BTreeMap<bool, (Histogram, NativeBuckets)>,
+    /// Without the time in queues and webhooks.
+    own_durations: Option<Histogram>,
 }
 
 /// Counters under the names that operators' dashboards use.
@@ -74,16 +81,16 @@ impl Metrics {
     /// Counts a finished request; `duration` is `None` for watches, whose duration says nothing.
     pub fn record(&self, labels: Labels, code: u16, duration: Option<Duration>, spent: Spent) {
         let mut inner = self.lock();
+        let requests = inner.requests.entry(labels.without_dry_run()).or_default();
         if let Some(duration) = duration {
             let new = || (Histogram::new(&BUCKETS_S), NativeBuckets::default());
-            let (classic, native) = inner.durations.entry(labels).or_insert_with(new);
+            let (classic, native) = requests.durations.entry(labels.is_dry_run).or_insert_with(new);
             classic.observe(duration);
             native.observe(duration);
-            let own =
-                inner.own_durations.entry(labels.without_dry_run()).or_insert_with(|| Histogram::new(&BUCKETS_S[2..]));
+            let own = requests.own_durations.get_or_insert_with(|| Histogram::new(&BUCKETS_S[2..]));
             own.observe(duration.saturating_sub(spent.on(Phase::Queue) + spent.on(Phase::Webhook)));
         }
-        *inner.requests.entry((labels, code)).or_default() += 1;
+        *requests.counts.entry((labels.is_dry_run, code)).or_default() += 1;
     }
 
     /// Counts a request that the server has ended to protect itself.
@@ -105,13 +112,24 @@ impl Metrics {
     fn collect(&self, scrape: &mut Scrape) -> Vec<NativeBuckets> {
         let inner = self.lock();
         let requests = scrape.counter("apiserver_request_total", "Requests by their status code.");
-        for ((labels, code), count) in &inner.requests {
-            requests.sample(&[&labels.with_dry_run()[..], &[("code", &code.to_string())]].concat(), *count);
+        for (labels, counted) in &inner.requests {
+            for ((is_dry_run, code), count) in &counted.counts {
+                requests
+                    .sample(&[&labels.with_dry_run(*is_dry_run)[..], &[("code", &code.to_string())]].concat(), *count);
+            }
         }
         let durations = scrape.histogram(DURATIONS, "How long requests took, without watches.");
-        inner.durations.iter().for_each(|(labels, (histogram, _))| durations.sample(&labels.with_dry_run(), histogram));
+        let mut natives = Vec::new();
+        for (labels, counted) in &inner.requests {
+            for (is_dry_run, (classic, native)) in &counted.durations {
+                durations.sample(&labels.with_dry_run(*is_dry_run), classic);
+                natives.push(native.clone());
+            }
+        }
         let own = scrape.histogram("apiserver_request_sli_duration_seconds", "The same without queues and webhooks.");
-        inner.own_durations.iter().for_each(|(labels, histogram)| own.sample(&labels.pairs(), histogram));
+        for (labels, counted) in &inner.requests {
+            counted.own_durations.iter().for_each(|histogram| own.sample(&labels.pairs(), histogram));
+        }
         let ended =
             scrape.counter("apiserver_request_terminations_total", "Requests ended by a time-out or an overload.");
         for ((labels, code), count) in &inner.terminations {
@@ -122,7 +140,7 @@ impl Metrics {
         let stale =
             scrape.counter("serviceaccount_stale_tokens_total", "Requests of pods with a token past its warnafter.");
         stale.sample(&[], inner.stale_tokens);
-        inner.durations.values().map(|(_, native)| native.clone()).collect()
+        natives
     }
 }
 
