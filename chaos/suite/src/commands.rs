@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 use crate::{
     bench,
     cluster::Cluster,
-    cluster_run, compare, e2e,
+    cluster_run, compare, e2e, export,
     failure::{Failure, Outcome},
     history, long, mixed, store_run,
     story::{Length, Story},
@@ -46,6 +46,8 @@ enum Command {
     Check(store_run::CheckArguments),
     /// Prints the history that a run left in its folder, as lines of JSON.
     Lines(store_run::CheckArguments),
+    /// Writes the operations on single keys that a run left in its folder for Porcupine and Jepsen.
+    Export(export::Arguments),
     /// Many runs as one table: how often each fault met each workload, and what came out.
     Table(table::TableArguments),
     /// Masters of an older release, and an outside scheduler and controller manager, beside new masters, under faults.
@@ -190,6 +192,7 @@ fn run(command: Command) -> Outcome<()> {
         Command::Planted(arguments) => store_run::planted(&arguments),
         Command::Long(arguments) => long::run(&arguments),
         Command::Check(arguments) => store_run::check(&arguments),
+        Command::Export(arguments) => export::run(&arguments),
         Command::Lines(arguments) => store_run::lines(&arguments),
         Command::Table(arguments) => table::run(&arguments),
         Command::Mixed(arguments) => mixed::run(&arguments),

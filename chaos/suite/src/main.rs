@@ -11,6 +11,7 @@ mod commands;
 mod compare;
 mod constants;
 mod e2e;
+mod export;
 mod failure;
 mod fault_flags;
 mod history;

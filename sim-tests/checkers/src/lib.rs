@@ -13,6 +13,7 @@ pub mod election;
 mod ending;
 pub mod eviction;
 pub mod exclusive;
+pub mod export;
 pub mod fence;
 mod graph;
 pub mod history;

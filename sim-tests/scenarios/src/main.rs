@@ -67,6 +67,9 @@ struct Arguments {
     /// Write what happened to this file: a page if it ends in .html, else JSON lines.
     #[arg(long, conflicts_with = "seeds")]
     trace: Option<PathBuf>,
+    /// Write the operations on single keys into this folder, for Porcupine and Jepsen.
+    #[arg(long, conflicts_with = "seeds")]
+    history: Option<PathBuf>,
     /// Print the plan (a case file) and run nothing.
     #[arg(long, conflicts_with = "seeds")]
     print_plan: bool,
@@ -103,6 +106,7 @@ fn main() -> ExitCode {
     let mut options = Options::new(arguments.seed.unwrap_or(0), *scenario);
     (options.plant, options.dump, options.trace) = (*plant, dump.clone(), trace.clone());
     options.case.clone_from(case);
+    options.history.clone_from(&arguments.history);
     let plan = match Plan::of(&options) {
         Ok(plan) => plan,
         Err(error) => {

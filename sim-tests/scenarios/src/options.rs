@@ -107,6 +107,8 @@ pub struct Options {
     pub dump: Option<PathBuf>,
     /// The file for the run's trace, for people: `*.html` or JSON lines.
     pub trace: Option<PathBuf>,
+    /// The folder for the exported history.
+    pub history: Option<PathBuf>,
     /// The plan is read from this file; its seed and scenario count.
     pub case: Option<PathBuf>,
 }
@@ -114,7 +116,7 @@ pub struct Options {
 impl Options {
     /// A seed of a scenario, and nothing special.
     pub fn new(seed: u64, scenario: Scenario) -> Self {
-        Self { seed, scenario, plant: None, dump: None, trace: None, case: None }
+        Self { seed, scenario, plant: None, dump: None, trace: None, history: None, case: None }
     }
 
     /// The one command that runs this again.

@@ -14,6 +14,8 @@ pub struct Report {
     pub known: usize,
     pub failed: usize,
     pub unknown: usize,
+    /// The operations on single keys.
+    pub history: keelstone_checkers::History,
     /// How often each kind of fault fired.
     pub faults: BTreeMap<&'static str, u64>,
     /// The kinds of faults of disks that were armed and met no call.

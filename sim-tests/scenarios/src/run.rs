@@ -37,6 +37,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     };
     // The run has a working folder of its own.
     let trace_path = options.trace.as_ref().map(std::path::absolute).transpose()?;
+    let history_folder = options.history.as_ref().map(std::path::absolute).transpose()?;
     let plan = Arc::new(plan);
     let _scratch = Scratch::enter()?;
     let _determinism = Determinism::start(plan.seed);
@@ -79,6 +80,9 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     if let (Some(trace), Some(path)) = (trace, &trace_path) {
         let story = ended.as_ref().err().map(|violation| format!(": {}", violation.invariant)).unwrap_or_default();
         trace.write(path, &format!("Keelstone, {} seed {}{story}", plan.scenario.name(), plan.seed))?;
+    }
+    if let Some(folder) = history_folder {
+        keelstone_checkers::export::write(&report.history, &folder)?;
     }
     Ok(Ended { report, violation: ended.err() })
 }

@@ -164,6 +164,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
     report.simulated_s = sim.elapsed().as_secs_f64();
     [report.known, report.failed, report.unknown] = scenario.effort.counts();
     report.operations = report.known + report.failed + report.unknown;
+    report.history = scenario.history.lock().expect("the tasks have ended").clone();
     scenario.check(driven, leaders, &leaders.acting(nemesis.crashes(), sim.elapsed()))
 }
 

@@ -86,6 +86,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(),
     report.simulated_s = sim.elapsed().as_secs_f64();
     [report.known, report.failed, report.unknown] = clients.effort.counts();
     report.operations = report.known + report.failed + report.unknown;
+    report.history.operations = workloads.iter().flat_map(|workload| workload.history().operations).collect();
     // A broken history says more than the end of a host that it led to.
     workloads.iter().try_for_each(|workload| workload.check())?;
     driven?;

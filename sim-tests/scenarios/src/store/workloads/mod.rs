@@ -48,6 +48,11 @@ pub trait Workload {
     /// Starts the clients; the load has ended when all tasks have.
     fn start(&self, clients: &Clients) -> Vec<JoinHandle<()>>;
 
+    /// The operations on single keys, for other people's checkers.
+    fn history(&self) -> keelstone_checkers::History {
+        Default::default()
+    }
+
     /// Checks the invariants that must hold whatever happened, without a log.
     ///
     /// # Errors

@@ -25,12 +25,6 @@ pub struct Registers {
     history: Arc<Mutex<History>>,
 }
 
-impl Registers {
-    fn history(&self) -> History {
-        self.history.lock().expect("no panic while locked").clone()
-    }
-}
-
 impl Workload for Registers {
     fn name(&self) -> &'static str {
         "registers"
@@ -43,6 +37,10 @@ impl Workload for Registers {
             tokio::spawn(run(id, kv, random, self.history.clone(), clients.clone()))
         };
         (0..CLIENTS).map(start).collect()
+    }
+
+    fn history(&self) -> History {
+        self.history.lock().expect("no panic while locked").clone()
     }
 
     fn check(&self) -> Result<(), Violation> {
