@@ -302,6 +302,14 @@ e2e-envtest: deps-build ## the test suites of controller-runtime and of JobSet, 
 	@$(call programs,keelstone)
 	@chaos/e2e/envtest/run test $(BIN)/keelstone $(DIR)/envtest
 
+e2e-operator-test: deps-build ## `keelstone test` on an operator with planted bugs, without them, and on three public ones (Go; PARTS="guide bugs correct public")
+	@$(call programs,keelstone)
+	@chaos/e2e/operator-test/run $(BIN)/keelstone $(DIR)/operator-test $(PARTS)
+
+e2e-consistency: deps build-chaos ## Porcupine judges our histories, and each anomaly of docs/guides/consistency.md is shown (root, Go)
+	@$(call programs,keelstone-sim)
+	@chaos/e2e/consistency/run $(BIN) $(DIR)/consistency
+
 e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
 		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade

@@ -66,6 +66,8 @@ pub use config::{ApiServerConfig, ServiceCidr};
 pub use issuer_client::HttpsProxy;
 pub use keelstone_storage::Encryption;
 pub use local::LocalService;
+pub use query::Query;
+pub use request_info::RequestInfo;
 pub use server::{ApiServer, RunningApiServer, StartError};
 pub use version::BuildInfo;
 pub use webhook::authorities::of_this_machine as machine_authorities;

@@ -55,6 +55,9 @@ enum Command {
     Kill(up::KillArguments),
     /// Fills a directory for KUBEBUILDER_ASSETS, so that Go tests with controller-runtime's envtest run on Keelstone, and prints it.
     Envtest(envtest::EnvtestArguments),
+    /// Searches for faults under which an operator goes wrong, on throwaway clusters. The exit code is 1 after a finding, and
+    /// 2 if the test cannot run.
+    Test(commands::test::TestArguments),
     /// Makes this machine the first master of a new cluster, and prints the commands by which others join.
     Init(cluster::commands::init::InitArguments),
     /// Makes this machine a worker or a master of a cluster.
@@ -117,6 +120,9 @@ enum Command {
         /// The directory for the pages, such as /usr/local/share/man/man1.
         dir: std::path::PathBuf,
     },
+    /// Carries out one plan; started by `keelstone test`.
+    #[command(hide = true)]
+    TestRun,
     /// Ends the pods of this node; run by systemd at a shutdown.
     #[command(hide = true)]
     StopPods,
@@ -203,6 +209,8 @@ fn dispatch() -> u8 {
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => up::kill(&arguments),
         Command::Envtest(arguments) => envtest::run(&arguments),
+        Command::Test(arguments) => run(commands::test::run(arguments)),
+        Command::TestRun => run(commands::test::run_one()),
         Command::Init(arguments) => run(cluster::commands::init::run(arguments)),
         Command::Join(arguments) => run(cluster::commands::join::run(arguments)),
         Command::Token(arguments) => run(cluster::commands::token::run(arguments)),

@@ -20,6 +20,7 @@ pub mod proxy;
 pub mod server;
 pub mod store;
 pub mod store_tools;
+pub mod test;
 mod tokens;
 
 use std::{future::Future, path::Path, time::Duration};

@@ -11,6 +11,7 @@ use std::{
 
 pub use apiserver::run as run_apiserver;
 use clap::Args;
+pub use cluster::start as start_cluster;
 
 use crate::Failure;
 

@@ -1,0 +1,275 @@
+//! What undisturbed runs have in common, and how another run differs from that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use keelstone_machinery::meta;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    constants::VIOLATIONS_MAX,
+    fields::{flatten, is_within, shorten},
+    recording::{objects, plural, Change},
+    Recording, Violation,
+};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Baseline {
+    /// The keys that every run has had, with the most deletions of each. All other names count as random.
+    deletions: BTreeMap<String, usize>,
+    /// The user's `ignore`, as plural and path.
+    ignored: Vec<(String, String)>,
+    steps: BTreeMap<usize, Expected>,
+    /// An operator has started once it watches these resources.
+    pub watched: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Expected {
+    state: State,
+    /// For each group, the paths that differ between undisturbed runs.
+    varying: BTreeMap<String, BTreeSet<String>>,
+    /// The fewest writes of the operator in this step.
+    writes: usize,
+}
+
+/// Objects with random names cannot be told apart between runs, and are compared in groups such as `pods default/web-*`.
+type State = BTreeMap<String, Group>;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Group {
+    count: usize,
+    /// The sorted values of all members.
+    fields: BTreeMap<String, Vec<String>>,
+}
+
+impl Baseline {
+    /// `runs` have gone through all steps.
+    pub fn learn(runs: &[Recording], ignored: &[(String, String)]) -> Self {
+        let mut baseline = Self { ignored: ignored.to_vec(), ..Self::default() };
+        let Some((first, others)) = runs.split_first() else { return baseline };
+        (baseline.deletions, baseline.watched) = (deletions(&first.changes), first.watched.clone());
+        for other in others {
+            let counted = deletions(&other.changes);
+            baseline.deletions.retain(|key, most| counted.get(key).inspect(|n| *most = (*most).max(**n)).is_some());
+            baseline.watched.retain(|resource| other.watched.contains(resource));
+        }
+        for &step in first.steps.keys() {
+            let state_of = |run: &Recording| baseline.state(&run.changes[..run.steps[&step]]);
+            let writes = runs.iter().map(|run| run.writes.iter().filter(|write| write.point.step == step).count());
+            let mut expected =
+                Expected { state: state_of(first), varying: BTreeMap::new(), writes: writes.min().unwrap_or(0) };
+            others.iter().for_each(|other| expected.learn(&state_of(other)));
+            baseline.steps.insert(step, expected);
+        }
+        baseline
+    }
+
+    pub fn writes(&self, step: usize) -> usize {
+        self.steps.get(&step).map_or(0, |expected| expected.writes)
+    }
+
+    /// The fields that are not compared at the end, because they differ between undisturbed runs.
+    pub fn varying(&self) -> Vec<String> {
+        let groups = self.steps.values().next_back().into_iter().flat_map(|expected| &expected.varying);
+        groups.flat_map(|(group, paths)| paths.iter().map(move |path| format!("{group} {path}"))).collect()
+    }
+
+    pub fn judge(&self, run: &Recording) -> Vec<Violation> {
+        let mut violations = run.violations.clone();
+        let ends_with = |step: &&usize| run.steps.contains_key(step);
+        if let Some(last) = self.steps.keys().next_back().filter(ends_with) {
+            violations.extend(self.differences(*last, &run.changes));
+        }
+        violations.extend(self.destroyed(run));
+        violations.truncate(VIOLATIONS_MAX);
+        violations
+    }
+
+    /// How the state after `changes` differs from the undisturbed one after `step`.
+    pub fn differences(&self, step: usize, changes: &[Change]) -> Vec<Violation> {
+        let Some(expected) = self.steps.get(&step) else { return Vec::new() };
+        let (state, none, mut found) = (self.state(changes), Group::default(), Vec::new());
+        for name in expected.state.keys().chain(state.keys()).collect::<BTreeSet<_>>() {
+            let (wanted, got) = (expected.state.get(name).unwrap_or(&none), state.get(name).unwrap_or(&none));
+            let ignored = self.ignored.iter().filter(|(of, _)| of == plural(name)).map(|(_, path)| path);
+            let masks: Vec<_> = expected.varying.get(name).into_iter().flatten().chain(ignored).collect();
+            let is_compared = |path: &str| !masks.iter().any(|mask| is_within(path, mask));
+            if wanted.count == got.count {
+                for path in wanted.differing(got).filter(|path| is_compared(path)) {
+                    let detail = format!("{} in place of {}", got.show(path), wanted.show(path));
+                    found.push(Violation::new(format!("{name} ends with another {path}"), detail));
+                }
+            } else if is_compared("") {
+                let how = if got.count < wanted.count { "missing" } else { "left over" };
+                let detail = format!("{} in place of {}", got.count, wanted.count);
+                found.push(Violation::new(format!("{name} is {how}"), detail + &self.names(name, changes)));
+            }
+        }
+        found
+    }
+
+    /// Objects that this run has deleted more often than an undisturbed one, once in a step after which that one has them.
+    fn destroyed(&self, run: &Recording) -> Vec<Violation> {
+        let (mut kept, mut begin) = (BTreeSet::new(), 0);
+        for (step, &end) in &run.steps {
+            let is_kept = |key: &String| self.steps.get(step).is_some_and(|expected| expected.state.contains_key(key));
+            let deleted = run.changes[begin..end].iter().filter(|change| change.object.is_none());
+            kept.extend(deleted.map(|change| &change.key).filter(|key| is_kept(key)));
+            begin = end;
+        }
+        let violation = |(key, count): (String, usize)| {
+            let most = *self.deletions.get(&key).filter(|most| count > **most && kept.contains(&key))?;
+            Some(Violation::new(format!("{key} was destroyed"), format!("{count} deletions in place of {most}")))
+        };
+        deletions(&run.changes).into_iter().filter_map(violation).collect()
+    }
+
+    fn state(&self, changes: &[Change]) -> State {
+        let mut state = State::new();
+        for (key, object) in objects(changes) {
+            let group = state.entry(self.group(key, object)).or_default();
+            group.count += 1;
+            flatten(object).into_iter().for_each(|(path, value)| group.fields.entry(path).or_default().push(value));
+        }
+        state.values_mut().flat_map(|group| group.fields.values_mut()).for_each(|values| values.sort());
+        state
+    }
+
+    fn group(&self, key: &str, object: &Value) -> String {
+        if self.deletions.contains_key(key) {
+            return key.to_owned();
+        }
+        // The prefix may hold a random part of the owner's name, so only its first word counts.
+        let prefix = meta::generate_name(object).split_inclusive('-').next().unwrap_or_default();
+        format!("{}{prefix}*", key.strip_suffix(meta::name(object)).unwrap_or(key))
+    }
+
+    fn names(&self, group: &str, changes: &[Change]) -> String {
+        let members =
+            objects(changes).into_iter().filter(|(key, object)| *key != group && self.group(key, object) == group);
+        let names: Vec<_> = members.map(|(_, object)| meta::name(object)).collect();
+        if names.is_empty() {
+            return String::new();
+        }
+        format!(" ({})", shorten(&names.join(", ")))
+    }
+}
+
+impl Expected {
+    fn learn(&mut self, other: &State) {
+        for name in self.state.keys().chain(other.keys()) {
+            let paths = match self.state.get(name).zip(other.get(name)) {
+                Some((one, other)) if one.count == other.count => {
+                    // A path that only one run has may be random itself, and another again in the next run.
+                    let is_shared = |path: &str| one.has(path) && other.has(path);
+                    let shared = |path: &String| ancestors(path).find(|path| is_shared(path)).unwrap_or("").to_owned();
+                    one.differing(other).map(shared).collect()
+                }
+                _ => vec![String::new()],
+            };
+            for path in paths {
+                self.varying.entry(name.clone()).or_default().insert(path);
+            }
+        }
+    }
+}
+
+impl Group {
+    fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        let paths: BTreeSet<_> = self.fields.keys().chain(other.fields.keys()).collect();
+        paths.into_iter().filter(|path| self.fields.get(*path) != other.fields.get(*path))
+    }
+
+    fn has(&self, parent: &str) -> bool {
+        self.fields.keys().any(|path| is_within(path, parent))
+    }
+
+    fn show(&self, path: &str) -> String {
+        self.fields.get(path).map_or("nothing".into(), |values| shorten(&values.join(", ")))
+    }
+}
+
+/// `a.b[c]`, `a.b`, `a`.
+fn ancestors(path: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(path), |path| path.rfind(['.', '[']).map(|end| &path[..end]))
+}
+
+fn deletions(changes: &[Change]) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    changes
+        .iter()
+        .for_each(|change| *counts.entry(change.key.clone()).or_default() += usize::from(change.object.is_none()));
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A run of one step. Each change is a Secret's name and its data, null for a deletion; `x-…` are generated names.
+    fn run(changes: &[(&str, Value)]) -> Recording {
+        let change = |(name, data): &(&str, Value)| {
+            let metadata = json!({"name": name, "generateName": name.starts_with("x-").then_some("x-")});
+            let object = (!data.is_null()).then(|| json!({"metadata": metadata, "data": data}));
+            Change { revision: 0, key: format!("secrets d/{name}"), object }
+        };
+        Recording {
+            changes: changes.iter().map(change).collect(),
+            steps: [(1, changes.len())].into(),
+            ..Default::default()
+        }
+    }
+
+    fn judged(baseline: &Baseline, changes: &[(&str, Value)]) -> Vec<String> {
+        baseline.judge(&run(changes)).iter().map(Violation::to_string).collect()
+    }
+
+    #[test]
+    fn random_values_keys_and_names_are_learned_and_the_rest_is_compared() {
+        let undisturbed = |random: &str, user: &str| json!({"password": random, "user": user, "tokens": {random: 1}});
+        let runs = [("x-1", "p"), ("x-2", "q")]
+            .map(|(name, random)| run(&[("a", undisturbed(random, "u")), (name, json!(1))]));
+        let baseline = Baseline::learn(&runs, &[]);
+        assert_eq!(judged(&baseline, &[("a", undisturbed("r", "u")), ("x-3", json!(1))]), [""; 0]);
+        assert_eq!(
+            judged(&baseline, &[("a", undisturbed("r", "v")), ("x-3", json!(1)), ("x-4", json!(1)), ("b", json!(1))]),
+            [
+                "secrets d/* is left over: 1 in place of 0 (b)",
+                r#"secrets d/a ends with another data.user: "v" in place of "u""#,
+                "secrets d/x-* is left over: 2 in place of 1 (x-3, x-4)",
+            ]
+        );
+        assert_eq!(judged(&baseline, &[("x-3", json!(1))]), ["secrets d/a is missing: 0 in place of 1"]);
+        let lenient = Baseline::learn(&runs, &[("secrets".into(), "data".into())]);
+        assert_eq!(judged(&lenient, &[("a", undisturbed("r", "v")), ("x-3", json!(2))]), [""; 0]);
+    }
+
+    #[test]
+    fn a_kept_object_may_not_be_deleted_once_more_but_a_temporary_one_may() {
+        let life = |name| [(name, json!(1)), (name, Value::Null)];
+        let undisturbed = [&life("temporary")[..], &[("a", json!(1))]].concat();
+        let baseline = Baseline::learn(&[run(&undisturbed), run(&undisturbed)], &[]);
+        assert_eq!(judged(&baseline, &[&life("temporary")[..], &undisturbed].concat()), [""; 0]);
+        let again = [&life("a")[..], &undisturbed].concat();
+        assert_eq!(judged(&baseline, &again), ["secrets d/a was destroyed: 1 deletions in place of 0"]);
+    }
+
+    #[test]
+    fn an_object_may_come_and_go_again_after_its_time() {
+        let lives = |count| {
+            let mut run = run(&vec![[("a", json!(1)), ("a", Value::Null)]; count].concat());
+            run.steps = [(1, 1), (2, 2 * count)].into();
+            run
+        };
+        assert_eq!(Baseline::learn(&[lives(1)], &[]).judge(&lives(2)), []);
+    }
+
+    #[test]
+    fn differences_beyond_the_bound_are_left_out() {
+        let baseline = Baseline::learn(&[run(&[("a", json!(vec![0; VIOLATIONS_MAX + 1]))])], &[]);
+        assert_eq!(judged(&baseline, &[("a", json!(vec![1; VIOLATIONS_MAX + 1]))]).len(), VIOLATIONS_MAX);
+    }
+}

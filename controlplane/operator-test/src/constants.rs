@@ -1,0 +1,49 @@
+//! Bounds and periods.
+
+use std::time::Duration;
+
+/// The search ends after so many failed plans, each of which costs a time-out.
+pub const FAILED_PLANS_MAX: usize = 16;
+/// The faults of one random plan.
+pub const FAULTS_PER_PLAN_MAX: usize = 3;
+/// An operator that causes more changes in one run does not come to rest.
+pub const CHANGES_MAX: usize = 20_000;
+/// Later entries of a run's time line are left out.
+pub const TIMELINE_ENTRIES_MAX: usize = 5_000;
+/// The differences that are listed for one run.
+pub const VIOLATIONS_MAX: usize = 50;
+/// Longer values are cut in reports.
+pub const VALUE_CHARS_MAX: usize = 120;
+/// The end of the operator's log that a recording keeps.
+pub const LOG_BYTES_MAX: usize = 16 << 10;
+/// The file system in memory that holds a run's store, the operator's log and its temporary files.
+pub const SCRATCH_MIB_MAX: u32 = 1024;
+pub const NODES_MAX: u32 = 100;
+
+pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// An operator that exits is started again after this pause.
+pub const RESTART_PAUSE: Duration = Duration::from_millis(200);
+
+/// Resources that record the way and not the result, or change by themselves.
+pub const IGNORED_RESOURCES: [&str; 10] = [
+    "controllerrevisions",
+    "customresourcedefinitions",
+    "endpoints",
+    "endpointslices",
+    "events",
+    "ipaddresses",
+    "leases",
+    "nodes",
+    "persistentvolumes",
+    "replicasets",
+];
+
+/// Fields that count writes or containers.
+pub const IGNORED_FIELDS: [&str; 6] = [
+    "containerID",
+    "deployment.kubernetes.io/revision",
+    "generation",
+    "managedFields",
+    "observedGeneration",
+    "resourceVersion",
+];

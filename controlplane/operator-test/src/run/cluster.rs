@@ -1,0 +1,139 @@
+//! The throwaway cluster: one member of the store in memory, and an API server without a port.
+
+use std::{error::Error, sync::Arc};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use http_body_util::Full;
+use keelstone_access::User;
+use keelstone_apiserver::{ApiServer, ApiServerConfig, LocalService, RunningApiServer};
+use keelstone_client::{Client, InProcess};
+use keelstone_engine::MemEngine;
+use keelstone_env::{Env, ServerTls};
+use keelstone_etcd_api::pb::WatchCreateRequest;
+use keelstone_machinery::meta;
+use keelstone_storage::{constants::ROOT, decode_stored};
+use keelstone_store_client::EtcdKv;
+use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreServer};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use serde_json::Value;
+
+use super::{
+    sandbox::{OperatorNet, SCRATCH},
+    ControlPlane, Run,
+};
+use crate::{
+    constants::POLL_INTERVAL,
+    recording::{key, Change},
+};
+
+pub struct Cluster {
+    store: RunningStore,
+    server: RunningApiServer,
+    pub net: Arc<OperatorNet>,
+    pub authority: String,
+    /// For 127.0.0.1: the proxy's, and that of the operator's webhooks.
+    pub tls: ServerTls,
+}
+
+impl Cluster {
+    pub async fn start(env: &Env) -> Result<Self, String> {
+        Self::try_start(env).await.map_err(|error| format!("the throwaway cluster cannot start: {error}"))
+    }
+
+    async fn try_start(env: &Env) -> Result<Self, Box<dyn Error>> {
+        let (authority, tls) = certificates()?;
+        let members = vec![InitialMember { name: "test".into(), peer_url: "http://127.0.0.1:2380".into() }];
+        let config = StoreConfig::new("test", members, format!("{SCRATCH}/store"));
+        let store = StoreServer::start(env.clone(), config, Arc::new(MemEngine::volatile())).await?;
+        store.wait_for_leader().await;
+        let net = Arc::new(OperatorNet::default());
+        let server =
+            ApiServer::start(env.with_net(net.clone()), ApiServerConfig::new("test", &tls.key), store.kv()).await?;
+        while !server.is_ready().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(Self { store, server, net, authority, tls })
+    }
+
+    pub fn revision(&self) -> i64 {
+        self.store.mvcc().revision()
+    }
+
+    pub fn control_plane(&self, nodes: u32) -> ControlPlane<'_> {
+        ControlPlane {
+            server: &self.server,
+            nodes,
+            certificate: self.authority.clone(),
+            account_key: self.tls.key.clone(),
+        }
+    }
+
+    /// The API for a service account, `namespace/name`, or else for an administrator.
+    pub fn service(&self, account: Option<&str>) -> LocalService {
+        self.server.local_service(match account.and_then(|account| account.split_once('/')) {
+            Some((namespace, name)) => User::service_account(namespace, name, ""),
+            None => User { name: "admin".into(), ..User::api_server() },
+        })
+    }
+
+    pub fn admin(&self, env: &Env) -> Client {
+        Client::new(env.clone(), InProcess::<_, Full<Bytes>>::new(self.service(None))).named("keelstone-test")
+    }
+}
+
+fn certificates() -> Result<(String, ServerTls), rcgen::Error> {
+    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    let mut authority = CertificateParams::default();
+    authority.distinguished_name.push(DnType::CommonName, "keelstone-test");
+    (authority.is_ca, authority.key_usages) =
+        (IsCa::Ca(BasicConstraints::Unconstrained), vec![KeyUsagePurpose::KeyCertSign]);
+    let mut server = CertificateParams::new(["127.0.0.1".to_owned()])?;
+    // Strict verifiers, such as Python's, insist on it.
+    server.use_authority_key_identifier_extension = true;
+    let trusted = authority.self_signed(&authority_key)?.pem();
+    let certificate = server.signed_by(&key, &Issuer::new(authority, authority_key))?.pem();
+    Ok((
+        trusted,
+        ServerTls { certificate, key: key.serialize_pem(), alpn: vec!["http/1.1".into()], ..ServerTls::default() },
+    ))
+}
+
+impl Run {
+    /// From now on, every change of the store goes into the journal.
+    pub async fn record_changes(self: &Arc<Self>) -> Result<(), String> {
+        let kv: Arc<dyn EtcdKv> = self.cluster.store.kv();
+        let all = WatchCreateRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
+        let (mut responses, run) = (kv.watch(all).await.map_err(|error| error.to_string())?, self.clone());
+        self.env.spawn(async move {
+            while let Some(Ok(response)) = responses.next().await {
+                for stored in response.events.into_iter().filter_map(|event| event.kv) {
+                    let revision = stored.mod_revision;
+                    let key =
+                        object_key(&String::from_utf8_lossy(&stored.key)).filter(|key| !run.job.spec.ignores(key));
+                    let change = key.map(|key| Change { revision, key, object: decode_stored(&stored.value).ok() });
+                    run.journal().note_change(
+                        revision,
+                        change.filter(|change| !change.object.as_ref().is_some_and(is_built_in)),
+                    );
+                }
+            }
+        });
+        Ok(())
+    }
+}
+
+/// The API server makes some of its own objects only after it is ready.
+fn is_built_in(object: &Value) -> bool {
+    match meta::managed_fields(object) {
+        [] => meta::namespace(object) == "kube-system",
+        entries => entries.iter().all(|entry| entry["manager"] == "kube-apiserver"),
+    }
+}
+
+/// Of `/registry/<group or core>/<plural>/[<namespace>/]<name>`.
+fn object_key(stored: &str) -> Option<String> {
+    let (group, rest) = stored.strip_prefix(ROOT)?.split_once('/')?;
+    let (plural, name) = rest.split_once('/')?;
+    Some(key(&if group == "core" { plural.to_owned() } else { format!("{plural}.{group}") }, "", name))
+}

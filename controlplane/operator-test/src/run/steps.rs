@@ -1,0 +1,256 @@
+//! Goes through the user's steps, lets the operator come to rest after each, and ends the faults that last.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::{
+    expression::Expression,
+    journal::Journal,
+    objects::describe,
+    operator::{last_words, Command},
+    Run,
+};
+use crate::{
+    constants::POLL_INTERVAL,
+    recording::{objects, Lane},
+    spec::{Action, Step},
+    Kind, Violation,
+};
+
+enum Stop {
+    /// The test's own, which every run would meet.
+    Mistake(String),
+    Violation(Violation),
+}
+
+impl Run {
+    /// # Errors
+    /// A mistake in the test.
+    pub async fn go_through_steps(&self) -> Result<(), String> {
+        self.wait_for_start().await?;
+        let mut plurals = self.plurals().await.map_err(|error| error.to_string())?;
+        plurals.retain(|plural| !self.job.spec.ignores(plural));
+        let compile =
+            |text: &String| Expression::compile(text, &plurals).map_err(|error| format!("invariants: {error}"));
+        let invariants = self.job.spec.invariants.iter().map(compile).collect::<Result<Vec<_>, _>>()?;
+        let mut violations = match self.take_steps(&plurals).await {
+            Ok(()) => Vec::new(),
+            Err(Stop::Violation(violation)) => vec![violation],
+            Err(Stop::Mistake(mistake)) => return Err(mistake),
+        };
+        let mut journal = self.journal();
+        for invariant in invariants {
+            if let Some((change, why)) = invariant.first_breach(&journal.recording.changes) {
+                let detail = format!("{why} after the change of {} @{}", change.key, change.revision);
+                violations.push(Violation::new(format!("the invariant `{}` is broken", invariant.text), detail));
+            }
+        }
+        journal.recording.violations = violations;
+        Ok(())
+    }
+
+    async fn wait_for_start(&self) -> Result<(), String> {
+        let has_started = |journal: &Journal| match self.job.baseline {
+            Some(_) => self.is_up(journal) || self.gate.borrow().is_closed(),
+            None => journal.is_connected && journal.quiet() >= self.job.spec.rest,
+        };
+        // Any other delay is judged with the first step.
+        if !self.poll(has_started).await && self.job.baseline.is_none() && !self.journal().is_connected {
+            let timeout = self.job.spec.timeout;
+            return Err(format!(
+                "the operator has made no request within {timeout:?}: it must read $KUBECONFIG; {}",
+                last_words()
+            ));
+        }
+        let mut journal = self.journal();
+        journal.recording.watched = journal.watching.clone();
+        Ok(())
+    }
+
+    async fn take_steps(&self, plurals: &[String]) -> Result<(), Stop> {
+        let steps = &self.job.spec.steps;
+        for (place, step) in steps.iter().enumerate() {
+            self.take_step(step, plurals).await?;
+            self.settle(step.number).await?;
+            if self.can_heal(step.number) {
+                self.heal();
+                self.settle(step.number).await?;
+            }
+            self.inject_scheduled(step.number).await?;
+            let rested = if place + 1 == steps.len() { self.end(step.number).await } else { Ok(()) };
+            let recording = &mut self.journal().recording;
+            rested.map(|()| recording.steps.insert(step.number, recording.changes.len()))?;
+        }
+        Ok(())
+    }
+
+    async fn take_step(&self, step: &Step, plurals: &[String]) -> Result<(), Stop> {
+        self.journal().step = step.number;
+        for (action, object) in &step.actions {
+            let name = format!("step {}, {},", step.number, describe(*action, object));
+            self.journal().note(Lane::Step, name.trim_end_matches(',').to_owned());
+            let key = self.act_with_retries(*action, object).await;
+            let key =
+                key.map_err(|error| Stop::Violation(Violation::new(format!("{name} fails"), error.to_string())))?;
+            let revision = self.cluster.revision();
+            self.poll(|journal| journal.revision >= revision).await;
+            if *action == Action::Delete {
+                let (deleted, detail) = (key.as_str(), "the object stays; see its finalizers");
+                // The operator may make another of that name at once.
+                let is_gone = |journal: &Journal| {
+                    let mut since =
+                        journal.recording.changes.iter().rev().take_while(|change| change.revision >= revision);
+                    !objects(&journal.recording.changes).contains_key(deleted)
+                        || since.any(|change| change.key == deleted && change.object.is_none())
+                };
+                self.wait(&name, |journal| is_gone(journal).then_some(()).ok_or_else(|| detail.to_owned())).await?;
+            }
+        }
+        for (number, text) in &step.waits {
+            let condition =
+                Expression::compile(text, plurals).map_err(|error| Stop::Mistake(format!("step {number}: {error}")))?;
+            let name = format!("step {number}, wait for `{}`,", condition.text);
+            self.wait(&name, |journal| condition.check(&journal.recording.changes)).await?;
+        }
+        Ok(())
+    }
+
+    /// A fault that keeps the user waiting ends.
+    async fn wait(&self, name: &str, check: impl Fn(&Journal) -> Result<(), String>) -> Result<(), Stop> {
+        let is_blocked = |journal: &Journal| self.gate.borrow().is_closed() && journal.quiet() >= self.reaction_time();
+        loop {
+            let in_time = self.poll(|journal| check(journal).is_ok() || is_blocked(journal)).await;
+            let checked = check(&self.journal());
+            match checked {
+                Ok(()) => return Ok(()),
+                Err(_) if in_time => self.heal(),
+                Err(why) => {
+                    let detail = format!("after {:?}, {why}", self.job.spec.timeout);
+                    return Err(Stop::Violation(Violation::new(format!("{name} does not end"), detail)));
+                }
+            }
+        }
+    }
+
+    /// Waits until the operator has done what it will do about a step.
+    async fn settle(&self, step: usize) -> Result<(), Stop> {
+        let rest = self.job.spec.rest;
+        let is_settled = |journal: &Journal| match &self.job.baseline {
+            None => journal.quiet() >= rest,
+            Some(_) if self.gate.borrow().is_closed() => journal.quiet() >= self.reaction_time(),
+            Some(_) if !self.is_up(journal) => false,
+            Some(baseline) => {
+                let writes = journal.recording.writes.iter().filter(|write| write.point.step == step).count();
+                let may_be_done = writes >= baseline.writes(step) || journal.quiet() >= self.reaction_time();
+                // Only the end has to be the undisturbed one.
+                journal.quiet() >= 3 * rest
+                    || (may_be_done && baseline.differences(step, &journal.recording.changes).is_empty())
+            }
+        };
+        self.rest_until(is_settled).await
+    }
+
+    async fn end(&self, step: usize) -> Result<(), Stop> {
+        let Some(baseline) = &self.job.baseline else { return Ok(()) };
+        self.heal();
+        self.rest_until(|journal| {
+            self.is_up(journal)
+                && journal.quiet() >= self.reaction_time()
+                && baseline.differences(step, &journal.recording.changes).is_empty()
+        })
+        .await
+    }
+
+    async fn rest_until(&self, condition: impl Fn(&Journal) -> bool) -> Result<(), Stop> {
+        let in_time = self.poll(|journal| journal.is_full() || condition(journal)).await;
+        let journal = self.journal();
+        if !journal.is_full() && (in_time || journal.quiet() >= self.job.spec.rest) {
+            return Ok(());
+        }
+        let last = journal.recording.timeline.iter().rfind(|entry| matches!(entry.lane, Lane::Truth | Lane::Fault));
+        let last = last.map_or("", |entry| &entry.text);
+        let detail =
+            format!("in step {}, last {last}; list a resource that changes by design under ignore", journal.step);
+        Err(Stop::Violation(Violation::new("the operator does not come to rest", detail)))
+    }
+
+    async fn inject_scheduled(&self, step: usize) -> Result<(), Stop> {
+        loop {
+            let next = self.journal().scheduled.extract_if(.., |(fault, _)| fault.until <= Some(step)).next();
+            let Some((fault, revision)) = next else { return Ok(()) };
+            self.heal();
+            if fault.kind == Kind::Pause {
+                // Work that the leader still has in its queue would repair the damage by chance.
+                self.poll(|journal| journal.quiet() >= self.reaction_time()).await;
+                self.journal().note(Lane::Fault, "the paused copy resumes, and its write arrives".into());
+                self.gate.send_modify(|gate| gate.resumed += 1);
+                self.command(Command::Resume);
+            } else {
+                self.journal().note(Lane::Fault, format!("{fault} (@{revision})"));
+                self.journal().watching.clear();
+                self.gate.send_modify(|gate| {
+                    gate.stale = Some(revision);
+                    gate.failovers += usize::from(fault.kind == Kind::Failover);
+                });
+                if fault.kind == Kind::Stale {
+                    self.command(Command::Restart);
+                }
+            }
+            // An operator that rests only on a fresh state is no worse for that.
+            self.poll(|journal| self.is_up(journal) && journal.quiet() >= self.reaction_time()).await;
+            if !self.journal().scheduled.iter().any(|(fault, _)| fault.kind == Kind::Pause) {
+                self.command(Command::Retire);
+            }
+            self.heal();
+            self.settle(step).await?;
+        }
+    }
+
+    /// Whether a cut has lasted into another step, or a missed state has passed.
+    fn can_heal(&self, step: usize) -> bool {
+        let gate = self.gate.borrow().clone();
+        gate.cut.is_some_and(|began| began < step)
+            || gate.missed.is_some_and(|missed| self.journal().changed_at(&missed.key) > missed.revision)
+    }
+
+    pub fn heal(&self) {
+        let mut journal = self.journal();
+        self.gate.send_if_modified(|gate| {
+            if !gate.is_closed() {
+                return false;
+            }
+            if gate.cut.take().is_some() {
+                journal.watching.clear();
+            }
+            if let Some(missed) = gate.missed.take() {
+                journal.watching.remove(&missed.resource);
+            }
+            gate.stale = None;
+            journal.note(Lane::Fault, "the fault ends".into());
+            true
+        });
+    }
+
+    fn is_up(&self, journal: &Journal) -> bool {
+        journal.is_connected
+            && self.job.baseline.as_ref().is_none_or(|baseline| journal.watching.is_superset(&baseline.watched))
+    }
+
+    /// The silence after which an operator that is up has reacted to what it has seen.
+    fn reaction_time(&self) -> Duration {
+        self.job.spec.rest / 3
+    }
+
+    /// False at the time-out.
+    async fn poll(&self, condition: impl Fn(&Journal) -> bool) -> bool {
+        let deadline = self.env.now() + self.job.spec.timeout;
+        while !condition(&self.journal()) {
+            if self.env.now() > deadline {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        true
+    }
+}
