@@ -22,6 +22,8 @@ pub const NAMESPACE_RECHECK_MS: u64 = 1_000;
 pub const NAMESPACE_STAYS_S: u64 = 5;
 /// How often the garbage collector asks which resources there are.
 pub const DISCOVERY_S: u64 = 30;
+/// It also asks this long after a definition has changed: by then the kind is served, and a chart has added more.
+pub const DISCOVERY_AFTER_DEFINITION_MS: u64 = 500;
 /// The garbage collector begins after this long even if a resource cannot be listed.
 pub const SYNC_S_MAX: u64 = 30;
 /// Objects that the garbage collector works on at a time.

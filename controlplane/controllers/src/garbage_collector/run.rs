@@ -18,7 +18,10 @@ use keelstone_env::{
 };
 use keelstone_machinery::gvk::{parse_api_version, GroupKind, GroupVersionResource};
 use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue, Yielder};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 
 use super::{
     collector::Collector,
@@ -31,12 +34,13 @@ use crate::{
         discovery::{self, ServedResource},
         outline::Outline,
     },
-    constants::{COLLECTOR_WORKERS, DISCOVERY_S, SYNC_S_MAX},
+    constants::{COLLECTOR_WORKERS, DISCOVERY_AFTER_DEFINITION_MS, DISCOVERY_S, SYNC_S_MAX},
 };
 
 /// Follows every kind that the API serves and collects the objects whose owners are gone.
 pub struct GarbageCollector {
     informers: SharedInformers,
+    definition_changed: Notify,
     collector: Collector,
 }
 
@@ -53,7 +57,7 @@ impl GarbageCollector {
             reported: Mutex::default(),
             client,
         };
-        Self { informers: informers.clone(), collector }
+        Self { informers: informers.clone(), definition_changed: Notify::new(), collector }
     }
 
     /// Shows its queue in the metrics.
@@ -79,7 +83,10 @@ impl GarbageCollector {
         let mut changes = informer.store().subscribe();
         loop {
             match changes.next().await {
-                StoreEvent::Added(new) | StoreEvent::Updated { new, .. } => self.collector.deleted.remove(&new),
+                StoreEvent::Added(new) | StoreEvent::Updated { new, .. } => {
+                    self.collector.deleted.remove(&new);
+                    self.definition_changed.notify_one();
+                }
                 StoreEvent::Deleted(old) => {
                     self.collector.deleted.insert(&old);
                     self.enqueue_dependents(&old.group_kind()).await;
@@ -112,7 +119,7 @@ impl GarbageCollector {
                 tokio::select! {
                     biased;
                     _ = pumps.next() => {}
-                    () = sleep(Duration::from_secs(DISCOVERY_S)) => {
+                    () = self.discovery_is_due() => {
                         if let Err(error) = self.refresh(&mut followed, &mut pumps).await {
                             tracing::info!(%error, "the resources to collect cannot be discovered");
                         }
@@ -121,6 +128,12 @@ impl GarbageCollector {
             }
         };
         futures::join!(workers, follow);
+    }
+
+    async fn discovery_is_due(&self) {
+        if timeout(Duration::from_secs(DISCOVERY_S), self.definition_changed.notified()).await.is_ok() {
+            sleep(Duration::from_millis(DISCOVERY_AFTER_DEFINITION_MS)).await;
+        }
     }
 
     /// Starts to follow new kinds, and stops following kinds that are gone.

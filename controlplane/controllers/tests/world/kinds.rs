@@ -1,5 +1,7 @@
 //! StatefulSets with volumes, DaemonSets, Jobs, CronJobs and disruption budgets, from creation to deletion.
 
+use std::time::Duration;
+
 use crate::support::{deployment, gvr, World, ENDS};
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
 use keelstone_controllers::ControllersConfig;
@@ -253,20 +255,40 @@ async fn an_attributes_class_stays_while_a_claim_names_it() {
     world.until("the class is gone", || async { world.get(classes, "", "fast").await.is_none() }).await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_budget_asks_an_operators_kind_for_its_scale_and_passes_over_a_pod_without_a_controller() {
-    let world = start(&["w1"]).await;
+/// Defines a kind and makes one object of it. Returns the owner reference.
+async fn herd(world: &World, served_after: Duration) -> Value {
     let scale = json!({"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"});
     let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"scale": scale},
         "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}});
     let definition = json!({"metadata": {"name": "herds.example.com"}, "spec": {"group": "example.com",
         "scope": "Namespaced", "names": {"plural": "herds", "kind": "Herd"}, "versions": [version]}});
     world.create("customresourcedefinitions", definition).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    tokio::time::sleep(served_after).await;
     let herd = json!({"apiVersion": "example.com/v1", "kind": "Herd", "metadata": {"name": "h", "namespace": "default"},
         "spec": {"replicas": 1}});
     let uid = world.create("herds", herd).await.unwrap().0["metadata"]["uid"].clone();
-    let owner = json!({"apiVersion": "example.com/v1", "kind": "Herd", "name": "h", "uid": uid, "controller": true});
+    json!({"apiVersion": "example.com/v1", "kind": "Herd", "name": "h", "uid": uid, "controller": true})
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_dependents_of_a_new_kind_are_collected_without_waiting_for_the_next_discovery() {
+    // The owner goes before the collector follows its kind, and after.
+    for served_after_ms in [200, 1_000] {
+        let world = start(&[]).await;
+        let owner = herd(&world, Duration::from_millis(served_after_ms)).await;
+        let metadata = json!({"name": "owned", "namespace": "default", "ownerReferences": [owner]});
+        world.create("configmaps", json!({"metadata": metadata})).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        world.delete("herds", "default", "h", DeleteOptions::default()).await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert_eq!(world.get("configmaps", "default", "owned").await, None, "{served_after_ms}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_budget_asks_an_operators_kind_for_its_scale_and_passes_over_a_pod_without_a_controller() {
+    let world = start(&["w1"]).await;
+    let owner = herd(&world, Duration::from_secs(5)).await;
     for (name, owners) in [("owned", json!([owner])), ("bare", json!([]))] {
         let metadata = json!({"name": name, "namespace": "default", "ownerReferences": owners});
         world.create("pods", json!({"metadata": metadata, "spec": template(&json!({}))["spec"]})).await.unwrap();
