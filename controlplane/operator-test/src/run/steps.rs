@@ -203,6 +203,8 @@ impl Run {
                 self.command(Command::Retire);
             }
             self.heal();
+            // The operator catches up before the next step, to which its deletions would else be counted.
+            self.poll(|journal| journal.quiet() >= self.reaction_time()).await;
             self.settle(step).await?;
         }
     }
