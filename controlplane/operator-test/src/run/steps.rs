@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, Instant};
 
 use super::{
     expression::Expression,
@@ -118,7 +118,8 @@ impl Run {
 
     /// A fault that keeps the user waiting ends.
     async fn wait(&self, name: &str, check: impl Fn(&Journal) -> Result<(), String>) -> Result<(), Stop> {
-        let is_blocked = |journal: &Journal| self.gate.borrow().is_closed() && journal.quiet() >= self.reaction_time();
+        let begun = self.env.now();
+        let is_blocked = |journal: &Journal| self.gate.borrow().is_closed() && self.has_reacted(journal, begun);
         loop {
             let in_time = self.poll(|journal| check(journal).is_ok() || is_blocked(journal)).await;
             let checked = check(&self.journal());
@@ -135,10 +136,10 @@ impl Run {
 
     /// Waits until the operator has done what it will do about a step.
     async fn settle(&self, step: usize) -> Result<(), Stop> {
-        let rest = self.job.spec.rest;
+        let (rest, begun) = (self.job.spec.rest, self.env.now());
         let is_settled = |journal: &Journal| match &self.job.baseline {
             None => journal.quiet() >= rest,
-            Some(_) if self.gate.borrow().is_closed() => journal.quiet() >= self.reaction_time(),
+            Some(_) if self.gate.borrow().is_closed() => self.has_reacted(journal, begun),
             Some(_) if !self.is_up(journal) => false,
             Some(baseline) => {
                 let writes = journal.recording.writes.iter().filter(|write| write.point.step == step).count();
@@ -237,6 +238,11 @@ impl Run {
     fn is_up(&self, journal: &Journal) -> bool {
         journal.is_connected
             && self.job.baseline.as_ref().is_none_or(|baseline| journal.watching.is_superset(&baseline.watched))
+    }
+
+    /// An operator that is kept from the truth need not come to rest: it may fight the garbage collector.
+    fn has_reacted(&self, journal: &Journal, begun: Instant) -> bool {
+        journal.quiet() >= self.reaction_time() || self.env.now() - begun >= 3 * self.job.spec.rest
     }
 
     /// The silence after which an operator that is up has reacted to what it has seen.
