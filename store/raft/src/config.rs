@@ -97,6 +97,11 @@ impl Timing {
         2 * self.election_max
     }
 
+    /// The time-out of a heartbeat: just under that of a vote.
+    pub(crate) fn round_trip_max(&self) -> Duration {
+        self.election_min.saturating_sub(Duration::from_millis(1))
+    }
+
     /// The silence after which a member counts as gone: well above the election time-out, which a live member may exceed.
     pub(crate) fn gone_after(&self) -> Duration {
         (self.election_timeout() * 5 / 3).max(crate::constants::GONE_AFTER_MIN)

@@ -26,7 +26,8 @@ use crate::{
     core::{Core, Leader},
     failover::{candidacy::Candidacy, election},
     leader::{
-        follow, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime, silence::Silence,
+        follow, heartbeat, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime,
+        silence::Silence,
     },
     log::{
         gate::Gate,
@@ -180,6 +181,7 @@ impl RaftNode {
         let tasks = vec![
             reading,
             env.spawn(follow::run(Arc::clone(&core))),
+            env.spawn(heartbeat::run(Arc::clone(&core))),
             env.spawn(election::run(Arc::clone(&core))),
             env.spawn(proposer.run(queue)),
             env.spawn(lease_expiry::run(Arc::clone(&core))),
@@ -459,7 +461,9 @@ fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: format!("{:x}", config.cluster_id),
-        heartbeat_interval: ms(config.timing.heartbeat),
+        // See `heartbeat`. openraft refuses an interval that reaches the election time-out.
+        heartbeat_interval: ms(config.timing.round_trip_max().max(config.timing.heartbeat)),
+        enable_heartbeat: false,
         election_timeout_min: ms(config.timing.election_min),
         election_timeout_max: ms(config.timing.election_max),
         max_payload_entries: APPEND_ENTRIES_MAX,

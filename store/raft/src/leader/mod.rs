@@ -1,6 +1,7 @@
 //! The leader's work: heartbeats, ReadIndex for linearizable reads, and lease expiry.
 
 pub(crate) mod follow;
+pub(crate) mod heartbeat;
 pub(crate) mod leadership;
 pub(crate) mod lease_clocks;
 pub(crate) mod lease_expiry;

@@ -5,7 +5,7 @@
 //! follows the number of voters, which changes while the member runs.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -27,33 +27,58 @@ const VOTERS_MAX_HEARD: usize = 3;
 pub(crate) struct Silence {
     env: Env,
     timing: Timing,
-    /// When a quorum last heard this leader; `None` while the rule does not apply.
-    heard: Arc<Mutex<Option<Instant>>>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// When a quorum last heard this member; `None` unless it leads.
+    heard: Option<Instant>,
+    has_many_voters: bool,
+    /// All answers come too late. The rule then holds for any number of voters, or they would follow for ever.
+    is_too_distant: bool,
 }
 
 impl Silence {
     pub(crate) fn new(env: Env, timing: Timing) -> Self {
-        Self { env, timing, heard: Arc::default() }
+        Self { env, timing, state: Arc::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the role, the voters and the last answer of a quorum from openraft's metrics.
     pub(crate) fn note(&self, metrics: &RaftMetrics<TypeConfig>) {
-        let applies = metrics.state == ServerState::Leader
-            && metrics.membership_config.voter_ids().count() > VOTERS_MAX_HEARD
-            && !bug::planted(Bug::DeafMajority);
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        *heard = applies.then(|| {
+        let mut state = self.state();
+        state.heard = (metrics.state == ServerState::Leader).then(|| {
             let now = self.env.now();
             let age = metrics.last_quorum_acked.as_ref().map(|at| openraft::Instant::elapsed(&**at));
             // A leader that no quorum has answered yet counts from its election.
-            age.and_then(|age| now.checked_sub(age)).or(*heard).unwrap_or(now)
+            age.and_then(|age| now.checked_sub(age)).or(state.heard).unwrap_or(now)
         });
+        state.has_many_voters = state.heard.is_some()
+            && metrics.membership_config.voter_ids().count() > VOTERS_MAX_HEARD
+            && !bug::planted(Bug::DeafMajority);
+    }
+
+    pub(crate) fn is_too_distant(&self) -> bool {
+        self.state().is_too_distant
+    }
+
+    pub(crate) fn set_too_distant(&self, is_too_distant: bool) {
+        self.state().is_too_distant = is_too_distant;
+    }
+
+    /// The time since a quorum last heard this leader.
+    pub(crate) fn unheard(&self) -> Duration {
+        self.state().heard.map_or(Duration::ZERO, |heard| self.env.now().saturating_duration_since(heard))
     }
 
     /// Whether a heartbeat must not be sent now.
     pub(crate) fn lasts(&self) -> bool {
-        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.is_some_and(|heard| is_silent(&self.timing, self.env.now().saturating_duration_since(heard)))
+        let (unheard, state) = (self.unheard(), self.state());
+        (state.has_many_voters || state.is_too_distant) && is_silent(&self.timing, unheard)
     }
 }
 

@@ -2,13 +2,14 @@
 //! cannot be reached.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    future::Future,
     io,
     path::{Path, PathBuf},
     pin::Pin,
     rc::Rc,
     sync::{Arc, Mutex, MutexGuard},
-    task::{Context, Poll},
+    task::{ready, Context, Poll},
     time::Duration,
 };
 
@@ -19,7 +20,10 @@ use keelstone_env::{
     fault::{self, FaultPoints, Point, Sight},
     BoxedIo, Disk, DiskFile, DiskLock, Listener, Net, OpenMode,
 };
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::Sleep,
+};
 
 #[derive(Clone, Default)]
 pub struct Faults(Arc<Mutex<State>>);
@@ -34,6 +38,7 @@ struct State {
     state_is_full: bool,
     unreachable_ports: BTreeMap<u16, io::ErrorKind>,
     is_frozen: bool,
+    round_trip: Duration,
 }
 
 impl Faults {
@@ -60,6 +65,11 @@ impl Faults {
     /// Makes each sync of a file take longer.
     pub fn slow_disk(&self, sync_delay: Duration) {
         self.state().sync_delay = sync_delay;
+    }
+
+    /// Delays all answers to this member's calls.
+    pub fn slow_links(&self, round_trip: Duration) {
+        self.state().round_trip = round_trip;
     }
 
     /// The folders that were synced, in order.
@@ -281,7 +291,7 @@ impl Net for FaultyNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
         self.faults.reaches(port)?;
         let io = self.net.connect(host, port).await?;
-        Ok(Box::new(FaultyIo { io, port, faults: self.faults.clone() }))
+        Ok(Box::new(FaultyIo { io, port, faults: self.faults.clone(), delayed: VecDeque::new() }))
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {
@@ -293,12 +303,30 @@ struct FaultyIo {
     io: BoxedIo,
     port: u16,
     faults: Faults,
+    delayed: VecDeque<(Pin<Box<Sleep>>, Bytes)>,
 }
 
 impl AsyncRead for FaultyIo {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.faults.reaches(self.port)?;
-        Pin::new(&mut self.io).poll_read(cx, buffer)
+        let round_trip = self.faults.state().round_trip;
+        if round_trip.is_zero() {
+            return Pin::new(&mut self.io).poll_read(cx, buffer);
+        }
+        let mut space = [0; 4_096];
+        let mut read = ReadBuf::new(&mut space);
+        while Pin::new(&mut self.io).poll_read(cx, &mut read)?.is_ready() {
+            if read.filled().is_empty() {
+                return Poll::Ready(Ok(()));
+            }
+            self.delayed.push_back((Box::pin(tokio::time::sleep(round_trip)), read.filled().to_vec().into()));
+            read.clear();
+        }
+        let Some((due, bytes)) = self.delayed.front_mut() else { return Poll::Pending };
+        ready!(due.as_mut().poll(cx));
+        buffer.put_slice(&bytes.split_to(bytes.len().min(buffer.remaining())));
+        self.delayed.retain(|(_, bytes)| !bytes.is_empty());
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,8 +1,10 @@
-//! Members that reach only some of the others.
+//! Members that reach only some of the others, or only slowly.
+
+use std::time::Duration;
 
 use keelstone_raft::Limits;
 
-use crate::harness::{eventually, Cluster, Member};
+use crate::harness::{eventually, pause, Cluster, Member};
 
 /// Leaves the leader one of five members and cuts another member off. The three others are a quorum, but only with the
 /// vote of the member that still hears the leader.
@@ -50,4 +52,27 @@ fn a_leader_that_started_as_one_of_three_keeps_no_majority_of_five_from_electing
         leader <= 3
     });
     three_write_without(&cluster, leader);
+}
+
+#[test]
+fn members_that_are_farther_apart_than_a_heartbeat_take_writes() {
+    let cluster = Cluster::start(3, Limits::default());
+    let leader = cluster.leader();
+    cluster.up().for_each(|member| member.faults.slow_links(Duration::from_millis(120)));
+    // The leader's lease from before ends.
+    pause(Duration::from_secs(1));
+    cluster.put_surely(leader, "key", "value");
+}
+
+#[test]
+fn a_leader_behind_a_slow_link_is_replaced() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    cluster.put_surely(1, "key", "before");
+    cluster.converge();
+    let leader = cluster.leader();
+    cluster.member(leader).faults.slow_links(Duration::from_millis(300));
+    eventually("another member leads", || {
+        cluster.up().any(|one| one.id() != leader && one.node().status().is_leader())
+    });
+    cluster.put_surely(leader % 3 + 1, "key", "value");
 }
