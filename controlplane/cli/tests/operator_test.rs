@@ -75,6 +75,20 @@ fn a_fault_is_replayed_and_reported() {
 }
 
 #[test]
+fn the_random_address_and_port_of_a_service_are_no_finding() {
+    if lacks_namespaces() {
+        return;
+    }
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {type: NodePort, ports: [{port: 80}]}}";
+    let wait = "configmaps.exists(c, c.metadata.name == 'second')";
+    let folder = folder("[sh, operator.sh]", &format!("steps:\n- wait: {wait}\n- apply: {service}"));
+    let plan = "[{kind: lost-answer, at: {step: 0, verb: create, resource: configmaps, nth: 2}}]";
+    fs::write(folder.path().join("plan.yaml"), plan).unwrap();
+    let output = command(folder.path(), &["--replay", "plan.yaml"]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
+
+#[test]
 fn a_test_that_cannot_run_gets_one_line_and_leaves_no_process() {
     if lacks_namespaces() {
         return;

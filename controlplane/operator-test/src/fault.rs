@@ -26,6 +26,7 @@ pub enum Kind {
     Miss,
     Cut,
     Pause,
+    Lag,
 }
 
 /// A write of the operator, or with the verb `watch` an event for it. Names are no part of a point, as they may be random.
@@ -39,6 +40,13 @@ pub struct Point {
     pub resource: String,
     /// Counts from 1 within the step. Writes that change nothing do not count.
     pub nth: usize,
+}
+
+impl Point {
+    /// The resource without its subresource.
+    pub(crate) fn main_resource(&self) -> &str {
+        self.resource.split('/').next().unwrap_or_default()
+    }
 }
 
 impl fmt::Display for Point {
@@ -56,6 +64,7 @@ impl fmt::Display for Fault {
             Kind::LostAnswer => write!(f, "lost-answer: {at} takes effect and fails"),
             Kind::Stale => write!(f, "stale: restarts after step {until} and sees the state before {at}"),
             Kind::Failover => write!(f, "failover: after step {until} to a master in the state before {at}"),
+            Kind::Lag => write!(f, "lag: restarts after step {until} and sees that one resource as before {at}"),
             Kind::Miss => write!(f, "miss: {at}"),
             Kind::Cut => write!(f, "cut: at {at}"),
             Kind::Pause => write!(f, "pause: from {at} until after step {until}, while another copy leads"),

@@ -4,20 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{rngs::SmallRng, seq::IndexedRandom, Rng, SeedableRng};
 
-use crate::{constants::FAULTS_PER_PLAN_MAX, recording::Event, Fault, Kind, Plan, Point, Recording};
+use crate::{
+    constants::FAULTS_PER_PLAN_MAX,
+    recording::{Event, Write},
+    Fault, Kind, Plan, Point, Recording,
+};
 
 /// Every single fault. The kinds take turns, so that a short budget tries all of them.
 pub fn faults(run: &Recording) -> Vec<Fault> {
     let mut by_kind: BTreeMap<Kind, Vec<Fault>> = BTreeMap::new();
     let mut add =
         |kind, at: &Point, until| by_kind.entry(kind).or_default().push(Fault { kind, at: at.clone(), until });
-    let mut writes: Vec<_> = run.writes.iter().map(|write| &write.point).collect();
+    let mut writes: Vec<_> = run.writes.iter().collect();
     // A deletion at the wrong time does the most harm.
-    writes.sort_by_key(|at| !at.verb.starts_with("delete"));
-    for at in writes {
+    writes.sort_by_cached_key(|write| !removes(run, write));
+    for at in writes.into_iter().map(|write| &write.point) {
         [Kind::Kill, Kind::LostAnswer, Kind::Cut].into_iter().for_each(|kind| add(kind, at, None));
         for &until in run.steps.keys().filter(|step| **step >= at.step) {
             add(Kind::Stale, at, Some(until));
+            if until > at.step {
+                add(Kind::Lag, at, Some(until));
+            }
             if run.has_lease {
                 add(Kind::Pause, at, Some(until));
             }
@@ -29,6 +36,12 @@ pub fn faults(run: &Recording) -> Vec<Fault> {
     run.events.iter().filter(|event| can_be_missed(run, event)).for_each(|event| add(Kind::Miss, &event.point, None));
     let longest = by_kind.values().map(Vec::len).max().unwrap_or(0);
     (0..longest).flat_map(|turn| by_kind.values().filter_map(move |faults| faults.get(turn).cloned())).collect()
+}
+
+/// Whether a write is a deletion, or takes the last finalizer off its object.
+fn removes(run: &Recording, write: &Write) -> bool {
+    let mut changes = run.changes.iter().filter(|change| (write.before + 1..=write.after).contains(&change.revision));
+    write.point.verb.starts_with("delete") || changes.any(|change| change.key == write.key && change.object.is_none())
 }
 
 /// A state can be missed only if somebody else than the operator ends it.
@@ -61,7 +74,7 @@ pub fn plans(faults: &[Fault], count: usize, seed: u64) -> Vec<Plan> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recording::{Change, Write};
+    use crate::recording::Change;
 
     fn point(step: usize, verb: &str) -> Point {
         Point { step, verb: verb.into(), resource: "pods".into(), nth: 1 }
@@ -73,7 +86,9 @@ mod tests {
         let write = |step, verb, after| Write { point: point(step, verb), key: key(), before: after - 1, after };
         let event = |step, revision| Event { point: point(step, "watch"), key: key(), revision };
         Recording {
-            changes: [1, 2, 3].map(|revision| Change { revision, key: key(), object: None }).into(),
+            changes: [1, 2, 3]
+                .map(|revision| Change { revision, key: key(), object: (revision < 3).then(Default::default) })
+                .into(),
             writes: vec![write(1, "create", 1), write(2, "delete", 2)],
             events: vec![event(1, 1), event(2, 2)],
             steps: [(1, 1), (2, 3)].into(),
@@ -84,7 +99,7 @@ mod tests {
     #[test]
     fn kinds_take_turns_and_deletions_come_first() {
         let faults = faults(&run());
-        let first: Vec<_> = faults.iter().take(7).map(Fault::to_string).collect();
+        let first: Vec<_> = faults.iter().take(8).map(Fault::to_string).collect();
         let expected = [
             "kill: after delete 1 of pods in step 2",
             "lost-answer: delete 1 of pods in step 2 takes effect and fails",
@@ -92,9 +107,10 @@ mod tests {
             "failover: after step 2 to a master in the state before delete 1 of pods in step 2",
             "miss: event 1 of pods in step 2",
             "cut: at delete 1 of pods in step 2",
+            "lag: restarts after step 2 and sees that one resource as before create 1 of pods in step 1",
             "kill: after create 1 of pods in step 1",
         ];
-        assert_eq!((first, faults.len()), (expected.map(String::from).to_vec(), 11));
+        assert_eq!((first, faults.len()), (expected.map(String::from).to_vec(), 12));
         let pauses = super::faults(&Recording { has_lease: true, ..run() }).len() - faults.len();
         assert_eq!(pauses, 3);
     }

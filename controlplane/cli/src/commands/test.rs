@@ -36,7 +36,7 @@ pub struct TestArguments {
     /// The number of plans; those beyond the single faults are random combinations [default: one for each fault].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=PLANS_MAX))]
     plans: Option<u32>,
-    /// Tries only these kinds of faults: kill, lost-answer, stale, failover, miss, cut, pause [default: all].
+    /// Tries only these kinds of faults: kill, lost-answer, stale, lag, failover, miss, cut, pause [default: all].
     #[arg(long, value_delimiter = ',', value_parser = |text: &str| serde_json::from_value::<Kind>(text.into()))]
     kinds: Vec<Kind>,
     /// Picks the combinations.

@@ -74,30 +74,30 @@ impl Run {
             };
             let pause = loop {
                 tokio::select! {
-                                    biased;
-                                    command = commands.recv() => match command {
-                                        Some(Command::Restart) | None => {
-                 drop(process);
-                 break None;
+                    biased;
+                    command = commands.recv() => match command {
+                        Some(Command::Restart) | None => {
+                            drop(process);
+                            break None;
+                        }
+                        Some(Command::Pause) => {
+                            process.signal(Signal::SIGSTOP);
+                            paused.push(process);
+                            break None;
+                        }
+                        Some(Command::Resume) => paused.iter().for_each(|copy| copy.signal(Signal::SIGCONT)),
+                        Some(Command::Retire) => paused.clear(),
+                    },
+                    status = process.child.wait() => {
+                        let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
+                        if self.job.baseline.is_none() {
+                            return format!("without any fault, the operator ends with {status}; {}", last_words());
+                        }
+                        self.expect_new_operator();
+                        self.journal().note(Lane::Fault, format!("the operator ends with {status}, and is started again"));
+                        break Some(RESTART_PAUSE);
+                    }
                 }
-                                        Some(Command::Pause) => {
-                                            process.signal(Signal::SIGSTOP);
-                                            paused.push(process);
-                                            break None;
-                                        }
-                                        Some(Command::Resume) => paused.iter().for_each(|copy| copy.signal(Signal::SIGCONT)),
-                                        Some(Command::Retire) => paused.clear(),
-                                    },
-                                    status = process.child.wait() => {
-                                        let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-                                        if self.job.baseline.is_none() {
-                                            return format!("without any fault, the operator ends with {status}; {}", last_words());
-                                        }
-                                        self.expect_new_operator();
-                                        self.journal().note(Lane::Fault, format!("the operator ends with {status}, and is started again"));
-                                        break Some(RESTART_PAUSE);
-                                    }
-                                }
             };
             self.release_leases().await;
             if let Some(pause) = pause {

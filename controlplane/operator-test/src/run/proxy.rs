@@ -29,6 +29,8 @@ pub struct Gate {
     pub missed: Option<Missed>,
     /// The revision of the API server's cache.
     pub stale: Option<i64>,
+    /// Only the cache of this resource is stale.
+    pub lagging: Option<String>,
     /// Each one ends all watches.
     pub failovers: usize,
     /// The watches of a paused copy stay silent, also once it has resumed.
@@ -44,6 +46,10 @@ pub struct Missed {
 }
 
 impl Gate {
+    pub fn stale_of(&self, resource: &str) -> Option<i64> {
+        self.stale.filter(|_| self.lagging.as_ref().is_none_or(|only| only == resource))
+    }
+
     /// Whether the operator is kept from doing its work.
     pub fn is_closed(&self) -> bool {
         self.cut.is_some() || self.missed.is_some() || self.stale.is_some()
@@ -118,7 +124,11 @@ impl Run {
             return Ok(self.upstream.call_local(request).await);
         }
         // Only this resourceVersion allows an old answer.
-        let stale = self.gate.borrow().stale.filter(|_| info.verb == "list" && query.get("resourceVersion") == "0");
+        let stale = self
+            .gate
+            .borrow()
+            .stale_of(&resource)
+            .filter(|_| info.verb == "list" && query.get("resourceVersion") == "0");
         if let Some(revision) = stale {
             let selected = |name| Some(query.get(name)).filter(|selector| !selector.is_empty());
             let old = keelstone_client::Query::new()
@@ -168,7 +178,7 @@ impl Run {
             // Another write may have overtaken this one.
             let point = journal.next_write(&info.verb, &target);
             journal.note_write(Write { point: point.clone(), key, before, after: self.cluster.revision() });
-            if let Some(fault) = journal.take_fault(&point, &[Kind::Stale, Kind::Failover]) {
+            if let Some(fault) = journal.take_fault(&point, &[Kind::Stale, Kind::Lag, Kind::Failover]) {
                 journal.scheduled.push((fault, before));
             }
             let fault = journal.take_fault(&point, &[Kind::Kill, Kind::LostAnswer]);

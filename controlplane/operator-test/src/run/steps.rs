@@ -192,9 +192,10 @@ impl Run {
                 self.journal().watching.clear();
                 self.gate.send_modify(|gate| {
                     gate.stale = Some(revision);
+                    gate.lagging = (fault.kind == Kind::Lag).then(|| fault.at.main_resource().into());
                     gate.failovers += usize::from(fault.kind == Kind::Failover);
                 });
-                if fault.kind == Kind::Stale {
+                if fault.kind != Kind::Failover {
                     self.command(Command::Restart);
                 }
             }

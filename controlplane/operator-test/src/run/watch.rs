@@ -27,7 +27,7 @@ use crate::{
 
 impl Run {
     pub async fn watch(self: Arc<Self>, Call { query, resource, request, .. }: Call) -> Response<Body> {
-        let stale = self.gate.borrow().stale.filter(|_| !self.job.spec.ignores(&resource));
+        let stale = self.gate.borrow().stale_of(&resource).filter(|_| !self.job.spec.ignores(&resource));
         let from: i64 = query.get("resourceVersion").parse().unwrap_or(0);
         if stale.is_some() && from == 0 && query.flag("sendInitialEvents") {
             // As a server without streaming lists answers. The client falls back on a list, which may be old.
