@@ -53,6 +53,8 @@ enum Command {
     SupportBundle(status::bundle::BundleArguments),
     /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
     Kill(up::KillArguments),
+    /// Partitions the cluster that `up` started, slows its links or disks, and heals it (docs/guides/faults.md).
+    Fault(up::fault::FaultArguments),
     /// Fills a directory for KUBEBUILDER_ASSETS, so that Go tests with controller-runtime's envtest run on Keelstone, and prints it.
     Envtest(envtest::EnvtestArguments),
     /// Searches for faults under which an operator goes wrong, on throwaway clusters. The exit code is 1 after a finding, and
@@ -123,6 +125,9 @@ enum Command {
     /// Carries out one plan; started by `keelstone test`.
     #[command(hide = true)]
     TestRun,
+    /// Delays the packets that are sent to a device; started by `keelstone fault`.
+    #[command(hide = true)]
+    DelayPackets { device: String, delay_ms: u64 },
     /// Ends the pods of this node; run by systemd at a shutdown.
     #[command(hide = true)]
     StopPods,
@@ -208,6 +213,8 @@ fn dispatch() -> u8 {
         Command::Dashboard(arguments) => run(status::dashboard::run(arguments)),
         Command::SupportBundle(arguments) => run(status::bundle::run(arguments)),
         Command::Kill(arguments) => up::kill(&arguments),
+        Command::Fault(arguments) => up::fault::run(arguments),
+        Command::DelayPackets { device, delay_ms } => run(up::fault::delay_packets(&device, delay_ms)),
         Command::Envtest(arguments) => envtest::run(&arguments),
         Command::Test(arguments) => run(commands::test::run(arguments)),
         Command::TestRun => run(commands::test::run_one()),

@@ -148,6 +148,15 @@ impl ClusterStatus {
         self.nodes = Some(nodes);
     }
 
+    /// Adds the faults that `keelstone fault` has injected.
+    pub fn add_faults(&mut self, faults: &[impl ToString], installation: &Installation) {
+        let faults: Vec<_> = faults.iter().map(ToString::to_string).collect();
+        if let Some(problem) = problems::of_faults(&faults, installation) {
+            self.health = self.health.max(problem.reason.health());
+            self.problems.insert(0, problem);
+        }
+    }
+
     /// Of the views of several masters, the one with the greatest rank is the nearest to the truth: it is from the side of
     /// a partition that has the quorum.
     pub fn rank(&self) -> (bool, usize) {

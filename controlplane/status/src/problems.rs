@@ -25,8 +25,11 @@ pub struct Problem {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reason {
+    /// Before all others, because it is their likely cause.
+    FaultInjected,
     QuorumLost,
     NoLeader,
+    NetworkTooSlow,
     StoreFull,
     StateDiffers,
     MasterLost,
@@ -45,7 +48,7 @@ pub enum Reason {
 impl Reason {
     pub(crate) fn health(self) -> Health {
         match self {
-            Self::QuorumLost | Self::NoLeader | Self::StoreFull => Health::Unavailable,
+            Self::QuorumLost | Self::NoLeader | Self::NetworkTooSlow | Self::StoreFull => Health::Unavailable,
             _ => Health::Degraded,
         }
     }
@@ -126,6 +129,11 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
 }
 
 fn of_report(name: &str, report: &Report, installation: &Installation, add: Add) {
+    if report.too_distant {
+        let advice = "A nearer master takes over, if there is one. `ping` between masters must show less than 200 ms.";
+        let message = format!("the others answer the leader {name} too late: nothing can be changed");
+        add(Reason::NetworkTooSlow, message, advice.into());
+    }
     let (used, quota) = (report.store_bytes, report.quota_bytes);
     if quota > 0 && used >= quota / 100 * QUOTA_PERCENT_MAX {
         let advice =
@@ -178,6 +186,16 @@ pub(crate) fn of_nodes(nodes: &Nodes) -> Option<Problem> {
         master: String::new(),
         message: format!("{count} of {} nodes not ready: {}{more}", nodes.count, nodes.not_ready.join(", ")),
         advice: format!("`kubectl describe node {first}` shows why."),
+    })
+}
+
+pub(crate) fn of_faults(faults: &[String], installation: &Installation) -> Option<Problem> {
+    let Installation::Up(dir) = installation else { return None };
+    (!faults.is_empty()).then(|| Problem {
+        reason: Reason::FaultInjected,
+        master: String::new(),
+        message: format!("injected by hand: {}", faults.join("; ")),
+        advice: format!("`keelstone fault heal --dir {}` ends that, and the problems that it causes.", shell_word(dir)),
     })
 }
 

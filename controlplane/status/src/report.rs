@@ -13,6 +13,8 @@ pub struct Report {
     pub uptime_seconds: u64,
     pub leads_scheduler: bool,
     pub leads_controllers: bool,
+    /// It leads the store, and the round trip to a quorum is too long for writes.
+    pub too_distant: bool,
     pub store_bytes: u64,
     /// 0: no quota.
     pub quota_bytes: u64,

@@ -55,7 +55,10 @@ fn the_text_names_each_problem_and_its_next_command() {
     let names: Vec<String> = (0..=NODES_NAMED_MAX).map(|n| format!("w{n}")).collect();
     ailing.add_nodes(names.iter().map(|name| (name.as_str(), false)));
     let full = status(Installation::Other, "m1", vec![master("m1", json!({"alarms": ["NOSPACE"]}))]);
-    let all = [healthy, without("m2", &["m1"]), without("m1", &["m1"]), without("m2", &["m1", "m3"]), ailing, full];
+    let mut slow = status(Installation::Other, "m1", vec![master("m1", json!({"tooDistant": true}))]);
+    slow.add_faults(&["packets from m1 to m2 take 300 ms longer"], &Installation::Up("run".into()));
+    let all =
+        [healthy, without("m2", &["m1"]), without("m1", &["m1"]), without("m2", &["m1", "m3"]), ailing, full, slow];
     let text = all.map(|status| status.to_string()).join("\n===\n\n");
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/status.txt");
     if std::env::var_os("UPDATE").is_some() {

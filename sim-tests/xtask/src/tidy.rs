@@ -45,6 +45,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("apiserver", &["machinery", "pki", "cel", "custom", "storage", "registry", "resources", "access", "store-client"]),
     ("plugin-api", &[]),
     ("programs", &[]),
+    ("link", &[]),
     ("placement", &[]),
     ("agent", &["machinery", "pki", "client", "placement", "plugin-api", "programs"]),
     ("proxy", &["machinery", "client", "programs"]),

@@ -17,6 +17,7 @@ mod contain;
 mod disk;
 mod env;
 pub mod fault;
+mod file_hooks;
 mod followed_files;
 mod following;
 mod grpc;
@@ -33,6 +34,7 @@ mod tls;
 pub use contain::{contain, contained, Panicked};
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode};
 pub use env::{Env, WallClock};
+pub use file_hooks::FileHooks;
 pub use followed_files::{follow_files, unusable_file, FileContents};
 pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES_INTERVAL};
 #[cfg(madsim)]

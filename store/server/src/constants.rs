@@ -139,7 +139,7 @@ pub const HEARTBEATS_PER_ELECTION_MIN: u64 = 5;
 
 /// How long a member that joins a running cluster tries to reach it before its start fails.
 pub const JOIN_TIME_MAX: Duration = Duration::from_secs(30);
-/// How often a member checks whether the cluster has removed it.
+#[deprecated(since = "0.2.0", note = "a member learns of its removal without polling")]
 pub const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Upper bounds of the request-duration histogram, in seconds.

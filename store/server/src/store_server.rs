@@ -12,7 +12,7 @@ use crate::{
     listeners::{client_listener::ClientListener, peer_listener},
     member::{Member, ServiceLimits},
     members::{identity, peer_probe, quorum, replaced_state},
-    metered::{MeteredDisk, MeteredEngine, MeteredListener, MeteredNet, Meters},
+    metered::{MeteredEngine, MeteredListener, MeteredNet, Meters},
     running::RunningStore,
     upkeep::{auto_compaction, retention, space},
     StoreConfig, StoreError,
@@ -132,9 +132,8 @@ fn noted(env: &Env, config: &StoreConfig, is_damage: bool, error: StoreError) ->
 
 /// The world of the log, measured.
 fn metered(env: &Env, meters: &Arc<Meters>) -> Env {
-    let disk = MeteredDisk { disk: Arc::clone(env.disk()), meters: Arc::clone(meters) };
     let net = MeteredNet { net: Arc::clone(env.net()), traffic: Arc::clone(&meters.peers) };
-    env.with_disk(Arc::new(disk)).with_net(Arc::new(net))
+    env.with_file_hooks(meters.clone()).with_net(Arc::new(net))
 }
 
 /// The TLS configurations, read once.
@@ -192,15 +191,10 @@ fn advertised(config: &StoreConfig, client_address: &str, client_port: u16) -> V
 
 /// Notices that the cluster has removed this member: then it ends.
 async fn end_once_removed(member: Arc<Member>) {
-    loop {
-        if member.raft.status().removed {
-            member.stopping.cancel();
-        }
-        tokio::select! {
-            biased;
-            () = member.stopping.cancelled() => return,
-            () = tokio::time::sleep(REMOVAL_POLL_INTERVAL) => {}
-        }
+    let mut status = member.raft.status_watch();
+    let is_removed = async { status.wait_for(|status| status.removed).await.is_ok() };
+    if member.stopping.run_until_cancelled(is_removed).await == Some(true) {
+        member.stopping.cancel();
     }
 }
 

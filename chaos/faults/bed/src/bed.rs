@@ -7,6 +7,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use keelstone_link::{Delay, Link};
+
 use crate::{
     clock,
     constants::{client_address, host_address, BRIDGE, CLIENTS_MAX, DISK_BYTES, HOSTS_MAX},
@@ -15,7 +17,6 @@ use crate::{
     firewall::Firewall,
     host::Host,
     isolation::require,
-    link::{Delay, Link},
     mounts::Mounts,
     shell, Failure, Outcome,
 };
@@ -91,6 +92,18 @@ impl Bed {
             .position(|h| h.name == name)
             .ok_or_else(|| Failure::impossible(format!("no host {name}")))?;
         shell(&["ip", "link", "set", &port_name(i), if is_up { "up" } else { "down" }]).map(drop)
+    }
+
+    /// Takes the network away, so that the run can make another bed.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn remove(self) -> Outcome<()> {
+        for (i, host) in self.hosts.iter().enumerate() {
+            shell(&["ip", "link", "del", &port_name(i)])?;
+            shell(&["ip", "netns", "del", &host.name])?;
+        }
+        shell(&["ip", "link", "del", BRIDGE]).map(drop)
     }
 
     pub fn firewall(&self) -> MutexGuard<'_, Firewall> {

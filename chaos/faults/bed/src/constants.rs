@@ -2,6 +2,8 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
+pub use keelstone_link::LINK_FRAMES_MAX;
+
 /// The bridge's own end: the suite's clients reach the hosts through it.
 pub const BRIDGE: &str = "br0";
 /// The first three bytes of every address of the bed. The network is private to the run.
@@ -22,8 +24,6 @@ pub const FULL_LEFT_BYTES: u64 = 64 << 10;
 pub const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 /// How often a condition is looked at again.
 pub const POLL: Duration = Duration::from_millis(50);
-/// Frames that wait in a delayed link; more are dropped, as by a full queue of a router.
-pub const LINK_FRAMES_MAX: usize = 4_096;
 
 /// The address of the `i`th host, from 0.
 pub fn host_address(i: usize) -> Ipv4Addr {

@@ -15,12 +15,13 @@ use nix::{
 };
 use tokio::process::{Child, Command};
 
+use keelstone_link::{Delay, Link};
+
 use crate::{
     clock,
     constants::{POLL, STOP_TIME_MAX},
     disk::Disk,
     faulty::FaultyDisk,
-    link::{Delay, Link},
     mounts::Mounts,
     shell, Failure, Outcome,
 };

@@ -9,10 +9,15 @@ use keelstone_agent::{
     Agent, AgentClock, AgentConfig, Capacity, Settings,
 };
 use keelstone_client::Client;
-use keelstone_env::Env;
+use keelstone_env::{Env, TlsFiles};
+use keelstone_pki::{Authority, Request};
 
-use super::{asked_to_stop, credentials};
-use crate::Failure;
+use super::{asked_to_stop, credentials, PkiFolder};
+use crate::{
+    kubeconfig::Credentials,
+    pki::{self, subjects},
+    Failure,
+};
 
 /// The second byte of the first nodes' pods; 250 nodes have it in common.
 const FIRST_PODS: u32 = 100;
@@ -32,6 +37,10 @@ pub struct HollowArguments {
     /// An administrator's kubeconfig, which all nodes use.
     #[arg(long)]
     kubeconfig: PathBuf,
+    /// A directory with the cluster's ca.crt and ca.key. Each node then gets a certificate and connections of its own, and
+    /// is authorized and throttled as a real node is; the kubeconfig only names the masters.
+    #[arg(long)]
+    pki_dir: Option<PathBuf>,
     #[command(flatten)]
     each: HollowNodes,
 }
@@ -59,14 +68,27 @@ pub struct HollowNodes {
 pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
     let (env, credentials) = (Env::os(), credentials(&arguments.kubeconfig)?);
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
+    let authority = match arguments.pki_dir.as_deref().map(PkiFolder) {
+        Some(pki) => Some(Authority::new(&pki.text("ca.crt")?, &pki.text("ca.key")?)?),
+        None => None,
+    };
     for number in 0..arguments.nodes {
-        if number < CLIENTS_MAX {
+        if let Some(authority) = &authority {
+            let own = as_node(&credentials, authority, &arguments.each.name(number))?;
+            clients.push(own.agent_client(&env, LEASE_RENEW_PERIOD)?);
+        } else if number < CLIENTS_MAX {
             clients.push(credentials.agent_client(&env, LEASE_RENEW_PERIOD)?);
         }
-        agents.push(arguments.each.start(&env, number, clients[(number % CLIENTS_MAX) as usize].clone()).await?);
+        agents.push(arguments.each.start(&env, number, clients[number as usize % clients.len()].clone()).await?);
     }
     tracing::info!(nodes = arguments.nodes, "the nodes pretend to run pods");
     asked_to_stop().await
+}
+
+fn as_node(credentials: &Credentials, authority: &Authority, name: &str) -> Result<Credentials, Failure> {
+    let ((key, request), now_s) = (subjects::node(name).new_request()?, Env::os().unix_time_s());
+    let certificate = pki::sign(authority, &Request::from_pem(request.as_bytes())?, now_s, now_s + pki::VALID_S)?;
+    Ok(Credentials { certificate, key, files: TlsFiles::default(), ..credentials.clone() })
 }
 
 impl Default for HollowNodes {
@@ -76,6 +98,10 @@ impl Default for HollowNodes {
 }
 
 impl HollowNodes {
+    fn name(&self, number: u32) -> String {
+        format!("{}{number}", self.prefix)
+    }
+
     pub async fn start(&self, env: &Env, number: u32, client: Client) -> Result<Agent, Failure> {
         let pods = format!("10.{}.{}", FIRST_PODS + number / NODES_A_BYTE, number % NODES_A_BYTE);
         let runtime = Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), &pods));
@@ -84,7 +110,7 @@ impl HollowNodes {
 }
 
 fn config(arguments: &HollowNodes, number: u32, pods: &str) -> AgentConfig {
-    let name = format!("{}{number}", arguments.prefix);
+    let name = arguments.name(number);
     let labels = [
         ("kubernetes.io/hostname", name.as_str()),
         ("kubernetes.io/os", "linux"),

@@ -130,6 +130,9 @@ pub struct ServerArguments {
     /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
+    /// The folder of `keelstone up`, whose injected faults this master follows.
+    #[arg(long, hide = true)]
+    faults_of: Option<PathBuf>,
     #[command(flatten)]
     skew: skew::SkewArguments,
 }
@@ -147,7 +150,7 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
     let machine = skew::Machine { role: Role::Master, folder: &arguments.data_dir, masters: others, tls };
     machine.check_start(&arguments.skew).await?;
-    let env = Env::os();
+    let (env, faults) = up::fault::follow(Env::os(), arguments.faults_of.as_deref(), &arguments.name)?;
     let token_keys = arguments.tokens.follow(&env, &PkiFolder(&arguments.pki_dir))?;
     let open = |address| crate::virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
     let mut virtual_ip = arguments.virtual_ip.map(open).transpose()?;
@@ -187,8 +190,8 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
         keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
     }
     let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
-    let monitor =
-        monitor::start(settings, &master, uploading.as_ref().map(|uploading| uploading.offsite.clone())).await;
+    let offsite = uploading.as_ref().map(|uploading| uploading.offsite.clone());
+    let monitor = monitor::start(settings, &master, offsite, faults).await;
     state.discard_damaged().await;
     skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");

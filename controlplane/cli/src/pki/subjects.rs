@@ -36,10 +36,13 @@ pub fn master(name: &str, address: IpAddr, hosts: &[String]) -> Vec<Subject> {
     vec![server(Authority::Api, name), server(Authority::Store, &format!("{name}-store"))]
 }
 
+pub fn node(name: &str) -> Subject {
+    client(Authority::Api, name, &format!("system:node:{name}"), "system:nodes")
+}
+
 pub fn worker(name: &str, address: IpAddr) -> Vec<Subject> {
-    let node = client(Authority::Api, name, &format!("system:node:{name}"), "system:nodes");
     vec![
-        Subject { alt_names: vec![address.to_string(), name.to_owned()], ..node },
+        Subject { alt_names: vec![address.to_string(), name.to_owned()], ..node(name) },
         client(Authority::Api, &services_file(name), "system:kube-proxy", &format!("{WORKER_GROUP_PREFIX}{name}")),
         client(Authority::Api, &ingress_file(name), &format!("{INGRESS_USER_PREFIX}{name}"), "keelstone:ingress"),
     ]

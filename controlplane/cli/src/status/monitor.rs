@@ -26,6 +26,7 @@ use tokio::{
 };
 
 use super::report::Reporter;
+use crate::up::fault::FollowedFaults;
 
 /// A master that takes longer to answer counts as down.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(800);
@@ -48,13 +49,19 @@ struct Monitor {
     settings: Settings,
     raft: RaftNode,
     store: StoreGauges,
+    faults: FollowedFaults,
     /// Held while the members are asked.
     asking: tokio::sync::Mutex<()>,
     latest: Mutex<Option<(Instant, Arc<ClusterStatus>)>>,
 }
 
 /// Returns the task that tells of changes. A master that stops aborts it first, and so reports nothing of its own end.
-pub async fn start(settings: Settings, master: &Master, offsite: Option<Arc<Offsite>>) -> JoinHandle<()> {
+pub async fn start(
+    settings: Settings,
+    master: &Master,
+    offsite: Option<Arc<Offsite>>,
+    faults: FollowedFaults,
+) -> JoinHandle<()> {
     let (env, raft) = (Env::os(), master.store().raft().clone());
     let reporter = Arc::new(Reporter::new(settings.clone(), master, offsite));
     reporter.read_files().await;
@@ -69,7 +76,8 @@ pub async fn start(settings: Settings, master: &Master, offsite: Option<Arc<Offs
     let api = InProcess::<_, Full<Bytes>>::new(master.api().local_service(User::api_server()));
     let events = EventRecorder::new(&Client::new(env.clone(), api), "keelstone", &settings.name);
     let store = master.store().gauges();
-    let monitor = Arc::new(Monitor { settings, raft, store, asking: Default::default(), latest: Mutex::default() });
+    let monitor =
+        Arc::new(Monitor { settings, raft, store, faults, asking: Default::default(), latest: Mutex::default() });
     master.api().show_control_plane(monitor.clone());
     let scraped = monitor.clone();
     master.api().report(move || scraped.latest().map(|(_, status)| metrics(&status)).unwrap_or_default());
@@ -86,7 +94,9 @@ impl Monitor {
         if let Some((_, status)) = self.latest().filter(|(made, _)| made.elapsed() < STATUS_REUSE_TIME) {
             return status;
         }
-        let status = Arc::new(ClusterStatus::of(self.observe().await));
+        let mut status = ClusterStatus::of(self.observe().await);
+        status.add_faults(&self.faults.borrow(), &self.settings.installation);
+        let status = Arc::new(status);
         *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), status.clone()));
         status
     }

@@ -9,6 +9,7 @@ use std::{
 use keelstone_env::Env;
 use keelstone_master::Master;
 use keelstone_offsite::Offsite;
+use keelstone_raft::RaftNode;
 use keelstone_status::{Backup, Certificate, Report};
 use keelstone_store_server::StoreGauges;
 use nix::sys::statvfs::statvfs;
@@ -20,6 +21,7 @@ pub struct Reporter {
     settings: Settings,
     started: Instant,
     store: StoreGauges,
+    raft: RaftNode,
     leadership: Box<dyn Fn() -> [bool; 2] + Send + Sync>,
     offsite: Option<Arc<Offsite>>,
     /// Read beside the reports, which must not wait for a disk.
@@ -36,7 +38,8 @@ struct Files {
 impl Reporter {
     pub fn new(settings: Settings, master: &Master, offsite: Option<Arc<Offsite>>) -> Self {
         let (store, leadership) = (master.store().gauges(), Box::new(master.leadership()));
-        Self { settings, started: Instant::now(), store, leadership, offsite, files: Mutex::default() }
+        let raft = master.store().raft().clone();
+        Self { settings, started: Instant::now(), store, raft, leadership, offsite, files: Mutex::default() }
     }
 
     pub async fn read_files(&self) {
@@ -58,6 +61,7 @@ impl Reporter {
         report.address.clone_from(&self.settings.address);
         report.uptime_seconds = self.started.elapsed().as_secs();
         [report.leads_scheduler, report.leads_controllers] = (self.leadership)();
+        report.too_distant = self.raft.is_too_distant();
         (report.store_bytes, report.quota_bytes) = self.store.space();
         report.disk_free_bytes = files.disk_free_bytes;
         (report.writes, report.write_seconds) = (writes, write_time.as_secs_f64());

@@ -9,6 +9,7 @@ use nix::{sys::signal::Signal, unistd::geteuid};
 
 use super::{
     cluster::{containerd_name, ingress_name, Cluster},
+    fault,
     network::{self, Network},
     process::Processes,
     spec::{ClusterRequest, ClusterSpec, Timings, MASTERS_MAX, WORKERS_MAX},
@@ -86,7 +87,7 @@ pub fn has_cluster(dir: &Path) -> bool {
     matches!(ClusterSpec::load(dir), Ok(Some(_)))
 }
 
-fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Failure> {
+pub(super) fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Failure> {
     let none = || Failure::Usage(format!("there is no cluster in {}; `keelstone up` makes one", dir.display()));
     let dir = dir.canonicalize().map_err(|_| none())?;
     let spec = ClusterSpec::load(&dir)?.ok_or_else(none)?;
@@ -139,6 +140,10 @@ pub async fn up(arguments: UpArguments) -> Result<(), Failure> {
     cluster.make_certificates()?;
     cluster.write_kubeconfigs()?;
     cluster.start_all()?;
+    if fault::keep(&cluster.dir)? {
+        println!("The cluster may not become ready under these faults; `keelstone fault heal` ends them.");
+        return Ok(());
+    }
     cluster.wait_ready().await?;
     cluster.say_what_next(begun);
     Ok(())
@@ -196,6 +201,9 @@ fn no_network(why: std::io::Error) {
 
 pub fn down(arguments: &ClusterArguments) -> Result<(), Failure> {
     let (dir, spec, processes) = existing(&arguments.dir)?;
+    if let Err(Failure::Usage(why) | Failure::Failed(why)) = fault::remove_all(&dir) {
+        eprintln!("keelstone: the injected faults stay: {why}");
+    }
     let names = processes.names();
     let (containerds, others): (Vec<String>, Vec<String>) =
         names.into_iter().partition(|name| spec.workers.iter().any(|w| containerd_name(&w.name) == *name));

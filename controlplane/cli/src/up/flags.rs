@@ -4,6 +4,7 @@ use keelstone_agent::containerd;
 
 use super::{
     cluster::{containerd_of, Cluster},
+    fault::MASTER_FLAG,
     ipv6,
     spec::{MasterSpec, WorkerSpec},
 };
@@ -21,6 +22,7 @@ impl Cluster {
             ("--name", master.name.clone()),
             ("--data-dir", self.path(&master.name)),
             ("--pki-dir", self.path("pki")),
+            (MASTER_FLAG, self.dir.display().to_string()),
             ("--listen", format!("{host}:{}", master.api_port)),
             ("--listen-store-client", format!("{host}:{}", master.store_client_port)),
             ("--initial-cluster", self.spec.initial_cluster()),

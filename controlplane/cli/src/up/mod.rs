@@ -1,8 +1,9 @@
-//! A whole cluster on one machine: `up`, `down`, `status`, `kill`.
+//! A whole cluster on one machine: `up`, `down`, `status`, `kill`, `fault`.
 
 mod cluster;
 mod commands;
 mod credentials;
+pub mod fault;
 mod flags;
 mod ipv6;
 mod network;

@@ -116,7 +116,7 @@ fn routes(list: &str) -> Vec<Range> {
 }
 
 /// The name of a cluster's bridge and of its table in the packet filter.
-fn names(dir: &Path) -> (String, String) {
+pub fn names(dir: &Path) -> (String, String) {
     let tag = containerd::tag(dir);
     (format!("ks{tag}"), format!("keelstone-{tag}"))
 }

@@ -10,7 +10,6 @@ use std::sync::{atomic::AtomicU64, Arc};
 
 use keelstone_metrics::Histogram;
 
-pub(crate) use disk::MeteredDisk;
 pub(crate) use engine::MeteredEngine;
 pub(crate) use links::Links;
 pub(crate) use net::{MeteredListener, MeteredNet};

@@ -1,9 +1,10 @@
-//! A host's cable with a delay: its network card is a TAP device whose frames this process carries to a second TAP
-//! device on the bridge, as late as asked. (The kernel here has no netem.) Order is kept, as on one cable.
+//! A network link with a delay, for kernels without netem too: this process carries the frames of a TAP device on, as
+//! late as asked and in their order. The chaos bed and `keelstone fault` use it.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it makes devices of the kernel
 
 use std::{
     fs::{File, OpenOptions},
-    io::{Read, Write},
+    io::{self, Read, Write},
     os::{fd::AsRawFd, unix::fs::OpenOptionsExt},
     sync::{
         atomic::{AtomicU64, Ordering},
@@ -19,12 +20,13 @@ use tokio::{
     time::{sleep_until, Instant},
 };
 
-use crate::{constants::LINK_FRAMES_MAX, Outcome};
-
+/// Frames that wait in a delayed link; more are dropped, as by a full queue of a router.
+pub const LINK_FRAMES_MAX: usize = 4_096;
 const TUNSETIFF: libc::c_ulong = 0x4004_54ca;
 /// Frames with their Ethernet headers and nothing before them.
 const FLAGS: libc::c_short = 0x0002 | 0x1000;
-const FRAME_BYTES_MAX: usize = 2_048;
+/// The largest packet, which the loopback device does send, with its Ethernet header.
+const FRAME_BYTES_MAX: usize = (64 << 10) + 14;
 
 /// How late frames are, changed while they flow.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +42,7 @@ impl Delay {
     }
 }
 
-/// The two devices and the tasks between them, which end with it.
+/// The devices and the tasks between them, which end with it.
 #[derive(Debug)]
 pub struct Link {
     tasks: Vec<JoinHandle<()>>,
@@ -60,15 +62,24 @@ impl Link {
     ///
     /// # Errors
     /// There is no /dev/net/tun, or no right to it.
-    pub fn make(host_side: &str, bridge_side: &str, delay: &Delay) -> Outcome<Self> {
+    pub fn make(host_side: &str, bridge_side: &str, delay: &Delay) -> io::Result<Self> {
         let (host, bridge) = (Arc::new(tap(host_side)?), Arc::new(tap(bridge_side)?));
         let tasks = [carry(host.clone(), bridge.clone(), delay.clone()), carry(bridge, host, delay.clone())];
         Ok(Self { tasks: tasks.into_iter().flatten().collect() })
     }
+
+    /// Makes one device, which receives each frame that was sent to it once the delay has passed.
+    ///
+    /// # Errors
+    /// As [`Link::make`].
+    pub fn loopback(name: &str, delay: &Delay) -> io::Result<Self> {
+        let device = Arc::new(tap(name)?);
+        Ok(Self { tasks: carry(device.clone(), device, delay.clone()).into() })
+    }
 }
 
 #[allow(unsafe_code)]
-fn tap(name: &str) -> Outcome<AsyncFd<File>> {
+fn tap(name: &str) -> io::Result<AsyncFd<File>> {
     let options = libc::O_NONBLOCK;
     let file = OpenOptions::new().read(true).write(true).custom_flags(options).open("/dev/net/tun")?;
     // `struct ifreq`: a name of 16 bytes, then flags, 40 bytes in all.
@@ -77,23 +88,22 @@ fn tap(name: &str) -> Outcome<AsyncFd<File>> {
     request[16..18].copy_from_slice(&FLAGS.to_ne_bytes());
     // SAFETY: the descriptor is open, and the request is as large as `struct ifreq`.
     if unsafe { libc::ioctl(file.as_raw_fd(), TUNSETIFF, request.as_mut_ptr()) } != 0 {
-        return Err(std::io::Error::last_os_error().into());
+        return Err(io::Error::last_os_error());
     }
     // SAFETY: the file is owned by what is returned, and a `File` has one descriptor for its life.
-    unsafe { AsyncFd::register(file) }.map_err(|e| std::io::Error::from(e).into())
+    unsafe { AsyncFd::register(file) }.map_err(io::Error::from)
 }
 
 /// Two tasks: one reads and stamps, one waits and writes.
 fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay) -> [JoinHandle<()>; 2] {
     let (sender, mut receiver) = mpsc::channel::<(Instant, Vec<u8>)>(LINK_FRAMES_MAX);
     let read = tokio::spawn(async move {
+        let mut frame = vec![0; FRAME_BYTES_MAX];
         loop {
             let Ok(mut ready) = from.readable().await else { return };
-            let mut frame = vec![0; FRAME_BYTES_MAX];
             // Errors of a device that is down pass.
             if let Ok(Ok(length)) = ready.try_io(|fd| fd.get_ref().read(&mut frame)) {
-                frame.truncate(length);
-                let _ = sender.try_send((Instant::now() + delay.get(), frame));
+                let _ = sender.try_send((Instant::now() + delay.get(), frame[..length].to_vec()));
             }
         }
     });
