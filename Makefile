@@ -233,9 +233,9 @@ e2e: deps build-chaos ## every kubectl that is found against a real cluster, wit
 e2e-short: deps build-chaos ## the oldest and the newest of them, with pods as processes, as in `make test`
 	$(call with-kubectl,kubectl-e2e --oldest-and-newest)
 
-TABLES ?= kinds workloads dual-stack helm database
+TABLES ?= kinds workloads dual-stack faults helm database
 
-e2e-long: deps build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack helm database" (root, Go)
+e2e-long: deps build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack faults helm database" (root, Go)
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
@@ -445,6 +445,16 @@ bench-failover: deps ## fail-over beside three masters of Kubernetes (QUICK=1: t
 		$(CARGO_TARGET_DIR)/release/keelstone-chaos bench failover-table --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd \
 		--revision $(REVISION) --folder $(DIR)/failover \
 		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/performance.md)) $(FLAGS)
+
+# Runs the benchmark $1 of keelstone-chaos beside Kubernetes.
+beside-kubernetes = $(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
+	$(BIN)/keelstone-chaos bench $(1) --keelstone $(PACKED) --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd --folder $(DIR)/$(1) $(FLAGS)
+
+bench-partitions: deps build-chaos $(if $(PROGRAM),,release) ## availability and staleness under partitions beside Kubernetes; charts and CSV in run/partitions (root, Go)
+	@$(call beside-kubernetes,partitions)
+
+bench-scale: deps build-chaos $(if $(PROGRAM),,release) ## pods a second, memory and rest beside Kubernetes: FLAGS='--masters 3 --nodes 40 --pods 3000 --baseline PROGRAM' (root, Go)
+	@$(call beside-kubernetes,scale)
 
 bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
 	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture

@@ -140,14 +140,9 @@ enum Bench {
         default_timings: bool,
     },
     /// Many hollow nodes and pods: how fast they run, and what the masters use, on a cluster of its own.
-    Scale {
-        #[arg(long, default_value_t = 1)]
-        masters: u32,
-        #[arg(long, default_value_t = 1_000)]
-        nodes: u32,
-        #[arg(long, default_value_t = 30_000)]
-        pods: u32,
-    },
+    Scale(bench::ScaleArguments),
+    /// Availability, and the staleness of reads and watches, under partitions of three masters; as charts and as CSV.
+    Partitions(bench::PartitionsArguments),
     /// Time from `keelstone up` of a new cluster to the first list of nodes; memory of its idle masters.
     Up,
 }
@@ -224,9 +219,13 @@ fn bench(arguments: BenchArguments) -> Outcome<()> {
             let _work = isolation::enter()?;
             block_on(bench::losses(&keelstone, &arguments.runtime, rounds, default_timings))
         }
-        Some(Bench::Scale { masters, nodes, pods }) => {
-            let _work = isolation::enter()?;
-            block_on(bench::scale(&keelstone, masters, nodes, pods))
+        Some(Bench::Scale(scale)) => {
+            let work = isolation::enter()?;
+            block_on(until_interrupted(bench::scale(&keelstone, &scale, work.path())))
+        }
+        Some(Bench::Partitions(partitions)) => {
+            let work = isolation::enter()?;
+            block_on(until_interrupted(bench::partitions(&keelstone, &partitions, work.path())))
         }
         Some(Bench::Up) => {
             let _work = isolation::enter()?;

@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods)] // its test starts a browser
 
 mod charts;
+pub mod partitions;
 mod scale;
 mod tables;
 mod timeline;
@@ -45,12 +46,13 @@ pub fn page(about: &About, lines: &[Line], verdict: &Verdict, extras: &[Extra]) 
         section("What each kind of fault cost", &tables::summaries(&figures::summaries(&faults))),
         section("Every fault", &tables::faults(&faults)),
     ];
-    let style = include_str!("style.css");
+    document(&format!("{}: {}", about.title, verdict.word()), &parts.join("\n"))
+}
+
+fn document(title: &str, body: &str) -> String {
+    let (title, style) = (escape(title), include_str!("style.css"));
     format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{}: {}</title><style>{style}</style></head>\n<body>\n{}\n</body></html>\n",
-        escape(&about.title),
-        verdict.word(),
-        parts.join("\n")
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title><style>{style}</style></head>\n<body>\n{body}\n</body></html>\n"
     )
 }
 

@@ -8,7 +8,7 @@ use crate::record::{Class, Line, NEMESIS};
 const AFTERMATH_US: u64 = 10_000_000;
 
 /// One fault.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultFigures {
     pub nemesis: String,
     pub told: String,

@@ -4,6 +4,7 @@ mod api;
 mod failover;
 mod failover_table;
 mod losses;
+mod partitions;
 mod scale;
 mod up;
 
@@ -13,7 +14,8 @@ pub use api::api;
 pub use failover::failover;
 pub use failover_table::{failover_table, FailoverTableArguments};
 pub use losses::losses;
-pub use scale::scale;
+pub use partitions::{partitions, PartitionsArguments};
+pub use scale::{scale, ScaleArguments};
 pub use up::up;
 
 use crate::{failure::Outcome, own_cluster::with_cluster};

@@ -1,34 +1,67 @@
-//! A cluster of hollow nodes: pods at once, a rolling update, and the masters at rest.
+//! A cluster of hollow nodes: pods at once, a rolling update, and the masters at rest; for each system in turn.
 
 use std::{
-    path::Path,
-    process::Stdio,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
+use clap::Args;
 use http::Method;
-use keelstone_bench::usage::cpu_time;
+use keelstone_bench::{report::Table, usage::cpu_time};
+use keelstone_chaos_bed::{shell, Launch};
 use serde_json::{json, Value};
-use tokio::{process::Command, time::sleep};
+use tokio::time::sleep;
 
 use crate::{
-    cluster::Cluster,
-    constants::{IMAGE, REQUEST_MAX},
+    constants::IMAGE,
     failure::{Failure, Outcome},
-    http_client::{Connection, Endpoint},
-    own_cluster::with_cluster_of,
-    processes::resident_bytes,
+    http_client::Connection,
+    machines::{
+        lease::LEASES,
+        workload::{collection, create, create_namespace, deployments, PROBE},
+        Machines, Peers, Process,
+    },
+    story::items,
 };
 
 const PODS_A_DEPLOYMENT: u32 = 1_000;
 /// For each step.
 const STEP_MAX: Duration = Duration::from_secs(1_800);
-/// After the last step, until the masters count as at rest, and how long they are watched then.
-const REST: Duration = Duration::from_secs(15);
-const WATCHED: Duration = Duration::from_secs(30);
-/// Between two looks. After a slow one the pause is longer: a list of 5,000 nodes costs as much as many pods.
-const LOOK_PAUSE_MIN: Duration = Duration::from_millis(500);
-const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
+/// After the last step, until the masters count as at rest.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+/// A step is polled after this share of its time so far: a list of 5,000 nodes costs as much as many pods.
+const POLL_SHARE: f64 = 0.02;
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
+/// No rate limit, and no exit when an overloaded API server delays the renewal of a Lease.
+const UNTHROTTLED: &[&str] = &[
+    "--kube-api-qps=1000000",
+    "--kube-api-burst=1000000",
+    "--leader-elect-lease-duration=300s",
+    "--leader-elect-renew-deadline=240s",
+];
+
+#[derive(Args)]
+#[command(args_override_self = true)]
+pub struct ScaleArguments {
+    #[command(flatten)]
+    peers: Peers,
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    masters: u8,
+    #[arg(long, default_value_t = 1_000)]
+    nodes: u32,
+    #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(u32).range(1..))]
+    pods: u32,
+    /// For how long the cluster is measured at rest; 0: not at all.
+    #[arg(long, default_value_t = 30)]
+    rest_s: u64,
+    /// Where the logs are kept.
+    #[arg(long, default_value = "run/scale")]
+    folder: PathBuf,
+}
+
+/// A name, a unit and a value.
+type Figure = (&'static str, &'static str, f64);
 
 /// The processor time that the masters and the nodes have used so far.
 struct Used {
@@ -38,140 +71,186 @@ struct Used {
 }
 
 struct Scale {
-    cluster: Cluster,
+    machines: Machines,
     connection: Connection,
-    nodes: u32,
+    nodes: Process,
+    figures: Vec<Figure>,
 }
 
-pub async fn scale(keelstone: &Path, masters: u32, nodes: u32, pods: u32) -> Outcome<()> {
-    let masters = masters.to_string();
-    let flags = ["--masters", &masters, "--workers", "0", "--default-timings"];
-    with_cluster_of(keelstone, "hollow", &flags, |cluster| async move {
-        let log = std::fs::File::create(cluster.dir.join("logs/hollow.log"))?;
-        let mut hollow = Command::new(&cluster.keelstone);
-        hollow.args(["hollow", "--nodes", &nodes.to_string(), "--kubeconfig"]).arg(cluster.super_admin_kubeconfig());
-        // No container of these pods ends, and the nodes share their processors with the masters.
-        hollow.args(["--observe-every-ms", "60000"]);
-        let hollow = hollow.stdin(Stdio::null()).stderr(log).kill_on_drop(true).spawn()?;
-        let pid = hollow.id().unwrap_or(0);
-        let connection = Connection::new(&Endpoint::new(&cluster.super_admin()?)?);
-        let mut scale = Scale { cluster, connection, nodes: pid };
-        scale.nodes(nodes).await?;
-        scale.pods(pods).await?;
-        scale.update().await?;
-        scale.rest().await;
-        drop(hollow);
-        Ok(())
-    })
-    .await
+pub async fn scale(keelstone: &Path, arguments: &ScaleArguments, work: &Path) -> Outcome<()> {
+    let (ScaleArguments { masters, nodes, pods, .. }, mut results) = (arguments, Vec::new());
+    for (system, mut layout) in arguments.peers.systems(keelstone)? {
+        println!("== {system}");
+        layout.masters = (*masters).into();
+        layout.kubernetes.iter_mut().for_each(|kubernetes| kubernetes.candidate_flags = UNTHROTTLED);
+        let machines = Machines::start(layout, &work.join(system), &arguments.folder.join(system)).await?;
+        results.push((system, Scale::measure(machines, arguments).await?));
+    }
+    let mut table = Table::new(results.iter().map(|(system, _)| *system).collect(), String::new());
+    let systems = Vec::from_iter(results.iter().map(|(system, _)| *system)).join(" / ");
+    println!("\n| masters: {masters}, nodes: {nodes}, pods: {pods} | {systems} |\n|---|---|");
+    for (row, (name, unit, _)) in results[0].1.iter().enumerate() {
+        table.add_figure((*name).into(), unit, &Vec::from_iter(results.iter().map(|(_, figures)| figures[row].2)));
+    }
+    Ok(())
+}
+
+/// The nodes call the masters directly, each with a certificate of its own.
+fn start_nodes(machines: &Machines, nodes: u32) -> Outcome<Process> {
+    let (program, pki) = (machines.layout.keelstone.clone(), machines.pki.display());
+    let mut arguments =
+        vec!["hollow".into(), format!("--nodes={nodes}"), format!("--kubeconfig={pki}/admin.kubeconfig")];
+    // No container of these pods ends, and the nodes share their processors with the masters.
+    arguments.push("--observe-every-ms=60000".into());
+    match shell(&[&program.display().to_string(), "hollow", "--help"])?.contains("--pki-dir") {
+        true => arguments.push(format!("--pki-dir={pki}")),
+        false => println!("this release's nodes are administrators, which spares it authorization and flow control"),
+    }
+    Process::start(None, &Launch { program, arguments }, "hollow", &machines.logs)
 }
 
 impl Scale {
+    async fn measure(machines: Machines, arguments: &ScaleArguments) -> Outcome<Vec<Figure>> {
+        let endpoint = machines.endpoint("m1");
+        create_namespace(&endpoint, PROBE).await?;
+        let nodes = start_nodes(&machines, arguments.nodes)?;
+        let mut scale = Self { machines, connection: Connection::new(&endpoint), nodes, figures: Vec::new() };
+        let terms = scale.terms().await?;
+        scale.nodes(arguments.nodes).await?;
+        scale.pods(arguments.pods).await?;
+        scale.update().await?;
+        if arguments.rest_s > 0 {
+            scale.rest(Duration::from_secs(arguments.rest_s)).await;
+        }
+        let changes = scale.terms().await? - terms;
+        scale.figures.push(("changes of leader", "count", changes as f64));
+        scale.nodes.kill().await?;
+        scale.machines.remove().await?;
+        Ok(scale.figures)
+    }
+
     async fn nodes(&mut self, nodes: u32) -> Outcome<()> {
         let before = self.used();
-        self.until("the nodes are ready", "/api/v1/nodes?resourceVersion=0", |list| {
-            let nodes_ready = list["items"].as_array().into_iter().flatten().filter(|node| is_ready(node)).count();
-            (nodes_ready, nodes as usize)
-        })
-        .await?;
+        let ready = |list: &Value| items(list).filter(|node| is_ready(node)).count() as u64;
+        self.until("nodes are ready", "/api/v1/nodes?resourceVersion=0", nodes.into(), ready).await?;
         self.tell(&format!("{nodes} nodes are ready"), &before);
+        self.machines.come_to_rest().await;
         Ok(())
     }
 
     async fn pods(&mut self, pods: u32) -> Outcome<()> {
-        let before = self.used();
-        let deployments = pods.div_ceil(PODS_A_DEPLOYMENT);
-        for number in 0..deployments {
+        let (before, bytes_before) = (self.used(), self.machines.resident_bytes() as f64);
+        for number in 0..pods.div_ceil(PODS_A_DEPLOYMENT) {
             let body = deployment(number, PODS_A_DEPLOYMENT.min(pods - number * PODS_A_DEPLOYMENT));
-            let made = self.connection.send(Method::POST, DEPLOYMENTS, Some(&body), REQUEST_MAX).await;
-            made.success().map_err(Failure::Broken)?;
+            create(&self.connection.endpoint, &deployments(), &body).await?;
         }
-        self.until("all pods run", DEPLOYMENTS, |list| {
-            let ready = |deployment: &Value| deployment["status"]["readyReplicas"].as_u64().unwrap_or(0);
-            let ready: u64 = list["items"].as_array().into_iter().flatten().map(ready).sum();
-            (ready as usize, pods as usize)
-        })
-        .await?;
-        let rate = f64::from(pods) / before.at.elapsed().as_secs_f64();
+        let ready = |list: &Value| items(list).filter_map(|one| one["status"]["readyReplicas"].as_u64()).sum();
+        self.until("pods run", &deployments(), pods.into(), ready).await?;
+        let pods = f64::from(pods);
+        let rate = pods / before.at.elapsed().as_secs_f64();
         self.tell(&format!("{pods} pods run, {rate:.0} a second"), &before);
+        // Events may still be on their way, and are a part of the cost.
+        self.machines.come_to_rest().await;
+        let ([_, masters_s, nodes_s], bytes) = (self.since(&before), self.machines.resident_bytes() as f64);
+        let events = self.get(&format!("{}?limit=1", collection("events"))).await?;
+        self.figures.extend([
+            ("from Deployment to Running", "pods/s", rate),
+            ("masters' processor time for a pod", "ms", 1e3 * masters_s / pods),
+            ("nodes' processor time for a pod", "ms", 1e3 * nodes_s / pods),
+            ("Events for a pod", "count", events["metadata"]["remainingItemCount"].as_f64().unwrap_or(0.0) / pods),
+            ("memory of the largest master", "MB", bytes / 1e6),
+            ("its growth for a pod", "KB", (bytes - bytes_before) / 1e3 / pods),
+        ]);
         Ok(())
     }
 
     /// Replaces all pods of one Deployment.
     async fn update(&mut self) -> Outcome<()> {
-        let before = self.used();
-        let path = format!("{DEPLOYMENTS}/scale-0");
-        let mut deployment = self.connection.get(&path, REQUEST_MAX).await.success().map_err(Failure::Broken)?;
-        deployment["spec"]["template"]["metadata"]["labels"]["version"] = "2".into();
-        let changed = self.connection.send(Method::PUT, &path, Some(&deployment), REQUEST_MAX).await;
+        let (before, path) = (self.used(), format!("{}/scale-0", deployments()));
+        let patch = json!({"spec": {"template": {"metadata": {"labels": {"version": "2"}}}}});
+        let changed = self.connection.send(Method::PATCH, &path, Some(&patch), STEP_MAX).await;
         let changed = changed.success().map_err(Failure::Broken)?;
-        let (generation, replicas) = (changed["metadata"]["generation"].clone(), changed["spec"]["replicas"].clone());
-        self.until("the update ends", &path, |deployment| {
-            let status = &deployment["status"];
-            let is_done = status["observedGeneration"] == generation
-                && ["replicas", "updatedReplicas", "readyReplicas"].iter().all(|count| status[count] == replicas);
-            (usize::from(is_done), 1)
-        })
-        .await?;
+        let (generation, replicas) = (&changed["metadata"]["generation"], &changed["spec"]["replicas"]);
+        let is_done = |status: &Value| {
+            status["observedGeneration"] == *generation
+                && ["replicas", "updatedReplicas", "readyReplicas"].iter().all(|count| status[count] == *replicas)
+        };
+        self.until("updates have ended", &path, 1, |deployment| is_done(&deployment["status"]).into()).await?;
         self.tell(&format!("a rolling update of {replicas} pods"), &before);
+        self.figures.push(("rolling update of one Deployment", "s", before.at.elapsed().as_secs_f64()));
         Ok(())
     }
 
-    async fn rest(&mut self) {
-        sleep(REST).await;
+    async fn rest(&mut self, length: Duration) {
+        sleep(SETTLE_TIME).await;
         let before = self.used();
-        sleep(WATCHED).await;
+        sleep(length).await;
         self.tell("at rest", &before);
+        let [seconds, masters_s, nodes_s] = self.since(&before);
+        self.figures.push(("masters' processor time at rest", "ms/s", 1e3 * masters_s / seconds));
+        self.figures.push(("nodes' processor time at rest", "ms/s", 1e3 * nodes_s / seconds));
     }
 
-    /// Looks at `path` until enough of what `count` counts is there.
-    async fn until(&mut self, what: &str, path: &str, count: impl Fn(&Value) -> (usize, usize)) -> Outcome<()> {
-        let connection = &mut self.connection;
-        let (begun, count) = (Instant::now(), &count);
+    /// The sum of the terms of the store, the scheduler and the controllers.
+    async fn terms(&mut self) -> Outcome<u64> {
+        let mut terms = self.machines.store_leader().await?.term;
+        for name in LEASES {
+            let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}");
+            self.until("leaders are elected", &path, 1, |_| 1).await?;
+            terms += self.get(&path).await?["spec"]["leaseTransitions"].as_u64().unwrap_or(0);
+        }
+        Ok(terms)
+    }
+
+    async fn get(&mut self, path: &str) -> Outcome<Value> {
+        self.connection.get(path, STEP_MAX).await.success().map_err(Failure::Broken)
+    }
+
+    /// Polls `path` until `count` reaches `goal`.
+    async fn until(&mut self, what: &str, path: &str, goal: u64, count: impl Fn(&Value) -> u64) -> Outcome<()> {
+        let (begun, mut shown) = (Instant::now(), Instant::now());
         loop {
             let asked = Instant::now();
-            let (seen, wanted) = match connection.get(path, STEP_MAX).await.success() {
-                Ok(value) => count(&value),
-                Err(why) if begun.elapsed() > STEP_MAX => return Err(Failure::Broken(why)),
-                Err(_) => (0, 1),
+            let progress = match self.get(path).await.map(|value| count(&value)) {
+                Ok(count) if count >= goal => return Ok(()),
+                Ok(count) => format!("{count} of {goal} {what} after {:.0?}", begun.elapsed()),
+                Err(failure) => failure.text().to_owned(),
             };
-            if seen >= wanted {
-                return Ok(());
+            if begun.elapsed() > STEP_MAX || self.nodes.has_exited() {
+                return Err(Failure::broken(format!("{progress}; the logs are in {}", self.machines.logs.display())));
             }
-            if begun.elapsed() > STEP_MAX {
-                return Err(Failure::broken(format!("{what}: {seen} of {wanted} after {STEP_MAX:?}")));
+            if shown.elapsed() > PROGRESS_INTERVAL {
+                println!("  {progress}");
+                shown = Instant::now();
             }
-            sleep(LOOK_PAUSE_MIN.max(asked.elapsed())).await;
+            sleep(POLL_INTERVAL_MIN.max(asked.elapsed()).max(begun.elapsed().mul_f64(POLL_SHARE))).await;
         }
     }
 
     fn used(&self) -> Used {
-        let masters = self
-            .cluster
-            .masters
-            .iter()
-            .filter_map(|name| self.cluster.pid(name))
-            .map(|pid| cpu_time(pid.unsigned_abs()))
-            .sum();
-        Used { at: Instant::now(), masters, nodes: cpu_time(self.nodes) }
+        Used { at: Instant::now(), masters: self.machines.cpu_time(), nodes: cpu_time(self.nodes.pid()) }
+    }
+
+    /// Seconds: by the clock, of the masters, and of the nodes.
+    fn since(&self, before: &Used) -> [f64; 3] {
+        let now = self.used();
+        [now.at - before.at, now.masters.saturating_sub(before.masters), now.nodes.saturating_sub(before.nodes)]
+            .map(|time| time.as_secs_f64())
     }
 
     fn tell(&self, what: &str, before: &Used) {
-        let (now, s) = (self.used(), |time: Duration| time.as_secs_f64());
-        let memory = self.cluster.masters.iter().filter_map(|name| self.cluster.pid(name)).filter_map(resident_bytes);
+        let ([seconds, masters_s, nodes_s], mb) = (self.since(before), self.machines.resident_bytes() / 1_000_000);
         println!(
-            "scale: {what}: {:.1} s; processor time: masters {:.1} s, nodes {:.1} s; memory of the largest master {:.0} MB",
-            s(now.at - before.at),
-            s(now.masters - before.masters),
-            s(now.nodes - before.nodes),
-            memory.max().unwrap_or(0) as f64 / 1e6
+            "scale: {what}: {seconds:.1} s; processor time: masters {masters_s:.1} s, nodes {nodes_s:.1} s; memory of the largest master {mb} MB"
         );
     }
 }
 
+/// Ready, and without the taint of a new node.
 fn is_ready(node: &Value) -> bool {
     let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    node["spec"]["taints"][0].is_null()
+        && conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
 fn deployment(number: u32, replicas: u32) -> Value {

@@ -40,6 +40,12 @@ impl Machines {
         Ok(begun)
     }
 
+    /// From now on, only the packets of these senders to these receivers are lost.
+    pub fn cut(&self, pairs: &[(&str, &str)]) -> Outcome<()> {
+        let addresses = pairs.iter().map(|(from, to)| Ok((self.host(from)?.address, self.host(to)?.address)));
+        self.bed.firewall().cut("partition", addresses.collect::<Outcome<Vec<_>>>()?)
+    }
+
     /// Lets a frozen host go on where it was.
     pub fn thaw(&mut self, host: &str) -> Outcome<()> {
         self.signal(host, Signal::SIGCONT)

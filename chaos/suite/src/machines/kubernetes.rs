@@ -24,6 +24,8 @@ pub struct Kubernetes {
     pub etcd: PathBuf,
     /// A URL that kube-controller-manager calls instead of its API server.
     pub controllers_proxy: Option<String>,
+    /// More flags for kube-scheduler and kube-controller-manager.
+    pub candidate_flags: &'static [&'static str],
 }
 
 /// A program's absolute path.
@@ -53,6 +55,16 @@ pub fn candidate(program: PathBuf, server: &str, pki: &Path) -> Outcome<Launch> 
 }
 
 impl Kubernetes {
+    pub fn new(programs: &Path, etcd: &Path) -> Outcome<Self> {
+        LEASES.iter().chain(&["kube-apiserver"]).try_for_each(|name| program(&programs.join(name)).map(drop))?;
+        Ok(Self {
+            programs: programs.canonicalize()?,
+            etcd: program(etcd)?,
+            controllers_proxy: None,
+            candidate_flags: &[],
+        })
+    }
+
     /// The commands of etcd and kube-apiserver on `host`, with TLS wherever our masters have it.
     pub fn servers(&self, host: &Host, masters: &[Arc<Host>], pki: &Path) -> [Launch; 2] {
         let url = |host: &Host, port: u16| format!("https://{}:{port}", host.address);
@@ -99,6 +111,8 @@ impl Kubernetes {
         let ([scheduler, controllers], server) =
             (LEASES.map(|name| self.programs.join(name)), format!("https://{address}"));
         let controllers_server = self.controllers_proxy.as_ref().unwrap_or(&server);
-        Ok([candidate(scheduler, &server, pki)?, candidate(controllers, controllers_server, pki)?])
+        let mut both = [candidate(scheduler, &server, pki)?, candidate(controllers, controllers_server, pki)?];
+        both.iter_mut().for_each(|one| one.arguments.extend(self.candidate_flags.iter().map(ToString::to_string)));
+        Ok(both)
     }
 }

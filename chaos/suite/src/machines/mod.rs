@@ -6,6 +6,7 @@ pub mod hedge;
 pub mod kubernetes;
 pub mod lease;
 mod process;
+mod systems;
 pub mod takeover;
 pub mod watch;
 pub mod workload;
@@ -18,7 +19,7 @@ use std::{
 };
 
 pub use fault::Fault;
-use keelstone_bench::usage::cpu_time;
+use keelstone_bench::usage::{cpu_time, resident_bytes};
 use keelstone_chaos_bed::{constants::client_address, Bed, BedOptions, Host, Launch};
 use keelstone_chaos_cluster::{Timings, WholeTarget};
 use keelstone_chaos_store::{
@@ -27,6 +28,7 @@ use keelstone_chaos_store::{
 };
 use kubernetes::Kubernetes;
 pub use process::Process;
+pub use systems::Peers;
 use tokio::time::sleep;
 
 use crate::{
@@ -89,7 +91,7 @@ pub struct Machines {
     endpoints: BTreeMap<String, Endpoint>,
     /// By host, in the order of their start.
     processes: BTreeMap<String, Vec<Process>>,
-    _balancer: Process,
+    balancer_process: Process,
 }
 
 impl Machines {
@@ -124,13 +126,21 @@ impl Machines {
             target,
             endpoints,
             processes: BTreeMap::new(),
-            _balancer: balancer,
+            balancer_process: balancer,
         };
         machines.start_masters(&masters).await?;
         for worker in machines.workers.clone() {
             machines.start_host(&worker).await?;
         }
         Ok(machines)
+    }
+
+    /// Ends the cluster, so that another can start.
+    pub async fn remove(self) -> Outcome<()> {
+        for process in self.processes.into_values().flatten().chain([self.balancer_process]) {
+            process.kill().await?;
+        }
+        self.bed.remove()
     }
 
     /// Starts the processes of a host on which none runs; for a master, waits until it is ready.
@@ -238,9 +248,15 @@ impl Machines {
         Ok(agreed.await?.0)
     }
 
-    /// The processor time that the running masters and agents have used.
+    /// The processor time that the running masters and agents and the balancer have used.
     pub fn cpu_time(&self) -> Duration {
-        self.processes.values().flatten().map(|process| cpu_time(process.pid())).sum()
+        self.processes.values().flatten().chain([&self.balancer_process]).map(|process| cpu_time(process.pid())).sum()
+    }
+
+    /// The resident memory of all processes of the largest host.
+    pub fn resident_bytes(&self) -> u64 {
+        let of_host = |processes: &Vec<Process>| processes.iter().map(|process| resident_bytes(process.pid())).sum();
+        self.processes.values().map(of_host).max().unwrap_or(0)
     }
 
     /// Waits until the work that follows a start (catching up, filling caches) is done.

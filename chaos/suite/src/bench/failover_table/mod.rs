@@ -30,7 +30,7 @@ use tokio::process::Command;
 use crate::{
     commands::block_on,
     failure::{Failure, Outcome},
-    machines::{kubernetes::program, lease::LEASES},
+    machines::kubernetes::Kubernetes,
 };
 
 /// Clusters of one system that wait for time-outs at the same time.
@@ -118,8 +118,7 @@ pub fn failover_table(keelstone: &Path, arguments: &FailoverTableArguments) -> O
         return Err(Failure::impossible("this needs root: it makes network namespaces"));
     }
     if let (Some(folder), Some(etcd)) = (&arguments.kubernetes, &arguments.etcd) {
-        program(etcd)?;
-        LEASES.iter().chain(&["kube-apiserver"]).try_for_each(|name| program(&folder.join(name)).map(drop))?;
+        Kubernetes::new(folder, etcd)?;
     } else if arguments.systems.contains(&System::Kubernetes) {
         return Err(Failure::impossible("--systems kubernetes needs --kubernetes and --etcd"));
     }

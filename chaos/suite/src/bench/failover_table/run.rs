@@ -80,9 +80,7 @@ impl<'a> Run<'a> {
     /// The default layout, with the programs of this run's system.
     pub fn layout(&self) -> Outcome<Layout> {
         let kubernetes = match (self.system, &self.arguments.kubernetes, &self.arguments.etcd) {
-            (System::Kubernetes, Some(programs), Some(etcd)) => {
-                Some(Kubernetes { programs: programs.canonicalize()?, etcd: program(etcd)?, controllers_proxy: None })
-            }
+            (System::Kubernetes, Some(programs), Some(etcd)) => Some(Kubernetes::new(programs, etcd)?),
             (System::Kubernetes, ..) => return Err(Failure::impossible("--kubernetes and --etcd name the programs")),
             (System::Keelstone, ..) => None,
         };
