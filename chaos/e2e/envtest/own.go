@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-logr/logr"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
+	runtimelog "sigs.k8s.io/controller-runtime/pkg/log"
 )
 
 const benchRounds = 7
@@ -27,6 +29,7 @@ const benchRounds = 7
 var ctx = context.Background()
 
 func main() {
+	runtimelog.SetLogger(logr.Discard())
 	if os.Args[1] == "bench" {
 		bench(os.Args[2:])
 		return
@@ -112,36 +115,43 @@ func perturbed(api client.Client) error {
 
 // bench starts envtest on each folder in turn, and prints the medians.
 func bench(folders []string) {
-	milliseconds, mebibytes := make([][]int64, len(folders)), make([][]int64, len(folders))
+	figures := make([][3][]int64, len(folders))
 	for range benchRounds {
 		for at, folder := range folders {
 			check(os.Setenv("KUBEBUILDER_ASSETS", folder))
 			environment, begun := &envtest.Environment{}, time.Now()
 			must(environment.Start())
-			milliseconds[at] = append(milliseconds[at], time.Since(begun).Milliseconds())
-			mebibytes[at] = append(mebibytes[at], childrensKibibytes()/1024)
+			for column, figure := range []int64{time.Since(begun).Milliseconds(), childrensMebibytes("Rss"), childrensMebibytes("Pss")} {
+				figures[at][column] = append(figures[at][column], figure)
+			}
 			check(environment.Stop())
 		}
 	}
-	fmt.Println("| | ready after, ms | resident memory, MiB |\n|---|---|---|")
+	fmt.Println("| | ready after, ms | sum of RSS, MiB | sum of PSS, MiB |\n|---|---|---|---|")
 	for at, folder := range folders {
-		slices.Sort(milliseconds[at])
-		slices.Sort(mebibytes[at])
-		fmt.Printf("| %s | %d | %d |\n", filepath.Base(folder), milliseconds[at][benchRounds/2], mebibytes[at][benchRounds/2])
+		fmt.Printf("| %s |", filepath.Base(folder))
+		for _, column := range figures[at] {
+			slices.Sort(column)
+			fmt.Printf(" %d |", column[benchRounds/2])
+		}
+		fmt.Println()
 	}
 }
 
-func childrensKibibytes() (sum int64) {
-	for _, file := range must(filepath.Glob("/proc/[0-9]*/status")) {
+// childrensMebibytes sums a field of smaps_rollup. Pss counts a page once that two processes share, and Rss twice.
+func childrensMebibytes(field string) int64 {
+	var sum int64
+	for _, process := range must(filepath.Glob("/proc/[0-9]*")) {
 		// A process may have ended meanwhile.
-		status, _ := os.ReadFile(file)
-		if _, rest, has := strings.Cut(string(status), "VmRSS:"); has && strings.Contains(string(status), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
-			var resident int64
-			must(fmt.Sscan(rest, &resident))
-			sum += resident
+		status, _ := os.ReadFile(process + "/status")
+		memory, _ := os.ReadFile(process + "/smaps_rollup")
+		if _, rest, has := strings.Cut(string(memory), "\n"+field+":"); has && strings.Contains(string(status), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
+			var kibibytes int64
+			must(fmt.Sscan(rest, &kibibytes))
+			sum += kibibytes
 		}
 	}
-	return sum
+	return sum / 1024
 }
 
 func check(err error) {
