@@ -12,6 +12,8 @@ use crate::{Disk, DiskFile, DiskLock, Env, OpenMode};
 pub trait FileHooks: Send + Sync + 'static {
     fn before_write(&self, _bytes: usize) {}
 
+    fn before_sync_dir(&self, _dir: &Path) {}
+
     /// Must call [`DiskFile::sync`] and return its result.
     fn sync(&self, file: &mut dyn DiskFile) -> io::Result<()>;
 }
@@ -37,6 +39,10 @@ impl Disk for HookedDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn DiskFile>> {
         let file = self.disk.open(path, mode)?;
         Ok(Box::new(HookedFile { file, hooks: Arc::clone(&self.hooks) }))
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.disk.read(path)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -68,6 +74,7 @@ impl Disk for HookedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.hooks.before_sync_dir(dir);
         self.disk.sync_dir(dir)
     }
 

@@ -12,8 +12,10 @@
 #[cfg(madsim)]
 extern crate keelstone_madsim as tokio;
 
+mod aligned;
 pub mod bug;
 mod contain;
+mod cost;
 mod disk;
 mod env;
 pub mod fault;
@@ -32,6 +34,7 @@ mod revocation;
 mod tls;
 
 pub use contain::{contain, contained, Panicked};
+pub use cost::Cost;
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode};
 pub use env::{Env, WallClock};
 pub use file_hooks::FileHooks;

@@ -28,7 +28,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::BoxedIo;
 
 /// Bytes that wait for the write at the end of a turn; more are written before it.
-pub const UNWRITTEN_BYTES_MAX: usize = 32 << 10;
+pub const UNWRITTEN_BYTES_MAX: usize = 64 << 10;
 /// Times that calls and connection are run in turn before other tasks are let in.
 const ROUNDS_MAX: usize = 16;
 
@@ -99,6 +99,8 @@ impl Gathered {
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_empty(cx))?;
+        // Thousands of idle connections must not keep the buffers of their largest answers.
+        self.unwritten = BytesMut::new();
         if self.unflushed {
             ready!(Pin::new(&mut self.io).poll_flush(cx))?;
             self.unflushed = false;
@@ -118,6 +120,7 @@ impl Gathered {
                 return Pin::new(&mut self.io).poll_write_vectored(cx, parts);
             }
         }
+        self.unwritten.reserve(count);
         parts.iter().for_each(|part| self.unwritten.extend_from_slice(part));
         Poll::Ready(Ok(count))
     }

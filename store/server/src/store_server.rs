@@ -227,7 +227,7 @@ async fn compact_in_background(member: Arc<Member>) {
         tokio::select! {
             biased;
             () = member.stopping.cancelled() => return,
-            () = tokio::time::sleep(COMPACT_POLL_INTERVAL) => {}
+            () = member.env.next_tick(COMPACT_POLL_INTERVAL) => {}
         }
     }
 }

@@ -6,9 +6,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::{core::Core, peer, RaftNode};
+use crate::{core::Core, RaftNode};
 
 /// A leader that no quorum has answered for so long measures its round trips, and again at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 
 async fn beat(core: &Core) {
     while core.raft.trigger().heartbeat().await.is_ok() {
-        sleep(core.config.timing.heartbeat).await;
+        core.env.next_tick(core.config.timing.heartbeat).await;
     }
 }
 
@@ -47,13 +47,12 @@ async fn check_distance(core: &Core) {
     }
 }
 
-/// `Describe` is answered from memory, so a slow disk is not taken for a slow link.
+/// A ping is answered from memory, so a slow disk is not taken for a slow link.
 async fn quorum_answers_late(core: &Core) -> bool {
     let (voters, begun) = (core.status.borrow().voters.clone(), core.env.now());
     let round_trips = join_all(voters.iter().map(|voter| async move {
         if *voter != core.config.id {
-            let mut client = core.client_of(*voter)?;
-            timeout(ANSWER_TIME_MAX, client.describe(peer::DescribeRequest::default())).await.ok()?.ok()?;
+            core.ping(*voter, ANSWER_TIME_MAX).await.ok()?;
         }
         Some(core.env.now() - begun)
     }));

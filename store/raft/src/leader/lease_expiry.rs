@@ -31,11 +31,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(core: Arc<Core>) {
     let mut pauses = Pauses::new(core.env.now());
-    let mut rest = TICK;
+    let mut rest = None;
     loop {
-        tokio::time::sleep(rest).await;
-        let expected = rest;
-        rest = TICK;
+        let expected = rest.take().unwrap_or_else(|| core.env.aligned(TICK, TICK));
+        tokio::time::sleep(expected).await;
         if pauses.holds(core.env.now(), expected) {
             continue;
         }
@@ -48,7 +47,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             let full = expire(&core).await == LEASE_EXPIRIES_BATCH_MAX;
             pauses.awake(core.env.now());
             if full {
-                rest = (began.elapsed() * REST_RATIO).clamp(REST_MIN, TICK);
+                rest = Some((began.elapsed() * REST_RATIO).clamp(REST_MIN, TICK));
             }
         }
     }

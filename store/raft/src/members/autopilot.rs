@@ -16,7 +16,7 @@ use crate::{
 pub(crate) async fn run(core: Arc<Core>) {
     let mut rested = core.env.now();
     loop {
-        tokio::time::sleep(AUTOPILOT_INTERVAL).await;
+        core.env.next_tick(AUTOPILOT_INTERVAL).await;
         if !core.status.borrow().is_leader() {
             continue;
         }

@@ -25,7 +25,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut foreign = BTreeSet::new();
     let mut rounds = 0u64;
     loop {
-        tokio::time::sleep(PRESENCE_INTERVAL).await;
+        core.env.next_tick(PRESENCE_INTERVAL).await;
         rounds += 1;
         let status = core.status.borrow().clone();
         if status.failed.is_some() {

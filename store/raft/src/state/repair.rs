@@ -40,7 +40,7 @@ impl crate::RaftNode {
 pub(crate) async fn run(core: Arc<Core>) {
     let (mut said, mut kept) = (false, false);
     loop {
-        tokio::time::sleep(QUARANTINE_POLL_INTERVAL).await;
+        core.env.next_tick(QUARANTINE_POLL_INTERVAL).await;
         if !is_in_doubt(&core.mvcc, core.config.id) {
             (said, kept) = (false, false);
             continue;

@@ -7,7 +7,7 @@ use keelstone_etcd_api::ApiError;
 use keelstone_raft::{lock_data_dir, Limits, RaftError, Timing};
 
 use crate::{
-    faults::{Faults, FaultyDisk},
+    faults::Faults,
     harness::{eventually, local_get, Cluster, Member},
 };
 
@@ -111,10 +111,16 @@ fn a_single_member_whose_state_has_no_space_refuses_writes_until_it_has_some() {
 #[tokio::test]
 async fn the_names_of_new_data_folders_are_made_durable() {
     let (os, dir, faults) = (Env::os(), tempfile::tempdir().unwrap(), Faults::default());
-    let env = Env::os().with_disk(Arc::new(FaultyDisk { disk: Arc::clone(os.disk()), faults: faults.clone() }));
+    let env = os.with_file_hooks(Arc::new(faults.clone()));
     // The second time the folder is there, and nothing is synced.
     for _ in 0..2 {
         drop(lock_data_dir(&env, &dir.path().join("new/data")).await.unwrap());
         assert_eq!(faults.synced_folders(), [dir.path().join("new"), dir.path().to_owned()]);
     }
+}
+
+#[test]
+fn a_disk_with_hooks_reads_a_file_that_claims_to_be_empty() {
+    let env = Env::os().with_file_hooks(Arc::new(Faults::default()));
+    assert_eq!(env.disk().read("/proc/sys/kernel/ostype".as_ref()).unwrap(), b"Linux\n");
 }

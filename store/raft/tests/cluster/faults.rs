@@ -18,7 +18,7 @@ use bytes::Bytes;
 use keelstone_engine::{Batch, Column, Direction, Engine, EngineError, Page, RangeRequest, Snapshot};
 use keelstone_env::{
     fault::{self, FaultPoints, Point, Sight},
-    BoxedIo, Disk, DiskFile, DiskLock, Listener, Net, OpenMode,
+    BoxedIo, DiskFile, FileHooks, Listener, Net,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -153,81 +153,16 @@ impl FaultPoints for Faults {
 }
 
 /// A disk that may be slow.
-pub struct FaultyDisk {
-    pub disk: Arc<dyn Disk>,
-    pub faults: Faults,
-}
-
-impl Disk for FaultyDisk {
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(FaultyFile { file: self.disk.open(path, mode)?, faults: self.faults.clone() }))
-    }
-
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.create_dir_all(path)
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
-        self.disk.list(dir)
-    }
-
-    fn exists(&self, path: &Path) -> bool {
-        self.disk.exists(path)
-    }
-
-    fn birth_time_ns(&self, path: &Path) -> Option<u64> {
-        self.disk.birth_time_ns(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove_file(path)
-    }
-
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove_dir_all(path)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.faults.state().synced_folders.push(dir.to_owned());
-        self.disk.sync_dir(dir)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<DiskLock> {
-        self.disk.lock(path)
-    }
-}
-
-struct FaultyFile {
-    file: Box<dyn DiskFile>,
-    faults: Faults,
-}
-
-impl DiskFile for FaultyFile {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
-    }
-
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.file.read_exact_at(buffer, offset)
-    }
-
-    fn write_all_at(&mut self, data: &[u8], offset: u64) -> io::Result<()> {
-        self.file.write_all_at(data, offset)
-    }
-
-    fn set_len(&mut self, length: u64) -> io::Result<()> {
-        self.file.set_len(length)
+impl FileHooks for Faults {
+    fn before_sync_dir(&self, dir: &Path) {
+        self.state().synced_folders.push(dir.to_owned());
     }
 
     #[allow(clippy::disallowed_methods, reason = "a disk blocks who writes to it")]
-    fn sync(&mut self) -> io::Result<()> {
-        let delay = self.faults.state().sync_delay;
+    fn sync(&self, file: &mut dyn DiskFile) -> io::Result<()> {
+        let delay = self.state().sync_delay;
         std::thread::sleep(delay);
-        self.file.sync()
+        file.sync()
     }
 }
 

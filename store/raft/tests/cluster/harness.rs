@@ -10,7 +10,7 @@ use keelstone_mvcc::{Mvcc, MvccOptions, Op, Response};
 use keelstone_raft::{Limits, MemberChange, MemberInfo, RaftConfig, RaftError, RaftNode};
 use tokio::{runtime::Runtime, task::JoinHandle};
 
-use crate::faults::{Faults, FaultyDisk, FaultyEngine, FaultyNet};
+use crate::faults::{Faults, FaultyEngine, FaultyNet};
 
 pub struct Member {
     config: RaftConfig,
@@ -115,7 +115,7 @@ impl Member {
             let engine = Arc::new(engine);
             let faulty = FaultyEngine { engine: Arc::clone(&engine) as _, faults: faults.clone() };
             let mvcc = Arc::new(Mvcc::open(Arc::new(faulty), MvccOptions::default()).unwrap());
-            let env = env.with_disk(Arc::new(FaultyDisk { disk: Arc::clone(env.disk()), faults: faults.clone() }));
+            let env = env.with_file_hooks(Arc::new(faults.clone()));
             let net = Arc::clone(env.net());
             let env = env.with_net(Arc::new(FaultyNet { net, faults }));
             let node = RaftNode::start(env, config, Arc::clone(&mvcc)).await?;

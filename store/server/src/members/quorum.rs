@@ -27,6 +27,7 @@ async fn probe_forever(member: &Member) {
     let mut confirmed = member.env.now();
     loop {
         let started = member.env.now();
+        let next = started + member.env.aligned(every, every);
         let answered = matches!(tokio::time::timeout(timeout, member.raft.read_index()).await, Ok(Ok(())));
         if answered {
             confirmed = started;
@@ -37,7 +38,7 @@ async fn probe_forever(member: &Member) {
             tracing::info!(present, "quorum");
         }
         match answered {
-            true => tokio::time::sleep_until(started + every).await,
+            true => tokio::time::sleep_until(next).await,
             false => tokio::time::sleep(QUORUM_RETRY_PAUSE).await,
         }
     }

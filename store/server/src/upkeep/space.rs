@@ -17,7 +17,7 @@ pub(crate) async fn watch(member: Arc<Member>) {
         tokio::select! {
             biased;
             () = member.stopping.cancelled() => return,
-            () = tokio::time::sleep(SPACE_POLL_INTERVAL) => {}
+            () = member.env.next_tick(SPACE_POLL_INTERVAL) => {}
         }
         let mvcc = Arc::clone(&member.mvcc);
         let in_use = match member.env.offload(move || mvcc.refresh_in_use_bytes()).await {
