@@ -22,6 +22,11 @@ pub trait Lister: Send + Sync + 'static {
         self.list(group, resource, namespace)
     }
 
+    /// The ClusterRoleBindings that apply to `user`, and perhaps others, in the order of their names.
+    fn cluster_role_bindings(&self, _user: &crate::User) -> Vec<Listed> {
+        self.list("rbac.authorization.k8s.io", "clusterrolebindings", None)
+    }
+
     /// False while [`Lister::list`] may lack objects of a namespace, or of all with `None`: the cache is not filled, or
     /// one of them cannot be read.
     fn is_complete(&self, _group: &str, _resource: &str, _namespace: Option<&str>) -> bool {

@@ -1,4 +1,4 @@
-use std::marker::PhantomData;
+use std::{marker::PhantomData, sync::Arc};
 
 use bytes::Bytes;
 use futures::{stream::BoxStream, StreamExt};
@@ -130,8 +130,18 @@ impl<T: Object> Api<T> {
     }
 
     pub async fn create(&self, object: &T) -> ClientResult<T> {
+        self.create_as(object).await
+    }
+
+    /// [`Api::create`] for a writer that needs only a part of the answer.
+    pub async fn create_as<R: Object>(&self, object: &T) -> ClientResult<R> {
+        self.client.decoder().answer(&self.post(object).await?)
+    }
+
+    /// Creates an object and leaves the answer undecoded.
+    pub(crate) async fn post(&self, object: &T) -> ClientResult<Bytes> {
         let path = self.manager(None).onto(self.of(object).collection());
-        let created = self.call_for_object(Method::POST, &path, Some((JSON, encode(object)?))).await;
+        let created = self.send(Method::POST, &path, Some((JSON, encode(object)?))).await;
         if created.as_ref().err().is_none_or(ClientError::is_outcome_unknown) {
             creations::note();
         }
@@ -153,6 +163,13 @@ impl<T: Object> Api<T> {
 
     pub async fn patch_status(&self, name: &str, patch: &Patch, options: &PatchOptions) -> ClientResult<T> {
         self.client.decoder().answer(&self.send_patch(name, "status", patch, options).await?)
+    }
+
+    /// [`Api::patch_status`], with the answer as an informer keeps it. With [`Client::sharing`] the two decode it once.
+    pub async fn patch_status_kept(&self, name: &str, patch: &Patch) -> ClientResult<Arc<T>> {
+        let answer = self.send_patch(name, "status", patch, &PatchOptions::default()).await?;
+        let json = std::str::from_utf8(&answer).map_err(|error| ClientError::Decode(error.to_string()))?;
+        Ok(<Arc<T> as Holder<T>>::decode(&self.client, json, false)?)
     }
 
     /// Deletes an object, or begins to. Returns its last state if the server says it: always when the object

@@ -18,7 +18,7 @@ use tokio::time::{timeout_at, Instant};
 use crate::{
     api::Api,
     constants::{FENCED_RETRIES_MAX, REQUEST_MS_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_S_MAX, THROTTLE_RETRIES_MAX},
-    decode::{Decoder, SharedObjects},
+    decode::{Decoder, SharedObjects, Transform},
     error::{ClientError, ClientResult},
     leader::Leadership,
     object::{DynamicObject, Object},
@@ -62,6 +62,7 @@ pub struct Client {
     decoder: Decoder,
     meter: Arc<RequestMeter>,
     pub(crate) shared: Option<SharedObjects>,
+    pub(crate) transform: Option<Transform>,
 }
 
 impl Client {
@@ -76,6 +77,7 @@ impl Client {
             decoder,
             meter,
             shared: None,
+            transform: None,
         }
     }
 
@@ -95,6 +97,13 @@ impl Client {
     /// The same client, whose informers share their objects with those of other clients of the same cluster.
     pub fn sharing(&self, objects: &SharedObjects) -> Self {
         Self { shared: Some(objects.clone()), ..self.clone() }
+    }
+
+    /// The same client, whose informers pass each `T` through `transform` before they keep it, as with client-go's
+    /// `SetTransform`. They share no objects with others.
+    pub fn transforming<T: Object>(&self, transform: fn(&mut T)) -> Self {
+        let transform: Transform = Arc::new(move |object| object.downcast_mut().into_iter().for_each(transform));
+        Self { transform: Some(transform), ..self.clone() }
     }
 
     /// The same client, whose requests are counted together with those of other clients.

@@ -391,10 +391,14 @@ impl<T: Object> Objects<T> {
                 tracing::debug!(%key, "an older version of an object was ignored");
                 return;
             }
-            self.unindex(&key, old);
         }
         for state in self.indexes.values_mut() {
-            for value in state.values(&new) {
+            let values = state.values(&new);
+            let former = old.as_ref().map(|old| state.values(old)).filter(|former| *former != values);
+            for value in former.into_iter().flatten() {
+                state.entries.remove(&(value.into(), key.clone()));
+            }
+            for value in values {
                 state.entries.insert((value.into(), key.clone()), new.clone());
             }
         }

@@ -101,6 +101,15 @@ async fn next_piece(body: &mut Body) -> ClientResult<Option<Bytes>> {
 }
 
 fn decode_line<T, H: Holder<T>>(line: &[u8], client: &Client) -> ClientResult<WatchEvent<H>> {
+    // The usual line is taken apart without a pass over its object. Decoding proves that nothing follows the object.
+    let usual = |head: &str| {
+        let object = line.strip_prefix(head.as_bytes())?.strip_suffix(b"}")?;
+        H::decode(client, std::str::from_utf8(object).ok()?, false).ok()
+    };
+    let added = || usual(r#"{"type":"ADDED","object":"#).map(WatchEvent::Added);
+    if let Some(event) = usual(r#"{"type":"MODIFIED","object":"#).map(WatchEvent::Modified).or_else(added) {
+        return Ok(event);
+    }
     let line: Line = decode(line)?;
     let json = line.object.get().as_bytes();
     let object = |event: fn(H) -> WatchEvent<H>| {

@@ -26,7 +26,7 @@ impl Path {
         if self.0.is_empty() {
             return Self::new(name);
         }
-        Self(format!("{}.{name}", self.0))
+        Self([&self.0, ".", name].concat())
     }
 
     pub fn index(&self, index: usize) -> Self {
@@ -35,7 +35,7 @@ impl Path {
 
     /// An entry of a map: `metadata.labels[app]`.
     pub fn key(&self, key: &str) -> Self {
-        Self(format!("{}[{key}]", self.0))
+        Self([&self.0, "[", key, "]"].concat())
     }
 
     pub fn as_str(&self) -> &str {

@@ -19,6 +19,7 @@ pub mod openapi;
 pub mod patch;
 pub mod percent;
 pub mod quantity;
+pub mod raw;
 pub mod readable;
 mod resource_info;
 pub mod schema;

@@ -39,6 +39,10 @@ fn config(resource: &SharedResource) -> StorageConfig {
         .with_fields(resource.fields(), move |object, field| selected.field(object, field))
 }
 
+fn is_version_of(gvr: &GroupVersionResource, resource: &GroupResource) -> bool {
+    gvr.resource == resource.resource && gvr.group == resource.group
+}
+
 impl Registry {
     pub fn new(env: Env, cacher: Arc<Cacher>, resources: Vec<&'static dyn Resource>) -> Arc<Self> {
         let registry = Self { env, cacher, stores: RwLock::default() };
@@ -106,7 +110,7 @@ impl Registry {
             self.insert(store.with_versions(kind.convert.clone()));
         }
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
-        stores.retain(|gvr, _| gvr.group_resource() != resource || versions.contains(gvr));
+        stores.retain(|gvr, _| !is_version_of(gvr, &resource) || versions.contains(gvr));
     }
 
     /// A kind of which no version is served, for work on its objects until `remove_all`.
@@ -119,7 +123,7 @@ impl Registry {
     /// Serves no version of a resource any longer; its objects stay in the store.
     pub fn remove_all(&self, resource: &GroupResource) {
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
-        stores.retain(|gvr, _| gvr.group_resource() != *resource);
+        stores.retain(|gvr, _| !is_version_of(gvr, resource));
         drop(stores);
         self.cacher.remove(resource);
     }
@@ -127,7 +131,7 @@ impl Registry {
     /// A resource in any version that is served.
     pub fn by_resource(&self, resource: &GroupResource) -> Option<Arc<ResourceStore>> {
         let stores = self.stores.read().unwrap_or_else(PoisonError::into_inner);
-        stores.iter().find(|(gvr, _)| gvr.group_resource() == *resource).map(|(_, store)| store.clone())
+        stores.iter().find(|(gvr, _)| is_version_of(gvr, resource)).map(|(_, store)| store.clone())
     }
 
     /// Serves a resource no longer; its objects stay in the store.

@@ -40,7 +40,13 @@ pub fn joined(pieces: impl Stream<Item = Bytes> + Unpin, bytes_max: usize) -> im
         let mut ready = Gathered::default();
         while ready.len() < bytes_max {
             match pieces.poll_next_unpin(context) {
-                Poll::Ready(Some(piece)) => ready.push(piece),
+                Poll::Ready(Some(piece)) => {
+                    // One allocation, at the second piece.
+                    if !ready.first.is_empty() {
+                        ready.all.reserve(bytes_max + piece.len());
+                    }
+                    ready.push(piece);
+                }
                 nothing if ready.len() == 0 => return nothing,
                 _ => break,
             }

@@ -14,7 +14,6 @@ use crate::{aggregation::group_priority, body::Body, negotiate, respond};
 
 /// The discovery documents.
 pub struct Discovery {
-    address: String,
     plain: BTreeMap<String, Value>,
     /// By root (`/api`, `/apis`) and version of the aggregated form.
     aggregated: BTreeMap<(String, &'static str), Aggregated>,
@@ -72,15 +71,7 @@ impl Discovery {
                 aggregated.insert((root.to_owned(), version), Aggregated::new(version, items));
             }
         }
-        Self { address: address.to_owned(), plain, aggregated }
-    }
-
-    pub fn address(&self) -> &str {
-        &self.address
-    }
-
-    pub fn has_group(&self, group: &str) -> bool {
-        group.is_empty() || self.plain.contains_key(&format!("/apis/{group}"))
+        Self { plain, aggregated }
     }
 
     /// The paths that [`Discovery::answer`] knows.

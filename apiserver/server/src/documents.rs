@@ -1,7 +1,7 @@
 //! The served API, as one snapshot: discovery and the OpenAPI documents. It is rebuilt when kinds come or go,
 //! reusing the documents that have not changed.
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use keelstone_machinery::ResourceInfo;
 use keelstone_registry::{Registry, SharedResource};
@@ -33,8 +33,22 @@ impl Shown {
 
 /// Everything that tells clients what is served.
 pub struct Documents {
-    pub discovery: Discovery,
+    resources: Vec<&'static ResourceInfo>,
+    others: Vec<Other>,
+    address: String,
+    discovery: OnceLock<Discovery>,
     pub openapi: OpenApi,
+}
+
+impl Documents {
+    /// Made at the first call: a chart installs hundreds of kinds before a client asks.
+    pub fn discovery(&self) -> &Discovery {
+        self.discovery.get_or_init(|| Discovery::new(&self.resources, &self.others, &self.address))
+    }
+
+    pub fn has_group(&self, group: &str) -> bool {
+        self.resources.iter().any(|info| info.group == group) || self.others.iter().any(|other| other.group == group)
+    }
 }
 
 /// The newest documents.
@@ -73,7 +87,7 @@ impl Served {
 
     fn make(&self, registry: &Registry, others: &[Other]) {
         let before = self.newest();
-        let documents = documents(registry, before.discovery.address(), others, Some(&before.openapi));
+        let documents = documents(registry, &before.address, others, Some(&before.openapi));
         *self.newest.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(documents);
     }
 }
@@ -82,6 +96,11 @@ fn documents(registry: &Registry, address: &str, others: &[Other], before: Optio
     let stored = registry.iter();
     let stored = stored.iter().map(|store| Shown { info: store.info(), resource: Some(store.resource().clone()) });
     let shown: Vec<Shown> = stored.chain(VIRTUAL.iter().map(|info| Shown { info, resource: None })).collect();
-    let infos: Vec<&ResourceInfo> = shown.iter().map(|shown| shown.info).collect();
-    Documents { discovery: Discovery::new(&infos, others, address), openapi: OpenApi::new(shown, others, before) }
+    Documents {
+        resources: shown.iter().map(|shown| shown.info).collect(),
+        others: others.to_vec(),
+        address: address.to_owned(),
+        discovery: OnceLock::new(),
+        openapi: OpenApi::new(shown, others, before),
+    }
 }

@@ -10,7 +10,7 @@ use keelstone_access::{
     user::{ALL_UNAUTHENTICATED, ANONYMOUS},
     Attributes, User,
 };
-use keelstone_env::Identity;
+use keelstone_env::{Cost, Identity};
 use keelstone_machinery::{
     cluster_header::CLUSTER_HEADER,
     codec,
@@ -77,6 +77,7 @@ pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>
 
 /// Answers a request that is meant for this cluster.
 async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -> Response<Body> {
+    Cost::Requests.add(1);
     let started = state.env.now();
     let (mut head, body) = request.into_parts();
     let query = Query::parse(head.uri.query().unwrap_or_default());

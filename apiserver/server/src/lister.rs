@@ -2,7 +2,10 @@ use std::{ops::Deref, sync::Arc};
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use keelstone_access::{authz::NodeAuthorizer, Listed, Lister};
+use keelstone_access::{
+    authz::{BindingIndex, NodeAuthorizer},
+    Listed, Lister, User,
+};
 use keelstone_machinery::{
     gvk::{GroupResource, GroupVersionKind},
     status::ApiResult,
@@ -11,6 +14,9 @@ use keelstone_machinery::{
 use keelstone_registry::Registry;
 use keelstone_storage::{Cacher, Freshness, ListOptions, Storage, StoredObject};
 use serde_json::Value;
+
+const RBAC: &str = "rbac.authorization.k8s.io";
+const BINDINGS: &str = "clusterrolebindings";
 
 /// The Node authorizer, which hears of its objects from the watch caches. They tell it before they tell any agent, so an
 /// agent that has heard of its pod here may read here what the pod needs.
@@ -27,6 +33,7 @@ pub fn observed_by_nodes(cacher: &Cacher) -> Arc<NodeAuthorizer> {
 /// The access crate's view of the cluster: the watch caches.
 pub struct CacheLister {
     registry: Arc<Registry>,
+    bindings: Arc<BindingIndex>,
 }
 
 struct Shared(StoredObject);
@@ -77,7 +84,10 @@ fn prefix(namespace: Option<&str>) -> String {
 
 impl CacheLister {
     pub fn new(registry: Arc<Registry>) -> Self {
-        Self { registry }
+        let bindings = Arc::new(BindingIndex::default());
+        let (index, resource) = (bindings.clone(), GroupResource { group: RBAC.into(), resource: BINDINGS.into() });
+        registry.cacher().observe(&resource, Arc::new(move |name, new| index.observe(name, new)));
+        Self { registry, bindings }
     }
 
     fn storage(&self, group: &str, resource: &str) -> Option<Arc<dyn Storage>> {
@@ -114,6 +124,10 @@ impl Lister for CacheLister {
     fn list_once(&self, group: &str, resource: &str, namespace: Option<&str>) -> Vec<Listed> {
         let objects = self.objects(group, resource, namespace).into_iter();
         objects.map(|object| Arc::new(Once(object)) as Listed).collect()
+    }
+
+    fn cluster_role_bindings(&self, user: &User) -> Vec<Listed> {
+        self.bindings.candidates(user)
     }
 
     fn is_complete(&self, group: &str, resource: &str, namespace: Option<&str>) -> bool {

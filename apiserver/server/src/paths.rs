@@ -24,16 +24,16 @@ pub async fn answer(state: &Arc<State>, context: &Context) -> ApiResult<Response
     if context.method != Method::GET && context.method != Method::HEAD {
         return Err(ApiStatus::method_not_allowed());
     }
+    if let Some(response) = health::answer(state, path, &context.query, &context.user).await {
+        return Ok(response);
+    }
     let if_none_match = context.header(header::IF_NONE_MATCH);
     let accept = context.header(header::ACCEPT);
     if path.starts_with("/apis") || path.starts_with("/openapi/") {
         state.definitions.try_catch_up(state).await;
     }
     let served = state.served.newest();
-    if let Some(response) = served.discovery.answer(path, accept, if_none_match, context.pretty()) {
-        return Ok(response);
-    }
-    if let Some(response) = health::answer(state, path, &context.query, &context.user).await {
+    if let Some(response) = served.discovery().answer(path, accept, if_none_match, context.pretty()) {
         return Ok(response);
     }
     if path.starts_with("/openapi/") {
@@ -73,7 +73,7 @@ pub fn nowhere() -> Response<Body> {
 
 fn root(state: &State) -> Value {
     let served = state.served.newest();
-    let mut paths: Vec<&str> = served.discovery.paths().collect();
+    let mut paths: Vec<&str> = served.discovery().paths().collect();
     paths.extend(OF_SERVER.into_iter().chain([WELL_KNOWN, "/openapi/v2", "/openapi/v3", JWKS]));
     paths.sort_unstable();
     json!({"paths": paths})

@@ -5,7 +5,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use keelstone_env::Env;
+use keelstone_env::{Cost, Env};
 use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::time::{timeout_at, Instant};
@@ -104,12 +104,14 @@ impl StoreAccess {
 
     pub async fn range(&self, deadline: Deadline, request: pb::RangeRequest) -> Result<pb::RangeResponse, StoreError> {
         let _timer = Phase::Quorum.timer(&self.env);
+        Cost::StoreReads.add(1);
         self.retry(deadline, || self.kv.range(request.clone())).await
     }
 
     /// One attempt of a write. The syncs of this master's log in that time count as the request's time on the disk.
     async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, KvError> {
         let (timer, synced) = (Phase::Quorum.timer(&self.env), self.kv.log_sync_time());
+        Cost::StoreWrites.add(1);
         let answer = self.kv.txn(request).await;
         Phase::Disk.add(self.kv.log_sync_time().saturating_sub(synced).min(timer.elapsed()));
         answer
@@ -264,6 +266,7 @@ impl StoreAccess {
         let key = Bytes::copy_from_slice(key.as_bytes());
         let success = match change {
             Change::Put { value, ttl_s } => {
+                Cost::StoreWriteBytes.add(value.len());
                 let lease = match ttl_s {
                     Some(ttl_s) => self.lease(deadline, *ttl_s, new_lease).await?,
                     None => 0,

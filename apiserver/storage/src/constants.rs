@@ -48,6 +48,9 @@ pub const UPDATE_TRIES_MAX: usize = 64;
 /// pushes out its own changes only. A client that needs a dropped change is served by the store, or lists again (410).
 pub const CHANGES_BYTES_MAX: usize = 64 << 20;
 
+/// The part of that memory which a trim leaves free. A trim visits the cache of every kind, too much for each write.
+pub(crate) const UNTRIMMED_BYTES_MAX: usize = 256 << 10;
+
 /// How many objects are brought to another version in one call.
 pub const CONVERTED_AT_ONCE_OBJECTS_MAX: usize = 256;
 
@@ -91,7 +94,7 @@ pub const READ_DEPTH_MAX: usize = 127;
 pub const UNDECRYPTABLE_OBJECTS_MAX: usize = 1;
 
 /// Most objects are smaller than this, so that a buffer of this size need not grow while one is encoded.
-pub const OBJECT_BYTES_USUAL: usize = 4 << 10;
+pub const OBJECT_BYTES_USUAL: usize = 8 << 10;
 
 /// The stored size of a resource's own writes that wait for their events. Beyond it the cache decodes these events.
 pub const OWN_WRITES_BYTES_MAX: usize = 1 << 20;

@@ -3,7 +3,7 @@
 //! The version is of the envelope, not of the API: an object says its own apiVersion and kind.
 
 use bytes::Bytes;
-use keelstone_env::Random;
+use keelstone_env::{Cost, Random};
 use keelstone_machinery::{constants::BODY_DEPTH_MAX, meta, readable};
 use serde::Deserialize;
 use serde_json::{value::RawValue, Map, Value};
@@ -112,6 +112,8 @@ fn decode_json(json: &[u8]) -> Result<Value, String> {
 }
 
 fn parse(json: &str) -> Result<Value, String> {
+    Cost::ServerDecodes.add(1);
+    Cost::DecodedBytes.add(json.len());
     // Within a string the quotes would be escaped.
     if json.contains(readable::RESERVED_KEY) && json.contains(&format!("{{\"{}\":", readable::RESERVED_KEY)) {
         return Err(readable::Fault::ReservedKey.to_string());

@@ -4,6 +4,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use keelstone_env::Cost;
 use keelstone_machinery::{
     codec,
     status::{ApiResult, ApiStatus},
@@ -171,7 +172,10 @@ fn encode(value: &Value) -> Bytes {
 
 /// Reads what [`encode`] wrote.
 fn decode(json: &Bytes) -> Value {
-    serde_json::from_slice(json).unwrap_or_default()
+    Cost::ServerDecodes.add(1);
+    Cost::DecodedBytes.add(json.len());
+    // One check of the whole text is cheaper than one of each string.
+    std::str::from_utf8(json).ok().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
 }
 
 fn set_resource_version(value: &mut Value, revision: i64) {

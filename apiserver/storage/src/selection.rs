@@ -16,7 +16,10 @@ impl Selectable {
         let mut text = String::new();
         let mut push = |part: &str| {
             // No selector can ask for a NUL.
-            text.extend(part.chars().map(|c| if c == '\0' { char::REPLACEMENT_CHARACTER } else { c }));
+            match part.contains('\0') {
+                true => text.push_str(&part.replace('\0', "\u{fffd}")),
+                false => text.push_str(part),
+            }
             text.push('\0');
         };
         fields.iter().for_each(|field| push(&get(field)));

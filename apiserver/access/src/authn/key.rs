@@ -9,7 +9,7 @@ use p256::{
 };
 use ring::{
     rand::SystemRandom,
-    signature::{self, RsaKeyPair, RsaPublicKeyComponents, UnparsedPublicKey},
+    signature::{self, EcdsaKeyPair, KeyPair, RsaKeyPair, RsaPublicKeyComponents, UnparsedPublicKey},
 };
 use rustls::sign::public_key_to_spki;
 use rustls_pki_types::{alg_id, pem::PemObject, PrivateKeyDer};
@@ -20,9 +20,12 @@ use x509_parser::{certificate::X509Certificate, prelude::FromDer, public_key, x5
 /// The sizes of RSA keys whose signatures ring verifies.
 const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
 
-/// A key whose signatures need no randomness: ECDSA with the nonces of RFC 6979, or RSA with the padding of PKCS #1.
+/// A key that signs tokens.
 pub enum PrivateKey {
+    /// With the deterministic nonces of RFC 6979.
     Es256(p256::ecdsa::SigningKey),
+    /// With nonces from the kernel.
+    Es256Random(Box<EcdsaKeyPair>),
     Rs256(Box<RsaKeyPair>),
 }
 
@@ -43,12 +46,26 @@ impl PrivateKey {
         read.ok_or_else(|| "a private key in PEM is needed, EC on P-256 or RSA of 2048 to 4096 bits".into())
     }
 
+    pub fn with_random_nonces(self) -> Self {
+        let Self::Es256(key) = &self else { return self };
+        let (algorithm, point) =
+            (&signature::ECDSA_P256_SHA256_FIXED_SIGNING, key.verifying_key().to_encoded_point(false));
+        EcdsaKeyPair::from_private_key_and_public_key(
+            algorithm,
+            &key.to_bytes(),
+            point.as_bytes(),
+            &SystemRandom::new(),
+        )
+        .map_or(self, |pair| Self::Es256Random(Box::new(pair)))
+    }
+
     pub fn public(&self) -> Result<PublicKey, String> {
         match self {
             Self::Es256(key) => {
                 let der = key.verifying_key().to_public_key_der().map_err(|error| error.to_string())?;
                 PublicKey::from_der(der.as_bytes())
             }
+            Self::Es256Random(pair) => PublicKey::from_der(&public_key_to_spki(&alg_id::ECDSA_P256, pair.public_key())),
             Self::Rs256(pair) => PublicKey::from_pkcs1(pair.public().as_ref()),
         }
     }
@@ -56,6 +73,9 @@ impl PrivateKey {
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         match self {
             Self::Es256(key) => Signer::<p256::ecdsa::Signature>::sign(key, message).to_bytes().to_vec(),
+            Self::Es256Random(pair) => {
+                pair.sign(&SystemRandom::new(), message).expect("the kernel gives random bytes").as_ref().to_vec()
+            }
             Self::Rs256(pair) => {
                 let mut signature = vec![0; pair.public().modulus_len()];
                 // ring asks for a source of randomness, from which this padding draws nothing.

@@ -39,7 +39,7 @@ pub enum TokenError {
     Unchecked(ApiStatus),
 }
 
-/// Keys that sign and verify service account tokens. Signing draws no randomness. All masters hold the same signing key,
+/// Keys that sign and verify service account tokens. All masters hold the same signing key,
 /// except while it is rotated.
 pub struct TokenKeys {
     signing: PrivateKey,
@@ -55,6 +55,12 @@ impl TokenKeys {
     pub fn from_pem(pem: &str) -> Result<Self, TokenError> {
         let signing = PrivateKey::from_pem(pem).map_err(TokenError::Key)?;
         Ok(Self { verifying: vec![signing.public().map_err(TokenError::Key)?], signing })
+    }
+
+    /// Signs ES256 several times as fast, but with the kernel's randomness: not for simulations.
+    #[must_use]
+    pub fn with_random_nonces(self) -> Self {
+        Self { signing: self.signing.with_random_nonces(), ..self }
     }
 
     /// Also accepts the tokens of all public keys, private keys and certificates in a PEM text (key rotation).

@@ -2,6 +2,7 @@
 //! configuration names any.
 
 mod authorizer;
+mod binding_index;
 mod bootstrap;
 mod certificates;
 mod config;
@@ -14,6 +15,7 @@ mod rule;
 mod webhook;
 
 pub use authorizer::{Authorize, Authorizer, Rights};
+pub use binding_index::BindingIndex;
 pub use bootstrap::{bootstrap_objects, BootstrapObject};
 pub use config::{AuthorizationConfig, AuthorizerConfig, WebhookConfig, WebhookFlags};
 pub use decision::Decision;

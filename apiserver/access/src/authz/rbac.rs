@@ -59,7 +59,7 @@ impl Rbac {
 
     /// Calls `visit` with every rule that applies until it returns false.
     fn visit_rules(&self, user: &User, namespace: &str, mut visit: impl FnMut(&Value, &dyn Fn() -> String) -> bool) {
-        for binding in self.lister.list(RBAC_GROUP, "clusterrolebindings", None) {
+        for binding in self.lister.cluster_role_bindings(user) {
             if !self.visit_binding(user, "", &binding, &mut visit) {
                 return;
             }
@@ -106,7 +106,7 @@ impl Rbac {
     /// they hold whether or not a controller has written them into the role.
     fn rules_of<'a>(&self, role: &'a Value) -> Cow<'a, [Value]> {
         let own = || role.get("rules").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let Some(selectors) = role.pointer("/aggregationRule/clusterRoleSelectors").and_then(Value::as_array) else {
+        let Some(selectors) = role["aggregationRule"]["clusterRoleSelectors"].as_array() else {
             return Cow::Borrowed(own());
         };
         let mut rules = Vec::new();
@@ -123,7 +123,7 @@ impl Rbac {
                 continue;
             }
             seen.push(role_name(&role));
-            match role.pointer("/aggregationRule/clusterRoleSelectors").and_then(Value::as_array) {
+            match role["aggregationRule"]["clusterRoleSelectors"].as_array() {
                 Some(inner) => self.gather(inner, seen, rules),
                 None => rules.extend(role.get("rules").and_then(Value::as_array).into_iter().flatten().cloned()),
             }
@@ -132,7 +132,7 @@ impl Rbac {
 }
 
 fn role_name(role: &Value) -> String {
-    role.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default().to_owned()
+    keelstone_machinery::meta::name(role).to_owned()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {

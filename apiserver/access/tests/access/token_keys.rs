@@ -43,6 +43,17 @@ fn an_rsa_key_signs_the_same_bytes_as_another_library() {
 }
 
 #[test]
+fn a_token_with_a_random_nonce_is_of_the_same_key() {
+    let claims =
+        TokenKeys::from_pem(RSA_KEY).unwrap().verify(recorded()[0]["token"].as_str().unwrap(), ISSUER).unwrap();
+    let (plain, random) =
+        (TokenKeys::from_pem(EC_KEY).unwrap(), TokenKeys::from_pem(EC_KEY).unwrap().with_random_nonces());
+    assert_eq!(plain.sign(&claims), plain.sign(&claims));
+    assert_ne!(random.sign(&claims), random.sign(&claims));
+    assert_eq!(plain.verify(&random.sign(&claims), ISSUER), Ok(claims));
+}
+
+#[test]
 fn a_file_without_a_usable_key_is_refused() {
     assert!(TokenKeys::from_pem(recorded()[0]["pem"].as_str().unwrap()).is_err(), "a public key signs nothing");
     let mut keys = TokenKeys::from_pem(EC_KEY).unwrap();

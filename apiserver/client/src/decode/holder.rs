@@ -26,7 +26,8 @@ impl<T: Object> Holder<T> for T {
 
 impl<T: Object> Holder<T> for Arc<T> {
     fn decode(client: &Client, json: &str, is_gone: bool) -> Result<Self, Unreadable> {
-        client.decoder().kept(json, client.shared.as_ref().filter(|_| !is_gone))
+        let shared = client.shared.as_ref().filter(|_| !is_gone && client.transform.is_none());
+        client.decoder().kept(json, shared, client.transform.as_ref())
     }
 
     fn own(&mut self) -> Option<&mut T> {

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
+use keelstone_machinery::raw;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -24,12 +25,8 @@ struct Newest {
     sweep_at: usize,
 }
 
-/// The beginning of an object, read without making anything of the rest.
-#[derive(Default, Deserialize)]
-struct Head<'a> {
-    #[serde(borrow)]
-    metadata: Metadata<'a>,
-}
+/// Changes an object before a store keeps it.
+pub(crate) type Transform = Arc<dyn Fn(&mut dyn Any) + Send + Sync>;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -45,12 +42,20 @@ impl Decoder {
     ///
     /// # Errors
     /// As [`Decoder::object`].
-    pub fn kept<T: Object>(&self, json: &str, shared: Option<&SharedObjects>) -> Result<Arc<T>, Unreadable> {
+    pub fn kept<T: Object>(
+        &self,
+        json: &str,
+        shared: Option<&SharedObjects>,
+        transform: Option<&Transform>,
+    ) -> Result<Arc<T>, Unreadable> {
         let metadata = if T::kind().is_some() { metadata(json) } else { Metadata::default() };
         let decode = || {
             let shortened = metadata.managed_fields.map(|part| with_null_for(part.get(), json));
             let mut object: T = self.object(shortened.as_deref().unwrap_or(json).as_bytes())?;
             object.slim();
+            if let Some(transform) = transform {
+                transform(&mut object);
+            }
             // A decoded list has room for at least four items, and a container or a volume takes kilobytes. A clone has none to spare.
             Ok(Arc::new(object.clone()))
         };
@@ -91,7 +96,7 @@ impl Newest {
 }
 
 fn metadata(json: &str) -> Metadata<'_> {
-    serde_json::from_str::<Head>(json).unwrap_or_default().metadata
+    raw::field(json, "metadata").unwrap_or_default()
 }
 
 /// `part` is a slice of `json`.
@@ -110,7 +115,7 @@ mod tests {
     fn pod(shared: &SharedObjects, uid: usize, version: &str) -> Arc<Pod> {
         let metadata = json!({"uid": uid.to_string(), "resourceVersion": version, "managedFields": [{"manager": "m"}]});
         let json = json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}).to_string();
-        Decoder::default().kept(&json, Some(shared)).unwrap()
+        Decoder::default().kept(&json, Some(shared), None).unwrap()
     }
 
     #[test]

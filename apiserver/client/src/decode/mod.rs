@@ -17,13 +17,17 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use keelstone_env::bug::{self, Bug};
+use keelstone_env::{
+    bug::{self, Bug},
+    Cost,
+};
 use keelstone_machinery::meta;
 use serde::Serialize;
 use serde_json::{Error, Value};
 
 pub(crate) use holder::Holder;
 pub use kept::SharedObjects;
+pub(crate) use kept::Transform;
 
 use crate::{
     constants::ODD_OBJECTS_MAX,
@@ -67,6 +71,8 @@ impl Decoder {
     /// If it is no JSON, or does not fit its type even when mended.
     #[inline(never)]
     pub fn object<T: Object>(&self, json: &[u8]) -> Result<T, Unreadable> {
+        Cost::ClientDecodes.add(1);
+        Cost::DecodedBytes.add(json.len());
         serde_json::from_slice(json).or_else(|error| self.mended(json, &error))
     }
 

@@ -248,7 +248,7 @@ impl Writer {
             }
         }
         let name = format!("{}.{:x}", report.object.name, report.at.0.as_nanosecond());
-        match api.create(&self.event(report, namespace, &name)).await {
+        match api.post(&self.event(report, namespace, &name)).await {
             Ok(_) => {}
             // An earlier try whose outcome was unknown.
             Err(error) if error.is_already_exists() => {}

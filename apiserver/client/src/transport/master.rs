@@ -5,13 +5,14 @@ use std::{
     pin::Pin,
     sync::{
         atomic::{AtomicBool, Ordering},
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
     },
     task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
+use futures::FutureExt;
 use http::{header, uri::PathAndQuery, HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::{
@@ -19,8 +20,9 @@ use hyper::{
     client::conn::{http1, http2, TrySendError},
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keelstone_env::{Env, TlsConnector};
+use keelstone_env::{one_task, Calls, Env, TlsConnector};
 use tokio::{
+    sync::watch,
     task::AbortHandle,
     time::{timeout, Instant},
 };
@@ -43,17 +45,18 @@ enum Link {
     Http2(Stream),
 }
 
-/// Runs the tasks of one HTTP/2 connection. hyper gives the socket to the first of them, which lives for as long as a
-/// stream is open, so only its end closes the connection under a watch.
-#[derive(Clone, Default)]
+/// Runs the futures of one HTTP/2 connection in its one task, so that a request's head and body leave in one write.
+#[derive(Clone)]
 struct Executor {
-    first_task: Arc<OnceLock<AbortHandle>>,
+    calls: Calls,
+    /// Each future holds a receiver.
+    running: watch::Sender<()>,
 }
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
-    fn execute(&self, task: F) {
-        let task = tokio::spawn(task);
-        self.first_task.get_or_init(|| task.abort_handle());
+    fn execute(&self, future: F) {
+        let running = self.running.subscribe();
+        self.calls.spawn(future.map(|()| drop(running)));
     }
 }
 
@@ -222,8 +225,8 @@ impl Master {
             }
         };
         if http2 {
-            let executor = Executor::default();
-            let (link, connection) = http2::Builder::new(executor.clone())
+            let ((io, calls, turns), running) = (one_task(io), watch::Sender::new(()));
+            let (link, connection) = http2::Builder::new(Executor { calls, running: running.clone() })
                 .timer(TokioTimer::new())
                 .keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS) * self.timeout_factor)
                 .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS) * self.timeout_factor)
@@ -232,8 +235,12 @@ impl Master {
                 .handshake(TokioIo::new(io))
                 .await
                 .map_err(io::Error::other)?;
-            self.drive(connection);
-            lock(&self.connections).extend(executor.first_task.get().cloned());
+            self.drive(turns.run(async move {
+                let ended = connection.await;
+                // After a GOAWAY the open streams are still answered.
+                running.closed().await;
+                ended
+            }));
             self.has_broken.store(false, Ordering::Relaxed);
             return Ok(Link::Http2(lock(&self.streams).add(link)));
         }

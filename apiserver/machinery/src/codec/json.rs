@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Number, Value};
+use serde_json::{map::Entry, Map, Number, Value};
 
 use crate::constants::{BODY_DEPTH_MAX, BODY_VALUES_MAX};
 use crate::field::{quoted, Step};
@@ -139,14 +139,15 @@ impl<'de> Visitor<'de> for Seed<'_> {
             if key == RESERVED_KEY {
                 return Err(de::Error::custom(Fault::ReservedKey));
             }
-            let at = Step::Field(self.at, &key);
-            if map.contains_key(&key) {
+            let entry = map.entry(key);
+            let at = Step::Field(self.at, entry.key());
+            if matches!(entry, Entry::Occupied(_)) {
                 self.state.duplicates.note(|| format!("duplicate field {}", quoted(&at.path(true))));
             }
             let value = entries.next_value_seed(Seed { state: self.state, at: &at })?;
-            match (map.get_mut(&key), value) {
-                (Some(Value::Object(known)), Value::Object(later)) if self.state.is_typed => lay_over(known, later),
-                (_, value) => drop(map.insert(key, value)),
+            match (entry.or_insert(Value::Null), value) {
+                (Value::Object(known), Value::Object(later)) if self.state.is_typed => lay_over(known, later),
+                (place, value) => *place = value,
             }
         }
         self.state.depth -= 1;

@@ -114,8 +114,7 @@ fn owners(object: &Value, path: &Path, causes: &mut Causes) {
 pub fn object_meta_update(new: &Value, old: &Value, causes: &mut Causes) {
     let path = Path::new("metadata");
     for key in ["name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"] {
-        let of = |object: &Value| object.pointer(&format!("/metadata/{key}")).cloned().unwrap_or(Value::Null);
-        causes.immutable(&path.child(key), &of(new), &of(old));
+        causes.immutable(&path.child(key), &new["metadata"][key], &old["metadata"][key]);
     }
     if meta::deletion_timestamp(old).is_some() {
         let before = meta::finalizers(old);
@@ -129,7 +128,7 @@ pub fn object_meta_update(new: &Value, old: &Value, causes: &mut Causes) {
             causes.forbidden(&path.child("finalizers"), &detail);
         }
     }
-    let generation = |object: &Value| object.pointer("/metadata/generation").and_then(Value::as_i64).unwrap_or(0);
+    let generation = |object: &Value| object["metadata"]["generation"].as_i64().unwrap_or(0);
     if generation(new) < generation(old) {
         causes.invalid(&path.child("generation"), generation(new), "must not be decremented");
     }

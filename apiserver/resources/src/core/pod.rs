@@ -1,5 +1,5 @@
 use keelstone_machinery::{field::Causes, meta, ResourceInfo, SubresourceInfo};
-use keelstone_registry::{Column, Resource, WriteContext};
+use keelstone_registry::{newly_wrong, Column, Resource, WriteContext};
 use serde_json::{json, Value};
 
 use super::{container_status, pod_debug, pod_resize, pod_row, pod_status, pod_update};
@@ -144,6 +144,13 @@ impl Resource for Pods {
 
     fn validate(&self, object: &Value, causes: &mut Causes) {
         validate::pod(object, causes);
+    }
+
+    fn validate_again(&self, _context: &WriteContext, new: &Value, old: &Value, causes: &mut Causes) {
+        // The rules for new pods read nothing else that may change, and most writes are of the status.
+        if ["spec", "metadata.annotations"].iter().any(|path| at(new, path) != at(old, path)) {
+            newly_wrong(self, new, old, causes);
+        }
     }
 
     fn validate_update(&self, new: &Value, old: &Value, causes: &mut Causes) {

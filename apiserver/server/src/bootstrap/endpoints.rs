@@ -24,7 +24,7 @@ pub async fn publish(caller: &ApiCaller, masters: &[MasterAddress]) -> ApiResult
     for slice in &slices {
         put(caller, SLICES, slice, &["endpoints", "ports"]).await?;
     }
-    let selector = format!("{SLICES}?labelSelector=kubernetes.io%2Fservice-name%3D{NAME}");
+    let selector = format!("{SLICES}?labelSelector=kubernetes.io%2Fservice-name%3D{NAME}&resourceVersion=0");
     let list = caller.read(&selector).await?.unwrap_or(Value::Null);
     for stale in list["items"].as_array().into_iter().flatten() {
         let name = meta::name(stale);
@@ -38,7 +38,8 @@ pub async fn publish(caller: &ApiCaller, masters: &[MasterAddress]) -> ApiResult
 
 async fn put(caller: &ApiCaller, collection: &str, wanted: &Value, keys: &[&str]) -> ApiResult<()> {
     let path = format!("{collection}/{}", meta::name(wanted));
-    let outcome = match caller.read(&path).await? {
+    // From the watch cache: a write on an old state is a conflict, and the next round mends what this one missed.
+    let outcome = match caller.read(&format!("{path}?resourceVersion=0")).await? {
         None => caller.create(collection, wanted).await,
         Some(stored) if keys.iter().all(|key| stored.get(*key) == wanted.get(*key)) => return Ok(()),
         Some(mut stored) => {

@@ -33,6 +33,8 @@ pub struct Masters {
     address: Option<String>,
     /// Lease name: the renewal last seen, and when it was first seen.
     seen: BTreeMap<String, (String, Instant)>,
+    /// The answer to the last renewal. No other writes this Lease, so it is read only after a failure.
+    own: Option<Value>,
     all_authorize_nodes: bool,
     all_authorize_ingress: bool,
 }
@@ -45,6 +47,7 @@ impl Masters {
             name: config.name.clone(),
             address: Some(format!("{}:{}", config.advertise_host, config.advertise_port)),
             seen: BTreeMap::new(),
+            own: None,
             all_authorize_nodes: false,
             all_authorize_ingress: false,
         }
@@ -59,11 +62,12 @@ impl Masters {
     ///
     /// # Errors
     /// The API's.
-    pub async fn renew(&self, caller: &ApiCaller) -> ApiResult<()> {
+    pub async fn renew(&mut self, caller: &ApiCaller) -> ApiResult<()> {
         let name = format!("apiserver-{}", self.name);
         let path = format!("{LEASES}/{name}");
         let renewed = meta::now_micro_time(self.env.wall_now());
-        let Some(mut lease) = caller.read(&path).await? else {
+        let known = if self.own.is_some() { self.own.take() } else { caller.read(&path).await? };
+        let Some(mut lease) = known else {
             let mut lease = json!({
                 "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
                 "metadata": {
@@ -82,7 +86,8 @@ impl Masters {
         meta::set_annotation(&mut lease, NODE_AUTHORIZER, Some("true"));
         meta::set_annotation(&mut lease, INGRESS_AUTHORIZER, Some("true"));
         meta::set_label(&mut lease, LABEL, Some(LABEL_VALUE));
-        caller.update(&path, &lease).await.map(|_| ())
+        self.own = Some(caller.update(&path, &lease).await?);
+        Ok(())
     }
 
     /// The masters whose leases are being renewed, this one among them, in order.

@@ -128,7 +128,7 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
         tokio::select! {
             biased;
             () = state.drain.begun(), if !is_leaving => {}
-            () = tokio::time::sleep(IDENTITY_INTERVAL) => {}
+            () = state.env.next_tick(IDENTITY_INTERVAL) => {}
         }
     }
 }

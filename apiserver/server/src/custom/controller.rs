@@ -107,7 +107,7 @@ async fn reconcile_all(
     let Some(store) = state.registry.get(GROUP, "v1", PLURAL) else { return Ok(true) };
     // The list is the newest one: of two definitions that want a name the older gets it, so it must be seen.
     let mut all = store.list("", &ListParams::default()).await?.objects;
-    settled.retain(|name, _| all.iter().any(|object| object.key() == name));
+    settled.retain(|name, _| all.binary_search_by_key(&name.as_str(), StoredObject::key).is_ok());
     all.retain(|object| {
         let known = settled.get(object.key());
         !known.is_some_and(|known| known.revision == object.revision() && !known.is_waiting)

@@ -117,7 +117,7 @@ impl Definitions {
         // changes that were made before it.
         let mut changed = false;
         served.retain(|name, known| {
-            let stays = page.objects.iter().any(|object| object.key() == name);
+            let stays = page.objects.binary_search_by_key(&name.as_str(), StoredObject::key).is_ok();
             if !stays {
                 changed |= serve(state, &known.resource, None, false);
             }

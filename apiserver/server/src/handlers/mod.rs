@@ -69,7 +69,7 @@ pub async fn answer(state: &Arc<State>, context: &Context, body: Body) -> ApiRes
         };
     }
     let store = match state.definitions.store_of(state, context).await {
-        Err(error) if error.is_not_found() && !state.served.newest().discovery.has_group(&info.group) => {
+        Err(error) if error.is_not_found() && !state.served.newest().has_group(&info.group) => {
             return Ok(paths::nowhere());
         }
         found => found?,

@@ -3,10 +3,13 @@ use keelstone_access::authn::TokenRequestInput;
 use keelstone_machinery::{
     field::{Causes, Path},
     gvk::{GroupKind, GroupVersionKind},
+    raw,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{Operation, WriteHook};
-use serde_json::Value;
+use keelstone_storage::StoredObject;
+use serde::Deserialize;
+use serde_json::{json, Value};
 
 use super::{decode, hook::Hook, Call};
 use crate::{body::Body, options, respond};
@@ -22,18 +25,24 @@ impl Call<'_> {
         let hook = Hook::new(self, false);
         hook.mutate(Operation::Create, &mut request, None).await?;
         self.check_identity(&request)?;
-        let account = self.store.get(self.namespace(), self.name(), "").await?;
+        // Both reads share one confirmation by the quorum.
+        let (account, bound) = tokio::join!(
+            self.store.get(self.namespace(), self.name(), ""),
+            self.bound_object(&request["spec"]["boundObjectRef"])
+        );
+        let account = account?;
         // A node gets tokens for the pods that are bound to it, and for no others.
         hook.validate(Operation::Create, Some(&request), None).await?;
-        let bound = self.bound_object(&request["spec"]["boundObjectRef"]).await?;
-        let node = match bound.as_ref().and_then(|pod| pod.pointer("/spec/nodeName")).and_then(Value::as_str) {
-            Some(node) => self.state.lister.get("", "nodes", "", node),
+        let bound = bound?;
+        let node = bound.as_ref().and_then(|pod| pod["spec"]["nodeName"].as_str());
+        let node = match node.zip(self.state.registry.get("", "v1", "nodes")) {
+            Some((node, nodes)) => nodes.get("", node, "0").await.ok().as_ref().map(claimed),
             None => None,
         };
         let input = TokenRequestInput {
-            service_account: account.value(),
+            service_account: account.kept_value(),
             bound: bound.as_ref(),
-            node: node.as_deref().map(|n| &**n),
+            node: node.as_ref(),
             token_id: self.state.env.random().uuid(),
             now_s: self.context.now_unix_s,
         };
@@ -56,7 +65,7 @@ impl Call<'_> {
             other => return Err(ApiStatus::bad_request(format!("cannot bind token for object of type {other}"))),
         };
         let store = self.state.registry.get("", "v1", plural).ok_or_else(ApiStatus::no_such_path)?;
-        Ok(Some(store.get(namespace, name, "").await?.into_value()))
+        Ok(Some(claimed(&store.get(namespace, name, "").await?)))
     }
 
     /// The request is about the account of the URL, and may say so.
@@ -75,4 +84,17 @@ impl Call<'_> {
         let kind = GroupKind { group: "authentication.k8s.io".into(), kind: "TokenRequest".into() };
         Err(ApiStatus::invalid(&kind, self.name(), causes))
     }
+}
+
+/// The fields of an object that a token's claims name. Each pod needs a token, and the trees of pods and nodes are large.
+fn claimed(object: &StoredObject) -> Value {
+    #[derive(Deserialize)]
+    struct Metadata {
+        name: String,
+        uid: String,
+    }
+    let metadata = std::str::from_utf8(object.json()).ok().and_then(|json| raw::field(json, "metadata"));
+    let Some(Metadata { name, uid }) = metadata else { return object.value().clone() };
+    let [node, account] = ["spec.nodeName", "spec.serviceAccountName"].map(|field| object.selectable().field(field));
+    json!({"metadata": {"name": name, "uid": uid}, "spec": {"nodeName": node, "serviceAccountName": account}})
 }

@@ -171,6 +171,8 @@ fn render(state: &State) -> (String, Vec<NativeBuckets>) {
     let mut scrape = Scrape::default();
     state.config.build.collect(&mut scrape);
     scrape.process();
+    let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    scrape.gauge("keelstone_tasks", "Tasks of the process, without those of its store member.").value(tasks as u64);
     state.aggregation.collect(&mut scrape);
     let natives = state.metrics.collect(&mut scrape);
     state.flow.collect(&mut scrape);

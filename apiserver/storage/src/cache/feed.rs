@@ -1,6 +1,9 @@
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        atomic::{AtomicUsize, Ordering::Relaxed},
+        Arc, Mutex, MutexGuard, PoisonError,
+    },
     time::Duration,
 };
 
@@ -26,7 +29,7 @@ use crate::{
     access::{revision_of, Deadline, StoreAccess},
     constants::{
         CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN, ROOT,
-        WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
+        UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
     },
     etcd::EtcdStorage,
     Encryption, StorageConfig,
@@ -48,6 +51,8 @@ pub(crate) struct Shared {
     pub revision: watch::Sender<i64>,
     /// The revision after which the feed sees everything; `None` while it is not open.
     open: watch::Sender<Option<i64>>,
+    /// By how much the changes of all caches have grown since they were last trimmed.
+    untrimmed_bytes: AtomicUsize,
     /// Permits for the chunks of initial events that watchers have taken out of a cache.
     pub pieces: Arc<Semaphore>,
 }
@@ -83,6 +88,7 @@ impl Cacher {
             resources: Mutex::default(),
             revision: watch::Sender::new(0),
             open: watch::Sender::new(None),
+            untrimmed_bytes: AtomicUsize::new(0),
             pieces: Arc::new(Semaphore::new(WATCH_PIECES_MAX)),
         });
         let feed = env.spawn(run(shared.clone()));
@@ -217,25 +223,28 @@ impl Shared {
 
     /// Hands a batch of events to the caches, then publishes its last revision.
     fn distribute(&self, events: &[mvccpb::Event]) {
-        let mut written: BTreeMap<&str, Vec<Written>> = BTreeMap::new();
-        let mut revision = 0;
+        let revision_of = |event: &mvccpb::Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         let resources = self.resources();
-        for event in events {
-            let Some(kv) = &event.kv else { continue };
-            revision = revision.max(kv.mod_revision);
-            let Some((root, cache)) = root_of(&kv.key).and_then(|root| resources.get_key_value(root)) else {
-                continue;
-            };
-            written.entry(root).or_default().push(Written::read(cache, event));
-        }
-        for (root, written) in written {
-            if let Some(cache) = resources.get(root) {
+        // One revision at a time: each tree is freed before the next is built, and so stays in the processor's cache.
+        for events in events.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
+            let mut written: BTreeMap<&str, Vec<Written>> = BTreeMap::new();
+            for event in events {
+                if let Some(cache) = event.kv.as_ref().and_then(|kv| resources.get(root_of(&kv.key)?)) {
+                    written.entry(&cache.root).or_default().push(Written::read(cache, event));
+                }
+            }
+            for (root, written) in written {
+                let (cache, before) = (&resources[root], resources[root].kept_bytes());
                 cache.apply(written);
+                self.untrimmed_bytes.fetch_add(cache.kept_bytes().saturating_sub(before), Relaxed);
             }
         }
-        trim(resources.values(), CHANGES_BYTES_MAX);
+        if self.untrimmed_bytes.load(Relaxed) > UNTRIMMED_BYTES_MAX {
+            self.untrimmed_bytes.store(0, Relaxed);
+            trim(resources.values(), CHANGES_BYTES_MAX - UNTRIMMED_BYTES_MAX);
+        }
         drop(resources);
-        self.advance(revision);
+        self.advance(events.iter().map(revision_of).max().unwrap_or(0));
     }
 
     fn refill(&self, cache: &Arc<ResourceCache>) {

@@ -20,7 +20,11 @@ impl Write<'_> {
         let Some(uid) = text(bound, "/uid") else {
             return self.refuse("node requested token with a pod binding without a uid");
         };
-        let pod = self.stored("pods", &self.request.namespace, name).await?;
+        // A bound pod keeps its node and its volumes, so the cache is as good as the store once it shows that.
+        let pod = match self.lister.get("", "pods", &self.request.namespace, name) {
+            Some(pod) if uid == meta::uid(&pod) && self.is_here(&pod) => pod,
+            _ => self.stored("pods", &self.request.namespace, name).await?,
+        };
         if uid != meta::uid(&pod) {
             return self.refuse(&format!(
                 "the UID in the bound object reference ({uid}) does not match the UID in record. The object might have \

@@ -18,17 +18,22 @@ const SECRETS_OF_VOLUMES: [&str; 10] = [
 
 /// True for a pod that only shows what its node runs without the API server.
 pub(crate) fn is_mirror(pod: &Value) -> bool {
-    pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some()
+    pod["metadata"]["annotations"].get("kubernetes.io/config.mirror").is_some()
+}
+
+/// `Value::pointer` for plain keys. That one allocates twice for each step, and each change of a pod takes dozens.
+fn at<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
+    pointer.split('/').skip(1).try_fold(value, |value, key| value.get(key))
 }
 
 /// The text at `pointer`, unless it is empty.
 pub(crate) fn text<'a>(value: &'a Value, pointer: &str) -> Option<&'a str> {
-    value.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty())
+    at(value, pointer).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
 
 /// The list at `pointer`.
 pub(crate) fn items<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
+    at(value, pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
 /// The sources of all projected volumes.
