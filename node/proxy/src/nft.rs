@@ -9,6 +9,7 @@ use keelstone_programs::output;
 use crate::{
     bridge::{self, BridgePort},
     constants::ERROR_BYTES_MAX,
+    netlink::{attribute, Netlink, ACKNOWLEDGE},
 };
 
 /// Where tables are kept.
@@ -20,6 +21,11 @@ pub trait PacketFilter: Send + Sync {
     /// The object of this name (`table ip keelstone`, `chain ip keelstone services`), as JSON; `None` if it is not
     /// there.
     async fn list(&self, what: &str) -> io::Result<Option<String>>;
+
+    /// Whether `table` (`ip keelstone`) is there and has this chain.
+    async fn has_chain(&self, table: &str, chain: &str) -> io::Result<bool> {
+        Ok(self.list(&format!("chain {table} {chain}")).await?.is_some())
+    }
 
     /// Makes the filter see traffic between the ports of one bridge, as between two pods of a node.
     async fn filter_bridged_traffic(&self) -> io::Result<()> {
@@ -58,6 +64,11 @@ impl PacketFilter for Nft {
         }
     }
 
+    async fn has_chain(&self, table: &str, chain: &str) -> io::Result<bool> {
+        let (table, chain) = (table.to_owned(), chain.to_owned());
+        Env::os().offload(move || kernel_has_chain(&table, &chain)).await
+    }
+
     async fn filter_bridged_traffic(&self) -> io::Result<()> {
         bridge::filter_bridged_traffic().await
     }
@@ -65,6 +76,28 @@ impl PacketFilter for Nft {
     async fn bridge_ports(&self, known: &[BridgePort]) -> io::Result<Vec<BridgePort>> {
         let known = known.to_vec();
         Env::os().offload(move || bridge::ports(&known)).await
+    }
+}
+
+/// Asks over netlink (linux/netfilter/nf_tables.h). To list one chain, `nft` first fetches the elements of all sets of
+/// its table, which takes seconds with thousands of Services.
+fn kernel_has_chain(table: &str, chain: &str) -> io::Result<bool> {
+    const GET_CHAIN: u16 = 10 << 8 | 4;
+    const CHAIN_TABLE: u16 = 1;
+    const CHAIN_NAME: u16 = 3;
+    let (family, table) = match table.split_once(' ') {
+        Some(("ip", name)) => (libc::NFPROTO_IPV4, name),
+        Some(("ip6", name)) => (libc::NFPROTO_IPV6, name),
+        Some(("inet", name)) => (libc::NFPROTO_INET, name),
+        Some(("bridge", name)) => (libc::NFPROTO_BRIDGE, name),
+        _ => return Err(io::Error::other(format!("the table {table:?} is of no known family"))),
+    };
+    let names =
+        [(CHAIN_TABLE, table), (CHAIN_NAME, chain)].map(|(kind, name)| attribute(kind, format!("{name}\0").as_bytes()));
+    let mut kernel = Netlink::open(libc::NETLINK_NETFILTER)?;
+    match kernel.call((GET_CHAIN, ACKNOWLEDGE), &[family as u8, 0, 0, 0], &names.concat(), |_, _| {}) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        answer => answer.map(|()| true),
     }
 }
 

@@ -91,7 +91,7 @@ impl Ports {
             return Ok(());
         }
         // A kernel without tables for bridges has none to list.
-        let is_there = matches!(filter.list(&format!("chain {TABLE} prerouting")).await, Ok(Some(_)));
+        let is_there = filter.has_chain(TABLE, "prerouting").await.unwrap_or(false);
         let delete = format!("add table {TABLE}\ndelete table {TABLE}\n");
         match self.written.take() {
             _ if chains.is_empty() && !is_there => {}

@@ -132,10 +132,9 @@ impl Keeper {
     /// Checks that the table is still there; if not, it is unknown from here on.
     ///
     /// # Errors
-    /// If `nft` cannot be run.
+    /// If the kernel cannot be asked.
     pub async fn check_presence(&mut self, filter: &dyn PacketFilter) -> io::Result<()> {
-        let mark = format!("chain {} {}", self.frame.table, self.frame.mark());
-        if self.state == State::Known && filter.list(&mark).await?.is_none() {
+        if self.state == State::Known && !filter.has_chain(&self.frame.table, &self.frame.mark()).await? {
             tracing::warn!(table = self.frame.table, "somebody has deleted a table: it is written again");
             self.state = State::Unknown;
         }

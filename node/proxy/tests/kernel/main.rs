@@ -88,6 +88,21 @@ fn until<T: std::fmt::Debug + PartialEq>(wanted: T, look: impl Fn() -> T) {
 }
 
 #[test]
+fn the_kernel_says_whether_a_table_has_a_chain() {
+    use keelstone_proxy::{Nft, PacketFilter};
+    let Some(bed) = Bed::new("c") else { return };
+    let check = async {
+        for table in ["ip t", "ip6 t", "inet t"] {
+            assert!(!Nft.has_chain(table, "mark").await.unwrap(), "{table}");
+            Nft.run(format!("add table {table}\nadd chain {table} mark\n")).await.unwrap();
+            assert!(Nft.has_chain(table, "mark").await.unwrap(), "{table}");
+            assert!(!Nft.has_chain(table, "other").await.unwrap(), "{table}");
+        }
+    };
+    bed.inside("node", || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(check));
+}
+
+#[test]
 fn services_carry_traffic() {
     let Some(bed) = Bed::new("s") else { return };
     let api = cluster();
