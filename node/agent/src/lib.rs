@@ -28,6 +28,7 @@ mod materials;
 mod metrics;
 mod mounts;
 mod node_events;
+mod node_lease;
 mod node_status;
 mod objects;
 mod offer;

@@ -1,4 +1,4 @@
-//! The Node's status and its Lease: the heartbeats that tell the control plane that the node is alive.
+//! Registers the Node and reports its status.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,21 +6,17 @@ use std::{
 };
 
 use k8s_openapi::{
-    api::{
-        coordination::v1::{Lease, LeaseSpec},
-        core::v1::{
-            ContainerImage, Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus,
-            NodeSystemInfo, Taint,
-        },
+    api::core::v1::{
+        ContainerImage, Node, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeSpec, NodeStatus, NodeSystemInfo,
+        Taint,
     },
     apimachinery::pkg::{
         api::resource::Quantity,
-        apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference, Time},
+        apis::meta::v1::{ObjectMeta, Time},
     },
     jiff::Timestamp,
 };
-use keelstone_client::{Object, Patch, PatchOptions};
-use keelstone_env::fault::{self, Point};
+use keelstone_client::{ClientResult, Informer, InformerOptions, Object, Patch, PatchOptions};
 use serde_json::{json, Value};
 
 use crate::{
@@ -45,7 +41,6 @@ const UNREACHABLE: &str = "keelstone.io/Unreachable";
 const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
 /// This annotation tells a cloud controller manager which of the machine's addresses are to be the node's.
 const PROVIDED_ADDRESSES: &str = "alpha.kubernetes.io/provided-node-ip";
-const LEASE_NAMESPACE: &str = "kube-node-lease";
 /// Sizes that processors have.
 const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
 
@@ -53,16 +48,24 @@ const HUGE_PAGES_KIB: [u64; 5] = [64, 2 << 10, 32 << 10, 512 << 10, 1 << 20];
 pub async fn report_forever(shared: Arc<Shared>) {
     let period = shared.config.status_period;
     let (mut retry, mut events) = (Retry::within(period), NodeEvents::default());
+    let name = &shared.config.node_name;
+    let informer =
+        Informer::spawn(shared.client.resource::<Node>(), InformerOptions::fields(format!("metadata.name={name}")));
+    let mut unchanged = None;
     loop {
-        match report(&shared, &mut events).await {
-            Ok(()) => {
+        match report(&shared, unchanged.take(), &mut events).await {
+            Ok(settled) => {
                 retry = Retry::within(period);
                 // A volume that is to be mounted waits until the API knows.
                 tokio::select! {
                     biased;
                     () = shared.csi.in_use.due() => {}
                     () = shared.shutdown.changed() => {}
-                    () = tokio::time::sleep(period) => {}
+                    // The node may have been marked as lost, and the informer may not be back yet.
+                    () = shared.heartbeat_resumed.notified() => {}
+                    () = tokio::time::sleep(period) => {
+                        unchanged = informer.store().get(name).filter(|node| settled.as_deref() == Some(node.resource_version()));
+                    }
                 }
             }
             Err(error) => {
@@ -73,17 +76,33 @@ pub async fn report_forever(shared: Arc<Shared>) {
     }
 }
 
-async fn report(shared: &Shared, events: &mut NodeEvents) -> keelstone_client::ClientResult<()> {
+async fn read_or_register(shared: &Shared) -> ClientResult<Arc<Node>> {
     let api = shared.client.resource::<Node>();
     let name = shared.config.node_name.clone();
-    let node = match api.get_opt(&name).await? {
+    let mut node = match api.get_opt(&name).await? {
         Some(node) => node,
         None => match api.create(&new_node(shared)).await {
             Err(error) if error.is_already_exists() => api.get(&name).await?,
             created => created?,
         },
     };
+    node.slim();
     shared.set_node(node.clone());
+    Ok(Arc::new(node))
+}
+
+/// Writes what has changed. The Node is read unless it is `unchanged` since the last report. Returns its resourceVersion if
+/// its status needed no write: after a write the informer may be behind.
+async fn report(
+    shared: &Shared,
+    unchanged: Option<Arc<Node>>,
+    events: &mut NodeEvents,
+) -> ClientResult<Option<String>> {
+    let (api, name) = (shared.client.resource::<Node>(), shared.config.node_name.clone());
+    let node = match unchanged {
+        Some(node) => node,
+        None => read_or_register(shared).await?,
+    };
     events.note_node(shared, &node);
     let runtime = shared.runtime.version().await;
     let in_use = shared.csi.attached_in_use();
@@ -103,13 +122,13 @@ async fn report(shared: &Shared, events: &mut NodeEvents) -> keelstone_client::C
     }
     if !is_news(node.status.as_ref(), &status, now(shared)) {
         shared.csi.in_use.told(in_use);
-        return Ok(());
+        return Ok(node.metadata.resource_version.clone());
     }
     let body = status_patch(node.status.as_ref(), &status);
     api.patch_status(&name, &Patch::Strategic(body), &PatchOptions::default()).await?;
     shared.csi.in_use.told(in_use);
     node_events::note_status(shared, &node, &status);
-    Ok(())
+    Ok(None)
 }
 
 /// The configured labels, and the older names of two of them, by which many charts still select nodes.
@@ -228,7 +247,7 @@ fn new_node(shared: &Shared) -> Node {
     }
 }
 
-fn now(shared: &Shared) -> Timestamp {
+pub(crate) fn now(shared: &Shared) -> Timestamp {
     let since = shared.env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let micros = i64::try_from(since.as_micros()).unwrap_or(i64::MAX);
     Timestamp::from_microsecond(micros).unwrap_or_default()
@@ -365,59 +384,6 @@ pub fn architecture() -> &'static str {
 fn os_image(release: &str) -> String {
     let name = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
     name.map(|name| name.trim_matches('"').to_owned()).filter(|n| !n.is_empty()).unwrap_or_else(|| "Linux".into())
-}
-
-/// Renews the node's lease, its heartbeat; the control plane takes a lease that is too old for a dead node.
-pub async fn renew_lease_forever(shared: Arc<Shared>) {
-    let period = shared.config.lease_renew_period;
-    let (mut written, mut retry) = (None, Retry::within(period));
-    loop {
-        let pause = match renew(&shared, written.take()).await {
-            Ok(lease) => {
-                (written, retry) = (Some(lease), Retry::within(period));
-                period
-            }
-            Err(error) => {
-                tracing::debug!(%error, "the node's lease could not be renewed and will be retried");
-                retry.pause(&shared.env)
-            }
-        };
-        tokio::time::sleep(pause).await;
-    }
-}
-
-/// `written` is the answer to the last renewal. Nobody else writes the lease, so it is read only after a failure.
-async fn renew(shared: &Shared, written: Option<Lease>) -> keelstone_client::ClientResult<Lease> {
-    let name = &shared.config.node_name;
-    let api = shared.client.namespaced::<Lease>(LEASE_NAMESPACE);
-    let renewed = Some(MicroTime(now(shared)));
-    fault::pause(Point::AgentLease).await;
-    let known = if written.is_some() { written } else { api.get_opt(name).await? };
-    let is_new = known.is_none();
-    let mut lease = known.unwrap_or_else(|| {
-        let (name, namespace) = (Some(name.clone()), Some(LEASE_NAMESPACE.into()));
-        Lease { metadata: ObjectMeta { name, namespace, ..ObjectMeta::default() }, spec: None }
-    });
-    // The lease goes with its Node. The first renewal often comes before that is registered.
-    if lease.metadata.owner_references.as_ref().is_none_or(Vec::is_empty) {
-        let node = shared.client.resource::<Node>().get_opt(name).await?;
-        let owner = node.map(|node| OwnerReference {
-            api_version: "v1".into(),
-            kind: "Node".into(),
-            name: name.clone(),
-            uid: node.uid().to_owned(),
-            ..OwnerReference::default()
-        });
-        lease.metadata.owner_references = owner.map(|owner| vec![owner]);
-    }
-    let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
-    spec.renew_time = renewed;
-    spec.holder_identity = Some(name.clone());
-    spec.lease_duration_seconds = Some(shared.config.lease_duration_s);
-    match is_new {
-        true => api.create(&lease).await,
-        false => api.update(&lease).await,
-    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
-use keelstone_client::{ClientError, DeleteOptions, EventType, Object, Patch, PatchOptions};
+use keelstone_client::{ClientError, DeleteOptions, EventType, Object, Patch};
 use keelstone_env::fault::{self, Point};
 use serde_json::json;
 
@@ -103,15 +103,16 @@ impl Worker {
         }
 
         fault::pause(Point::AgentStatus).await;
-        let mut body = json!({"metadata": {"uid": uid}, "status": status_json(&reported)});
+        let mut body = json!({"metadata": {"uid": uid}});
+        body["status"] = status_json(&reported);
         if !is_static(pod) {
             // The patch replaces all conditions: one that another has written since would be lost.
             body["metadata"]["resourceVersion"] = pod.resource_version().into();
         }
         let api = self.shared.client.namespaced::<Pod>(pod.namespace());
-        let stored = api.patch_status(pod.name(), &Patch::Merge(body), &PatchOptions::default()).await?;
+        let stored = api.patch_status_kept(pod.name(), &Patch::Merge(body)).await?;
         // The informer may show the pod as it was before this write for a moment more.
-        self.shared.note_told(&stored);
+        self.shared.keep_reported(stored);
         self.report_back_offs(pod, &reported);
         let was_running = pod.status.as_ref().is_some_and(|status| status.phase == reported.phase);
         if reported.phase.as_deref() == Some("Running") && !was_running {

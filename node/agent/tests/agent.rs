@@ -17,6 +17,8 @@ mod drivers;
 mod fake;
 #[path = "agent/guards.rs"]
 mod guards;
+#[path = "agent/heartbeat.rs"]
+mod heartbeat;
 #[path = "agent/life.rs"]
 mod life;
 #[path = "agent/local.rs"]
