@@ -27,7 +27,8 @@ pub async fn get(
 ) -> io::Result<(u16, String)> {
     let answer = async {
         let (host, port) = split(address)?;
-        exchange(env.net().connect(host, port).await?, tls, address, path).await
+        let mut io = tls.connect(env.net().connect(host, port).await?, host).await?.io;
+        exchange(&mut io, address, path, false).await
     };
     timeout(limit, answer).await?.map(|answer| (answer.code, answer.body))
 }
@@ -57,23 +58,35 @@ pub struct Answer {
     pub body: String,
 }
 
-/// GETs `path` on `io`, a new connection to `address`.
-pub async fn exchange(io: BoxedIo, tls: &dyn TlsConnector, address: &str, path: &str) -> io::Result<Answer> {
-    let mut io = tls.connect(io, split(address)?.0).await?.io;
-    // HTTP/1.0: the body ends with the connection and is never chunked.
+/// GETs `path` on `io`, a TLS connection to `address`. With `keep_alive` the server is asked to keep the connection.
+pub async fn exchange(io: &mut BoxedIo, address: &str, path: &str, keep_alive: bool) -> io::Result<Answer> {
+    // HTTP/1.0: the body has a length or ends with the connection, and is never chunked.
+    let connection = if keep_alive { "keep-alive" } else { "close" };
     let request = format!(
-        "GET {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n{CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
+        "GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: {connection}\r\nAccept: application/json\r\n\
+         {CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
     );
     io.write_all(request.as_bytes()).await?;
     io.flush().await?;
-    let mut answer = Vec::new();
-    match io.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await {
-        Ok(_) => {}
-        // A server may end the connection without TLS's farewell.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
-        Err(error) => return Err(error),
+    let (mut io, mut answer) = (io.take(ANSWER_BYTES_MAX), Vec::new());
+    while !keep_alive || length(&answer).is_none_or(|length| answer.len() < length) {
+        match io.read_buf(&mut answer).await {
+            Ok(0) => break,
+            Ok(_) => {}
+            // A server may end the connection without TLS's farewell.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+            Err(error) => return Err(error),
+        }
     }
     parse(&answer)
+}
+
+/// The bytes of the whole answer, once its head has arrived and has a `Content-Length`.
+fn length(answer: &[u8]) -> Option<usize> {
+    let head_bytes = answer.windows(4).position(|end| end == b"\r\n\r\n")? + 4;
+    let mut headers = std::str::from_utf8(&answer[..head_bytes]).ok()?.lines().filter_map(|line| line.split_once(':'));
+    let (_, body_bytes) = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
+    head_bytes.checked_add(body_bytes.trim().parse().ok()?)
 }
 
 fn parse(answer: &[u8]) -> io::Result<Answer> {

@@ -1,6 +1,10 @@
 //! A master as a candidate for the leases of the scheduler and the controllers.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use futures::future::{BoxFuture, Shared};
@@ -25,6 +29,8 @@ pub struct Candidate {
     /// Resolves once the parts' clients are pinned to this master's cluster, and its watch caches are filled. A standby that
     /// listed before would be older than these caches, and would have to list again when it takes over.
     pub pinned: Shared<BoxFuture<'static, ()>>,
+    /// The standby informers that scheduler and controllers share; `None` if each has its own.
+    pub standby: Option<Arc<OnceLock<Standby>>>,
 }
 
 impl Candidate {
@@ -54,7 +60,10 @@ impl Candidate {
 
     async fn prepare(&self, client: &Client) -> Standby {
         self.pinned.clone().await;
-        let standby = Standby::start(client);
+        let standby = match &self.standby {
+            Some(shared) => shared.get_or_init(|| Standby::start(client)).shared_with(client),
+            None => Standby::start(client),
+        };
         let mut status = self.raft.status_watch();
         // A wait that fails means that the store is stopping.
         let _ = status.wait_for(|s| s.leader.is_some()).await;

@@ -110,6 +110,8 @@ impl Master {
         files: ClientFiles,
     ) -> Result<Self, MasterError> {
         let name = config.api.name.clone();
+        // A perturbation plan may hold back the watches of one of the two.
+        let standby = config.api.perturbation.is_none().then(Arc::default);
         let api = ApiServer::start(env.clone(), config.api, store.kv()).await?;
         let stop = CancellationToken::new();
         let leading = Parts::new(&env);
@@ -122,6 +124,7 @@ impl Master {
             parts: leading.clone(),
             raft: store.raft().clone(),
             pinned: pin(&api, cluster.clone()).boxed().shared(),
+            standby,
         };
         let objects = SharedObjects::default();
         let component = |tls, files, name| {

@@ -25,7 +25,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub const RESTART_PAUSE: Duration = Duration::from_millis(200);
 
 /// Resources that record the way and not the result, or change by themselves.
-pub const IGNORED_RESOURCES: [&str; 10] = [
+pub const IGNORED_RESOURCES: [&str; 12] = [
     "controllerrevisions",
     "customresourcedefinitions",
     "endpoints",
@@ -33,9 +33,11 @@ pub const IGNORED_RESOURCES: [&str; 10] = [
     "events",
     "ipaddresses",
     "leases",
+    "nodeports",
     "nodes",
     "persistentvolumes",
     "replicasets",
+    "serviceips",
 ];
 
 /// Fields that count writes or containers.

@@ -46,10 +46,10 @@ impl SharedInformers {
         Self { client: client.unguarded(), informers: Arc::default() }
     }
 
-    /// Shares the informers that run now. Those that the fork starts later end with the fork.
-    pub(crate) fn fork(&self) -> Self {
+    /// Shares the informers that run now. Those that the fork starts later use `client`, and end with the fork.
+    pub(crate) fn fork(&self, client: &Client) -> Self {
         let running = self.informers.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Self { client: self.client.clone(), informers: Arc::new(Mutex::new(running)) }
+        Self { client: client.unguarded(), informers: Arc::new(Mutex::new(running)) }
     }
 
     pub fn client(&self) -> &Client {

@@ -20,6 +20,7 @@ pub mod placement;
 mod queue;
 mod repeats;
 mod standby;
+mod trim;
 mod yielder;
 
 pub use controller::{Action, Controller, ReconcileError, Reconciler};

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::TlsConnector;
+use keelstone_env::{BoxedIo, TlsConnector};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -23,10 +23,13 @@ pub const CHECK_INTERVAL: Duration = Duration::from_millis(CHECK_INTERVAL_MS);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Silence is counted in such steps and not by the clock, so that a stall of the balancer itself is not blamed on a master.
 const STEP_MS: u64 = 50;
+/// A handshake costs more than many checks, but only a new connection shows that a master still accepts them.
+const CHECKS_PER_CONNECTION_MAX: u32 = 10;
 
 /// Keeps the health of `master` up to date.
 pub async fn forever(masters: Arc<Masters>, tls: Arc<dyn TlsConnector>, master: String) {
-    let mut checker = Checker { masters: &masters, master: &master, monitor: Monitor::new(), is_foreign: false };
+    let mut checker =
+        Checker { masters: &masters, master: &master, monitor: Monitor::new(), is_foreign: false, kept: None };
     loop {
         // The last answer is no sign of life during this check.
         masters.heard[&master].store(false, Ordering::Relaxed);
@@ -52,6 +55,8 @@ struct Checker<'a> {
     master: &'a str,
     monitor: Monitor,
     is_foreign: bool,
+    /// The connection on which the master was last ready, and the number of checks on it.
+    kept: Option<(BoxedIo, u32)>,
 }
 
 impl Checker<'_> {
@@ -60,6 +65,14 @@ impl Checker<'_> {
         let (masters, master) = (self.masters, self.master);
         // The most lenient, until an attempt has timed out.
         let mut contact = Contact::Refused;
+        if let Some((mut io, checks)) = self.kept.take() {
+            // Without a quick answer, a new connection tells a frozen master from an unreachable one.
+            match timeout(Duration::from_millis(STEP_MS), probe::exchange(&mut io, master, "/readyz", true)).await {
+                Ok(Ok(answer)) => return Ok(self.keep(io, checks + 1, answer)),
+                Ok(Err(_)) => {}
+                Err(_) => self.count(STEP_MS, contact),
+            }
+        }
         let io = loop {
             match self.counting_silence(contact, masters.connect(master)).await {
                 Ok(io) => break io,
@@ -68,8 +81,19 @@ impl Checker<'_> {
                 Err(_) => return Err(Contact::Unreachable),
             }
         };
-        let answer = timeout(CHECK_TIMEOUT, probe::exchange(io, tls, master, "/readyz"));
-        self.counting_silence(Contact::Accepted, answer).await.ok().and_then(Result::ok).ok_or(Contact::Accepted)
+        let answer = timeout(CHECK_TIMEOUT, async {
+            let mut io = tls.connect(io, probe::split(master)?.0).await?.io;
+            io::Result::Ok((probe::exchange(&mut io, master, "/readyz", true).await?, io))
+        });
+        let Ok(Ok((answer, io))) = self.counting_silence(Contact::Accepted, answer).await else {
+            return Err(Contact::Accepted);
+        };
+        Ok(self.keep(io, 1, answer))
+    }
+
+    fn keep(&mut self, io: BoxedIo, checks: u32, answer: Answer) -> Answer {
+        self.kept = (answer.code == 200 && checks < CHECKS_PER_CONNECTION_MAX).then_some((io, checks));
+        answer
     }
 
     /// Runs `work`, and counts for how long the master sends nothing meanwhile.

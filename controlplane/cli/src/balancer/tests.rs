@@ -69,7 +69,7 @@ async fn serve(name: String, mut io: DuplexStream, condition: Arc<Mutex<Conditio
             },
             Condition::Unready => return io.write_all(b"HTTP/1.0 500 \r\n\r\n[-]etcd failed").await,
             Condition::Stopping => return io.write_all(b"HTTP/1.0 500 \r\n\r\n[-]shutdown failed").await,
-            _ => return io.write_all(b"HTTP/1.0 200 \r\n\r\nok").await,
+            _ => io.write_all(b"HTTP/1.0 200 \r\nContent-Length: 2\r\n\r\nok").await?,
         }
         request.clear();
     }
@@ -144,7 +144,8 @@ async fn open_connections_are_cut_by_what_is_known_of_their_master() {
         // The last step of each attempt that times out is not counted.
         (Condition::Unreachable, Some(1_500)),
         (Condition::Frozen, Some(3_200)),
-        (Condition::Refusing, Some(5_200)),
+        // The kept connection serves nine more checks.
+        (Condition::Refusing, Some(7_000)),
         (Condition::Busy, None),
         (Condition::Stopping, None),
     ] {

@@ -55,7 +55,7 @@ impl TokenArguments {
             for file in public.iter().filter(|file| !contents.lacks(file)).chain(&named) {
                 keys.accept_also(contents.text(file)?).map_err(|why| unusable_file(file, why))?;
             }
-            Ok(Arc::new(keys))
+            Ok(Arc::new(keys.with_random_nonces()))
         });
         followed.map_err(|error| Failure::Usage(error.to_string()))
     }

@@ -17,6 +17,7 @@ use keelstone_machinery::{constants::DNS_SUBDOMAIN_BYTES_MAX, selector::LabelSel
 use keelstone_runtime::{Expectations, ReconcileError, SharedInformers};
 
 use super::{
+    outline::Outline,
     ownership::{self, Claim},
     pods, selector,
 };
@@ -68,6 +69,10 @@ impl OwnedPods {
 
     /// Notes a write of a pod for an owner.
     pub fn wrote(&self, key: &str, result: &ClientResult<Pod>) {
+        self.note_write(key, result);
+    }
+
+    fn note_write(&self, key: &str, result: &ClientResult<impl Object>) {
         self.expectations.wrote(key, result);
         if let Ok(pod) = result {
             let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
@@ -162,14 +167,14 @@ impl OwnedPods {
                 .take(batch)
                 .map(|pod| {
                     let api = api.clone();
-                    async move { api.create(&pod).await }
+                    async move { api.create_as(&pod).await }
                 })
                 .collect();
-            let results: Vec<ClientResult<Pod>> =
+            let results: Vec<ClientResult<Outline>> =
                 stream::iter(calls).buffer_unordered(REQUESTS_PER_KEY_MAX).collect().await;
             let mut failed = None;
             for result in results {
-                self.wrote(&owner.key(), &result);
+                self.note_write(&owner.key(), &result);
                 match result {
                     Ok(pod) => {
                         self.events.normal(owner, "SuccessfulCreate", format!("Created pod: {}", pod.name()));

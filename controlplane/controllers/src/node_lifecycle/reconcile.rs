@@ -9,6 +9,7 @@ use k8s_openapi::api::{
     coordination::v1::Lease,
     core::v1::{Node, Pod, Taint},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use keelstone_client::{
     CancellationToken, Client, ClientError, ClientResult, EventRecorder, EventType, Object, ObjectRef, Patch,
     PatchOptions, Store, StoreEvent,
@@ -62,8 +63,8 @@ impl Default for NodeLifecycleConfig {
 /// The newest signs of life of a node, and when THIS process saw them change. The times that nodes write are
 /// never compared with any clock.
 struct NodeHeartbeat {
-    lease: String,
-    heartbeat: Value,
+    lease: Option<MicroTime>,
+    heartbeat: Vec<(String, Option<Time>)>,
     at: Instant,
 }
 
@@ -327,8 +328,8 @@ fn wants_eviction(node: &Node) -> bool {
 fn signs(node: &Node, lease: Option<&Lease>, at: Instant) -> NodeHeartbeat {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let conditions = conditions.filter(|condition| condition.type_ != node_reachability::plan::UNREACHABLE);
-    let heartbeat = conditions.map(|condition| json!([condition.type_, condition.last_heartbeat_time])).collect();
-    let renewed = lease.and_then(|lease| lease.spec.as_ref()?.renew_time.as_ref());
-    let lease = renewed.map(|time| time.0.to_string()).unwrap_or_default();
+    let heartbeat =
+        conditions.map(|condition| (condition.type_.clone(), condition.last_heartbeat_time.clone())).collect();
+    let lease = lease.and_then(|lease| lease.spec.as_ref()?.renew_time.clone());
     NodeHeartbeat { lease, heartbeat, at }
 }

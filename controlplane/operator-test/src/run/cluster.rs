@@ -131,11 +131,9 @@ fn is_built_in(object: &Value) -> bool {
     }
 }
 
-/// Of `/registry/<group or core>/<plural>/[<namespace>/]<name>`. The API server's own records of Services' addresses
-/// and ports have none: their names are random.
+/// Of `/registry/<group or core>/<plural>/[<namespace>/]<name>`.
 fn object_key(stored: &str) -> Option<String> {
-    let (group, rest) =
-        stored.strip_prefix(ROOT)?.split_once('/').filter(|(group, _)| !group.ends_with(".keelstone"))?;
+    let (group, rest) = stored.strip_prefix(ROOT)?.split_once('/')?;
     let (plural, name) = rest.split_once('/')?;
     Some(key(&if group == "core" { plural.to_owned() } else { format!("{plural}.{group}") }, "", name))
 }

@@ -37,6 +37,19 @@ pub struct FaultArguments {
 
 #[derive(Subcommand)]
 enum Action {
+    #[command(flatten)]
+    Add(NewFault),
+    /// Lists the faults with their numbers.
+    List,
+    /// Ends all faults, or one.
+    Heal {
+        /// As `list` shows it.
+        number: Option<usize>,
+    },
+}
+
+#[derive(Subcommand)]
+enum NewFault {
     /// Drops all packets between groups of masters and workers, those of their pods too.
     Partition(LinkArguments),
     /// Delays all packets between groups of masters and workers, in each direction.
@@ -54,13 +67,6 @@ enum Action {
         /// The added time, up to 1m.
         #[arg(long, default_value = "100ms", value_parser = delay_ms)]
         delay: u64,
-    },
-    /// Lists the faults with their numbers.
-    List,
-    /// Ends all faults, or one.
-    Heal {
-        /// As `list` shows it.
-        number: Option<usize>,
     },
 }
 
@@ -81,22 +87,20 @@ fn delay_ms(text: &str) -> Result<u64, String> {
 }
 
 pub fn run(FaultArguments { dir, action }: FaultArguments) -> Result<(), Failure> {
-    let (dir, spec, processes) = existing(&dir)?;
+    let cluster @ (dir, spec, processes) = &existing(&dir)?;
     let faults = match action {
-        Action::List => list::load(&dir)?,
-        action => {
-            if !matches!(action, Action::Heal { .. }) {
-                check_running(&spec, &processes)?;
-            }
-            let faults = change(&dir, |faults| match action {
-                // Also with a damaged list.
-                Action::Heal { number: None } => Ok(Vec::new()),
-                action => action.on(faults?, &spec).map_err(Failure::Usage),
-            })?;
-            std::thread::sleep(FOLLOW_TIME);
-            faults
+        Action::List => return Ok(list::load(dir).map(|faults| print(&faults))?),
+        // Also with a damaged list.
+        Action::Heal { number: None } => change(cluster, |_| Ok(Vec::new()))?,
+        Action::Heal { number: Some(number) } => {
+            change(cluster, |faults| heal(faults?, number).map_err(Failure::Usage))?
+        }
+        Action::Add(fault) => {
+            check_running(spec, processes)?;
+            change(cluster, |faults| fault.add_to(faults?, spec).map_err(Failure::Usage))?
         }
     };
+    std::thread::sleep(FOLLOW_TIME);
     print(&faults);
     Ok(())
 }
@@ -105,14 +109,14 @@ pub fn run(FaultArguments { dir, action }: FaultArguments) -> Result<(), Failure
 pub fn keep(dir: &Path) -> Result<bool, Failure> {
     let has_faults = !list::load(dir)?.is_empty();
     if has_faults {
-        print(&change(dir, |faults| Ok(faults?))?);
+        print(&change(&existing(dir)?, |faults| Ok(faults?))?);
     }
     Ok(has_faults)
 }
 
 pub fn remove_all(dir: &Path) -> Result<(), Failure> {
     if list::file(dir).exists() {
-        change(dir, |_| Ok(Vec::new()))?;
+        change(&existing(dir)?, |_| Ok(Vec::new()))?;
         fs::remove_file(list::file(dir))?;
     }
     Ok(())
@@ -120,16 +124,15 @@ pub fn remove_all(dir: &Path) -> Result<(), Failure> {
 
 /// Replaces the list of faults, one command at a time.
 fn change(
-    dir: &Path,
+    (dir, spec, processes): &(PathBuf, ClusterSpec, Processes),
     edit: impl FnOnce(std::io::Result<Vec<Fault>>) -> Result<Vec<Fault>, Failure>,
 ) -> Result<Vec<Fault>, Failure> {
-    let (dir, spec, processes) = existing(dir)?;
-    let lock = File::open(&dir)?;
+    let lock = File::open(dir)?;
     lock.lock()?;
-    let faults = edit(list::load(&dir))?;
+    let faults = edit(list::load(dir))?;
     // The list comes first, so that a command which is broken off leaves no rule that `down` does not know of.
-    list::save(&dir, &faults)?;
-    kernel::apply(&dir, &spec, &processes, &faults).map_err(|error| {
+    list::save(dir, &faults)?;
+    kernel::apply(dir, spec, processes, &faults).map_err(|error| {
         Failure::Failed(format!("the faults may be in place only in part, until `keelstone fault heal`: {error}"))
     })?;
     Ok(faults)
@@ -157,9 +160,16 @@ fn check_running(spec: &ClusterSpec, processes: &Processes) -> Result<(), Failur
     Ok(())
 }
 
-impl Action {
-    /// The faults after this action.
-    fn on(self, mut faults: Vec<Fault>, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
+fn heal(mut faults: Vec<Fault>, number: usize) -> Result<Vec<Fault>, String> {
+    if !(1..=faults.len()).contains(&number) {
+        return Err(format!("there is no fault {number}; `keelstone fault list` shows the numbers"));
+    }
+    faults.remove(number - 1);
+    Ok(faults)
+}
+
+impl NewFault {
+    fn add_to(self, mut faults: Vec<Fault>, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
         let fault = match self {
             Self::Partition(links) => Fault::Partition { links: links.resolve(spec)? },
             Self::SlowLink { links, delay } => Fault::SlowLink { links: links.resolve(spec)?, delay_ms: delay },
@@ -170,15 +180,6 @@ impl Action {
                 }
                 Fault::SlowDisk { masters, delay_ms: delay }
             }
-            Self::Heal { number: Some(number) } => {
-                if !(1..=faults.len()).contains(&number) {
-                    return Err(format!("there is no fault {number}; `keelstone fault list` shows the numbers"));
-                }
-                faults.remove(number - 1);
-                return Ok(faults);
-            }
-            Self::Heal { number: None } => return Ok(Vec::new()),
-            Self::List => return Ok(faults),
         };
         if !faults.contains(&fault) {
             faults.push(fault);

@@ -62,10 +62,14 @@ pub fn file(dir: &Path) -> PathBuf {
 }
 
 pub fn load(dir: &Path) -> io::Result<Vec<Fault>> {
-    let damaged = |error| unusable_file(&file(dir), format!("{error}; `keelstone fault heal` ends all faults"));
-    match std::fs::read(file(dir)) {
+    parse(&file(dir), std::fs::read(file(dir)))
+}
+
+pub fn parse(file: &Path, content: io::Result<impl AsRef<[u8]>>) -> io::Result<Vec<Fault>> {
+    let damaged = |error| unusable_file(file, format!("{error}; `keelstone fault heal` ends all faults"));
+    match content {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        text => serde_json::from_slice(&text?).map_err(damaged),
+        text => serde_json::from_slice(text?.as_ref()).map_err(damaged),
     }
 }
 

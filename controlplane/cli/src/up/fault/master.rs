@@ -19,7 +19,8 @@ pub type FollowedFaults = watch::Receiver<Vec<Fault>>;
 pub fn follow(env: Env, dir: Option<&Path>, name: &str) -> Result<(Env, FollowedFaults), Failure> {
     let Some(dir) = dir else { return Ok((env, watch::channel(Vec::new()).1)) };
     let (dir, spec, _) = existing(dir)?;
-    let faults = follow_files(&env, vec![list::file(&dir)], move |_| list::load(&dir))?;
+    let file = list::file(&dir);
+    let faults = follow_files(&env, vec![file.clone()], move |contents| list::parse(&file, contents.bytes(&file)))?;
     let mut env = env.with_file_hooks(Arc::new(SlowDisk { master: name.into(), faults: faults.clone() }));
     if let Some((network, master)) = spec.network.zip(spec.masters.iter().find(|master| master.name == name)) {
         let cluster = [network.node_cidr.parse()?, network.cluster_cidr.parse()?];
