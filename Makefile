@@ -27,6 +27,7 @@ ROCKS := ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb dev)" && export ROCKSDB_LIB_DIR 
 ROCKS_RELEASE := ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb)" && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 # The same for the etcd that the store is compared with.
 WITH_ETCD := ETCD_FOLDER="$$($(SCRIPTS)/etcd etcd)"
+WITH_GO_CLIENTS := GO_CLIENTS="$$($(SCRIPTS)/go-clients)"
 IS_ROOT := $(filter 0,$(shell id -u))
 # Only root can use what containers need.
 DEPS_UP := deps-build $(if $(IS_ROOT),deps-run)
@@ -403,14 +404,17 @@ record: deps ## records a kube-apiserver's answers to apiserver/server/tests/rec
 
 bench: deps ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
 	@$(call release-programs,keelstone keelstone-store-bench)
-	@$(WITH_ETCD) && $(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
-		--etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+	@$(WITH_ETCD) && $(WITH_GO_CLIENTS) && $(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
+		--go-clients "$$GO_CLIENTS" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
 
 bench-api: deps ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
 	@$(call release-programs,keelstone keelstone-api-bench)
-	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
+	@$(WITH_ETCD) && $(WITH_GO_CLIENTS) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--go-clients "$$GO_CLIENTS" $(FLAGS) --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+
+bench-custom: ## the same for custom resources with CEL rules, and for 500 CRDs (QUICK=1: a fifth); prints figures, asserts none (Go)
+	@$(SUBMAKE) bench-api FLAGS=--custom
 
 bench-envtest: deps-build ## envtest's start and memory beside kube-apiserver and etcd (MEASURED=PROGRAM names a program); prints figures, asserts none (Go)
 	@$(if $(MEASURED),true,$(call release-programs,keelstone))

@@ -85,7 +85,11 @@ impl Client {
 
     /// The events of a watch, as they come.
     pub async fn watch(&self, path: &str) -> Outcome<Incoming> {
-        let response = self.begin(Method::GET, path, PROTOBUF_EVENTS, String::new()).await?;
+        self.watch_in(path, PROTOBUF_EVENTS).await
+    }
+
+    pub async fn watch_in(&self, path: &str, accept: &str) -> Outcome<Incoming> {
+        let response = self.begin(Method::GET, path, accept, String::new()).await?;
         match response.status().is_success() {
             true => Ok(response.into_body()),
             false => Err(Failure::Failed(format!("{path}: {}", response.status()))),

@@ -41,3 +41,5 @@ pub const SCHEDULING_TIME_MAX: Duration = Duration::from_secs(300);
 pub const UNBOUNDED: [&str; 3] = ["--secure-port=0", "--kube-api-qps=100000", "--kube-api-burst=100000"];
 /// How long an agent is watched at rest.
 pub const IDLE: Duration = Duration::from_secs(20);
+/// One CRD is installed for so many custom objects: 500 in a full run.
+pub const OBJECTS_PER_DEFINITION: u64 = 20;

@@ -24,6 +24,7 @@ use crate::{
 /// One control plane at work; it ends with this value.
 pub struct ControlPlane {
     pub access: Access,
+    pub pki: PathBuf,
     pids: Vec<u32>,
     _running: Running,
 }
@@ -78,7 +79,7 @@ impl ControlPlane {
         let access = access(master["address"].as_str().unwrap_or("127.0.0.1"), port, &dir.join("pki"))?;
         let pid = |master| Ok(number(&read_json(&dir.join(format!("pids/m{master}.pid")))?["pid"]));
         let pids = (1..=masters).map(pid).collect::<Outcome<_>>()?;
-        Self { access, pids, _running: Running::Keelstone(running) }.ready().await
+        Self { access, pki: dir.join("pki"), pids, _running: Running::Keelstone(running) }.ready().await
     }
 
     /// kube-apiserver on an etcd of its own, with the certificates in `pki`.
@@ -111,7 +112,7 @@ impl ControlPlane {
         let pids = vec![store.pid(), server.pid()];
         // The server first, then what it needs.
         let running = Running::Processes(vec![server, store]);
-        Self { access: access("127.0.0.1", ports[2], pki)?, pids, _running: running }.ready().await
+        Self { access: access("127.0.0.1", ports[2], pki)?, pki: pki.to_owned(), pids, _running: running }.ready().await
     }
 
     /// Starts a program with an administrator's kubeconfig; that file and the program's log are in `dir`.

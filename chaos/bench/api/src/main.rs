@@ -3,6 +3,7 @@
 //! ```text
 //! make bench-api QUICK=1      # about 2 minutes
 //! make bench-api              # everything; writes the table in docs/performance.md
+//! make bench-custom           # custom resources and their definitions
 //! make bench-controllers      # the controllers beside kube-controller-manager
 //! make bench-scheduler        # three masters beside kube-scheduler, from end to end
 //! make bench-node             # the parts of a node beside kube-proxy, CoreDNS and the kubelet (root)
@@ -14,6 +15,7 @@ mod client;
 mod constants;
 mod control_plane;
 mod controllers;
+mod custom;
 mod node;
 mod objects;
 mod restart;
@@ -61,6 +63,12 @@ struct Flags {
     coredns: Option<PathBuf>,
     #[arg(long, requires = "kube_proxy")]
     kubelet: Option<PathBuf>,
+    /// Compares custom resources, and nothing else.
+    #[arg(long)]
+    custom: bool,
+    /// The program `go-clients`, for the rows with client-go.
+    #[arg(long)]
+    go_clients: Option<PathBuf>,
     /// A minute or two instead of about ten.
     #[arg(long)]
     quick: bool,
@@ -121,11 +129,11 @@ fn main() -> ExitCode {
 }
 
 async fn run(flags: &Flags) -> Outcome<()> {
-    let only = flags.only.clone();
-    let plan = match flags.quick {
-        true => Plan { objects: 4_000, lists: 16, watched: Duration::from_secs(5), stored: 10_000, only },
-        false => Plan { objects: 20_000, lists: 100, watched: Duration::from_secs(20), stored: 100_000, only },
-    };
+    let (objects, lists, watched_s, stored) =
+        if flags.quick { (4_000, 16, 5, 10_000) } else { (20_000, 100, 20, 100_000) };
+    let (only, custom, go_clients) = (flags.only.clone(), flags.custom, flags.go_clients.clone());
+    let (objects, lists) = if custom { (objects / 2, lists / 2) } else { (objects, lists) };
+    let plan = Plan { objects, lists, watched: Duration::from_secs(watched_s), stored, only, custom, go_clients };
     let dir = io("a folder", tempfile::Builder::new().prefix("api-bench-").tempdir_in(&flags.dir))?;
     if let (Some(kube_proxy), Some(coredns), Some(kubelet)) = (&flags.kube_proxy, &flags.coredns, &flags.kubelet) {
         let programs = node::Programs { keelstone: &flags.keelstone, kube_proxy, coredns, kubelet };
@@ -170,7 +178,7 @@ async fn run(flags: &Flags) -> Outcome<()> {
         let start = async || ControlPlane::kubernetes(kube_apiserver, etcd, &other, &own.join("pki")).await;
         measured.push(measure("kube-apiserver + etcd", start, &plan).await?);
     }
-    written(&table(&measured, &plan), flags, "make bench-api")
+    written(&table(&measured, &plan), flags, if custom { "make bench-custom" } else { "make bench-api" })
 }
 
 fn written(table: &Table, flags: &Flags, command: &str) -> Outcome<()> {
@@ -183,13 +191,16 @@ async fn measure(name: &'static str, start: impl AsyncFn() -> Outcome<ControlPla
     let plane = start().await?;
     tokio::time::sleep(REST).await;
     let resident_at_rest = plane.resident_bytes();
+    if plan.custom {
+        return Ok(Measured { name, resident_at_rest, rows: custom::measure(&plane, plan).await?, restart: None });
+    }
     let rows = rows::measure(&plane, plan).await?;
     let restart = if plan.wants("start") { Some(restart::measure(plane, plan.stored, start).await?) } else { None };
     Ok(Measured { name, resident_at_rest, rows, restart })
 }
 
 fn table(measured: &[Measured], plan: &Plan) -> Table {
-    let about = format!("One after the other; {} objects are created, read, changed and deleted.", plan.objects);
+    let about = format!("One after the other, with {} objects.", plan.objects);
     let mut table = Table::new(measured.iter().map(|one| one.name).collect(), about);
     for (i, (name, _)) in measured[0].rows.iter().enumerate() {
         let samples: Vec<_> = measured.iter().map(|one| one.rows[i].1.clone()).collect();

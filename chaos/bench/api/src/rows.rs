@@ -1,9 +1,13 @@
 //! The rows of the table. Every control plane is sent the same number of the same requests, in the same order.
 
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use http::Method;
 use keelstone_bench::{
+    go_clients, io,
     load::{counted, Sample, Servers},
     Failure, Outcome,
 };
@@ -31,6 +35,9 @@ pub struct Plan {
     pub stored: u64,
     /// Only rows whose name contains one of these.
     pub only: Vec<String>,
+    /// The rows of custom resources in place of all others.
+    pub custom: bool,
+    pub go_clients: Option<PathBuf>,
 }
 
 impl Plan {
@@ -93,7 +100,27 @@ pub async fn measure(plane: &ControlPlane, plan: &Plan) -> Outcome<Rows> {
             add(with_count(what), single(plane, &clients, plan.objects, &method, content, body).await);
         }
     }
+    if let Some(program) = plan.go_clients.as_ref().filter(|_| wants("client-go")) {
+        make_namespace(&clients[0], "client-go").await?;
+        rows.extend(with_client_go(plane, plan, program)?);
+    }
     Ok(rows)
+}
+
+fn with_client_go(plane: &ControlPlane, plan: &Plan, program: &Path) -> Outcome<Rows> {
+    let kubeconfig = plane.pki.join("client-go.kubeconfig").display().to_string();
+    io(&kubeconfig, std::fs::write(&kubeconfig, plane.kubeconfig(&plane.pki)?))?;
+    let row = |(name, request, clients, count)| {
+        let sample = go_clients::run(program, plane, request, &kubeconfig, clients, count)?;
+        Ok((format!("client-go: {name}, {clients} clients"), sample))
+    };
+    let rows = [
+        ("create", "create", CLIENTS, LISTED_OBJECTS),
+        ("update", "update", CLIENTS, LISTED_OBJECTS),
+        ("create pods", "create-pods", CLIENTS, plan.objects / 4),
+        ("list of 5000 in pages of 500", "list", LIST_CLIENTS, plan.lists),
+    ];
+    rows.into_iter().map(row).collect()
 }
 
 type Single = (&'static str, Method, &'static str, fn(u64) -> String);

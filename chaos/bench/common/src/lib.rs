@@ -2,6 +2,7 @@
 //! by side.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // for leaves alone: it reads clocks and /proc
 
+pub mod go_clients;
 pub mod histogram;
 pub mod load;
 pub mod process;

@@ -35,6 +35,9 @@ struct Flags {
     /// etcd's binary.
     #[arg(long)]
     etcd: Option<PathBuf>,
+    /// The program `go-clients`, for the rows with etcd's own client.
+    #[arg(long)]
+    go_clients: Option<PathBuf>,
     /// A few minutes instead of about twenty.
     #[arg(long)]
     quick: bool,
@@ -82,6 +85,7 @@ async fn run(flags: Flags) -> Outcome<()> {
         (None, None) => None,
     };
     let mut plan = Plan::new(flags.quick, &flags.only);
+    plan.go_clients.clone_from(&flags.go_clients);
     plan.round_s = flags.seconds.unwrap_or(plan.round_s);
     plan.rounds = flags.rounds.unwrap_or(plan.rounds);
     let systems: Vec<System> = std::iter::once(ours).chain(other).collect();

@@ -12,16 +12,37 @@ pub struct Plan {
     pub reclaim_s: u64,
     /// Leases that end at one time.
     pub leases: u64,
+    pub go_clients: Option<std::path::PathBuf>,
     only: Vec<String>,
 }
 
 impl Plan {
     pub fn new(quick: bool, only: &[String]) -> Self {
-        let only = only.to_vec();
+        let (only, go_clients) = (only.to_vec(), None);
         let (reclaim_s, leases) = if quick { (3, 20_000) } else { (15, 100_000) };
         match quick {
-            true => Self { quick, rounds: 2, round_s: 1.0, large_keys: 50_000, kills: 2, reclaim_s, leases, only },
-            false => Self { quick, rounds: 3, round_s: 4.0, large_keys: 1_000_000, kills: 20, reclaim_s, leases, only },
+            true => Self {
+                quick,
+                rounds: 2,
+                round_s: 1.0,
+                large_keys: 50_000,
+                kills: 2,
+                reclaim_s,
+                leases,
+                go_clients,
+                only,
+            },
+            false => Self {
+                quick,
+                rounds: 3,
+                round_s: 4.0,
+                large_keys: 1_000_000,
+                kills: 20,
+                reclaim_s,
+                leases,
+                go_clients,
+                only,
+            },
         }
     }
 

@@ -9,9 +9,10 @@ use std::{
 use clap::Args;
 use futures::future::join_all;
 use http::Method;
+use keelstone_chaos_cluster::revision;
 use keelstone_chaos_report::partitions::{faults_csv, page, samples_csv, summary, Probe, Run, Sample};
 use keelstone_chaos_store::figures::FaultFigures;
-use serde_json::{json, Value};
+use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
@@ -144,7 +145,7 @@ impl Probes<'_> {
             let body = (probe == Probe::Write).then(|| json!({"data": {"at": self.now_us().to_string()}}));
             let answer = connection.send(method.clone(), &path, body.as_ref(), PROBE_TIMEOUT).await.success().ok()?;
             // A list is judged by its objects, and not by the version that it claims.
-            items(&answer).filter_map(revision).max().or(revision(&answer))
+            Some(items(&answer).map(revision).max().unwrap_or(revision(&answer)))
         };
         self.sample(master, probe, request).await;
     }
@@ -158,7 +159,10 @@ impl Probes<'_> {
                 if let Ok(mut events) = endpoint.lines(&path, PROBE_TIMEOUT).await {
                     while let Some(event) = events.next().await {
                         // An error has no version: the next watch begins with the whole state.
-                        from = revision(&event["object"]).map_or(0, |revision| revision.max(from));
+                        from = match revision(&event["object"]) {
+                            0 => 0,
+                            revision => revision.max(from),
+                        };
                         newest.set(newest.get().max(Some(from)));
                     }
                 }
@@ -167,8 +171,4 @@ impl Probes<'_> {
         };
         tokio::join!(follow, self.sample(master, Probe::Watch, async || newest.get()));
     }
-}
-
-fn revision(object: &Value) -> Option<i64> {
-    object["metadata"]["resourceVersion"].as_str()?.parse().ok()
 }

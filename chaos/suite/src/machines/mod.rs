@@ -19,7 +19,7 @@ use std::{
 };
 
 pub use fault::Fault;
-use keelstone_bench::usage::{cpu_time, resident_bytes};
+use keelstone_bench::usage::{cpu_time, disk_bytes, resident_bytes};
 use keelstone_chaos_bed::{constants::client_address, Bed, BedOptions, Host, Launch};
 use keelstone_chaos_cluster::{Timings, WholeTarget};
 use keelstone_chaos_store::{
@@ -257,6 +257,11 @@ impl Machines {
     pub fn resident_bytes(&self) -> u64 {
         let of_host = |processes: &Vec<Process>| processes.iter().map(|process| resident_bytes(process.pid())).sum();
         self.processes.values().map(of_host).max().unwrap_or(0)
+    }
+
+    /// The largest data folder of a host.
+    pub fn disk_bytes(&self) -> u64 {
+        self.bed.hosts.iter().map(|host| disk_bytes(&host.data)).max().unwrap_or(0)
     }
 
     /// Waits until the work that follows a start (catching up, filling caches) is done.

@@ -2,6 +2,7 @@
 
 mod beside;
 mod calls;
+mod clientv3;
 mod disturbance;
 mod failover;
 mod large;
@@ -40,6 +41,11 @@ pub async fn measure(systems: &[System], plan: &Plan, dir: &Path) -> (Table, boo
     for members in [3, 1] {
         let rows = steady_rows(&mut table, systems, members, plan, dir);
         whole &= within(PART_TIME_MAX, "steady rows", rows).await.is_some();
+    }
+    if let Some(program) = plan.go_clients.as_ref().filter(|_| plan.wants("clientv3")) {
+        whole &= within(PART_TIME_MAX, "clientv3", clientv3::measure(&mut table, systems, plan, dir, program))
+            .await
+            .is_some();
     }
     if plan.wants("beside") {
         whole &= within(PART_TIME_MAX, "beside", beside::measure(&mut table, systems, plan, dir)).await.is_some();

@@ -1,5 +1,7 @@
 //! A cluster of hollow nodes: pods at once, a rolling update, and the masters at rest; for each system in turn.
 
+mod churn;
+
 use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -55,6 +57,9 @@ pub struct ScaleArguments {
     /// For how long the cluster is measured at rest; 0: not at all.
     #[arg(long, default_value_t = 30)]
     rest_s: u64,
+    /// For how long pods come and go afterwards, while the memory, files, tasks and disk of a master are shown.
+    #[arg(long, default_value_t = 0)]
+    churn_minutes: u32,
     /// Where the logs are kept.
     #[arg(long, default_value = "run/scale")]
     folder: PathBuf,
@@ -86,9 +91,9 @@ pub async fn scale(keelstone: &Path, arguments: &ScaleArguments, work: &Path) ->
         let machines = Machines::start(layout, &work.join(system), &arguments.folder.join(system)).await?;
         results.push((system, Scale::measure(machines, arguments).await?));
     }
-    let mut table = Table::new(results.iter().map(|(system, _)| *system).collect(), String::new());
-    let systems = Vec::from_iter(results.iter().map(|(system, _)| *system)).join(" / ");
-    println!("\n| masters: {masters}, nodes: {nodes}, pods: {pods} | {systems} |\n|---|---|");
+    let systems = Vec::from_iter(results.iter().map(|(system, _)| *system));
+    println!("\n| masters: {masters}, nodes: {nodes}, pods: {pods} | {} |\n|---|---|", systems.join(" / "));
+    let mut table = Table::new(systems, String::new());
     for (row, (name, unit, _)) in results[0].1.iter().enumerate() {
         table.add_figure((*name).into(), unit, &Vec::from_iter(results.iter().map(|(_, figures)| figures[row].2)));
     }
@@ -122,6 +127,9 @@ impl Scale {
         if arguments.rest_s > 0 {
             scale.rest(Duration::from_secs(arguments.rest_s)).await;
         }
+        if arguments.churn_minutes > 0 {
+            scale.churn(Duration::from_secs(60) * arguments.churn_minutes).await?;
+        }
         let changes = scale.terms().await? - terms;
         scale.figures.push(("changes of leader", "count", changes as f64));
         scale.nodes.kill().await?;
@@ -139,13 +147,13 @@ impl Scale {
     }
 
     async fn pods(&mut self, pods: u32) -> Outcome<()> {
+        let requests_before = self.requests().await?;
         let (before, bytes_before) = (self.used(), self.machines.resident_bytes() as f64);
         for number in 0..pods.div_ceil(PODS_A_DEPLOYMENT) {
             let body = deployment(number, PODS_A_DEPLOYMENT.min(pods - number * PODS_A_DEPLOYMENT));
             create(&self.connection.endpoint, &deployments(), &body).await?;
         }
-        let ready = |list: &Value| items(list).filter_map(|one| one["status"]["readyReplicas"].as_u64()).sum();
-        self.until("pods run", &deployments(), pods.into(), ready).await?;
+        self.until("pods run", &deployments(), pods.into(), ready_replicas).await?;
         let pods = f64::from(pods);
         let rate = pods / before.at.elapsed().as_secs_f64();
         self.tell(&format!("{pods} pods run, {rate:.0} a second"), &before);
@@ -153,10 +161,12 @@ impl Scale {
         self.machines.come_to_rest().await;
         let ([_, masters_s, nodes_s], bytes) = (self.since(&before), self.machines.resident_bytes() as f64);
         let events = self.get(&format!("{}?limit=1", collection("events"))).await?;
+        let requests = self.requests().await? - requests_before;
         self.figures.extend([
             ("from Deployment to Running", "pods/s", rate),
             ("masters' processor time for a pod", "ms", 1e3 * masters_s / pods),
             ("nodes' processor time for a pod", "ms", 1e3 * nodes_s / pods),
+            ("requests for a pod", "count", requests / pods),
             ("Events for a pod", "count", events["metadata"]["remainingItemCount"].as_f64().unwrap_or(0.0) / pods),
             ("memory of the largest master", "MB", bytes / 1e6),
             ("its growth for a pod", "KB", (bytes - bytes_before) / 1e3 / pods),
@@ -189,6 +199,16 @@ impl Scale {
         let [seconds, masters_s, nodes_s] = self.since(&before);
         self.figures.push(("masters' processor time at rest", "ms/s", 1e3 * masters_s / seconds));
         self.figures.push(("nodes' processor time at rest", "ms/s", 1e3 * nodes_s / seconds));
+    }
+
+    /// The requests that all masters have answered.
+    async fn requests(&self) -> Outcome<f64> {
+        let mut requests = 0.0;
+        for master in &self.machines.masters {
+            let metrics = Connection::new(&self.machines.endpoint(master)).get("/metrics", STEP_MAX).await;
+            requests += sum(&metrics.success().map_err(Failure::Broken)?, "apiserver_request_total");
+        }
+        Ok(requests)
     }
 
     /// The sum of the terms of the store, the scheduler and the controllers.
@@ -244,6 +264,17 @@ impl Scale {
             "scale: {what}: {seconds:.1} s; processor time: masters {masters_s:.1} s, nodes {nodes_s:.1} s; memory of the largest master {mb} MB"
         );
     }
+}
+
+fn ready_replicas(deployments: &Value) -> u64 {
+    items(deployments).filter_map(|one| one["status"]["readyReplicas"].as_u64()).sum()
+}
+
+/// The sum of all series of a metric in the text of `/metrics`.
+fn sum(metrics: &Value, name: &str) -> f64 {
+    let series =
+        metrics.as_str().unwrap_or_default().lines().filter(|line| line.split([' ', '{']).next() == Some(name));
+    series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
 }
 
 /// Ready, and without the taint of a new node.
