@@ -2,14 +2,13 @@
 
 use std::{pin::pin, sync::Arc};
 
-use futures::FutureExt;
 use http_body_util::BodyExt;
 use hyper::{body::Incoming, service::service_fn, Request, StatusCode, Version};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
-use keelstone_env::{one_task, BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
+use keelstone_env::{BoxedIo, Listener, TlsAcceptor, TlsStream, Untrusted};
 use tokio::{
     sync::{watch, Notify},
     time::{sleep, timeout},
@@ -113,8 +112,7 @@ async fn connection(
     // The certificate may become good, by the clock or by a new authority, and only another handshake would find that.
     let refused = Arc::new(Notify::new());
     let certificate_is_refused = refused.clone();
-    let is_http2 = stream.alpn.as_deref() == Some("h2");
-    let _awaited = (!is_http2).then_some(awaited);
+    let _awaited = (stream.alpn.as_deref() != Some("h2")).then_some(awaited);
     let certificate = stream.peer;
     let late = Arc::new(Notify::new());
     let reader_is_late = late.clone();
@@ -154,15 +152,7 @@ async fn connection(
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
-    // HTTP/2 would write each frame by itself. An HTTP/1.1 connection may leave this task by an upgrade.
-    let (io, turns) = match is_http2 {
-        true => {
-            let (io, _, turns) = one_task(stream.io);
-            (Box::new(io) as BoxedIo, Some(turns))
-        }
-        false => (stream.io, None),
-    };
-    let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(io), service));
+    let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream.io), service));
     let ended = async {
         tokio::select! {
             biased;
@@ -172,10 +162,6 @@ async fn connection(
         }
         // Followed logs do not end by themselves.
         timeout(SHUTDOWN_TIMEOUT, connection).await.unwrap_or(Ok(()))
-    };
-    let ended = match turns {
-        Some(turns) => turns.run(ended).left_future(),
-        None => ended.right_future(),
     };
     tokio::select! {
         biased;

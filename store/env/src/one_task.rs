@@ -99,8 +99,6 @@ impl Gathered {
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_empty(cx))?;
-        // Thousands of idle connections must not keep the buffers of their largest answers.
-        self.unwritten = BytesMut::new();
         if self.unflushed {
             ready!(Pin::new(&mut self.io).poll_flush(cx))?;
             self.unflushed = false;

@@ -147,8 +147,8 @@ impl Resource for Pods {
     }
 
     fn validate_again(&self, _context: &WriteContext, new: &Value, old: &Value, causes: &mut Causes) {
-        // The rules for new pods read nothing else that may change, and most writes are of the status.
-        if ["spec", "metadata.annotations"].iter().any(|path| at(new, path) != at(old, path)) {
+        // The rules for new pods read nothing else, and most writes are of the status.
+        if ["spec", "metadata.annotations", "metadata.name"].iter().any(|path| at(new, path) != at(old, path)) {
             newly_wrong(self, new, old, causes);
         }
     }

@@ -7,7 +7,7 @@ use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
 use super::{objects::is_left_alone, ApiCaller};
-use crate::constants::{IDENTITY_INTERVAL, OLD_PROXIES_WAIT};
+use crate::constants::OLD_PROXIES_WAIT;
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 const BINDINGS: &str = "clusterrolebindings";
@@ -59,7 +59,7 @@ fn is_all_nodes(subject: &Value) -> bool {
 /// certificates, and serves nothing until it has them: that much is left until the last such proxy has gone. The rule never
 /// comes back, whatever a proxy says of itself later.
 ///
-/// Only for a cluster whose masters all know the narrower rights. Called once each [`IDENTITY_INTERVAL`]; `unseen_for` adds up
+/// Only for a cluster whose masters all know the narrower rights. Called after each `pause`; `unseen_for` adds up
 /// the calls in a row that saw no old proxy, so that a time in which this master saw nothing does not count.
 ///
 /// # Errors
@@ -67,6 +67,7 @@ fn is_all_nodes(subject: &Value) -> bool {
 pub async fn take_back_from_ingress(
     lister: &dyn Lister,
     caller: &ApiCaller,
+    pause: Duration,
     unseen_for: &mut Duration,
 ) -> ApiResult<()> {
     let rule = |resources: &[&str]| json!({"verbs": ["list", "watch"], "apiGroups": [""], "resources": resources});
@@ -78,7 +79,7 @@ pub async fn take_back_from_ingress(
     }
     let path = format!("/apis/{GROUP}/v1/clusterroles/{INGRESS_ROLE}");
     let Some(stored) = caller.read(&path).await?.filter(has_old) else { return Ok(()) };
-    *unseen_for = if may_have_old_proxies(caller).await? { Duration::ZERO } else { *unseen_for + IDENTITY_INTERVAL };
+    *unseen_for = if may_have_old_proxies(caller).await? { Duration::ZERO } else { *unseen_for + pause };
     let waits = *unseen_for < OLD_PROXIES_WAIT;
     let kept = stored["rules"].as_array().into_iter().flatten().filter(|rule| !is_old(rule));
     let mut role = stored.clone();

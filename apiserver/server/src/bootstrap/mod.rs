@@ -96,7 +96,7 @@ async fn repair(state: &State, caller: &ApiCaller) -> ApiResult<()> {
 
 async fn identity_loop(state: &State, caller: &ApiCaller) {
     let mut masters = identity::Masters::new(state);
-    let mut no_old_proxy_for = Duration::ZERO;
+    let (mut no_old_proxy_for, mut pause) = (Duration::ZERO, Duration::ZERO);
     loop {
         let is_leaving = state.drain.has_begun();
         if is_leaving {
@@ -117,7 +117,7 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
                 }
                 if masters.all_authorize_ingress() {
                     if let Err(error) =
-                        grants::take_back_from_ingress(&*state.lister, caller, &mut no_old_proxy_for).await
+                        grants::take_back_from_ingress(&*state.lister, caller, pause, &mut no_old_proxy_for).await
                     {
                         tracing::info!(%error, "the ingress proxies' old grant cannot be taken back yet");
                     }
@@ -125,10 +125,12 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
             }
             Err(error) => tracing::info!(%error, "identity leases cannot be read"),
         }
+        // All masters renew at once, so that their writes share a sync.
+        pause = state.env.aligned(IDENTITY_INTERVAL, IDENTITY_INTERVAL);
         tokio::select! {
             biased;
             () = state.drain.begun(), if !is_leaving => {}
-            () = state.env.next_tick(IDENTITY_INTERVAL) => {}
+            () = tokio::time::sleep(pause) => {}
         }
     }
 }
