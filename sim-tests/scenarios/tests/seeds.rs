@@ -63,6 +63,12 @@ fn no_case_fails_again() {
     }
 }
 
+#[test]
+fn a_pod_and_a_minute_at_rest_cost_what_their_budgets_say() {
+    let output = simulate(&["--case", concat!(env!("CARGO_MANIFEST_DIR"), "/speed/cost.txt")]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
 /// The case that `--shrink` writes fails in the same way, and is small.
 #[test]
 fn a_failing_seed_is_shrunk_to_a_case_that_fails() {

@@ -4,6 +4,7 @@
 //! what ran is what was said to (20) by the store's own log, one pod of a name (13) by what the machines run, and that
 //! after the faults every pod ends where it should.
 
+mod cost;
 mod machines;
 mod master;
 mod master_loss;
@@ -213,6 +214,11 @@ impl Scenario {
 
     async fn load_and_settle(&self) -> Result<(), Violation> {
         settle::wait_until_served(self).await?;
+        if self.runs(cost::NAME) {
+            self.shared.set_stage(Stage::LoadEnded);
+            cost::check(self).await?;
+            return settle::read_log(self).await;
+        }
         let skips = self.plan.plant == Some(Plant::SkippedWatch);
         tokio::spawn(configs::follow(self.user(2), self.followed.clone(), self.shared.clone(), skips));
         let compactor = (self.plan.knobs.compact_ms > 0).then(|| tokio::spawn(self.clone().compact_now_and_then()));
