@@ -2,6 +2,7 @@
 //! by side.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // for leaves alone: it reads clocks and /proc
 
+mod chart;
 pub mod go_clients;
 pub mod histogram;
 pub mod load;

@@ -73,7 +73,7 @@ impl Table {
     }
 }
 
-/// Puts `table` between the mark of `command` in `path` and the next end of a table.
+/// Puts `table` between the mark of `command` in `path` and the next end of a table, and draws the page's chart anew.
 pub fn replace_table(path: &Path, command: &str, table: &str) -> Outcome<()> {
     let (what, mark) = (path.display().to_string(), format!("<!-- table of {command} -->"));
     let text = io(what.clone(), std::fs::read_to_string(path))?;
@@ -85,7 +85,8 @@ pub fn replace_table(path: &Path, command: &str, table: &str) -> Outcome<()> {
         return Err(Failure::Failed(format!("{what} has no part between {mark} and {MARK_END}")));
     };
     let text = format!("{before}{mark}\n{table}{MARK_END}{after}");
-    io(what, std::fs::write(path, text))
+    io(&what, std::fs::write(path, &text))?;
+    io(format!("the chart of {what}"), std::fs::write(path.with_extension("svg"), crate::chart::chart(&text)))
 }
 
 /// `ours / theirs = ratio`
