@@ -4,8 +4,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use keelstone_client::{Client, Leadership};
 use keelstone_env::bug::{self, Bug};
 
-use crate::trim::trim_pod;
-use crate::SharedInformers;
+use crate::{trim::trim_pod, SharedInformers};
 
 /// Informers of pods and nodes that outlive terms. The pods lack the parts of their spec that only nodes read. Cheap to clone.
 #[derive(Clone)]

@@ -172,7 +172,7 @@ impl Shared {
         }
     }
 
-    /// As the agent does with the response to its own status write.
+    #[deprecated(since = "0.2.0", note = "the agent keeps the responses to its own status writes")]
     pub fn note_told(&self, pod: &Pod) {
         self.keep_reported(Arc::new(pod.clone()));
     }

@@ -93,9 +93,9 @@ fn the_kernel_says_whether_a_table_has_a_chain() {
     let Some(bed) = Bed::new("c") else { return };
     let check = async {
         for table in ["ip t", "ip6 t", "inet t"] {
-            assert!(!Nft.has_chain(table, "mark").await.unwrap(), "{table}");
-            Nft.run(format!("add table {table}\nadd chain {table} mark\n")).await.unwrap();
-            assert!(Nft.has_chain(table, "mark").await.unwrap(), "{table}");
+            assert!(!Nft.has_chain(table, "frame").await.unwrap(), "{table}");
+            Nft.run(format!("add table {table}\nadd chain {table} frame\n")).await.unwrap();
+            assert!(Nft.has_chain(table, "frame").await.unwrap(), "{table}");
             assert!(!Nft.has_chain(table, "other").await.unwrap(), "{table}");
         }
     };

@@ -252,7 +252,11 @@ mod tests {
 
     fn after(commands: &str, spec: &ClusterSpec) -> Result<Vec<Fault>, String> {
         commands.split("; ").try_fold(Vec::new(), |faults, command| {
-            CommandLine::try_parse_from(command.split(' ')).map_err(|error| error.to_string())?.action.on(faults, spec)
+            match CommandLine::try_parse_from(command.split(' ')).map_err(|error| error.to_string())?.action {
+                Action::Add(fault) => fault.add_to(faults, spec),
+                Action::Heal { number } => heal(faults, number.unwrap()),
+                Action::List => Ok(faults),
+            }
         })
     }
 
