@@ -49,9 +49,9 @@ pub async fn report_forever(shared: Arc<Shared>) {
     let period = shared.config.status_period;
     let (mut retry, mut events) = (Retry::within(period), NodeEvents::default());
     let name = &shared.config.node_name;
-    let informer =
-        Informer::spawn(shared.client.resource::<Node>(), InformerOptions::fields(format!("metadata.name={name}")));
-    let mut unchanged = None;
+    let watch =
+        || Informer::spawn(shared.client.resource::<Node>(), InformerOptions::fields(format!("metadata.name={name}")));
+    let (mut informer, mut unchanged) = (None, None);
     loop {
         match report(&shared, unchanged.take(), &mut events).await {
             Ok(settled) => {
@@ -64,6 +64,8 @@ pub async fn report_forever(shared: Arc<Shared>) {
                     // The node may have been marked as lost, and the informer may not be back yet.
                     () = shared.heartbeat_resumed.notified() => {}
                     () = tokio::time::sleep(period) => {
+                        // Started late: many nodes that come at once first have to register.
+                        let informer = informer.get_or_insert_with(watch);
                         unchanged = informer.store().get(name).filter(|node| settled.as_deref() == Some(node.resource_version()));
                     }
                 }
@@ -99,6 +101,8 @@ async fn report(
     events: &mut NodeEvents,
 ) -> ClientResult<Option<String>> {
     let (api, name) = (shared.client.resource::<Node>(), shared.config.node_name.clone());
+    // The files that describe the machine are read again with the Node, which is every few minutes.
+    let known_info = unchanged.as_ref().and_then(|node| node.status.as_ref()?.node_info.clone());
     let node = match unchanged {
         Some(node) => node,
         None => read_or_register(shared).await?,
@@ -107,6 +111,9 @@ async fn report(
     let runtime = shared.runtime.version().await;
     let in_use = shared.csi.attached_in_use();
     let mut status = node_status(shared, &node, runtime.as_deref().map_err(|error| error.node_message()), &in_use);
+    let container_runtime_version = runtime.as_deref().unwrap_or_default().to_owned();
+    status.node_info =
+        Some(NodeSystemInfo { container_runtime_version, ..known_info.unwrap_or_else(|| system_info(shared)) });
     if let Some(store) = shared.runtime.images().filter(|_| runtime.is_ok()) {
         status.images = store.images().await.ok().map(largest).filter(|images| !images.is_empty());
     }
@@ -313,7 +320,6 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
         daemon_endpoints: Some(NodeDaemonEndpoints {
             kubelet_endpoint: Some(k8s_openapi::api::core::v1::DaemonEndpoint { port: i32::from(config.port) }),
         }),
-        node_info: Some(system_info(shared, runtime.unwrap_or_default())),
         volumes_in_use: volumes_in_use(node, in_use),
         ..NodeStatus::default()
     }
@@ -347,7 +353,7 @@ fn volumes_in_use(node: &Node, in_use: &BTreeSet<String>) -> Option<Vec<String>>
     (told || !in_use.is_empty()).then(|| in_use.iter().cloned().collect())
 }
 
-fn system_info(shared: &Shared, runtime: &str) -> NodeSystemInfo {
+fn system_info(shared: &Shared) -> NodeSystemInfo {
     let read = |path: &str| {
         let text = shared.env.disk().read(std::path::Path::new(path)).ok();
         text.map(|t| String::from_utf8_lossy(&t).trim().to_owned()).unwrap_or_default()
@@ -355,7 +361,6 @@ fn system_info(shared: &Shared, runtime: &str) -> NodeSystemInfo {
     NodeSystemInfo {
         architecture: architecture().into(),
         boot_id: read("/proc/sys/kernel/random/boot_id"),
-        container_runtime_version: runtime.to_owned(),
         kernel_version: read("/proc/sys/kernel/osrelease"),
         kube_proxy_version: String::new(),
         kubelet_version: format!("v1.37.0-keelstone.{}", env!("CARGO_PKG_VERSION")),

@@ -8,7 +8,7 @@ use serde_json::{json, Value};
 
 use crate::{
     admit::{self, AdmitContext},
-    pod::{asked, container, lock, with_given, Allocation, Refusal},
+    pod::{asked, asks_for, container, lock, with_given, Allocation, Refusal},
     runtime::RuntimeError,
     worker::{PodSnapshot, Worker},
 };
@@ -19,11 +19,10 @@ const FILE: &str = "allocation.json";
 impl Worker {
     /// The pod as if it asked for what it was given. What it asks for is given if the node has it.
     pub(crate) fn given(&self, pod: &Arc<Pod>) -> Arc<Pod> {
-        let wanted = asked(pod);
         let allocation = lock(&self.memory).allocation.clone();
         // Nothing was given to a pod that is refused.
         let Some(allocation) = allocation else { return pod.clone() };
-        let is_granted = allocation.given == wanted;
+        let is_granted = asks_for(pod, &allocation.given);
         let refusal = if is_granted || pod.is_terminating() { None } else { self.resize_refusal(pod) };
         let mut memory = lock(&self.memory);
         if memory.resize_refused != refusal {
@@ -46,7 +45,7 @@ impl Worker {
         memory.resize_error = None;
         self.is_resizing.store(true, Relaxed);
         self.tell_of_resize(pod, "ResizeStarted", "started", None);
-        memory.allocation = Some(Allocation { given: wanted, ..allocation });
+        memory.allocation = Some(Allocation { given: asked(pod), ..allocation });
         pod.clone()
     }
 

@@ -165,7 +165,12 @@ impl Worker {
         let acting = self.carry_out(&snapshot, plan.actions, Hurry(hurried));
         let results = self.accompany(&snapshot, &hurry, acting).await;
         self.shared.durations.pod_worker.observe([operation], self.shared.env.now() - begun);
-        self.shared.observe_now().await;
+        match results.contains(&true) {
+            // A plan from the state before would do the same again.
+            true => self.shared.observe_now().await,
+            // The failures are reported also while the runtime is down.
+            false => _ = tokio::time::timeout(RETRY, self.shared.observe_now()).await,
+        }
         self.status_changed.notify_one();
         match results.contains(&false) && !*hurry.borrow() {
             true => SyncOutcome::WaitFor(RETRY),

@@ -6,7 +6,7 @@ mod startup;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{atomic::AtomicU64, Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
@@ -29,7 +29,7 @@ use crate::{
     logs, metrics,
     objects::Objects,
     options::NodeOptions,
-    pod::{add_mounts, add_second_family, asked, lock, status, with_given, Failure},
+    pod::{add_mounts, add_second_family, asks_for, lock, status, with_given, Failure},
     probes::Probes,
     runtime::{ContainerState, Runtime, SandboxState},
     shutdown::Shutdown,
@@ -70,7 +70,8 @@ pub struct Shared {
     admitting: Mutex<()>,
     /// When the runtime last answered a poll; at first when the agent began.
     answered: Mutex<Instant>,
-    /// Counts the polls of the runtime.
+    polls_begun: AtomicU64,
+    /// The number of the last poll that the runtime answered.
     observed: tokio::sync::watch::Sender<u64>,
 }
 
@@ -202,7 +203,7 @@ impl Shared {
             }
             // The allocated resources count, not the requested ones.
             match memory.as_ref().and_then(|memory| memory.allocation.as_ref()) {
-                Some(allocation) if allocation.given != asked(&pod) => {
+                Some(allocation) if !asks_for(&pod, &allocation.given) => {
                     Some(Arc::new(with_given(&pod, &allocation.given)))
                 }
                 _ => Some(pod),

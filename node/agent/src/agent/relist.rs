@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError},
+    sync::{atomic::Ordering::SeqCst, Arc, PoisonError},
     time::Duration,
 };
 
@@ -16,19 +16,18 @@ impl Shared {
         self.env.now().saturating_duration_since(answered)
     }
 
-    /// Polls the runtime now and returns when that is done.
+    /// Polls the runtime now, and returns when it has answered. A poll that is under way does not count: it may lack what
+    /// the caller has just started.
     pub async fn observe_now(&self) {
-        let mut observed = self.observed.subscribe();
-        // A poll that is under way began too early; the one after it did not.
-        let wanted = *observed.borrow_and_update() + 2;
+        let begun = self.polls_begun.load(SeqCst);
         self.observe.notify_one();
-        let waited = tokio::time::timeout(self.config.clock.observe_every * 4, observed.wait_for(|n| *n + 1 >= wanted));
-        let _ = waited.await;
+        // The sender lives as long as `self`.
+        let _ = self.observed.subscribe().wait_for(|answered| *answered > begun).await;
     }
 
     /// One poll of the runtime (the kubelet's PLEG relist); wakes the workers of pods that changed.
     async fn poll_runtime(self: &Arc<Self>) {
-        let begun = self.env.now();
+        let (begun, number) = (self.env.now(), self.polls_begun.fetch_add(1, SeqCst) + 1);
         self.durations
             .relist_interval
             .observe([], begun - *self.answered.lock().unwrap_or_else(PoisonError::into_inner));
@@ -48,9 +47,9 @@ impl Shared {
                     true => self.wake_all(),
                     false => self.wake(&changed),
                 }
+                self.observed.send_replace(number);
             }
         }
-        self.observed.send_modify(|n| *n += 1);
     }
 
     fn replace_sandboxes(&self, now: BTreeMap<String, Vec<SandboxState>>) -> Vec<String> {

@@ -114,6 +114,7 @@ impl Agent {
             heartbeat_resumed: Notify::new(),
             admitting: Mutex::default(),
             answered: Mutex::new(env.now()),
+            polls_begun: 0.into(),
             observed: tokio::sync::watch::channel(0).0,
         });
         let mut tasks = vec![

@@ -19,9 +19,9 @@ pub struct PodNames {
 impl PodNames {
     pub fn of(pod: &Pod, cluster_domain: &str) -> Self {
         let given = |name: &Option<String>| name.clone().filter(|n| !n.is_empty());
-        let spec = pod.spec.clone().unwrap_or_default();
-        if let Some(name) = spec.hostname_override {
-            return Self { hostname: cut(&name), domain: None };
+        let Some(spec) = &pod.spec else { return Self { hostname: cut(pod.name()), domain: None } };
+        if let Some(name) = &spec.hostname_override {
+            return Self { hostname: cut(name), domain: None };
         }
         let hostname = given(&spec.hostname).unwrap_or_else(|| pod.name().to_owned());
         let domain = given(&spec.subdomain).map(|sub| format!("{sub}.{}.svc.{cluster_domain}", pod.namespace()));

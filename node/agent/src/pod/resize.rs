@@ -83,6 +83,14 @@ pub fn asked(pod: &Pod) -> BTreeMap<String, ResourceRequirements> {
     own.chain(of_pod(pod).map(|resources| (OF_POD.to_owned(), resources.clone()))).collect()
 }
 
+/// Whether [`asked`] equals `given`, without a copy: each admission asks this of every pod on the node.
+pub fn asks_for(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> bool {
+    let none = ResourceRequirements::default();
+    let own = || containers(pod).map(|c| (c.name.as_str(), c.resources.as_ref().unwrap_or(&none)));
+    let all = || own().chain(of_pod(pod).map(|resources| (OF_POD, resources)));
+    all().count() == given.len() && all().all(|(name, resources)| given.get(name) == Some(resources))
+}
+
 /// The pod as if its spec asked for what it was given.
 pub fn with_given(pod: &Pod, given: &BTreeMap<String, ResourceRequirements>) -> Pod {
     let mut pod = pod.clone();

@@ -141,3 +141,17 @@ async fn a_static_pod_runs_without_the_api_and_is_mirrored() {
     std::fs::remove_file(folder.join("web.json")).unwrap();
     world.until("gone", || world.sandboxes().is_empty() && gone(&world, &name)).await;
 }
+
+#[tokio::test]
+async fn a_list_that_began_before_a_start_does_not_repeat_it() {
+    let world = World::new();
+    let odd = Odd { list_delay: Duration::from_millis(150), ..odd(&world) };
+    let _agent = world.agent_with(world.api.client(), Arc::new(odd)).await;
+    let names = ["a", "b", "c", "d", "e", "f"];
+    for name in names {
+        world.pod(name, json!({"containers": [{"name": "app", "image": "app"}]}));
+        tokio::time::sleep(Duration::from_millis(70)).await;
+    }
+    world.until("all pods run", || names.iter().all(|name| world.status(name)["phase"] == "Running")).await;
+    assert_eq!(Vec::from_iter(world.sandboxes().iter().map(|sandbox| sandbox.containers.len())), [1; 6]);
+}

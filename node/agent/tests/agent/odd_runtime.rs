@@ -19,6 +19,8 @@ pub struct Odd {
     pub hollow: HollowRuntime,
     /// Nothing is answered.
     pub silent: Arc<AtomicBool>,
+    /// The time that a list of sandboxes takes to arrive.
+    pub list_delay: Duration,
     /// Images that never arrive.
     pub absent: BTreeSet<String>,
     /// Every stop of a container: when, and with which grace.
@@ -37,7 +39,17 @@ impl Odd {
     pub fn new(hollow: HollowRuntime) -> Self {
         let (silent, stops) = (Arc::default(), Arc::default());
         let (absent, specs) = (BTreeSet::new(), Arc::default());
-        Self { hollow, silent, absent, stops, stubborn: false, files: false, specs, images: None }
+        Self {
+            hollow,
+            silent,
+            list_delay: Duration::ZERO,
+            absent,
+            stops,
+            stubborn: false,
+            files: false,
+            specs,
+            images: None,
+        }
     }
 
     fn answers(&self) -> Result<(), RuntimeError> {
@@ -69,7 +81,9 @@ impl Runtime for Odd {
 
     async fn observe(&self) -> Result<Vec<SandboxState>, RuntimeError> {
         self.answers()?;
-        self.hollow.observe().await
+        let listed = self.hollow.observe().await;
+        tokio::time::sleep(self.list_delay).await;
+        listed
     }
 
     async fn start_sandbox(&self, spec: &SandboxSpec) -> Result<String, RuntimeError> {
