@@ -12,14 +12,19 @@ use crate::{
     constants::PRESENCE_INTERVAL,
     core::Core,
     members::{data_dir::DataOwner, describe::Description, rules::MemberChange, start_checks::check_successors},
-    MemberInfo, RaftError,
+    MemberInfo, RaftError, RaftStatus,
 };
 
 /// One in this number of rounds also asks the other members about themselves.
 const ROUNDS_A_QUESTION: u64 = 4;
 
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut listed = false;
+    // Not by a tick: the member may be removed before the first.
+    let is_listed = |status: &RaftStatus| status.members.contains_key(&core.config.id);
+    let Ok(mut listed_at) = core.status.subscribe().wait_for(is_listed).await.map(|status| status.membership_index)
+    else {
+        return;
+    };
     let mut noted = None;
     let mut recorded = false;
     let mut foreign = BTreeSet::new();
@@ -31,12 +36,16 @@ pub(crate) async fn run(core: Arc<Core>) {
         if status.failed.is_some() {
             return;
         }
-        let lists_us = status.members.contains_key(&core.config.id);
+        let lists_us = is_listed(&status);
+        if lists_us {
+            listed_at = status.membership_index;
+        }
         // Removed by an entry of its own log; uncommitted ones can still be undone.
-        if listed && !lists_us && committed_without_us(&core) {
+        if !lists_us && committed_without_us(&core, listed_at) {
             return leave(&core).await;
         }
-        if lists_us && rounds.is_multiple_of(ROUNDS_A_QUESTION) {
+        // The leader need not tell a removed member of that entry, nor of its commit.
+        if rounds.is_multiple_of(ROUNDS_A_QUESTION) {
             let mut others = status.members.clone();
             others.remove(&core.config.id);
             let others = core.describe_members(&others).await;
@@ -44,12 +53,11 @@ pub(crate) async fn run(core: Arc<Core>) {
                 return core.fail(&error.to_string());
             }
             // A follower takes the leader that it last heard for the leader, however long ago that was.
-            if !status.is_leader() && removed_by_others(&core, &others, status.membership_index) {
+            if !status.is_leader() && removed_by_others(&core, &others, listed_at) {
                 return leave(&core).await;
             }
             warn_of_foreign_members(&core, &others, &mut foreign);
         }
-        listed |= lists_us;
         if lists_us && noted != Some(status.membership_index) {
             note_members(&core, &status.members).await;
             noted = Some(status.membership_index);
@@ -66,11 +74,12 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-fn committed_without_us(core: &Core) -> bool {
+fn committed_without_us(core: &Core, listed_at: u64) -> bool {
     use openraft::async_runtime::WatchReceiver;
     let metrics = core.raft.metrics();
     let committed = metrics.borrow_watched().committed_membership_config.clone();
-    committed.log_id().is_some() && committed.membership().get_node(&core.config.id).is_none()
+    committed.log_id().as_ref().is_some_and(|log_id| log_id.index() > listed_at)
+        && committed.membership().get_node(&core.config.id).is_none()
 }
 
 /// Whether another member has applied a newer membership that is without this one.

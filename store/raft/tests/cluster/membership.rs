@@ -83,6 +83,23 @@ fn a_member_is_not_removed_while_one_that_has_just_died_would_be_needed() {
 }
 
 #[test]
+fn a_member_that_is_removed_right_after_its_start_learns_of_it() {
+    let mut cluster = Cluster::start(5, Limits::default());
+    for _ in 0..3 {
+        let (gone, through) = (cluster.follower(), cluster.leader());
+        cluster.put_surely(gone, "key", "x");
+        cluster.member(gone).crash();
+        cluster.member(gone).start();
+        cluster.put_surely(gone, "key", "y");
+        let (node, removed) = (cluster.member(through).node(), cluster.member(gone).node());
+        eventually("it is removed", || cluster.run(node.change_members(MemberChange::Remove { id: gone })).is_ok());
+        eventually("it knows that it was removed", || removed.status().removed);
+        drop(removed);
+        cluster.member(gone).crash();
+    }
+}
+
+#[test]
 fn a_removed_member_refuses_to_start_again() {
     let mut cluster = Cluster::start(3, Limits::default());
     let gone = cluster.follower();
