@@ -5,7 +5,7 @@ use futures::{future::BoxFuture, FutureExt};
 use http::{header, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use k8s_openapi::Resource;
-use keelstone_env::Env;
+use keelstone_env::{Env, Random};
 use keelstone_machinery::{
     fence::{FENCED_PATH_PREFIX, FENCED_REASON, FENCE_HEADER},
     gvk::GroupVersionResource,
@@ -288,6 +288,7 @@ impl Client {
                 return Ok(response);
             }
             let pause = retry_after(&response).filter(|_| throttled < THROTTLE_RETRIES_MAX);
+            let pause = pause.map(|pause| backoff(pause, throttled, self.env.random()));
             let error = status_of(response, mutating, deadline).await;
             match pause.filter(|pause| self.env.now() + *pause < deadline) {
                 Some(pause) => tokio::time::sleep(pause).await,
@@ -329,6 +330,13 @@ fn unanswered(mutating: bool, text: String) -> ClientError {
     }
 }
 
+/// A pause between `least` and a bound that doubles with each retry. Thousands of nodes that all came back after the
+/// second that a 429 asks for would keep the API server busy with refusing them.
+fn backoff(least: Duration, retries: u32, random: &dyn Random) -> Duration {
+    let spread_ms = least.as_millis() as u64 * ((2 << retries) - 1);
+    least + Duration::from_millis(random.below(spread_ms.min(RETRY_AFTER_S_MAX * 1_000)))
+}
+
 /// The pause asked for by a 429, whose request certainly was not acted on.
 fn retry_after(response: &Response<Body>) -> Option<Duration> {
     if response.status() != StatusCode::TOO_MANY_REQUESTS {
@@ -368,4 +376,18 @@ async fn collect(mut body: Body, mutating: bool, deadline: Instant) -> ClientRes
 
 pub(crate) fn decode<'a, T: serde::Deserialize<'a>>(body: &'a [u8]) -> ClientResult<T> {
     serde_json::from_slice(body).map_err(|e| ClientError::Decode(e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_after_a_429_spread_wider_up_to_a_bound() {
+        let env = Env::os();
+        for (retries, last_second) in (0..THROTTLE_RETRIES_MAX).zip([1, 3, 7, 10, 10]) {
+            let seconds = || (0..1_000).map(|_| backoff(Duration::from_secs(1), retries, env.random()).as_secs());
+            assert_eq!((seconds().min(), seconds().max()), (Some(1), Some(last_second)));
+        }
+    }
 }

@@ -38,7 +38,7 @@ pub const THROTTLE_RETRIES_MAX: u32 = 5;
 pub const FENCED_RETRIES_MAX: u32 = 5;
 /// The least time between two writes of a lease that do not wait for the retry period: barriers, and early take-overs.
 pub const LEASE_WRITE_PAUSE_MS: u64 = 50;
-/// The longest pause that a 429's Retry-After is honoured for.
+/// The longest pause that a 429's Retry-After is honoured for, and the most that backoff adds to it.
 pub const RETRY_AFTER_S_MAX: u64 = 10;
 /// Objects remembered for having been mended, or for being unreadable. Beyond it every update reads its object first.
 pub const ODD_OBJECTS_MAX: usize = 10_000;
