@@ -6,7 +6,7 @@ use keelstone_env::bug::{self, Bug};
 
 use crate::{trim::trim_pod, SharedInformers};
 
-/// Informers of pods and nodes that outlive terms. The pods lack the parts of their spec that only nodes read. Cheap to clone.
+/// Informers of pods and nodes that outlive terms. The pods lack the parts that only nodes read. Cheap to clone.
 #[derive(Clone)]
 pub struct Standby(SharedInformers);
 

@@ -3,7 +3,8 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_client::{Client, ClientResult, DeleteOptions, Object};
+use keelstone_client::{Client, ClientResult, DeleteOptions, Object, Patch, PatchOptions};
+use serde_json::json;
 
 use super::{clock, pods};
 
@@ -18,15 +19,25 @@ pub async fn evict(client: &Client, pod: &Pod, reason: &str, message: &str) -> C
     if pods::condition(pod, CONDITION).is_none_or(|condition| condition.status != "True") {
         let mut marked = pod.clone();
         mark(&mut marked, reason, message, clock::now(client.env()));
-        match api.update_status(&marked).await {
+        match patch_conditions(client, &marked).await {
             Err(error) if error.is_not_found() => return Ok(()),
-            marked => drop(marked?),
+            marked => marked?,
         }
     }
     match api.delete(pod.name(), &DeleteOptions::uid(pod.uid())).await {
         Err(error) if error.is_not_found() => Ok(()),
         deleted => deleted.map(drop),
     }
+}
+
+/// Writes a pod's conditions and phase, unless the pod has changed. A cached pod lacks other parts of its status.
+pub(crate) async fn patch_conditions(client: &Client, pod: &Pod) -> ClientResult<()> {
+    let Some(status) = &pod.status else { return Ok(()) };
+    let patch = Patch::Merge(json!({
+        "metadata": {"uid": pod.uid(), "resourceVersion": pod.resource_version()},
+        "status": {"conditions": status.conditions, "phase": status.phase},
+    }));
+    client.namespaced::<Pod>(pod.namespace()).patch_status(pod.name(), &patch, &PatchOptions::default()).await.map(drop)
 }
 
 /// Says why the pod has to go.

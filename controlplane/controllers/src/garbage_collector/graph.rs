@@ -3,8 +3,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelstone_client::{Index, Object, Store};
-use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_machinery::gvk::{parse_api_version, GroupVersionResource};
 
 use super::plan;
 use crate::common::{discovery::ServedResource, outline::Outline};
@@ -63,6 +64,15 @@ impl Graph {
         kinds
             .values()
             .find_map(|kind| kind.store.by_index(BY_UID, uid).into_iter().next().map(|object| (kind.clone(), object)))
+    }
+
+    /// The owner that a reference means, if a cache has it.
+    pub fn owner(&self, reference: &OwnerReference, namespace: &str) -> Option<Arc<Outline>> {
+        let (kinds, group) = (self.lock(), parse_api_version(&reference.api_version).0);
+        let named = kinds.values().filter(|k| k.resource.kind == reference.kind && k.resource.gvr.group == group);
+        let mut found =
+            named.filter_map(|k| k.store.get_in(if k.resource.namespaced { namespace } else { "" }, &reference.name));
+        found.find(|owner| owner.uid() == reference.uid)
     }
 
     /// The objects that name `owner` and that it can own.

@@ -9,14 +9,13 @@ use futures::{
     stream::FuturesUnordered,
     FutureExt, StreamExt,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelstone_client::{CancellationToken, Client, EventRecorder, Informer, InformerOptions, Object, StoreEvent};
 use keelstone_env::{
     bug::{self, Bug},
     contained,
     fault::{self, Point},
 };
-use keelstone_machinery::gvk::{parse_api_version, GroupKind, GroupVersionResource};
+use keelstone_machinery::gvk::{GroupKind, GroupVersionResource};
 use keelstone_runtime::{Metrics, ReconcileError, SharedInformers, WorkQueue, Yielder};
 use tokio::{
     sync::Notify,
@@ -265,12 +264,8 @@ impl GarbageCollector {
         let due = if object.is_terminating() {
             finalizers.iter().any(|finalizer| object.is_held_by(finalizer))
         } else {
-            object.owners().iter().any(|owner| match self.collector.graph.find(&owner.uid) {
-                None => true,
-                Some((kind, found)) => {
-                    found.is_held_by(plan::FOREGROUND) || !is_meant(owner, &kind.resource, &found, object)
-                }
-            })
+            let mut owners = object.owners().iter().map(|owner| self.collector.graph.owner(owner, object.namespace()));
+            owners.any(|owner| owner.is_none_or(|owner| owner.is_held_by(plan::FOREGROUND)))
         };
         if due {
             self.collector.enqueue(kind, object);
@@ -287,14 +282,6 @@ impl GarbageCollector {
             }
         }
     }
-}
-
-/// The reference names what has its uid, and that can own the object. What it names else is to be looked for.
-fn is_meant(owner: &OwnerReference, resource: &ServedResource, found: &Outline, object: &Outline) -> bool {
-    owner.name == found.name()
-        && owner.kind == resource.kind
-        && parse_api_version(&owner.api_version).0 == resource.gvr.group
-        && plan::reaches(found.namespace(), object.namespace())
 }
 
 /// Whether a path of discovery is that of a version of the resource's group.

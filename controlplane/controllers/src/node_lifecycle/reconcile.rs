@@ -27,7 +27,7 @@ use super::{
     zones::{self, Count, Limiter, Rates, State},
 };
 use crate::{
-    common::{clock, pods},
+    common::{clock, evict, pods},
     constants::{NODE_NEW_S_MAX, REQUESTS_PER_KEY_MAX},
     node_reachability,
 };
@@ -247,8 +247,8 @@ impl NodeLifecycle {
     }
 
     async fn mark_pod(&self, pod: Pod) {
-        match self.client.resource::<Pod>().update_status(&pod).await {
-            Ok(_) => self.events.warning(&pod, "NodeNotReady", "Node is not ready"),
+        match evict::patch_conditions(&self.client, &pod).await {
+            Ok(()) => self.events.warning(&pod, "NodeNotReady", "Node is not ready"),
             Err(error) if error.is_not_found() => {}
             Err(error) => tracing::info!(pod = pod.key(), %error, "a pod could not be marked as not ready"),
         }

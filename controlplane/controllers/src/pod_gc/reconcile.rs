@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::plan;
 use crate::{
-    common::{clock, pods},
+    common::{clock, evict, pods},
     node_lifecycle::plan::{ready, Ready},
 };
 
@@ -105,9 +105,9 @@ impl PodGc {
         let api = self.client.namespaced::<Pod>(pod.namespace());
         // Also a pod without a node: its Job may wait to see it end.
         if let Some(failed) = plan::failed(pod, is_orphaned, clock::now(self.client.env())) {
-            match api.update_status(&failed).await {
+            match evict::patch_conditions(&self.client, &failed).await {
                 Err(error) if error.is_not_found() => return Ok(()),
-                marked => drop(marked?),
+                marked => marked?,
             }
         }
         match api.delete(pod.name(), &DeleteOptions::uid(pod.uid()).grace_period_s(0)).await {
