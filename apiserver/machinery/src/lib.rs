@@ -13,6 +13,7 @@ pub mod fence;
 pub mod field;
 pub mod gvk;
 pub mod kept;
+pub mod lookup;
 pub mod meta;
 pub mod names;
 pub mod openapi;

@@ -7,7 +7,10 @@ use serde_json::{Map, Value};
 use time::format_description::well_known::Rfc3339;
 use time::OffsetDateTime;
 
-use crate::gvk::{parse_api_version, GroupVersionKind};
+use crate::{
+    gvk::{parse_api_version, GroupVersionKind},
+    lookup,
+};
 
 /// An API object: a JSON map with apiVersion, kind and metadata.
 pub type Object = Value;
@@ -17,7 +20,7 @@ fn text<'a>(object: &'a Value, key: &str) -> &'a str {
 }
 
 fn field<'a>(object: &'a Value, key: &str) -> Option<&'a Value> {
-    object.get("metadata")?.get(key)
+    lookup::field(lookup::field(object, "metadata")?, key)
 }
 
 /// The metadata map, created if it is missing or not a map. `None` only if the object is no map.

@@ -151,6 +151,11 @@ pub trait Resource: Send + Sync + 'static {
         &[]
     }
 
+    /// True if a cluster has very many objects that are alike, so that the watch cache compresses them.
+    fn is_numerous(&self) -> bool {
+        false
+    }
+
     /// For how long an object is kept after its last write, in seconds; `None`: for ever.
     fn ttl_s(&self, _object: &Value) -> Option<i64> {
         None

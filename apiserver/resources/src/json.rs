@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use keelstone_machinery::lookup;
 use serde_json::{Map, Value};
 
 static NULL: Value = Value::Null;
 
 /// The value at a dotted path (`spec.nodeName`); `Null` if any part is absent.
 pub fn at<'a>(object: &'a Value, path: &str) -> &'a Value {
-    path.split('.').try_fold(object, |value, key| value.get(key)).unwrap_or(&NULL)
+    lookup::at(object, path, b'.').unwrap_or(&NULL)
 }
 
 /// The string at `path`; empty if absent.
@@ -112,14 +113,14 @@ pub fn copy(new: &mut Value, old: &Value, key: &str) {
 
 /// Sets `parent[key]` if it is absent or null (a pointer field in the API's types).
 pub fn default_if_absent(parent: &mut Value, key: &str, value: impl Into<Value>) {
-    if parent.get(key).is_none_or(Value::is_null) {
+    if lookup::field(parent, key).is_none_or(Value::is_null) {
         set(parent, key, value);
     }
 }
 
 /// Sets `parent[key]` if it is absent, null, empty or zero (a plain field in the API's types).
 pub fn default_if_zero(parent: &mut Value, key: &str, value: impl Into<Value>) {
-    let zero = match parent.get(key) {
+    let zero = match lookup::field(parent, key) {
         None | Some(Value::Null) => true,
         Some(Value::String(s)) => s.is_empty(),
         Some(Value::Number(n)) => n.as_i64() == Some(0),

@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use http::{header, HeaderValue, Response, StatusCode};
+use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use keelstone_machinery::{codec, status::ApiStatus};
 use keelstone_storage::StoredObject;
@@ -8,8 +9,8 @@ use serde_json::Value;
 use crate::{
     body::{self, Body},
     constants::{WARNINGS_MAX, WARNING_BYTES_MAX, WARNING_CHARS_CUT},
+    list_body::ListBody,
     negotiate::{Encoding, ACCEPTED},
-    parts,
 };
 
 pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -50,7 +51,7 @@ pub fn object(code: StatusCode, object: &Value, style: Style) -> Response<Body> 
 /// An answer with an object as it is stored, whose encoded forms all answers share.
 pub fn stored(code: StatusCode, stored: &StoredObject, style: Style) -> Response<Body> {
     match style.encoding {
-        Encoding::Json if !style.pretty => bytes(code, JSON, stored.json().clone()),
+        Encoding::Json if !style.pretty => bytes(code, JSON, stored.to_json()),
         Encoding::Protobuf => match stored.protobuf() {
             Ok(encoded) => bytes(code, PROTOBUF, encoded.clone()),
             Err(error) => status(&error, Style::default()),
@@ -100,9 +101,8 @@ pub fn bytes(code: StatusCode, content_type: HeaderValue, bytes: Bytes) -> Respo
     answer(code, content_type, body::full(bytes))
 }
 
-/// A list, from parts that other answers share.
-pub fn list(content_type: HeaderValue, parts: Vec<Bytes>) -> Response<Body> {
-    answer(StatusCode::OK, content_type, parts::body(parts))
+pub fn list(content_type: HeaderValue, list: ListBody) -> Response<Body> {
+    answer(StatusCode::OK, content_type, list.boxed_unsync())
 }
 
 fn answer(code: StatusCode, content_type: HeaderValue, body: Body) -> Response<Body> {

@@ -28,13 +28,23 @@ pub struct StorageConfig {
     field: Option<Field>,
     /// The API server is ready before the cache of this resource is filled.
     pub is_optional: bool,
+    pub(crate) is_compressed: bool,
     /// The keys with which its objects are encrypted in the store.
     pub(crate) keys: Option<Arc<Keys>>,
 }
 
 impl StorageConfig {
     pub fn new(resource: GroupResource) -> Self {
-        Self { resource, version: "v1", decorate: None, fields: &[], field: None, is_optional: false, keys: None }
+        Self {
+            resource,
+            version: "v1",
+            decorate: None,
+            fields: &[],
+            field: None,
+            is_optional: false,
+            is_compressed: false,
+            keys: None,
+        }
     }
 
     /// For a resource that is served in another version than v1.
@@ -66,6 +76,12 @@ impl StorageConfig {
     pub fn optional(mut self) -> Self {
         self.is_optional = true;
         self
+    }
+
+    /// Whether the watch cache compresses the objects: for a resource with many that are alike.
+    #[must_use]
+    pub fn with_compression(self, is_compressed: bool) -> Self {
+        Self { is_compressed, ..self }
     }
 
     /// `/registry/<group or core>/<plural>/`.

@@ -96,6 +96,12 @@ pub const UNDECRYPTABLE_OBJECTS_MAX: usize = 1;
 /// Most objects are smaller than this, so that a buffer of this size need not grow while one is encoded.
 pub const OBJECT_BYTES_USUAL: usize = 8 << 10;
 
+/// Larger objects are cached uncompressed: LZ4 finds nothing that lies more than 64 KiB back.
+pub(crate) const COMPRESSED_OBJECT_BYTES_MAX: usize = 60 << 10;
+
+/// The current compression dictionaries of one resource. With one more, all are begun anew.
+pub(crate) const DICTIONARIES_MAX: usize = 256;
+
 /// The stored size of a resource's own writes that wait for their events. Beyond it the cache decodes these events.
 pub const OWN_WRITES_BYTES_MAX: usize = 1 << 20;
 

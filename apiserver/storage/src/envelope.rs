@@ -8,7 +8,10 @@ use keelstone_machinery::{constants::BODY_DEPTH_MAX, meta, readable};
 use serde::Deserialize;
 use serde_json::{value::RawValue, Map, Value};
 
-use crate::encryption::{key_name, Keys};
+use crate::{
+    constants::OBJECT_BYTES_USUAL,
+    encryption::{key_name, Keys},
+};
 
 const MAGIC: &[u8] = b"kso";
 const VERSION_JSON: u8 = 1;
@@ -78,7 +81,7 @@ pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value
 /// The bytes to store, of an object without a resourceVersion.
 pub fn encode(object: &Value) -> Bytes {
     debug_assert!(object.pointer("/metadata/resourceVersion").is_none(), "a stored object has no resourceVersion");
-    let mut out = Vec::with_capacity(1024);
+    let mut out = Vec::with_capacity(OBJECT_BYTES_USUAL);
     out.extend_from_slice(MAGIC);
     out.push(VERSION_JSON);
     // Writing a `Value` into memory cannot fail.

@@ -9,6 +9,7 @@ mod access;
 mod cache;
 mod change;
 mod compactor;
+mod compression;
 mod config;
 pub mod constants;
 mod continue_token;
@@ -49,6 +50,7 @@ pub use storage::{
 };
 pub use trace::{Phase, PhaseTimer, Spent};
 pub use unreadable::{Unreadable, UNSAFE_DELETE_OPTION};
+pub use untyped::TypeFields;
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

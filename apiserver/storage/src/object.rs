@@ -11,7 +11,12 @@ use keelstone_machinery::{
 };
 use serde_json::Value;
 
-use crate::{constants::OBJECT_BYTES_USUAL, selection::Selectable, untyped::Cuts};
+use crate::{
+    compression::{Compressed, Dictionaries},
+    constants::OBJECT_BYTES_USUAL,
+    selection::Selectable,
+    untyped::{Cuts, TypeFields},
+};
 
 /// An object as read from the store: immutable. All its holders share its encoded forms, and each form is made at
 /// most once. The tree of its values needs several times their memory: it is made on demand, and belongs to the
@@ -22,6 +27,7 @@ pub struct StoredObject {
     value: OnceLock<Arc<Value>>,
 }
 
+#[derive(Default)]
 struct Shared {
     key: Box<str>,
     revision: i64,
@@ -29,6 +35,8 @@ struct Shared {
     is_stale: bool,
     selectable: Selectable,
     json: OnceLock<Bytes>,
+    /// Stands for `json`, which then stays empty.
+    compressed: Option<Compressed>,
     type_fields: OnceLock<Cuts>,
     /// `None` if it has no such form.
     protobuf: OnceLock<Option<Bytes>>,
@@ -46,16 +54,7 @@ impl StoredObject {
 
     pub(crate) fn with_selectable(key: &str, revision: i64, mut value: Value, selectable: Selectable) -> Self {
         set_resource_version(&mut value, revision);
-        let shared = Shared {
-            key: key.into(),
-            revision,
-            is_stale: false,
-            selectable,
-            json: OnceLock::new(),
-            type_fields: OnceLock::new(),
-            protobuf: OnceLock::new(),
-            kept_value: OnceLock::new(),
-        };
+        let shared = Shared { key: key.into(), revision, selectable, ..Shared::default() };
         Self { shared: Arc::new(shared), value: OnceLock::from(Arc::new(value)) }
     }
 
@@ -103,7 +102,7 @@ impl StoredObject {
     /// The value for one use: nothing of it stays with this object.
     pub fn tree(&self) -> Arc<Value> {
         let known = self.value.get().or_else(|| self.shared.kept_value.get());
-        known.cloned().unwrap_or_else(|| Arc::new(decode(self.json())))
+        known.cloned().unwrap_or_else(|| Arc::new(decode(&self.to_json())))
     }
 
     /// The decoded value, cached in this object for all readers. It is meant for objects that every request reads.
@@ -114,18 +113,65 @@ impl StoredObject {
     /// The same object in its encoded form alone, as it is kept.
     #[must_use]
     pub fn encoded(&self) -> Self {
-        self.json();
+        self.json_len(TypeFields::Kept);
         Self { shared: self.shared.clone(), value: OnceLock::new() }
     }
 
-    /// The JSON form: encoded at the first call, shared by all that follow.
-    pub fn json(&self) -> &Bytes {
-        self.shared.json.get_or_init(|| self.value.get().map(|value| encode(value)).unwrap_or_default())
+    /// [`Self::encoded`], and compressed.
+    pub(crate) fn compressed(&self, dictionaries: &mut Dictionaries) -> Self {
+        let Some(compressed) = dictionaries.compress(self.key(), self.json()) else { return self.encoded() };
+        let shared = Shared {
+            key: self.key().into(),
+            revision: self.revision(),
+            is_stale: self.is_stale(),
+            selectable: self.selectable().clone(),
+            compressed: Some(compressed),
+            type_fields: self.cuts(TypeFields::Omitted).into(),
+            ..Shared::default()
+        };
+        Self { shared: Arc::new(shared), value: OnceLock::new() }
     }
 
-    /// The parts of the JSON form without `apiVersion` and `kind`. Only the first call searches for these fields.
-    pub(crate) fn untyped_json(&self) -> [Bytes; 3] {
-        self.shared.type_fields.get_or_init(|| Cuts::find(self.json())).apply(self.json())
+    /// The JSON form: encoded at the first call, shared by all that follow. A compressed object keeps it from then on,
+    /// which [`Self::to_json`] avoids.
+    pub fn json(&self) -> &Bytes {
+        self.shared.json.get_or_init(|| match self.shared.compressed {
+            Some(_) => self.to_json(),
+            None => self.value.get().map(|value| encode(value)).unwrap_or_default(),
+        })
+    }
+
+    /// The JSON form for one use.
+    pub fn to_json(&self) -> Bytes {
+        let Some(compressed) = &self.shared.compressed else { return self.json().clone() };
+        let mut json = Vec::new();
+        compressed.write(&mut json);
+        json.into()
+    }
+
+    /// Appends the JSON form to `out`.
+    pub fn write_json(&self, type_fields: TypeFields, out: &mut Vec<u8>) {
+        let (cuts, start) = (self.cuts(type_fields), out.len());
+        match &self.shared.compressed {
+            Some(compressed) => {
+                compressed.write(out);
+                cuts.remove(out, start);
+            }
+            None => cuts.around(self.json()).into_iter().for_each(|part| out.extend_from_slice(part)),
+        }
+    }
+
+    /// The bytes that [`Self::write_json`] appends.
+    pub fn json_len(&self, type_fields: TypeFields) -> usize {
+        let whole = self.shared.compressed.as_ref().map_or_else(|| self.json().len(), |compressed| compressed.json_len);
+        whole - self.cuts(type_fields).bytes()
+    }
+
+    fn cuts(&self, type_fields: TypeFields) -> Cuts {
+        match type_fields {
+            TypeFields::Kept => Cuts::default(),
+            TypeFields::Omitted => *self.shared.type_fields.get_or_init(|| Cuts::find(self.json())),
+        }
     }
 
     /// The protobuf form with its envelope: encoded at the first call, shared by all that follow.
@@ -137,9 +183,12 @@ impl StoredObject {
         made.as_ref().ok_or_else(|| ApiStatus::not_acceptable(&[codec::JSON, codec::YAML]))
     }
 
-    /// Memory that this object needs in its encoded forms. The one in protobuf is the shorter one.
+    /// The most memory that this object needs in its encoded forms. The one in protobuf is the shorter one.
     pub fn bytes(&self) -> usize {
-        size_of::<Shared>() + self.shared.key.len() + self.shared.selectable.bytes() + 2 * self.json().len()
+        size_of::<Shared>()
+            + self.shared.key.len()
+            + self.shared.selectable.bytes()
+            + 2 * self.json_len(TypeFields::Kept)
     }
 
     /// The value, copied only if it is shared.
@@ -203,6 +252,27 @@ mod tests {
         assert_eq!(object.json().as_ptr(), object.clone().json().as_ptr());
         assert_eq!(object.at_revision(9).value()["metadata"]["resourceVersion"], "9");
         assert_eq!(object.value()["metadata"]["resourceVersion"], "7");
+    }
+
+    #[test]
+    fn a_compressed_object_reads_the_same_and_stays_compressed() {
+        let plain = StoredObject::new(
+            "ns/a",
+            7,
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": {"a": "b"}}}),
+        );
+        let plain = plain.sealed_anew(true);
+        let compressed = plain.compressed(&mut Dictionaries::default()).encoded();
+        let read = |object: &StoredObject| {
+            let mut untyped = Vec::new();
+            object.write_json(TypeFields::Omitted, &mut untyped);
+            assert_eq!(untyped.len(), object.json_len(TypeFields::Omitted));
+            assert!(object.is_stale() && object.selectable().label("a") == Some("b"));
+            (untyped, object.to_json(), object.tree(), object.protobuf().unwrap().clone(), object.bytes())
+        };
+        assert_eq!(read(&compressed), read(&plain));
+        assert!(compressed.shared.json.get().is_none());
+        assert_eq!(compressed.json(), plain.json());
     }
 
     #[test]

@@ -107,20 +107,16 @@ impl ListPage {
 
     /// [`Self::to_json`] in parts, which share the bytes of the objects.
     pub fn json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
-        self.parts(api_version, list_kind, |object| [object.json().clone()])
+        let items = self.objects.iter().flat_map(|object| [Bytes::from_static(b","), object.to_json()]).skip(1);
+        [self.json_head(api_version, list_kind).into()]
+            .into_iter()
+            .chain(items)
+            .chain([Bytes::from_static(b"]}")])
+            .collect()
     }
 
-    /// [`Self::json_parts`] whose items have no `apiVersion` and `kind`.
-    pub fn untyped_json_parts(&self, api_version: &str, list_kind: &str) -> Vec<Bytes> {
-        self.parts(api_version, list_kind, StoredObject::untyped_json)
-    }
-
-    fn parts<P: IntoIterator<Item = Bytes>>(
-        &self,
-        api_version: &str,
-        list_kind: &str,
-        of: fn(&StoredObject) -> P,
-    ) -> Vec<Bytes> {
+    /// The list's JSON up to its first item.
+    pub fn json_head(&self, api_version: &str, list_kind: &str) -> String {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());
         if !self.continue_token.is_empty() {
@@ -129,19 +125,12 @@ impl ListPage {
                 metadata.insert("remainingItemCount".into(), remaining.into());
             }
         }
-        let head = format!(
+        format!(
             "{{\"kind\":{},\"apiVersion\":{},\"metadata\":{},\"items\":[",
             Value::from(list_kind),
             Value::from(api_version),
             Value::Object(metadata)
-        );
-        let items = self
-            .objects
-            .iter()
-            .flat_map(|object| [Bytes::from_static(b",")].into_iter().chain(of(object)))
-            .filter(|part| !part.is_empty())
-            .skip(1);
-        [head.into()].into_iter().chain(items).chain([Bytes::from_static(b"]}")]).collect()
+        )
     }
 }
 

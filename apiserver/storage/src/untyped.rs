@@ -1,13 +1,19 @@
 //! An object's JSON without its `apiVersion` and `kind`, cut from the encoded form that all answers share.
 
-use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
 const TYPE_KEYS: [&[u8]; 2] = [b"\"apiVersion\"", b"\"kind\""];
 
+/// Whether an object is written with its `apiVersion` and `kind`.
+#[derive(Clone, Copy, Debug)]
+pub enum TypeFields {
+    Kept,
+    Omitted,
+}
+
 /// Where the two fields are in an object's JSON: the begin and the end of each.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct Cuts([(u32, u32); 2]);
 
 impl Cuts {
@@ -26,12 +32,21 @@ impl Cuts {
         Self(cuts)
     }
 
+    pub fn bytes(self) -> usize {
+        self.0.iter().map(|(begin, end)| (end - begin) as usize).sum()
+    }
+
     /// The parts of `json` around the two fields.
-    pub fn apply(self, json: &Bytes) -> [Bytes; 3] {
+    pub fn around(self, json: &[u8]) -> [&[u8]; 3] {
         let [first, second] = self.0.map(|(begin, end)| begin as usize..end as usize);
-        // Static bytes spare the count of references, which all readers of the object share.
-        let head = if first.start == 1 { Bytes::from_static(b"{") } else { json.slice(..first.start) };
-        [head, json.slice(first.end..second.start), json.slice(second.end..)]
+        [&json[..first.start], &json[first.end..second.start], &json[second.end..]]
+    }
+
+    /// Removes the two fields from the object that begins at `start` of `out`.
+    pub fn remove(self, out: &mut Vec<u8>, start: usize) {
+        for (begin, end) in self.0.into_iter().rev() {
+            out.drain(start + begin as usize..start + end as usize);
+        }
     }
 }
 
@@ -65,8 +80,10 @@ mod tests {
             ("{}", "{}"),
             ("", ""),
         ] {
-            let parts = Cuts::find(given.as_bytes()).apply(&given.into());
-            assert_eq!(parts.concat(), wanted.as_bytes(), "{given}");
+            let (cuts, mut out) = (Cuts::find(given.as_bytes()), format!("[{given}").into_bytes());
+            cuts.remove(&mut out, 1);
+            assert_eq!([&cuts.around(given.as_bytes()).concat(), &out[1..]], [wanted.as_bytes(); 2], "{given}");
+            assert_eq!(given.len() - cuts.bytes(), wanted.len());
         }
     }
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 /// Blocks of data and indexes kept in memory, by default.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
 /// Unflushed data of all columns; RocksDB flushes by itself beyond it, by default.
-pub const WRITE_BUFFER_BYTES_DEFAULT: usize = 32 << 20;
+pub const WRITE_BUFFER_BYTES_DEFAULT: usize = 16 << 20;
 /// The same for the column that RocksDB always has and nobody uses.
 pub const UNUSED_BUFFER_BYTES: usize = 64 << 10;
 /// Files that RocksDB holds open.

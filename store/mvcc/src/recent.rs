@@ -46,11 +46,11 @@ pub struct Recent {
 /// Two slots; the first was used last.
 type Pair = [Slot; 2];
 
-/// Row, version and record lie one behind the other in a buffer that is used again: copying them costs less than
+/// Row, version and record lie one behind the other in a buffer that readers share: copying them costs less than
 /// keeping what they came in. Nothing is noted while the row is empty, which no row is.
 #[derive(Default)]
 struct Slot {
-    bytes: Vec<u8>,
+    bytes: Bytes,
     row_end: usize,
     version_end: usize,
     /// The revision of the record; without a record, no bytes follow the version.
@@ -64,19 +64,12 @@ impl Slot {
 
     fn set(&mut self, row: &[u8], version: &[u8], record: Option<(Revision, &[u8])>) {
         let (at, record) = record.unwrap_or_default();
-        let bytes = row.len() + version.len() + record.len();
-        self.bytes.clear();
-        // A buffer that held a much larger record gives its room back.
-        self.bytes.shrink_to(2 * bytes);
-        self.bytes.reserve_exact(bytes);
-        for part in [row, version, record] {
-            self.bytes.extend_from_slice(part);
-        }
+        self.bytes = [row, version, record].concat().into();
         (self.row_end, self.version_end, self.at) = (row.len(), row.len() + version.len(), at);
     }
 
     fn clear(&mut self) {
-        self.bytes = Vec::new();
+        self.bytes = Bytes::new();
         self.row_end = 0;
     }
 }
@@ -112,8 +105,7 @@ impl Recent {
     /// The record of the row's key that was written at `at`.
     pub fn record(&self, row: &[u8], at: Revision) -> Option<Bytes> {
         let [slot, _] = &*self.known(row)?;
-        let record = &slot.bytes[slot.version_end..];
-        (slot.at == at && !record.is_empty()).then(|| Bytes::copy_from_slice(record))
+        (slot.at == at && slot.bytes.len() > slot.version_end).then(|| slot.bytes.slice(slot.version_end..))
     }
 
     /// Remembers what is being written, and no longer what is being deleted.
@@ -126,7 +118,7 @@ impl Recent {
         }
         debug_assert!(!pair[1].is(note.row), "a row has one slot at most");
         let slot = &mut pair[0];
-        let others = self.bytes.load(Relaxed).saturating_sub(slot.bytes.capacity());
+        let others = self.bytes.load(Relaxed).saturating_sub(slot.bytes.len());
         match note.version {
             Some(version) => {
                 let fits = |bytes| bytes <= RECENT_RECORD_BYTES_MAX && others + bytes <= RECENT_BYTES_MAX;
@@ -135,7 +127,7 @@ impl Recent {
             None if slot.is(note.row) => slot.clear(),
             None => {}
         }
-        self.bytes.store(others + slot.bytes.capacity(), Relaxed);
+        self.bytes.store(others + slot.bytes.len(), Relaxed);
     }
 
     /// Forgets everything, because what was noted was not written.
@@ -235,7 +227,7 @@ mod tests {
         }
         let bytes = |recent: &Recent| {
             let pairs = recent.pairs.get().into_iter().flatten();
-            pairs.flat_map(|pair| lock(pair).each_ref().map(|slot| slot.bytes.capacity())).sum::<usize>()
+            pairs.flat_map(|pair| lock(pair).each_ref().map(|slot| slot.bytes.len())).sum::<usize>()
         };
         assert_eq!(bytes(&recent), recent.bytes.load(Relaxed));
         assert!(bytes(&recent) < RECENT_BYTES_MAX + RECENT_ROWS_MAX * 64);

@@ -63,10 +63,7 @@ pub fn decode<M: Message + Default>(record: Bytes) -> Result<M, MvccError> {
 }
 
 pub fn encode<M: Message>(message: &M) -> Bytes {
-    let mut buffer = BytesMut::with_capacity(message.encoded_len());
-    // A `BytesMut` grows: encoding cannot fail.
-    let _ = message.encode(&mut buffer);
-    buffer.freeze()
+    message.encode_to_vec().into()
 }
 
 pub fn lease_key(generation: u8, id: i64) -> Bytes {

@@ -79,11 +79,15 @@ impl OpenSegment {
     /// grows by `reserve_bytes` of zeros more: a sync that finds neither a new length nor new blocks need not wait for
     /// the file system's journal.
     pub(crate) fn write(&mut self, frames: &[u8], reserve_bytes: usize) -> io::Result<()> {
+        // Static, because a new buffer costs a page fault for every 4 KiB.
+        static ZEROS: [u8; 128 << 10] = [0; _];
         self.file.write_all_at(frames, self.length)?;
         self.length += frames.len() as u64;
         if self.reserved < self.length {
             // A disk that has no room for it has it for the frames, or says so next time.
-            let reserve = self.file.write_all_at(&vec![0; reserve_bytes], self.length);
+            let reserve = (0..reserve_bytes).step_by(ZEROS.len()).try_for_each(|at| {
+                self.file.write_all_at(&ZEROS[..ZEROS.len().min(reserve_bytes - at)], self.length + at as u64)
+            });
             self.reserved = self.length + if reserve.is_ok() { reserve_bytes as u64 } else { 0 };
         }
         debug_assert!(

@@ -148,6 +148,9 @@ impl<'a> Node<'a> {
     fn items(self, list: &[Value]) -> Vec<(Element, &Value)> {
         let element = |(index, item)| (self.element(index, item).unwrap_or(Element::Index(index)), item);
         let mut out: Vec<(Element, &Value)> = list.iter().enumerate().map(element).collect();
+        if out.len() < 2 {
+            return out;
+        }
         let different: BTreeSet<&Element> = out.iter().map(|(element, _)| element).collect();
         if different.len() < out.len() {
             let mut seen = BTreeSet::new();

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{
     protobuf::{encode, envelope_begin, message, ENVELOPE_END},
-    wire::{put_bytes, put_length},
+    wire::put_bytes,
 };
 use crate::{meta, status::ApiResult};
 
@@ -20,25 +20,46 @@ const FRAME_BYTES: usize = 32;
 /// # Errors
 /// 406 if the kind has no protobuf form.
 pub fn list<'a>(list: &Value, items: impl Iterator<Item = ApiResult<&'a [u8]>>) -> ApiResult<Vec<u8>> {
-    Ok(list_parts(list, items.map(|item| item.map(Bytes::copy_from_slice)))?.concat())
+    let mut joined = Vec::new();
+    for item in items {
+        put_item(&mut joined, item?)?;
+    }
+    let (head, tail) = around_items(list, joined.len())?;
+    Ok([&head, &joined, tail].concat())
 }
 
-/// The same in parts, which share the bytes of the items.
+/// # Errors
+/// As [`list`].
+#[deprecated(since = "0.2.0", note = "use `list`, or `around_items` and `put_item`")]
+pub fn list_parts(list: &Value, items: impl Iterator<Item = ApiResult<Bytes>>) -> ApiResult<Vec<Bytes>> {
+    let items: Vec<Bytes> = items.collect::<ApiResult<_>>()?;
+    Ok(vec![self::list(list, items.iter().map(|item| Ok(&item[..])))?.into()])
+}
+
+/// The bytes of a [`list`] before and after its items, which take `items_len` together.
 ///
 /// # Errors
 /// As [`list`].
-pub fn list_parts(list: &Value, items: impl Iterator<Item = ApiResult<Bytes>>) -> ApiResult<Vec<Bytes>> {
-    let mut parts = vec![Bytes::copy_from_slice(message(&encode(list)?)?)];
-    for item in items {
-        let (item, mut field) = (item?, Vec::new());
-        let item = item.slice_ref(message(&item)?);
-        put_length(&mut field, ITEMS, item.len());
-        parts.extend([field.into(), item]);
-    }
-    let length = parts.iter().map(Bytes::len).sum();
-    parts.insert(0, envelope_begin(&meta::gvk(list), length).into());
-    parts.push(Bytes::from_static(ENVELOPE_END));
-    Ok(parts)
+pub fn around_items(list: &Value, items_len: usize) -> ApiResult<(Vec<u8>, &'static [u8])> {
+    let empty = encode(list)?;
+    let fields = message(&empty)?;
+    Ok(([&envelope_begin(&meta::gvk(list), fields.len() + items_len), fields].concat(), ENVELOPE_END))
+}
+
+/// Appends an object, given in its envelope, as an item of a list.
+///
+/// # Errors
+/// If the envelope is damaged.
+pub fn put_item(out: &mut Vec<u8>, object: &[u8]) -> ApiResult<()> {
+    message(object).map(|item| put_bytes(out, ITEMS, item))
+}
+
+/// The bytes that [`put_item`] appends: a tag, a length as a varint, and the message.
+///
+/// # Errors
+/// As [`put_item`].
+pub fn item_len(object: &[u8]) -> ApiResult<usize> {
+    message(object).map(|item| 2 + item.len().max(1).ilog2() as usize / 7 + item.len())
 }
 
 /// An event of a watch's stream: a length of four bytes, then the event's message. The object is in its envelope.

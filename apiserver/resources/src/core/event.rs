@@ -133,6 +133,10 @@ impl Resource for Events {
         Some(EVENT_TTL_S)
     }
 
+    fn is_numerous(&self) -> bool {
+        true
+    }
+
     fn fields(&self) -> &'static [&'static str] {
         FIELDS
     }

@@ -197,6 +197,10 @@ impl Resource for Pods {
         Some(if period < 0 { 1 } else { period })
     }
 
+    fn is_numerous(&self) -> bool {
+        true
+    }
+
     fn fields(&self) -> &'static [&'static str] {
         FIELDS
     }

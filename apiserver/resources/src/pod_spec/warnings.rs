@@ -56,7 +56,7 @@ fn of_scheduling(spec: &Value, path: &str, out: &mut Vec<String>) {
         "requiredDuringSchedulingIgnoredDuringExecution",
         "preferredDuringSchedulingIgnoredDuringExecution",
     );
-    for (index, term) in items(node, &format!("{required}.nodeSelectorTerms")).iter().enumerate() {
+    for (index, term) in items(at(node, required), "nodeSelectorTerms").iter().enumerate() {
         let path = format!("{path}.affinity.nodeAffinity.{required}.nodeSelectorTerms[{index}]");
         node_selector_term(term, false, &path, out);
     }
@@ -72,7 +72,7 @@ fn of_scheduling(spec: &Value, path: &str, out: &mut Vec<String>) {
             out.push(format!("{path}.labelSelector: {no_match}"));
         }
     }
-    for kind in ["podAffinity", "podAntiAffinity"] {
+    for kind in ["podAffinity", "podAntiAffinity"].into_iter().filter(|kind| has(at(spec, "affinity"), kind)) {
         let terms = |list: &str, term: &str| {
             let of = format!("affinity.{kind}.{list}");
             let lacking = |(_, item): &(usize, &Value)| !has(item, &format!("{term}labelSelector"));

@@ -81,7 +81,7 @@ impl Call<'_> {
         let hook = Hook::new(self, request.dry_run).deleting(&options);
         let deleted = self.store.delete_collection(&request, self.list_namespace(), &params, &options, &hook).await?;
         self.warn_of_unreadable();
-        self.page(&deleted)
+        self.page(deleted)
     }
 }
 

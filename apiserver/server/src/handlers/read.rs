@@ -1,18 +1,16 @@
 use std::time::Duration;
 
 use http::{Response, StatusCode};
-use keelstone_machinery::{
-    codec,
-    status::{ApiResult, ApiStatus},
-};
+use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_registry::ListParams;
-use keelstone_storage::ListPage;
+use keelstone_storage::{ListPage, TypeFields};
 use serde_json::{json, Map, Value};
 
 use super::{perturbed::at_revision, Call};
 use crate::{
     body::Body,
     context::Context,
+    list_body::ListBody,
     negotiate::{self, Encoding, Form},
     respond, table,
 };
@@ -47,7 +45,7 @@ impl Call<'_> {
         let page = self.store.list(self.list_namespace(), &params).await?;
         self.saw_list(&params, &page);
         self.warn_of_unreadable();
-        self.page(&page)
+        self.page(page)
     }
 
     /// Namespaces are not inside themselves.
@@ -60,7 +58,7 @@ impl Call<'_> {
     }
 
     /// A list in the form that the client wants.
-    pub(super) fn page(&self, page: &ListPage) -> ApiResult<Response<Body>> {
+    pub(super) fn page(&self, page: ListPage) -> ApiResult<Response<Body>> {
         let (style, form) = self.context.negotiate(true)?;
         let info = self.store.info();
         let (api_version, kind) = (info.gvk().api_version(), info.list_kind());
@@ -68,22 +66,22 @@ impl Call<'_> {
         let values = page.objects.iter().map(|o| o.tree());
         // As in Kubernetes, only the items of custom resources have their kind: Go programs compare the others with
         // objects whose kind is cleared.
-        let parts = || match self.store.resource().schema().is_custom() {
-            true => page.json_parts(&api_version, &kind),
-            false => page.untyped_json_parts(&api_version, &kind),
-        };
+        let type_fields =
+            if self.store.resource().schema().is_custom() { TypeFields::Kept } else { TypeFields::Omitted };
+        let json = |page: ListPage| ListBody::json(page.json_head(&api_version, &kind), page.objects, type_fields);
         Ok(match form {
             Form::Object if style.encoding == Encoding::Protobuf => {
-                let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(page)});
-                let items = page.objects.iter().map(|o| o.protobuf().cloned());
-                respond::list(respond::PROTOBUF, codec::parts::list_parts(&list, items)?)
+                let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(&page)});
+                respond::list(respond::PROTOBUF, ListBody::protobuf(&list, page.objects)?)
             }
-            Form::Object if style.encoding == Encoding::Json && !style.pretty => respond::list(respond::JSON, parts()),
-            Form::Object => respond::encoded(StatusCode::OK, &parts().concat().into(), style),
+            Form::Object if style.encoding == Encoding::Json && !style.pretty => {
+                respond::list(respond::JSON, json(page))
+            }
+            Form::Object => respond::encoded(StatusCode::OK, &json(page).into_bytes()?, style),
             Form::Partial => {
                 // In protobuf these items have no kind either.
                 let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
-                let mut list = table::partial_list(values, metadata(page));
+                let mut list = table::partial_list(values, metadata(&page));
                 for item in list["items"].as_array_mut().filter(|_| is_untyped).into_iter().flatten() {
                     *item = Map::from_iter([("metadata".to_owned(), item["metadata"].take())]).into();
                 }
@@ -92,7 +90,7 @@ impl Call<'_> {
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
                 let now = self.context.now_unix_s;
-                let table = table::of_list(&**self.store.resource(), values, metadata(page), include, now);
+                let table = table::of_list(&**self.store.resource(), values, metadata(&page), include, now);
                 respond::object(StatusCode::OK, &table, style)
             }
         })

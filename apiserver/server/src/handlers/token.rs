@@ -93,7 +93,8 @@ fn claimed(object: &StoredObject) -> Value {
         name: String,
         uid: String,
     }
-    let metadata = std::str::from_utf8(object.json()).ok().and_then(|json| raw::field(json, "metadata"));
+    let json = object.to_json();
+    let metadata = std::str::from_utf8(&json).ok().and_then(|json| raw::field(json, "metadata"));
     let Some(Metadata { name, uid }) = metadata else { return object.value().clone() };
     let [node, account] = ["spec.nodeName", "spec.serviceAccountName"].map(|field| object.selectable().field(field));
     json!({"metadata": {"name": name, "uid": uid}, "spec": {"nodeName": node, "serviceAccountName": account}})

@@ -140,7 +140,7 @@ impl Encoder {
                 Ok(encoded) => codec::parts::event(kind, encoded).into(),
                 Err(error) => self.made("ERROR", &error.to_value()),
             },
-            Form::Object => line(kind, object.json()),
+            Form::Object => line(kind, &object.to_json()),
             Form::Partial => self.made(kind, &table::partial(&object.tree())),
             Form::Table => {
                 let metadata = json!({"resourceVersion": object.revision().to_string()});

@@ -12,9 +12,10 @@ use tokio::time::Instant;
 use super::{changes::Changes, watchers::Watchers};
 use crate::{
     change::Change,
+    compression::Dictionaries,
     constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX, UNDECRYPTABLE_OBJECTS_MAX},
     own_writes::OwnWrites,
-    unreadable, StorageConfig, StoredObject, Unreadable,
+    unreadable, StorageConfig, StoredObject, TypeFields, Unreadable,
 };
 
 /// The watch cache of one resource: its objects and their recent changes.
@@ -39,6 +40,8 @@ pub type Observe = Arc<dyn Fn(&str, Option<&Value>) + Send + Sync>;
 #[derive(Default)]
 pub struct State {
     objects: BTreeMap<Box<str>, StoredObject>,
+    /// Set if the objects are compressed.
+    dictionaries: Option<Dictionaries>,
     /// The keys whose newest state cannot be read. `objects` keeps the state before, if there was one: watchers must not
     /// take the object for deleted.
     unreadable: BTreeMap<Box<str>, Unreadable>,
@@ -97,9 +100,10 @@ impl Written {
 impl State {
     /// Objects whose key begins with `prefix`.
     pub fn objects_under<'a>(&'a self, prefix: &'a str, start: &'a str) -> impl Iterator<Item = &'a StoredObject> {
-        let start = start.max(prefix);
-        let from = self.objects.range::<str, _>((Bound::Included(start), Bound::Unbounded));
-        from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, object)| object)
+        // With an end, counting the rest of a list reads no key.
+        let (start, end) = (start.max(prefix), prefix_end(prefix));
+        let end = end.as_deref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)));
+        self.objects.range::<str, _>((Bound::Included(start), end)).map(|(_, object)| object)
     }
 
     /// [`Self::objects_under`] as of before the change `sequence`; `None` if changes since then are gone.
@@ -119,7 +123,7 @@ impl State {
         let mut changed = changed.into_keys().peekable();
         let unchanged = self.objects_under(prefix, start).filter(move |object| {
             while changed.next_if(|key| *key < object.key()).is_some() {}
-            changed.peek() != Some(&object.key())
+            changed.peek().is_none_or(|key| *key != object.key())
         });
         Some(in_key_order(unchanged, before.into_iter()))
     }
@@ -129,7 +133,7 @@ impl State {
         let (mut sampled, mut bytes) = (0, 0);
         for object in self.objects_under(prefix, "").take(LIST_SAMPLE_OBJECTS.min(max)) {
             sampled += 1;
-            bytes += object.json().len();
+            bytes += object.json_len(TypeFields::Kept);
         }
         let count = match prefix {
             "" => self.objects.len().min(max),
@@ -231,7 +235,7 @@ impl State {
         }
         // Its tree is still there, unless it waited for the end of a fill.
         self.tell(&written.key, object.as_ref());
-        let new = object.as_ref().map(StoredObject::encoded);
+        let new = object.map(|object| self.cached_form(&object));
         let old = match &new {
             Some(object) => self.objects.insert(written.key, object.clone()),
             None => self.objects.remove(&written.key),
@@ -241,6 +245,10 @@ impl State {
             self.watchers.wake(self.changes.next(), &change);
             self.changes.push(change);
         }
+    }
+
+    fn cached_form(&mut self, object: &StoredObject) -> StoredObject {
+        self.dictionaries.as_mut().map_or_else(|| object.encoded(), |dictionaries| object.compressed(dictionaries))
     }
 
     /// Ends all watches and all lists in pages; changes begin anew after `revision`.
@@ -269,10 +277,18 @@ impl State {
     /// Replaces all objects.
     fn replace(&mut self, objects: Vec<StoredObject>) {
         objects.iter().for_each(|object| self.tell(object.key(), Some(object)));
-        let objects = objects.into_iter().map(|o| (o.key().into(), o.encoded())).collect();
+        let objects = objects.into_iter().map(|o| (o.key().into(), self.cached_form(&o))).collect();
         let before = std::mem::replace(&mut self.objects, objects);
         before.keys().filter(|key| !self.objects.contains_key(*key)).for_each(|gone| self.tell(gone, None));
     }
+}
+
+/// The least key after all that begin with `prefix`, if there is one.
+fn prefix_end(prefix: &str) -> Option<String> {
+    let mut end = prefix.trim_end_matches(char::MAX).to_owned();
+    let next = (end.pop()?..=char::MAX).nth(1)?;
+    end.push(next);
+    Some(end)
 }
 
 /// Joins two iterators that are in key order and have no key in common.
@@ -290,7 +306,7 @@ fn in_key_order<'a>(
 
 impl ResourceCache {
     pub fn new(config: StorageConfig) -> Self {
-        let state = State::default();
+        let state = State { dictionaries: config.is_compressed.then(Dictionaries::default), ..State::default() };
         Self { root: config.root(), config, own_writes: Arc::default(), state: RwLock::new(state) }
     }
 
@@ -458,6 +474,16 @@ mod tests {
             [("", usize::MAX, 100), ("1/", usize::MAX, 50), ("1/", 3, 3), ("", 200, 100), ("2/", 9, 0)]
         {
             assert_eq!(state.list_bytes(prefix, max), objects * bytes, "{prefix} {max}");
+        }
+    }
+
+    #[test]
+    fn a_prefix_has_its_own_keys_alone() {
+        let (cache, keys) = (cache(), ["a.b/c", "a/", "a/b", "a/\u{10ffff}z", "a0", "a0/b", "\u{10ffff}"]);
+        assert!(end_fill(&cache, keys.map(|key| object(key, 5)).into(), 10));
+        for (prefix, start) in [("a/", ""), ("a/", "a/b"), ("a/", "b"), ("a/\u{10ffff}", ""), ("", "a0")] {
+            let expected = keys.into_iter().filter(|key| key.starts_with(prefix) && *key >= start);
+            assert!(cache.read().objects_under(prefix, start).map(StoredObject::key).eq(expected), "{prefix} {start}");
         }
     }
 

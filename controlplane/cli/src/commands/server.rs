@@ -29,7 +29,6 @@ use crate::{host::Role, skew, status::monitor, up, Failure};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
-const ENGINE_UNFLUSHED_BYTES: usize = 16 << 20;
 
 #[derive(Args)]
 pub struct ServerArguments {
@@ -155,11 +154,7 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     let open = |address| crate::virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
     let mut virtual_ip = arguments.virtual_ip.map(open).transpose()?;
     let api_env = virtual_ip.as_ref().map_or_else(|| env.clone(), |address| address.listening());
-    let options = RocksOptions {
-        cache_bytes: ENGINE_CACHE_BYTES,
-        write_buffer_bytes: ENGINE_UNFLUSHED_BYTES,
-        ..RocksOptions::default()
-    };
+    let options = RocksOptions { cache_bytes: ENGINE_CACHE_BYTES, ..RocksOptions::default() };
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let (masters, advertised) = (config.masters.clone(), config.api.advertise_host.clone());

@@ -25,8 +25,8 @@ const RELEASED: [&str; 12] = [
     "stop_dynamic",
 ];
 
-/// The code that `#[serde(with = "...")]` generates calls these functions.
-const CALLED_BY_GENERATED_CODE: [&str; 2] = ["deserialize", "serialize"];
+/// The code that `#[serde(with = "...")]` generates calls two of these functions, and openraft the others.
+const CALLED_BY_FOREIGN_CODE: [&str; 4] = ["deserialize", "serialize", "percentile_stats", "record_n"];
 
 /// This file is left out, so that its lists and tests do not count as uses.
 const THIS_FILE: &str = "xtask/src/unused/functions.rs";
@@ -54,7 +54,7 @@ fn unused(texts: &[String]) -> Vec<(usize, &str)> {
         }
     }
     functions.retain(|(_, name)| {
-        counts.get(name) == Some(&1) && !RELEASED.contains(name) && !CALLED_BY_GENERATED_CODE.contains(name)
+        counts.get(name) == Some(&1) && !RELEASED.contains(name) && !CALLED_BY_FOREIGN_CODE.contains(name)
     });
     functions
 }

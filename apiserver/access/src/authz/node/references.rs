@@ -23,7 +23,7 @@ pub(crate) fn is_mirror(pod: &Value) -> bool {
 
 /// `Value::pointer` for plain keys. That one allocates twice for each step, and each change of a pod takes dozens.
 fn at<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
-    pointer.split('/').skip(1).try_fold(value, |value, key| value.get(key))
+    pointer.strip_prefix('/').map_or(Some(value), |path| keelstone_machinery::lookup::at(value, path, b'/'))
 }
 
 /// The text at `pointer`, unless it is empty.

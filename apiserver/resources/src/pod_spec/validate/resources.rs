@@ -26,8 +26,11 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
     if has(spec, "overhead") {
         check(&json!({"limits": at(spec, "overhead")}), &format!("{path}.overhead"), causes);
     }
+    if !has(spec, "resources") {
+        return;
+    }
     let (resources, path) = (at(spec, "resources"), format!("{path}.resources"));
-    if !resources.is_null() && text(spec, "os.name") == "windows" {
+    if text(spec, "os.name") == "windows" {
         return check::forbidden(causes, &path, "may not be set for a windows pod");
     }
     check_amounts(resources, &path, check_name_of_pod, causes);

@@ -132,6 +132,9 @@ pub fn pod(spec: &Value, path: &str, causes: &mut Causes) {
 /// `has_own_users`: the pod's users are not the host's users.
 pub fn container(container: &Value, path: &str, has_own_users: bool, causes: &mut Causes) {
     let context = at(container, "securityContext");
+    if context.is_null() {
+        return;
+    }
     let path = format!("{path}.securityContext");
     for field in ["runAsUser", "runAsGroup"] {
         check::id(causes, &format!("{path}.{field}"), int(context, field));
