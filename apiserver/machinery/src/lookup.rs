@@ -1,8 +1,8 @@
-//! Finds fields in JSON trees. Defaults, validation and admission ask a pod for about a thousand, most of them absent.
+//! Finds fields in JSON trees. Defaults, validation and admission ask a pod for many that are absent.
 
 use serde_json::Value;
 
-/// Up to this number of entries a scan beats the map's search, because it passes over keys by their length.
+/// Maps up to this size are scanned: a scan passes over keys by their length, where the map's search reads them.
 const SCANNED_ENTRIES_MAX: usize = 16;
 
 /// `value.get(key)`.

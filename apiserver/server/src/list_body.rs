@@ -50,7 +50,9 @@ impl ListBody {
         Ok(Self::new(head, items, ItemEncoding::Protobuf, tail))
     }
 
-    fn new(head: Vec<u8>, items: Vec<(usize, StoredObject)>, encoding: ItemEncoding, tail: &'static [u8]) -> Self {
+    fn new(head: Vec<u8>, mut items: Vec<(usize, StoredObject)>, encoding: ItemEncoding, tail: &'static [u8]) -> Self {
+        // Converted and deleted objects come with their trees, which the bounds on unread answers do not count.
+        items.iter_mut().for_each(|(_, object)| *object = object.encoded());
         let bytes_left = head.len() + items.iter().map(|(bytes, _)| bytes).sum::<usize>() + tail.len();
         Self { head, items: items.into_iter(), encoding, tail, bytes_left }
     }
@@ -119,6 +121,14 @@ mod tests {
         }
         assert_eq!(announced, Some(pieces.concat().len() as u64));
         (pieces.concat(), pieces.len())
+    }
+
+    #[test]
+    fn an_unread_list_keeps_no_trees() {
+        let object = StoredObject::new("a", 1, json!({}));
+        let tree = std::sync::Arc::downgrade(&object.tree());
+        let _unread = ListBody::json(String::new(), vec![object], TypeFields::Kept);
+        assert!(tree.upgrade().is_none());
     }
 
     #[tokio::test]

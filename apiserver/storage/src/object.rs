@@ -113,7 +113,9 @@ impl StoredObject {
     /// The same object in its encoded form alone, as it is kept.
     #[must_use]
     pub fn encoded(&self) -> Self {
-        self.json_len(TypeFields::Kept);
+        if self.shared.compressed.is_none() {
+            self.json();
+        }
         Self { shared: self.shared.clone(), value: OnceLock::new() }
     }
 

@@ -115,8 +115,8 @@ impl ListPage {
             .collect()
     }
 
-    /// The list's JSON up to its first item.
-    pub fn json_head(&self, api_version: &str, list_kind: &str) -> String {
+    /// The list's `metadata`.
+    pub fn metadata(&self) -> Value {
         let mut metadata = serde_json::Map::new();
         metadata.insert("resourceVersion".into(), self.revision.to_string().into());
         if !self.continue_token.is_empty() {
@@ -125,11 +125,16 @@ impl ListPage {
                 metadata.insert("remainingItemCount".into(), remaining.into());
             }
         }
+        metadata.into()
+    }
+
+    /// The list's JSON up to its first item.
+    pub fn json_head(&self, api_version: &str, list_kind: &str) -> String {
         format!(
             "{{\"kind\":{},\"apiVersion\":{},\"metadata\":{},\"items\":[",
             Value::from(list_kind),
             Value::from(api_version),
-            Value::Object(metadata)
+            self.metadata()
         )
     }
 }

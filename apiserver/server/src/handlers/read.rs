@@ -4,7 +4,7 @@ use http::{Response, StatusCode};
 use keelstone_machinery::status::{ApiResult, ApiStatus};
 use keelstone_registry::ListParams;
 use keelstone_storage::{ListPage, TypeFields};
-use serde_json::{json, Map, Value};
+use serde_json::{json, Map};
 
 use super::{perturbed::at_revision, Call};
 use crate::{
@@ -71,7 +71,7 @@ impl Call<'_> {
         let json = |page: ListPage| ListBody::json(page.json_head(&api_version, &kind), page.objects, type_fields);
         Ok(match form {
             Form::Object if style.encoding == Encoding::Protobuf => {
-                let list = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata(&page)});
+                let list = json!({"apiVersion": api_version, "kind": kind, "metadata": page.metadata()});
                 respond::list(respond::PROTOBUF, ListBody::protobuf(&list, page.objects)?)
             }
             Form::Object if style.encoding == Encoding::Json && !style.pretty => {
@@ -81,7 +81,7 @@ impl Call<'_> {
             Form::Partial => {
                 // In protobuf these items have no kind either.
                 let is_untyped = negotiate::prefers_protobuf(&self.context.accept());
-                let mut list = table::partial_list(values, metadata(&page));
+                let mut list = table::partial_list(values, page.metadata());
                 for item in list["items"].as_array_mut().filter(|_| is_untyped).into_iter().flatten() {
                     *item = Map::from_iter([("metadata".to_owned(), item["metadata"].take())]).into();
                 }
@@ -90,22 +90,11 @@ impl Call<'_> {
             Form::Table => {
                 let include = table::IncludeObject::parse(self.context.query.get("includeObject"))?;
                 let now = self.context.now_unix_s;
-                let table = table::of_list(&**self.store.resource(), values, metadata(&page), include, now);
+                let table = table::of_list(&**self.store.resource(), values, page.metadata(), include, now);
                 respond::object(StatusCode::OK, &table, style)
             }
         })
     }
-}
-
-fn metadata(page: &ListPage) -> Value {
-    let mut metadata = json!({"resourceVersion": page.revision.to_string()});
-    if !page.continue_token.is_empty() {
-        metadata["continue"] = json!(page.continue_token);
-        if let Some(remaining) = page.remaining {
-            metadata["remainingItemCount"] = json!(remaining);
-        }
-    }
-    metadata
 }
 
 /// The parameters of a list or watch.

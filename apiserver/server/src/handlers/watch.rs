@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use futures::StreamExt;
 use http::Response;
 use keelstone_machinery::{
@@ -10,7 +10,7 @@ use keelstone_machinery::{
     ResourceInfo,
 };
 use keelstone_registry::{ListParams, SharedResource};
-use keelstone_storage::{constants::PROGRESS_WATCH_TIMEOUT, ListOptions, StoredObject, WatchEvent};
+use keelstone_storage::{constants::PROGRESS_WATCH_TIMEOUT, ListOptions, StoredObject, TypeFields, WatchEvent};
 use serde_json::{json, Value};
 
 use super::{read::list_params, Call};
@@ -140,7 +140,9 @@ impl Encoder {
                 Ok(encoded) => codec::parts::event(kind, encoded).into(),
                 Err(error) => self.made("ERROR", &error.to_value()),
             },
-            Form::Object => line(kind, &object.to_json()),
+            Form::Object => {
+                line_with(kind, object.json_len(TypeFields::Kept), |out| object.write_json(TypeFields::Kept, out))
+            }
             Form::Partial => self.made(kind, &table::partial(&object.tree())),
             Form::Table => {
                 let metadata = json!({"resourceVersion": object.revision().to_string()});
@@ -174,11 +176,15 @@ impl Encoder {
 }
 
 fn line(kind: &str, object: &[u8]) -> Bytes {
-    let mut out = BytesMut::with_capacity(object.len() + 40);
+    line_with(kind, object.len(), |out| out.put_slice(object))
+}
+
+fn line_with(kind: &str, object_len: usize, write_object: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut out = Vec::with_capacity(object_len + 40);
     out.put_slice(b"{\"type\":\"");
     out.put_slice(kind.as_bytes());
     out.put_slice(b"\",\"object\":");
-    out.put_slice(object);
+    write_object(&mut out);
     out.put_slice(b"}\n");
-    out.freeze()
+    out.into()
 }

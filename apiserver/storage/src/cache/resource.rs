@@ -283,7 +283,7 @@ impl State {
     }
 }
 
-/// The least key after all that begin with `prefix`, if there is one.
+/// The least key after all that begin with `prefix`, if there is one. The bytes of `access::prefix_end` need not be text.
 fn prefix_end(prefix: &str) -> Option<String> {
     let mut end = prefix.trim_end_matches(char::MAX).to_owned();
     let next = (end.pop()?..=char::MAX).nth(1)?;
