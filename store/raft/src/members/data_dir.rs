@@ -46,6 +46,9 @@ pub struct DataOwner {
     /// The first start after the recovery or restore has met the old cluster.
     #[prost(bool, tag = "10")]
     pub(crate) refused: bool,
+    /// The index of a membership that had this member: a later one without it is a removal, an earlier one is not.
+    #[prost(uint64, optional, tag = "11")]
+    pub(crate) listed_at: Option<u64>,
 }
 
 /// The members that a member can ask for the state if it has lost its own, and with it the list of members.

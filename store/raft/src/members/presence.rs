@@ -12,19 +12,14 @@ use crate::{
     constants::PRESENCE_INTERVAL,
     core::Core,
     members::{data_dir::DataOwner, describe::Description, rules::MemberChange, start_checks::check_successors},
-    MemberInfo, RaftError, RaftStatus,
+    RaftError, RaftStatus,
 };
 
 /// One in this number of rounds also asks the other members about themselves.
 const ROUNDS_A_QUESTION: u64 = 4;
 
 pub(crate) async fn run(core: Arc<Core>) {
-    // Not by a tick: the member may be removed before the first.
-    let is_listed = |status: &RaftStatus| status.members.contains_key(&core.config.id);
-    let Ok(mut listed_at) = core.status.subscribe().wait_for(is_listed).await.map(|status| status.membership_index)
-    else {
-        return;
-    };
+    let Some(mut listed_at) = wait_until_listed(&core).await else { return };
     let mut noted = None;
     let mut recorded = false;
     let mut foreign = BTreeSet::new();
@@ -36,7 +31,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if status.failed.is_some() {
             return;
         }
-        let lists_us = is_listed(&status);
+        let lists_us = status.members.contains_key(&core.config.id);
         if lists_us {
             listed_at = status.membership_index;
         }
@@ -59,7 +54,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             warn_of_foreign_members(&core, &others, &mut foreign);
         }
         if lists_us && noted != Some(status.membership_index) {
-            note_members(&core, &status.members).await;
+            note_members(&core, &status).await;
             noted = Some(status.membership_index);
         }
         if lists_us && status.leader.is_some() {
@@ -72,6 +67,15 @@ pub(crate) async fn run(core: Arc<Core>) {
             }
         }
     }
+}
+
+/// The index of a membership that has this member. Waits for no tick: the member may be removed before the first.
+async fn wait_until_listed(core: &Core) -> Option<u64> {
+    if let Some(index) = core.owner().listed_at {
+        return Some(index);
+    }
+    let is_listed = |status: &RaftStatus| status.members.contains_key(&core.config.id);
+    core.status.subscribe().wait_for(is_listed).await.ok().map(|status| status.membership_index)
 }
 
 fn committed_without_us(core: &Core, listed_at: u64) -> bool {
@@ -108,9 +112,13 @@ fn warn_of_foreign_members(core: &Core, others: &BTreeMap<u64, Description>, war
     }
 }
 
-/// Notes the members that this one can ask if it should lose its state.
-async fn note_members(core: &Core, members: &BTreeMap<u64, MemberInfo>) {
-    if let Err(error) = core.update_owner(|owner| *owner = owner.clone().among(members)).await {
+/// Notes the members that this one can ask if it should lose its state, and that it is one of them.
+async fn note_members(core: &Core, status: &RaftStatus) {
+    let note = |owner: &mut DataOwner| {
+        *owner = owner.clone().among(&status.members);
+        owner.listed_at = Some(status.membership_index);
+    };
+    if let Err(error) = core.update_owner(note).await {
         tracing::warn!(%error, "the members could not be noted");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use keelstone_env::{fault::Point, Env};
 use keelstone_etcd_api::ApiError;
 use keelstone_mvcc::{AuthChange, AuthCommand, Op};
-use keelstone_raft::{discover, Limits, MemberChange, RaftError, Timing};
+use keelstone_raft::{discover, DataOwner, Limits, MemberChange, RaftError, Timing};
 
 use crate::{
     harness::{eventually, local_get, pause, short_log, Cluster},
@@ -82,21 +82,51 @@ fn a_member_is_not_removed_while_one_that_has_just_died_would_be_needed() {
     cluster.put_surely(third, "key", "x");
 }
 
+/// Lets a member lead and remove itself: only a leader is sure to have the entry of its removal.
+fn remove_as_leader(cluster: &mut Cluster, id: u64) {
+    let node = cluster.member(id).node();
+    eventually("the member leads", || {
+        let leader = cluster.leader();
+        let old = cluster.member(leader).node();
+        leader == id || cluster.run(old.transfer_leader(id)).is_ok()
+    });
+    eventually("its own log is without the member", || {
+        let _ = cluster.run(node.change_voters(node.status().voters.into_iter().filter(|voter| *voter != id)));
+        !node.status().members.contains_key(&id)
+    });
+}
+
 #[test]
 fn a_member_that_is_removed_right_after_its_start_learns_of_it() {
     let mut cluster = Cluster::start(5, Limits::default());
     for _ in 0..3 {
-        let (gone, through) = (cluster.follower(), cluster.leader());
+        let gone = cluster.follower();
         cluster.put_surely(gone, "key", "x");
         cluster.member(gone).crash();
         cluster.member(gone).start();
         cluster.put_surely(gone, "key", "y");
-        let (node, removed) = (cluster.member(through).node(), cluster.member(gone).node());
-        eventually("it is removed", || cluster.run(node.change_members(MemberChange::Remove { id: gone })).is_ok());
-        eventually("it knows that it was removed", || removed.status().removed);
-        drop(removed);
+        remove_as_leader(&mut cluster, gone);
+        eventually("it knows that it was removed", || cluster.member(gone).node().status().removed);
         cluster.member(gone).crash();
     }
+}
+
+#[test]
+fn a_member_that_crashes_with_its_removal_in_its_log_learns_of_it_at_the_next_start() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let gone = cluster.leader();
+    eventually("all have said who they are", || {
+        cluster.member(gone).node().status().members.values().all(|info| info.level > 0)
+    });
+    remove_as_leader(&mut cluster, gone);
+    cluster.member(gone).crash();
+    // As if the crash had come first, also where the member was quicker.
+    let dir = cluster.member(gone).config_mut().data_dir.clone();
+    let mut owner = DataOwner::read(&Env::os(), &dir).unwrap().unwrap();
+    owner.removed = false;
+    owner.write(&Env::os(), &dir).unwrap();
+    cluster.member(gone).start();
+    eventually("it knows that it was removed", || cluster.member(gone).node().status().removed);
 }
 
 #[test]
