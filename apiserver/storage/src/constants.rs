@@ -57,6 +57,10 @@ pub const CONVERTED_AT_ONCE_OBJECTS_MAX: usize = 256;
 /// How many changes a watcher scans before it yields to other tasks.
 pub const WATCH_STEP_CHANGES_MAX: usize = 256;
 
+/// How many changes that its selector rejects a watch may read from the store before it reaches the cache. Beyond that a
+/// new list is cheaper, and the watch ends with 410.
+pub const REPLAY_SKIPPED_CHANGES_MAX: usize = 128;
+
 /// How many bytes of the state that a watch begins with are taken out of the cache at once, while there is room; else
 /// it is one object.
 pub const WATCH_PIECE_BYTES_MAX: usize = 64 << 10;

@@ -23,6 +23,7 @@ use crate::{
 };
 
 /// Storage without a watch cache: every call goes to the store.
+#[derive(Clone)]
 pub struct EtcdStorage {
     pub(crate) access: Arc<StoreAccess>,
     pub(crate) config: StorageConfig,
@@ -289,7 +290,7 @@ impl Storage for EtcdStorage {
     }
 
     async fn watch(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
-        etcd_watch::watch(self, prefix, options, UNDECRYPTABLE_OBJECTS_MAX).await
+        etcd_watch::watch(self, prefix, options, UNDECRYPTABLE_OBJECTS_MAX, None).await
     }
 
     async fn update(

@@ -9,7 +9,7 @@ use tokio::time::{sleep_until, Instant};
 
 use crate::{
     access::{prefix_end, revision_of},
-    constants::BOOKMARK_INTERVAL,
+    constants::{BOOKMARK_INTERVAL, REPLAY_SKIPPED_CHANGES_MAX},
     error::too_old_resource_version,
     etcd_list::list_checked,
     EtcdStorage, Freshness, ListOptions, Predicate, StorageConfig, StoredObject, WatchEvent, WatchEvents, WatchOptions,
@@ -24,12 +24,19 @@ pub(crate) struct Beginning {
     pub marked: bool,
 }
 
+/// Continues a watch in the watch cache, after a revision: 410 if the cache begins later, `None` while it serves nothing.
+pub(crate) type Resume = Box<dyn Fn(i64) -> Option<ApiResult<WatchEvents>> + Send>;
+
 /// Opens a watch of the store itself. Its first state leaves out at most `undecryptable_max` objects that may be intact.
+///
+/// Each such watch decodes every change of its resource, and after a master's restart every node has one. So with `resume`
+/// the store serves only the changes that the cache lacks.
 pub(crate) async fn watch(
     storage: &EtcdStorage,
     prefix: &str,
     options: WatchOptions,
     undecryptable_max: usize,
+    resume: Option<Resume>,
 ) -> ApiResult<WatchEvents> {
     let beginning = begin(storage, prefix, &options, undecryptable_max).await?;
     let full = format!("{}{prefix}", storage.root);
@@ -50,6 +57,8 @@ pub(crate) async fn watch(
         stream,
         unread: Vec::new().into_iter(),
         delivered: beginning.revision,
+        resume,
+        skipped: 0,
     };
     let now = storage.access.env().now();
     let env = storage.access.env().clone();
@@ -91,22 +100,24 @@ struct Source {
     unread: std::vec::IntoIter<mvccpb::Event>,
     /// Everything up to this revision was passed on.
     delivered: i64,
+    resume: Option<Resume>,
+    /// The changes that were decoded and did not concern the watcher.
+    skipped: usize,
+}
+
+enum Next {
+    Event(WatchEvent),
+    /// The rest of the watch, from the cache.
+    Cached(WatchEvents),
 }
 
 impl Source {
     /// The next event; `None` at the end of the store's stream.
-    async fn next(&mut self) -> Option<WatchEvent> {
+    async fn next(&mut self) -> Option<Next> {
         loop {
-            for event in self.unread.by_ref() {
-                match self.config.decode_event(&self.root, &event) {
-                    Ok(Some(change)) => {
-                        self.delivered = self.delivered.max(change.revision());
-                        if let Some(event) = change.seen_by(&self.prefix, &self.predicate) {
-                            return Some(event);
-                        }
-                    }
-                    Ok(None) => {}
-                    Err(error) => return Some(WatchEvent::Error(error)),
+            while let Some(event) = self.unread.next() {
+                if let Some(next) = self.resume_before(&event).or_else(|| self.decode(&event).map(Next::Event)) {
+                    return Some(next);
                 }
             }
             let response = match self.stream.next().await? {
@@ -118,17 +129,43 @@ impl Source {
             };
             if response.compact_revision > 0 {
                 let error = too_old_resource_version(self.delivered, response.compact_revision);
-                return Some(WatchEvent::Error(error));
+                return Some(Next::Event(WatchEvent::Error(error)));
             }
             if response.canceled {
                 let text = format!("the store canceled the watch: {}", response.cancel_reason);
-                return Some(WatchEvent::Error(ApiStatus::internal(text)));
+                return Some(Next::Event(WatchEvent::Error(ApiStatus::internal(text))));
             }
             if response.events.is_empty() && !response.created {
                 self.delivered = self.delivered.max(revision_of(&response.header));
             }
             self.unread = response.events.into_iter();
         }
+    }
+
+    /// Moves the watch to the cache if that has `event`, or ends it if the replay costs more than a list.
+    fn resume_before(&mut self, event: &mvccpb::Event) -> Option<Next> {
+        // Not within a revision, whose earlier events the cache would repeat.
+        let before = Some(event.kv.as_ref()?.mod_revision - 1).filter(|before| *before >= self.delivered)?;
+        match self.resume.as_ref()?(before)? {
+            Ok(events) => {
+                self.delivered = before;
+                Some(Next::Cached(events))
+            }
+            Err(_) if self.skipped < REPLAY_SKIPPED_CHANGES_MAX => None,
+            Err(too_old) => Some(Next::Event(WatchEvent::Error(too_old))),
+        }
+    }
+
+    /// The event as the watcher sees it, if at all.
+    fn decode(&mut self, event: &mvccpb::Event) -> Option<WatchEvent> {
+        let change = match self.config.decode_event(&self.root, event) {
+            Ok(change) => change?,
+            Err(error) => return Some(WatchEvent::Error(error)),
+        };
+        self.delivered = self.delivered.max(change.revision());
+        let seen = change.seen_by(&self.prefix, &self.predicate);
+        self.skipped += usize::from(seen.is_none());
+        seen
     }
 }
 
@@ -150,7 +187,7 @@ fn events(
         if beginning.marked && options.bookmarks {
             yield WatchEvent::Bookmark { revision: beginning.revision, initial_events_end: true };
         }
-        loop {
+        let mut cached = loop {
             let next = tokio::select! {
                 biased;
                 () = sleep_until(end) => return,
@@ -161,12 +198,25 @@ fn events(
                     continue;
                 }
             };
-            let Some(event) = next else { return };
+            let event = match next {
+                Some(Next::Event(event)) => event,
+                Some(Next::Cached(events)) => break events,
+                None => return,
+            };
             let last = matches!(event, WatchEvent::Error(_));
             yield event;
             if last {
                 return;
             }
+        };
+        let revision = source.delivered;
+        drop(source);
+        // The cache's first bookmark comes a whole interval from now.
+        if options.bookmarks {
+            yield WatchEvent::Bookmark { revision, initial_events_end: false };
+        }
+        while let Some(event) = cached.next().await {
+            yield event;
         }
     })
 }

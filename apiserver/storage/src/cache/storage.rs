@@ -20,6 +20,7 @@ use crate::{
 };
 
 /// Storage that answers lists and watches from a watch cache, and asks the store where the cache cannot.
+#[derive(Clone)]
 pub struct CachedStorage {
     pub(super) shared: Arc<Shared>,
     pub(super) cache: Arc<ResourceCache>,
@@ -263,7 +264,7 @@ impl CachedStorage {
                     Err(too_old_resource_version(revision, base))
                 } else {
                     // The store keeps more history than the cache does.
-                    self.direct.watch(prefix, options).await
+                    self.watch_direct(prefix, options).await
                 };
             }
             WatchStart::StateLatest | WatchStart::StateThenBookmark(None) | WatchStart::Now => Freshness::Latest,
@@ -273,6 +274,11 @@ impl CachedStorage {
         if self.fresh(freshness).await? {
             return Ok(watch::with_state(self, prefix, options));
         }
-        etcd_watch::watch(&self.direct, prefix, options, self.undecryptable_max()).await
+        self.watch_direct(prefix, options).await
+    }
+
+    async fn watch_direct(&self, prefix: &str, options: WatchOptions) -> ApiResult<WatchEvents> {
+        let resume = watch::resume(self.clone(), prefix.to_owned(), options.clone());
+        etcd_watch::watch(&self.direct, prefix, options, self.undecryptable_max(), Some(resume)).await
     }
 }

@@ -8,6 +8,7 @@ use super::{feed::Shared, resource::ResourceCache, storage::CachedStorage, watch
 use crate::{
     constants::{BOOKMARK_BEFORE_END, BOOKMARK_INTERVAL, WATCH_PIECE_BYTES_MAX, WATCH_STEP_CHANGES_MAX},
     error::too_old_resource_version,
+    etcd_watch::Resume,
     Predicate, StoredObject, WatchEvent, WatchEvents, WatchOptions, WatchStart,
 };
 
@@ -132,6 +133,17 @@ pub fn after(storage: &CachedStorage, prefix: &str, options: WatchOptions, revis
     };
     let cursor = Cursor::new(storage, prefix, options.predicate.clone(), sequence, revision);
     Ok(events(cursor, None, None, &options, storage.shared.access.env()))
+}
+
+/// Takes over a watch that begins now on the store, for the rest of its time-out.
+pub fn resume(storage: CachedStorage, prefix: String, options: WatchOptions) -> Resume {
+    let env = storage.shared.access.env().clone();
+    let begun = env.now();
+    Box::new(move |revision| {
+        let timeout = options.timeout.map(|timeout| timeout.saturating_sub(env.now() - begun));
+        let is_usable = storage.cache.read().is_usable();
+        is_usable.then(|| after(&storage, &prefix, WatchOptions { timeout, ..options.clone() }, revision))
+    })
 }
 
 /// A watch that begins with the state of the cache, or with the moment at which it was opened.

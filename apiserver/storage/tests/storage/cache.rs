@@ -9,11 +9,11 @@ use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_storage::{
     constants::{
         BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, OPERATION_TIMEOUT, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX,
-        PROGRESS_WATCH_TIMEOUT, WATCH_PIECES_MAX, WATCH_PIECE_BYTES_MAX,
+        PROGRESS_WATCH_TIMEOUT, REPLAY_SKIPPED_CHANGES_MAX, WATCH_PIECES_MAX, WATCH_PIECE_BYTES_MAX,
     },
     testing::{MemoryKv, TxnFault},
-    CachedStorage, Cacher, Freshness, ListOptions, Outcome, Preconditions, Storage, StorageConfig, StoredObject,
-    Update, Verdict, WatchEvent, WatchEvents, WatchOptions, WatchStart,
+    CachedStorage, Cacher, Freshness, ListOptions, Outcome, Preconditions, Predicate, Storage, StorageConfig,
+    StoredObject, Update, Verdict, WatchEvent, WatchEvents, WatchOptions, WatchStart,
 };
 use keelstone_store_client::EtcdKv;
 use serde_json::{json, Value};
@@ -29,7 +29,11 @@ fn config(resource: &str) -> StorageConfig {
 }
 
 async fn world() -> World {
-    let kv = MemoryKv::new();
+    world_on(MemoryKv::new()).await
+}
+
+/// An API server whose cache begins now.
+async fn world_on(kv: Arc<MemoryKv>) -> World {
     let cacher = Cacher::start(Env::os(), kv.clone());
     let pods = cacher.storage(config("pods"));
     filled(&cacher).await;
@@ -431,16 +435,50 @@ async fn bookmarks_come_each_minute_and_follow_the_store() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_start_is_served_by_the_store() {
-    let w = world().await;
-    let first = create(&*w.pods, "a").await;
-    let second = create(&*w.pods, "b").await;
-    // Another API server, whose cache begins now.
-    let other = Cacher::start(Env::os(), w.kv.clone());
-    let pods = other.storage(config("pods"));
-    filled(&other).await;
-    let mut events = pods.watch("", start(WatchStart::After(first))).await.unwrap();
+async fn an_old_start_is_served_by_the_store_until_the_cache_has_the_rest() {
+    let before = world().await;
+    let first = create(&*before.pods, "a").await;
+    let second = create(&*before.pods, "b").await;
+    let w = world_on(before.kv.clone()).await;
+    let (begun, timeout) = (tokio::time::Instant::now(), Duration::from_secs(30));
+    let options = WatchOptions { timeout: Some(timeout), ..start(WatchStart::After(first)) };
+    let mut events = w.pods.watch("", options).await.unwrap();
     assert_eq!(next(&mut events).await.unwrap(), ("ADDED", "b".into(), second));
+    tokio::time::sleep(timeout / 2).await;
+    let third = create(&*w.pods, "c").await;
+    assert_eq!(next(&mut events).await.unwrap(), ("BOOKMARK", String::new(), second));
+    assert_eq!(next(&mut events).await.unwrap(), ("ADDED", "c".into(), third));
+    // This ends a watch of the store, and none of the cache.
+    w.kv.cut_watches();
+    let fourth = create(&*w.pods, "d").await;
+    assert_eq!(next(&mut events).await.unwrap(), ("ADDED", "d".into(), fourth));
+    assert_eq!(next(&mut events).await.unwrap().0, "BOOKMARK");
+    assert_eq!((next(&mut events).await, begun.elapsed().as_secs()), (None, timeout.as_secs()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_that_would_skip_much_of_the_stores_history_is_told_to_list() {
+    let before = world().await;
+    let first = create(&*before.pods, "first").await;
+    for number in 0..=REPLAY_SKIPPED_CHANGES_MAX {
+        create(&*before.pods, &format!("other-{number}")).await;
+    }
+    let w = world_on(before.kv.clone()).await;
+    let own = create(&*w.pods, "own").await;
+    let after = |revision| WatchOptions {
+        start: WatchStart::After(revision),
+        predicate: Predicate::new(|pod| pod["metadata"]["name"] == "own"),
+        ..WatchOptions::default()
+    };
+    let mut at_the_limit = w.pods.watch("", after(first + 1)).await.unwrap();
+    assert_eq!(next(&mut at_the_limit).await.unwrap(), ("ADDED", "own".into(), own));
+    let mut beyond = w.pods.watch("", after(first)).await.unwrap();
+    assert_eq!(next(&mut beyond).await.unwrap().2, 410);
+    let mut of_all =
+        w.pods.watch("", WatchOptions { predicate: Predicate::everything(), ..after(first) }).await.unwrap();
+    for revision in first + 1..=own {
+        assert_eq!(next(&mut of_all).await.unwrap().2, revision);
+    }
 }
 
 #[tokio::test(start_paused = true)]
