@@ -60,6 +60,9 @@ pub struct ScaleArguments {
     /// For how long pods come and go afterwards, while the memory, files, tasks and disk of a master are shown.
     #[arg(long, default_value_t = 0)]
     churn_minutes: u32,
+    /// At the end, restarts the masters in turn and repeats the rolling update.
+    #[arg(long)]
+    restart: bool,
     /// Where the logs are kept.
     #[arg(long, default_value = "run/scale")]
     folder: PathBuf,
@@ -123,7 +126,7 @@ impl Scale {
         let terms = scale.terms().await?;
         scale.nodes(arguments.nodes).await?;
         scale.pods(arguments.pods).await?;
-        scale.update().await?;
+        scale.update("2", "rolling update of one Deployment").await?;
         if arguments.rest_s > 0 {
             scale.rest(Duration::from_secs(arguments.rest_s)).await;
         }
@@ -132,6 +135,10 @@ impl Scale {
         }
         let changes = scale.terms().await? - terms;
         scale.figures.push(("changes of leader", "count", changes as f64));
+        if arguments.restart {
+            scale.restart().await?;
+            scale.update("3", "rolling update after the restart").await?;
+        }
         scale.nodes.kill().await?;
         scale.machines.remove().await?;
         Ok(scale.figures)
@@ -175,9 +182,9 @@ impl Scale {
     }
 
     /// Replaces all pods of one Deployment.
-    async fn update(&mut self) -> Outcome<()> {
+    async fn update(&mut self, version: &str, row: &'static str) -> Outcome<()> {
         let (before, path) = (self.used(), format!("{}/scale-0", deployments()));
-        let patch = json!({"spec": {"template": {"metadata": {"labels": {"version": "2"}}}}});
+        let patch = json!({"spec": {"template": {"metadata": {"labels": {"version": version}}}}});
         let changed = self.connection.send(Method::PATCH, &path, Some(&patch), STEP_MAX).await;
         let changed = changed.success().map_err(Failure::Broken)?;
         let (generation, replicas) = (&changed["metadata"]["generation"], &changed["spec"]["replicas"]);
@@ -187,7 +194,20 @@ impl Scale {
         };
         self.until("updates have ended", &path, 1, |deployment| is_done(&deployment["status"]).into()).await?;
         self.tell(&format!("a rolling update of {replicas} pods"), &before);
-        self.figures.push(("rolling update of one Deployment", "s", before.at.elapsed().as_secs_f64()));
+        self.figures.push((row, "s", before.at.elapsed().as_secs_f64()));
+        Ok(())
+    }
+
+    /// Afterwards the nodes resume their watches from versions that are older than the masters' caches.
+    async fn restart(&mut self) -> Outcome<()> {
+        let begun = Instant::now();
+        for master in self.machines.masters.clone() {
+            self.machines.stop(&master).await?;
+            self.machines.start_host(&master).await?;
+        }
+        println!("scale: the masters are restarted: {:.1?}", begun.elapsed());
+        self.figures.push(("restart of all masters", "s", begun.elapsed().as_secs_f64()));
+        self.connection = Connection::new(&self.connection.endpoint);
         Ok(())
     }
 
