@@ -39,6 +39,23 @@ impl Plan {
     pub fn is_empty(&self) -> bool {
         self.create.is_empty() && self.update.is_empty() && self.delete.is_empty()
     }
+
+    /// Turns a creation and a deletion into one update, so that no reader finds the old slice beside its successor. The
+    /// slices of an earlier owner are left out: the garbage collector is about to delete them.
+    pub(crate) fn reuse_slices(&mut self) {
+        for mut slice in std::mem::take(&mut self.create) {
+            let fits = |old: &Arc<EndpointSlice>| {
+                old.address_type == slice.address_type && old.controller_uid() == slice.controller_uid()
+            };
+            let Some(index) = self.delete.iter().position(fits) else {
+                self.create.push(slice);
+                continue;
+            };
+            let ObjectMeta { labels, annotations, .. } = slice.metadata;
+            slice.metadata = ObjectMeta { labels, annotations, ..self.delete.remove(index).metadata.clone() };
+            self.update.push(slice);
+        }
+    }
 }
 
 /// The slices with one family of addresses and one set of ports.
@@ -112,20 +129,12 @@ pub(super) fn plan_with_topology(
         let slices = by_group.remove(&group).unwrap_or_default();
         plan_group(service, &group, endpoints, &slices, &mut plan);
     }
+    plan.reuse_slices();
+    // The garbage collector may be waiting for the last slice of a deleted Service to go.
     if service.is_terminating() {
-        reuse_slices(&mut plan);
+        plan.create.clear();
     }
     plan
-}
-
-/// A deleted Service gets no new slices, because the garbage collector may be waiting for its last one to go. New
-/// content goes into the slices that the plan would delete, as far as there are any.
-fn reuse_slices(plan: &mut Plan) {
-    for mut slice in std::mem::take(&mut plan.create) {
-        let Some(index) = plan.delete.iter().position(|old| old.address_type == slice.address_type) else { continue };
-        slice.metadata = ObjectMeta { labels: slice.metadata.labels, ..plan.delete.remove(index).metadata.clone() };
-        plan.update.push(slice);
-    }
 }
 
 /// One endpoint for each pod that has an address. A family without any still has its (empty) group, so that
@@ -416,6 +425,18 @@ mod tests {
         let two = apply(&empty, plan(&service, &pods, &empty, nowhere));
         assert_eq!(two.len(), 2);
         assert_eq!(uids(&two), ["u0001", "u0002"]);
+    }
+
+    #[test]
+    fn the_first_pod_and_the_last_cost_one_update_of_the_services_own_slice() {
+        let writes = |plan: Plan| (plan.create.len(), plan.update.len(), plan.delete.len());
+        let (web, pods) = (service(|_| {}), [pod(1, true, 80)]);
+        let empty = apply(&[], plan(&web, &[], &[], nowhere));
+        assert_eq!(writes(plan(&web, &pods, &empty, nowhere)), (0, 1, 0));
+        let filled = apply(&empty, plan(&web, &pods, &empty, nowhere));
+        assert_eq!(writes(plan(&web, &[], &filled, nowhere)), (0, 1, 0));
+        let namesake = service(|s| s["metadata"]["uid"] = json!("other"));
+        assert_eq!(writes(plan(&namesake, &pods, &empty, nowhere)), (1, 0, 1));
     }
 
     #[test]

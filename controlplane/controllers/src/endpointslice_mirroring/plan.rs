@@ -62,6 +62,7 @@ pub fn plan(endpoints: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, us
         }
         plan.delete.extend(old.cloned());
     }
+    plan.reuse_slices();
     (plan, invalid, beyond)
 }
 
@@ -186,6 +187,9 @@ mod tests {
         let changed = plan(&fewer, &existing).0;
         assert_eq!((changed.create.len(), changed.delete.len()), (0, 2));
         assert_eq!(changed.update[0].metadata.name.as_deref(), Some("s0"));
+        let other_port = endpoints(json!([{"addresses": [{"ip": "10.0.0.9"}], "ports": port(82)}]));
+        let moved = plan(&other_port, &existing[..1]).0;
+        assert_eq!((moved.create.len(), moved.update.len(), moved.delete.len()), (0, 1, 0));
     }
 
     #[test]
