@@ -1,5 +1,6 @@
 use std::sync::{Mutex, PoisonError};
 
+use futures::{stream, StreamExt, TryStreamExt};
 use indexmap::IndexSet;
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicApi, DynamicObject, EventRecorder, EventType, ListOptions,
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     common::{discovery::ServedResource, outline::Outline},
-    constants::ABSENT_OWNERS_MAX,
+    constants::{ABSENT_OWNERS_MAX, REQUESTS_PER_KEY_MAX},
 };
 
 /// Checks single objects and acts on what live reads say.
@@ -267,22 +268,26 @@ impl Collector {
 
     /// All dependents, read past the caches: with a missing one the owner would vanish too early.
     async fn live_dependents(&self, object: &DynamicObject) -> Result<Vec<(ServedResource, Outline)>, ReconcileError> {
-        let mut found = Vec::new();
-        for kind in self.graph.kinds() {
-            // A namespaced owner's dependents are in its namespace.
-            if !object.namespace().is_empty() && !kind.resource.namespaced {
-                continue;
-            }
-            let api = self.client.read_as::<Outline>(&kind.resource.gvr).within(object.namespace());
-            let list = match api.list_all(&ListOptions::default()).await {
-                // No longer served.
-                Err(error) if matches!(error.code(), 404 | 405) => continue,
-                list => list?,
-            };
-            let owned = list.items.into_iter().filter(|item| item.owner_uids().contains(&object.uid()));
-            found.extend(owned.map(|item| (kind.resource.clone(), item)));
-        }
-        Ok(found)
+        let mut kinds = self.graph.kinds();
+        // A namespaced owner's dependents are in its namespace.
+        kinds.retain(|kind| object.namespace().is_empty() || kind.resource.namespaced);
+        let lists = Vec::from_iter(kinds.into_iter().map(|kind| self.live_dependents_in(kind.resource, object)));
+        Ok(stream::iter(lists).buffered(REQUESTS_PER_KEY_MAX).try_concat().await?)
+    }
+
+    async fn live_dependents_in(
+        &self,
+        resource: ServedResource,
+        object: &DynamicObject,
+    ) -> ClientResult<Vec<(ServedResource, Outline)>> {
+        let api = self.client.read_as::<Outline>(&resource.gvr).within(object.namespace());
+        let list = match api.list_all(&ListOptions::default()).await {
+            // No longer served.
+            Err(error) if matches!(error.code(), 404 | 405) => return Ok(Vec::new()),
+            list => list?,
+        };
+        let owned = list.items.into_iter().filter(|item| item.owner_uids().contains(&object.uid()));
+        Ok(owned.map(|item| (resource.clone(), item)).collect())
     }
 }
 

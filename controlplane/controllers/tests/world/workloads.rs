@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc,
     },
     time::Duration,
@@ -10,9 +10,9 @@ use std::{
 
 use crate::support::{deployment, World};
 use keelstone_client::{DeleteOptions, Propagation};
-use keelstone_controllers::ControllersConfig;
+use keelstone_controllers::{constants::REQUESTS_PER_KEY_MAX, ControllersConfig};
 use serde_json::{json, Value};
-use tokio::time::sleep;
+use tokio::time::{sleep, Instant};
 
 fn config() -> ControllersConfig {
     ControllersConfig { root_ca: "CERTIFICATE".into(), ..ControllersConfig::default() }
@@ -125,6 +125,26 @@ async fn foreground_deletion_waits_and_orphans_stay() {
     world.until("adoption", || complete(&world, "left", 2)).await;
     assert_eq!(world.list("replicasets", "default").await.len(), 1);
     assert_eq!(world.list("pods", "default").await.len(), 2);
+}
+
+/// One after the other, the lists of all kinds take a minute on a slow API.
+#[tokio::test(start_paused = true)]
+async fn the_collector_lists_several_kinds_at_once_for_an_owners_dependents() {
+    let world = World::start().await;
+    let lists = Arc::new(AtomicUsize::new(0));
+    let (hanging, at_rest) = (lists.clone(), Instant::now() + Duration::from_secs(15));
+    let hangs = move |path: &str| {
+        let is_list = Instant::now() > at_rest
+            && path.split_once("/namespaces/default/").is_some_and(|(_, rest)| !rest.contains('/'));
+        hanging.fetch_add(is_list.into(), Ordering::Relaxed);
+        is_list
+    };
+    world.controllers_through("one", config(), Arc::new(hangs));
+    world.create("deployments", deployment("fore", 0, "v1")).await.unwrap();
+    sleep(Duration::from_secs(20)).await;
+    world.delete("deployments", "default", "fore", DeleteOptions::default().propagation(Propagation::Orphan)).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(lists.load(Ordering::Relaxed), REQUESTS_PER_KEY_MAX);
 }
 
 #[tokio::test(start_paused = true)]
