@@ -1,10 +1,13 @@
 use std::collections::BTreeSet;
 
+use futures::{stream, StreamExt};
 use http::Method;
 use k8s_openapi::api::autoscaling::v1::Scale;
 use keelstone_client::{Client, ClientResult, DynamicApi};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;
+
+use crate::constants::REQUESTS_PER_KEY_MAX;
 
 /// A resource that the API serves, in its group's preferred version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,11 +76,16 @@ pub async fn served(client: &Client) -> ClientResult<Served> {
     let groups: Value = client.call(Method::GET, "/apis", None).await?;
     let mut served = Served::default();
     let mut seen = BTreeSet::new();
-    for (group, version) in versions(&core, &groups) {
+    let requests = Vec::from_iter(versions(&core, &groups).into_iter().map(|(group, version)| async move {
         let root = if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
-        match client.call::<Value>(Method::GET, &root, None).await {
-            Ok(list) => {
-                let fresh = resources(&group, &version, &list);
+        let list = client.call::<Value>(Method::GET, &root, None).await;
+        (root, list.map(|list| resources(&group, &version, &list)))
+    }));
+    // In order, so that the preferred version comes first.
+    let mut answers = stream::iter(requests).buffered(REQUESTS_PER_KEY_MAX);
+    while let Some((root, answer)) = answers.next().await {
+        match answer {
+            Ok(fresh) => {
                 served.resources.extend(fresh.into_iter().filter(|r| seen.insert(r.gvr.group_resource().to_string())));
             }
             Err(error) => served.failed.push((root, error.to_string())),

@@ -5,6 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use futures::{stream, StreamExt};
 use k8s_openapi::api::core::v1::Namespace;
 use keelstone_client::{
     Client, ClientError, ClientResult, DeleteOptions, DynamicObject, ListOptions, Object, Propagation, Store,
@@ -19,7 +20,7 @@ use crate::{
         clock,
         discovery::{self, Served, ServedResource},
     },
-    constants::{CONTROLLER_WORKERS, NAMESPACE_RECHECK_MS, NAMESPACE_STAYS_S},
+    constants::{CONTROLLER_WORKERS, NAMESPACE_RECHECK_MS, NAMESPACE_STAYS_S, REQUESTS_PER_KEY_MAX},
 };
 
 /// Empties namespaces that are being deleted.
@@ -64,9 +65,11 @@ impl NamespaceController {
             ..Outcome::default()
         };
         for stage in plan::stages(served) {
+            let deletions = Vec::from_iter(stage.iter().map(|resource| self.empty_resource(namespace, resource)));
+            let mut results = stream::iter(deletions).buffered(REQUESTS_PER_KEY_MAX);
             for resource in &stage {
-                match self.empty_resource(namespace, resource, &mut outcome).await {
-                    Ok(()) => {}
+                match results.next().await.expect("one result for each resource") {
+                    Ok(left) => count_remaining(&mut outcome, resource, &left),
                     Err(error) if error.is_not_leader() => return Err(error),
                     // Not served (any more) in this form: there is nothing to delete.
                     Err(error) if matches!(error.code(), 404 | 405) => {}
@@ -80,12 +83,8 @@ impl NamespaceController {
         Ok(outcome)
     }
 
-    async fn empty_resource(
-        &self,
-        namespace: &str,
-        resource: &ServedResource,
-        outcome: &mut Outcome,
-    ) -> ClientResult<()> {
+    /// Returns the objects that are left.
+    async fn empty_resource(&self, namespace: &str, resource: &ServedResource) -> ClientResult<Vec<DynamicObject>> {
         let api = self.client.dynamic(&resource.gvr).within(namespace);
         let everything = ListOptions::default();
         let mut items = api.list_all(&everything).await?.items;
@@ -104,18 +103,21 @@ impl NamespaceController {
             }
             items = api.list_all(&everything).await?.items;
         }
-        if items.is_empty() {
-            return Ok(());
+        Ok(items)
+    }
+}
+
+fn count_remaining(outcome: &mut Outcome, resource: &ServedResource, items: &[DynamicObject]) {
+    if items.is_empty() {
+        return;
+    }
+    let name = format!("{}.{}", resource.gvr.resource, resource.gvr.group);
+    outcome.remaining.insert(name, items.len());
+    for item in items {
+        for finalizer in item.0["metadata"]["finalizers"].as_array().into_iter().flatten() {
+            let finalizer = finalizer.as_str().unwrap_or_default().to_owned();
+            *outcome.finalizers.entry(finalizer).or_default() += 1;
         }
-        let name = format!("{}.{}", resource.gvr.resource, resource.gvr.group);
-        outcome.remaining.insert(name, items.len());
-        for item in &items {
-            for finalizer in item.0["metadata"]["finalizers"].as_array().into_iter().flatten() {
-                let finalizer = finalizer.as_str().unwrap_or_default().to_owned();
-                *outcome.finalizers.entry(finalizer).or_default() += 1;
-            }
-        }
-        Ok(())
     }
 }
 

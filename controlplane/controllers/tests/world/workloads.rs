@@ -127,24 +127,36 @@ async fn foreground_deletion_waits_and_orphans_stay() {
     assert_eq!(world.list("pods", "default").await.len(), 2);
 }
 
-/// One after the other, the lists of all kinds take a minute on a slow API.
-#[tokio::test(start_paused = true)]
-async fn the_collector_lists_several_kinds_at_once_for_an_owners_dependents() {
-    let world = World::start().await;
-    let lists = Arc::new(AtomicUsize::new(0));
+/// Starts controllers beside a Deployment `web` in the namespace `slow`. Once they are at rest, their lists in that
+/// namespace hang and are counted, but for those of pods.
+async fn with_hanging_lists() -> (World, Arc<AtomicUsize>) {
+    let (world, lists) = (World::start().await, Arc::new(AtomicUsize::new(0)));
     let (hanging, at_rest) = (lists.clone(), Instant::now() + Duration::from_secs(15));
     let hangs = move |path: &str| {
-        let is_list = Instant::now() > at_rest
-            && path.split_once("/namespaces/default/").is_some_and(|(_, rest)| !rest.contains('/'));
-        hanging.fetch_add(is_list.into(), Ordering::Relaxed);
-        is_list
+        let rest = path.split_once("/namespaces/slow/").filter(|_| Instant::now() > at_rest);
+        let hangs = rest.is_some_and(|(_, rest)| !rest.contains('/') && !rest.starts_with("pods"));
+        hanging.fetch_add(hangs.into(), Ordering::Relaxed);
+        hangs
     };
     world.controllers_through("one", config(), Arc::new(hangs));
-    world.create("deployments", deployment("fore", 0, "v1")).await.unwrap();
+    world.create("namespaces", json!({"metadata": {"name": "slow"}})).await.unwrap();
+    let mut web = deployment("web", 0, "v1");
+    web["metadata"]["namespace"] = json!("slow");
+    world.create("deployments", web).await.unwrap();
     sleep(Duration::from_secs(20)).await;
-    world.delete("deployments", "default", "fore", DeleteOptions::default().propagation(Propagation::Orphan)).await;
+    (world, lists)
+}
+
+/// One after the other, the lists of all kinds take a minute on a slow API.
+#[tokio::test(start_paused = true)]
+async fn deletions_list_several_kinds_at_once() {
+    let (world, lists) = with_hanging_lists().await;
+    world.delete("deployments", "slow", "web", DeleteOptions::default().propagation(Propagation::Orphan)).await;
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(lists.load(Ordering::Relaxed), REQUESTS_PER_KEY_MAX);
+    assert_eq!(lists.swap(0, Ordering::Relaxed), REQUESTS_PER_KEY_MAX - 1, "the collector's, beside the list of pods");
+    world.delete("namespaces", "", "slow", DeleteOptions::default()).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(lists.load(Ordering::Relaxed), REQUESTS_PER_KEY_MAX, "the namespace controller's");
 }
 
 #[tokio::test(start_paused = true)]
