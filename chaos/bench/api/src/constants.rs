@@ -15,8 +15,6 @@ pub const WATCHED_OBJECTS: u64 = 100;
 /// Watches that begin with the state, all at once, and the objects of that state.
 pub const WATCH_LISTS: usize = 1_024;
 pub const WATCH_LIST_OBJECTS: u64 = 200;
-/// How long the last events may take to reach all watchers.
-pub const DELIVERY_TIME_MAX: Duration = Duration::from_secs(30);
 /// How long a control plane may take to serve after its start.
 pub const START_TIME_MAX: Duration = Duration::from_secs(120);
 /// After the start, until the memory at rest is read.

@@ -7,14 +7,14 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use keelstone_bench::{
     histogram::Histogram,
-    load::{counted, open, Sample, Servers},
+    load::{await_delivery, counted, open, Sample, Servers},
     Failure, Outcome,
 };
 use tokio::time::{sleep, Instant};
 
 use crate::{
     client::{Client, JSON},
-    constants::{DELIVERY_TIME_MAX, TEXT_BYTES, WATCHED_OBJECTS, WATCH_LISTS, WATCH_LIST_OBJECTS},
+    constants::{TEXT_BYTES, WATCHED_OBJECTS, WATCH_LISTS, WATCH_LIST_OBJECTS},
     control_plane::ControlPlane,
     objects::{collection, config_map, name as object_name},
     rows::{creates, make_namespace},
@@ -69,15 +69,10 @@ pub async fn run(plane: &ControlPlane, clients: &[Client], load: Load, length: D
         async move { client.send(Method::PUT, &path, JSON, body).await.map(drop) }
     })
     .await;
-    let wanted = written.total() * load.watchers as u64;
-    let late = Instant::now() + DELIVERY_TIME_MAX;
-    while delivered.borrow().total() < wanted && Instant::now() < late {
-        sleep(Duration::from_millis(5)).await;
-    }
+    let failed = failed + await_delivery(&delivered, written.total() * load.watchers as u64).await;
     let (took, cpu) = (begun.elapsed(), plane.cpu_time().saturating_sub(cpu_before));
     readers.iter().for_each(tokio::task::JoinHandle::abort);
     let latencies = delivered.borrow().clone();
-    let failed = failed + wanted.saturating_sub(latencies.total());
     Ok(Sample { latencies, counted: None, failed, took, cpu, resident_bytes: plane.resident_bytes() })
 }
 

@@ -7,12 +7,17 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{sleep, sleep_until, timeout, Instant};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, sleep_until, timeout, Instant},
+};
 
 use crate::{histogram::Histogram, Failure, Outcome};
 
 /// A call that takes longer counts as failed.
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(20);
+/// How long the last events may take to reach all watchers.
+const DELIVERY_TIME_MAX: Duration = Duration::from_secs(30);
 /// Before a row is measured, so that caches and connections are warm.
 const WARM_UP: Duration = Duration::from_millis(300);
 
@@ -180,13 +185,14 @@ where
     R: Future<Output = Outcome<()>> + 'static,
 {
     let tally = Rc::new(RefCell::new(Tally::default()));
-    let start = Instant::now();
+    let (start, mut in_flight) = (Instant::now(), JoinSet::new());
     let send = async {
         for n in 0.. {
             let due = start + Duration::from_nanos(1_000_000_000 * n / per_s);
             sleep_until(due).await;
             let (tally, call) = (Rc::clone(&tally), request(n));
-            tokio::task::spawn_local(async move {
+            while in_flight.try_join_next().is_some() {}
+            in_flight.spawn_local(async move {
                 match timeout(CALL_TIME_MAX, call).await {
                     Ok(Ok(())) => tally.borrow_mut().latencies.add(due.elapsed()),
                     Ok(Err(failure)) => tally.borrow_mut().fail(&failure.to_string()),
@@ -200,8 +206,39 @@ where
         () = stop => {}
         () = send => {}
     }
-    // The last ones are still under way; they are few.
-    sleep(Duration::from_millis(200)).await;
+    // The requests that are still in flight may be the slowest of all.
+    in_flight.join_all().await;
     let tally = tally.borrow();
     (tally.latencies.clone(), tally.failed)
+}
+
+/// Waits until watchers have received `events` in all. Returns how many are missing at the time-out.
+pub async fn await_delivery(delivered: &RefCell<Histogram>, events: u64) -> u64 {
+    let deadline = Instant::now() + DELIVERY_TIME_MAX;
+    let missing = || events.saturating_sub(delivered.borrow().total());
+    while missing() > 0 && Instant::now() < deadline {
+        sleep(Duration::from_millis(5)).await;
+    }
+    missing()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_open_loop_counts_the_requests_that_end_after_its_stop() {
+        let (sent, two_sent) = (Cell::new(0), tokio::sync::Notify::new());
+        let requests = open(100, two_sent.notified(), |number| {
+            if sent.replace(number + 1) == 1 {
+                two_sent.notify_one();
+            }
+            async move {
+                sleep(Duration::from_millis(500)).await;
+                (number > 0).then_some(()).ok_or_else(|| Failure::Failed("refused".into()))
+            }
+        });
+        let (latencies, failed) = tokio::task::LocalSet::new().run_until(requests).await;
+        assert_eq!((latencies.total(), failed), (sent.get() - 1, 1));
+    }
 }

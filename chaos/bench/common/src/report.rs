@@ -34,12 +34,16 @@ impl Table {
             cells(|s| s.resident_bytes as f64 / MIB),
         );
         println!("{line}");
-        for (system, sample) in self.systems.iter().zip(samples).filter(|(_, sample)| sample.failed > 0) {
-            println!("  {system}: {} requests failed", sample.failed);
-            self.failures
-                .push(format!("- {name}: {} failed with {system}; the row counts only the others.", sample.failed));
-        }
         self.rates.push(line);
+        self.add_failures(name, samples.iter().map(|sample| sample.failed));
+    }
+
+    /// Notes below the table how many requests of a row failed; `failed` in the order of the systems.
+    pub fn add_failures(&mut self, name: &str, failed: impl IntoIterator<Item = u64>) {
+        for (system, failed) in self.systems.iter().zip(failed).filter(|(_, failed)| *failed > 0) {
+            println!("  {system}: {failed} requests failed");
+            self.failures.push(format!("- {name}: {failed} failed with {system}; the row counts only the others."));
+        }
     }
 
     /// Adds a row of one figure for each system.
@@ -57,12 +61,12 @@ impl Table {
             text.push_str("|---|---|---|---|---|---|\n");
             self.rates.iter().for_each(|line| text.push_str(&format!("{line}\n")));
         }
-        if !self.failures.is_empty() {
-            text.push_str(&format!("\n{}\n", self.failures.join("\n")));
-        }
         if !self.figures.is_empty() {
             text.push_str(&format!("\n| row | {order} = ratio |\n|---|---|\n"));
             self.figures.iter().for_each(|line| text.push_str(&format!("{line}\n")));
+        }
+        if !self.failures.is_empty() {
+            text.push_str(&format!("\n{}\n", self.failures.join("\n")));
         }
         text
     }
@@ -109,6 +113,15 @@ fn number(figure: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_requests_are_noted_with_their_system() {
+        let mut table = Table::new(vec!["a", "b"], "A run.".into());
+        table.add_figure("puts: p99".into(), "ms", &[1.0, 2.0]);
+        table.add_failures("puts", [0, 7]);
+        let text = table.text();
+        assert!(text.ends_with("= 0.50 |\n\n- puts: 7 failed with b; the row counts only the others.\n"), "{text}");
+    }
 
     #[test]
     fn a_file_gets_the_table_between_its_marks() {

@@ -12,7 +12,7 @@ use crate::{
     cluster::Cluster,
     constants::{BESIDE_PUTS_PER_S, KEYS, VALUE_BYTES},
     histogram::Histogram,
-    load::open,
+    load::{open, Sample},
     plan::Plan,
     report::Table,
     system::System,
@@ -32,26 +32,28 @@ pub async fn measure(table: &mut Table, systems: &[System], plan: &Plan, dir: &P
     }
     let length = Duration::from_secs(plan.reclaim_s);
     for disturbance in Disturbance::all(plan) {
-        let mut seen = Vec::new();
+        let mut samples = Vec::new();
         for (cluster, connections) in &mut clusters {
             disturbance.prepare(connections).await?;
-            seen.push(timed_puts(connections, PREFIX, KEYS, disturbance.run(cluster, length)).await);
+            samples.push(timed_puts(connections, PREFIX, KEYS, disturbance.run(cluster, length)).await);
         }
-        let figures = |figure: fn(&Histogram) -> f64| seen.iter().map(figure).collect::<Vec<_>>();
+        let figures =
+            |figure: fn(&Histogram) -> f64| Vec::from_iter(samples.iter().map(|sample| figure(&sample.latencies)));
         let name = format!("{BESIDE_PUTS_PER_S} puts/s {disturbance}");
-        table.add_figure(format!("{name}: p99"), "ms", &figures(|seen| seen.at_ms(0.99)));
+        table.add_figure(format!("{name}: p99"), "ms", &figures(|latencies| latencies.at_ms(0.99)));
         table.add_figure(format!("{name}: longest"), "ms", &figures(Histogram::max_ms));
+        table.add_failures(&name, samples.iter().map(|sample| sample.failed));
     }
     Ok(())
 }
 
-/// Puts at a fixed rate until `until` is over; what fails is said, not counted.
+/// Puts at a fixed rate until `until` is over. The sample has only latencies and failures.
 pub async fn timed_puts(
     connections: &[Connection],
     prefix: &'static str,
     keys: u64,
     until: impl Future<Output = ()>,
-) -> Histogram {
+) -> Sample {
     let numbers = RefCell::new(Numbers::new(7));
     let body = value(VALUE_BYTES, 1);
     let (latencies, failed) = open(BESIDE_PUTS_PER_S, until, |n| {
@@ -60,8 +62,5 @@ pub async fn timed_puts(
         async move { put(&connection, key, body).await.map(drop) }
     })
     .await;
-    if failed > 0 {
-        eprintln!("{failed} of {} puts failed", failed + latencies.total());
-    }
-    latencies
+    Sample { latencies, failed, ..Sample::default() }
 }

@@ -11,8 +11,14 @@ use super::{
     steady::connections,
 };
 use crate::{
-    client::Connection, cluster::Cluster, constants::VALUE_BYTES, histogram::Histogram, load::Servers, plan::Plan,
-    report::Table, system::System, usage, Failure, Outcome,
+    client::Connection,
+    cluster::Cluster,
+    constants::VALUE_BYTES,
+    load::{Sample, Servers},
+    plan::Plan,
+    report::Table,
+    system::System,
+    usage, Failure, Outcome,
 };
 
 const PREFIX: &str = "large/";
@@ -32,8 +38,8 @@ struct Figures {
     disk_mib: f64,
     restart_s: f64,
     restarted_mib: f64,
-    quiet: Histogram,
-    reclaiming: Histogram,
+    quiet: Sample,
+    reclaiming: Sample,
     reclaimed_mib: f64,
 }
 
@@ -52,10 +58,12 @@ pub async fn measure(table: &mut Table, systems: &[System], plan: &Plan, dir: &P
     add("disk of a member", "MiB", |f| f.disk_mib);
     add("restart of a member", "s", |f| f.restart_s);
     add("resident memory after the restart", "MiB", |f| f.restarted_mib);
-    add("p99 of 500 puts/s, quiet", "ms", |f| f.quiet.at_ms(0.99));
-    add("p99 of 500 puts/s, while space is reclaimed", "ms", |f| f.reclaiming.at_ms(0.99));
-    add("longest of 500 puts/s, while space is reclaimed", "ms", |f| f.reclaiming.max_ms());
+    add("p99 of 500 puts/s, quiet", "ms", |f| f.quiet.latencies.at_ms(0.99));
+    add("p99 of 500 puts/s, while space is reclaimed", "ms", |f| f.reclaiming.latencies.at_ms(0.99));
+    add("longest of 500 puts/s, while space is reclaimed", "ms", |f| f.reclaiming.latencies.max_ms());
     add("disk of a member after it", "MiB", |f| f.reclaimed_mib);
+    table.add_failures("large store: 500 puts/s, quiet", all.iter().map(|f| f.quiet.failed));
+    table.add_failures("large store: 500 puts/s, while space is reclaimed", all.iter().map(|f| f.reclaiming.failed));
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use crate::{
     cluster::Cluster,
     constants::{KEYS, VALUE_BYTES, WATCHED_PUTS_PER_S, WATCHERS},
     histogram::Histogram,
-    load::{open, Sample, Servers},
+    load::{await_delivery, open, Sample, Servers},
     Failure, Outcome,
 };
 
@@ -77,12 +77,13 @@ pub async fn run(cluster: &Cluster, length: Duration) -> Outcome<Sample> {
     let writers = connections(cluster, 8 * cluster.members.len()).await?;
     let rest = value(VALUE_BYTES, 0);
     let cpu_before = cluster.cpu_time();
-    let (_, failed) = open(WATCHED_PUTS_PER_S, tokio::time::sleep(length), |n| {
+    let (written, failed) = open(WATCHED_PUTS_PER_S, tokio::time::sleep(length), |n| {
         let connection = writers[n as usize % writers.len()].clone();
         let (key, value) = (key(WATCHED, n % KEYS), stamped(start, &rest));
         async move { put(&connection, key, value).await.map(drop) }
     })
     .await;
+    let failed = failed + await_delivery(&delivered, written.total() * WATCHERS as u64).await;
     let cpu = cluster.cpu_time().saturating_sub(cpu_before);
     readers.iter().for_each(tokio::task::JoinHandle::abort);
     let latencies = delivered.borrow().clone();
