@@ -13,9 +13,11 @@
 //! ```
 #![allow(clippy::disallowed_methods)] // links, modes, owners and mounts are beyond what Env's disk offers
 
+mod api_files;
 mod capacity;
 mod certificates;
 mod claims;
+mod container_mounts;
 mod content;
 mod device;
 mod empty_dir;
@@ -30,14 +32,14 @@ mod nfs;
 pub(crate) mod ownership;
 pub mod provisioned;
 mod refresh;
+mod set_up;
 mod sub_path;
 pub(crate) mod tokens;
 mod trust;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{
         atomic::{AtomicBool, Ordering::SeqCst},
         Arc, Mutex, PoisonError,
@@ -49,14 +51,9 @@ pub(crate) use certificates::key_kind;
 use certificates::Certificates;
 use claims::{Foreign, Found};
 pub(crate) use content::fs_group;
-use content::Source;
 use device::Local;
-use files::Files;
 pub use folders::{make_root, memory_dir, mount_memory};
-use k8s_openapi::{
-    api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, Volume},
-    jiff::Timestamp,
-};
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, Volume};
 use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 use keelstone_metrics::Histograms;
@@ -66,15 +63,12 @@ use serde::{Deserialize, Serialize};
 use tokens::Tokens;
 
 use crate::{
-    budget::Budget,
     checkpoint::{Checkpoints, Part},
     config::AgentConfig,
-    csi::{Csi, Wish},
+    csi::Csi,
     materials::MaterialError,
     mounts,
-    objects::{Age, Objects},
-    runtime::Mount,
-    tree,
+    objects::Objects,
 };
 
 /// `/etc/hosts`, in the pod's folder.
@@ -190,122 +184,6 @@ impl Volumes {
         self.config.root_dir.join("pods").join(uid)
     }
 
-    /// Makes a pod's volumes for a container that starts; returns them by name. `live`: some container of the pod runs. A
-    /// volume that was set up before stays as it is if the API or its driver fails now.
-    ///
-    /// # Errors
-    /// If something that is not optional is missing, or cannot be written.
-    pub async fn prepare(
-        &self,
-        pod: &Arc<Pod>,
-        pod_ips: &[String],
-        live: bool,
-    ) -> Result<BTreeMap<String, Root>, MaterialError> {
-        let (folders, mut roots) = (self.folders(pod.uid()), BTreeMap::new());
-        let mounted = mounted_names(pod);
-        // The source of files that nobody sees need not exist.
-        for volume in volumes_of(pod).iter().filter(|v| !is_from_api(v) || mounted.contains(v.name.as_str())) {
-            let begun = self.env.now();
-            let root = self.prepare_one(pod, volume, pod_ips, &folders, live).await;
-            let status = if root.is_ok() { "success" } else { "fail-unknown" };
-            let labels = ["volume_mount", self.plugin(pod, volume).unwrap_or(CSI_PLUGIN), status];
-            self.durations.observe(labels, self.env.now() - begun);
-            roots.insert(volume.name.clone(), root?);
-        }
-        Ok(roots)
-    }
-
-    async fn prepare_one(
-        &self,
-        pod: &Arc<Pod>,
-        volume: &Volume,
-        pod_ips: &[String],
-        folders: &Arc<Folders>,
-        live: bool,
-    ) -> Result<Root, MaterialError> {
-        let set_up = Box::pin(self.set_up(pod, volume, pod_ips, folders, live));
-        let resolved = match needs_api(volume) {
-            true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await,
-            false => set_up.await,
-        };
-        let Resolved { root, make } = resolved.map_err(|error| error.of_volume(&volume.name))?;
-        if let Some(make) = make {
-            self.make(pod, folders, &volume.name, root.path.clone(), make).await?;
-        }
-        Ok(root)
-    }
-
-    /// The part of a volume's making that may need the API.
-    async fn set_up(
-        &self,
-        pod: &Arc<Pod>,
-        volume: &Volume,
-        pod_ips: &[String],
-        folders: &Arc<Folders>,
-        live: bool,
-    ) -> Result<Resolved, MaterialError> {
-        let (resolved, wish) = self.resolve(pod, volume).await?;
-        if let Some(wish) = wish {
-            if self.has_files {
-                self.csi.mount(pod, &wish, &|| folders.are_gone.load(SeqCst)).await?;
-            }
-            self.csi.note(pod, &volume.name, &wish);
-        } else if is_from_api(volume) {
-            self.write_files(pod, volume, pod_ips, folders, Age::New, live).await?;
-        }
-        Ok(resolved)
-    }
-
-    /// Where a volume is on this node, and what its storage driver is to be asked for. Changes nothing.
-    async fn resolve(&self, pod: &Pod, volume: &Volume) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
-        let Found { source: foreign, read_only, group, .. } =
-            claims::foreign(&self.client, &self.objects, pod, volume).await?;
-        let path = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
-        let own = Root { path, read_only, is_own: true, image: None, is_device: false, group };
-        let (root, make) = match (foreign.or(volume.host_path.clone().map(Foreign::HostPath)), &volume.empty_dir) {
-            (Some(Foreign::Csi(wish)), _) => {
-                let root = Root { path: self.csi.paths.own(&wish.target(pod.uid())), is_device: wish.is_device, ..own };
-                return Ok((Resolved { root, make: None }, Some(wish)));
-            }
-            (Some(Foreign::Device(path)), _) => {
-                (Root { path: path.into(), is_own: false, is_device: true, ..own }, Some(Make::Device))
-            }
-            (Some(Foreign::Local(local)), _) => {
-                let path = local.path.clone();
-                match self.has_files && self.env.offload(move || device::is_device(&path)).await {
-                    true => (own, Some(Make::Disk { local, read_only })),
-                    false => (Root { path: local.path.into(), ..own }, Some(Make::Local { read_only })),
-                }
-            }
-            (Some(Foreign::Nfs(share)), _) => (Root { is_own: false, ..own }, Some(Make::Nfs(share))),
-            (Some(Foreign::HostPath(host)), _) => {
-                (Root { path: self.host_path(&host), is_own: false, ..own }, Some(Make::HostPath(host)))
-            }
-            (None, Some(empty)) => (own, Some(Make::EmptyDir(empty.clone()))),
-            (None, None) if volume.image.is_some() => {
-                let image = volume.image.clone();
-                (Root { path: PathBuf::new(), read_only: true, is_own: false, image, ..own }, None)
-            }
-            (None, None) if is_from_api(volume) => {
-                (Root { path: self.files_dir(pod, volume), read_only: true, ..own }, None)
-            }
-            (None, None) => return Err(content::unknown_type(volume)),
-        };
-        Ok((Resolved { root, make }, None))
-    }
-
-    /// Adds the volumes of a running pod to its checkpoint. All of them were set up before its first container started.
-    pub async fn complete_checkpoint(&self, pod: &Pod) {
-        for volume in volumes_of(pod) {
-            // A release that kept files from the API on the disk has left none in memory.
-            if !needs_api(volume) || (is_from_api(volume) && !files::is_written(&self.files_dir(pod, volume))) {
-                continue;
-            }
-            let request = Box::pin(async { self.resolve(pod, volume).await.map(|(resolved, _)| resolved) });
-            self.checkpoints.put_if_missing(pod.uid(), Part::Volume(&volume.name), request).await;
-        }
-    }
-
     /// The pod's claims whose volumes are file systems of this node, with their folders.
     pub(crate) fn local_claims(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
         let local = |volume: &Volume| {
@@ -369,11 +247,6 @@ impl Volumes {
         }
     }
 
-    /// Where a path of the host is: plug-ins share folders with the node, and with their own node alone.
-    fn host_path(&self, host: &HostPathVolumeSource) -> PathBuf {
-        self.csi.paths.own(Path::new(&host.path))
-    }
-
     /// Gives the drivers of a running pod's volumes new tokens, and lets those volumes grow that have become larger.
     /// Returns the failures: such a volume stays as it is, and holds up no other.
     pub async fn look_after(&self, pod: &Arc<Pod>) -> Vec<MaterialError> {
@@ -405,61 +278,6 @@ impl Volumes {
         self.csi.take_back(uid).await
     }
 
-    /// Brings the files from the API up to date in a pod that runs. Returns the failures: such a volume keeps its files,
-    /// and holds up no other.
-    pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Vec<MaterialError> {
-        let (folders, mut failures) = (self.folders(pod.uid()), Vec::new());
-        let mounted = mounted_names(pod);
-        for volume in volumes_of(pod).iter().filter(|v| is_from_api(v) && mounted.contains(v.name.as_str())) {
-            match self.write_files(pod, volume, pod_ips, &folders, Age::Recent, true).await {
-                Ok(()) => {}
-                Err(error @ MaterialError::Api(_)) => failures.push(error),
-                Err(error) => failures.push(error.of_volume(&volume.name)),
-            }
-        }
-        failures
-    }
-
-    fn files_dir(&self, pod: &Pod, volume: &Volume) -> PathBuf {
-        memory_dir(&self.config).join(pod.uid()).join(&volume.name)
-    }
-
-    /// Whether this folder is a volume with files from the API.
-    fn is_files_dir(&self, pod: &Pod, path: &Path) -> bool {
-        path.parent() == Some(&memory_dir(&self.config).join(pod.uid()))
-    }
-
-    async fn write_files(
-        &self,
-        pod: &Arc<Pod>,
-        volume: &Volume,
-        pod_ips: &[String],
-        folders: &Arc<Folders>,
-        age: Age,
-        live: bool,
-    ) -> Result<(), MaterialError> {
-        let of_others = folders.bytes_without(&volume.name);
-        let (objects, tokens, certificates) = (&self.objects, &self.tokens, &self.certificates);
-        let budget = Budget::of_files(of_others);
-        let source = Source { config: &self.config, objects, tokens, certificates, pod, pod_ips, age, budget };
-        let files = source.files(volume).await?;
-        folders.count_bytes(&volume.name, source.budget.spent() - of_others);
-        if !self.has_files {
-            return Ok(());
-        }
-        let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
-        let moment = format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
-        let (memory, path) = (memory_dir(&self.config), self.files_dir(pod, volume));
-        let (older, group) = (self.pod_dir(pod.uid()).join("volumes").join(&volume.name), content::fs_group(pod));
-        let write = move || {
-            mount_memory(&memory)?;
-            files::write(&path, &files, group, &moment)?;
-            follow_older(&older, &files, group, &moment, live)
-        };
-        let written = self.write(folders.clone(), move || Ok(write())).await?;
-        written.map_err(|error| MaterialError::Volume { volume: volume.name.clone(), said: error.to_string() })
-    }
-
     fn folders(&self, uid: &str) -> Arc<Folders> {
         self.pods.lock().expect("no panic under this lock").entry(uid.to_owned()).or_default().clone()
     }
@@ -479,138 +297,6 @@ impl Volumes {
         };
         self.env.offload(written).await
     }
-
-    async fn make(
-        &self,
-        pod: &Arc<Pod>,
-        folders: &Arc<Folders>,
-        name: &str,
-        path: PathBuf,
-        make: Make,
-    ) -> Result<(), MaterialError> {
-        if !self.has_files {
-            return Ok(());
-        }
-        let (pod, folders) = (pod.clone(), folders.clone());
-        let owned = self.pod_dir(pod.uid()).join("owned").join(name);
-        let made = match make {
-            // These write nothing in the pod's folders, so that the pod can end while their file system hangs.
-            Make::HostPath(host) => {
-                self.env.offload(move || host_path::check(&path, host.type_.as_deref().unwrap_or(""))).await
-            }
-            Make::Device => self.env.offload(move || host_path::check(&path, "BlockDevice")).await,
-            Make::Nfs(share) => nfs::mount(&self.env, &path, &share).await,
-            Make::EmptyDir(source) => {
-                let node_bytes = self.config.for_pods().memory_bytes;
-                self.write(folders, move || Ok(empty_dir::make(&path, &pod, &source, node_bytes))).await?
-            }
-            Make::Local { read_only } => {
-                let claims = provisioned::folder(&self.config);
-                let make =
-                    move || local::make(&path, &claims).and_then(|()| local::give_once(&path, &owned, &pod, read_only));
-                self.write(folders, move || Ok(make())).await?
-            }
-            Make::Disk { local: disk, read_only } => {
-                let make = move || {
-                    device::mount(&disk, &path, read_only)
-                        .and_then(|()| local::give_once(&path, &owned, &pod, read_only))
-                };
-                self.write(folders, move || Ok(make())).await?
-            }
-        };
-        made.map_err(|error| MaterialError::Volume { volume: name.to_owned(), said: error.to_string() })
-    }
-
-    /// Makes sure that what a driver mounts in the folders of plug-ins is seen outside of its container.
-    ///
-    /// # Errors
-    /// If these folders cannot be shared.
-    pub async fn share(&self, host_path: &Path) -> Result<(), MaterialError> {
-        let dir = self.csi.paths.dir().to_owned();
-        if !host_path.starts_with(&dir) || !self.has_files {
-            return Ok(());
-        }
-        let shared = self.env.offload(move || mounts::share(&dir)).await;
-        shared.map_err(|source| MaterialError::Io { what: host_path.display().to_string(), source })
-    }
-
-    /// The mounts that every container has beside its volumes: `/etc/hosts`.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub async fn well_known(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Result<Vec<Mount>, MaterialError> {
-        let dir = self.pod_dir(pod.uid());
-        let path = dir.join(HOSTS_FILE);
-        let mount =
-            Mount { host_path: path.clone(), container_path: "/etc/hosts".into(), relabel: true, ..Mount::default() };
-        if self.has_files {
-            let text = hosts::text(&self.config, pod, pod_ips);
-            let write = move || {
-                let written = files::make_folders(&dir, 0o700).and_then(|()| files::write_plain(&path, &text, 0o644));
-                written.map_err(|source| MaterialError::Io { what: "/etc/hosts".into(), source })
-            };
-            self.write(self.folders(pod.uid()), write).await?;
-        }
-        Ok(vec![mount])
-    }
-
-    /// A path in the pod's own folder.
-    pub fn own_path(&self, uid: &str, path: &Path) -> PathBuf {
-        self.pod_dir(uid).join(path)
-    }
-
-    /// An empty file in the pod's own folder that every user may write, once it is mounted for him. `old` goes.
-    ///
-    /// # Errors
-    /// If it cannot be made.
-    pub async fn empty_file(&self, pod: &Pod, path: PathBuf, old: Option<PathBuf>) -> Result<PathBuf, MaterialError> {
-        let at = self.own_path(pod.uid(), &path);
-        let old = old.map(|old| self.own_path(pod.uid(), &old));
-        let make = move || {
-            let _ = old.map(std::fs::remove_file);
-            let made = files::make_folders(at.parent().unwrap_or(&at), 0o700);
-            let made = made.and_then(|()| files::write_plain(&at, "", 0o666));
-            made.map(|()| at).map_err(|source| MaterialError::Io { what: path.display().to_string(), source })
-        };
-        self.write(self.folders(pod.uid()), make).await
-    }
-
-    /// A part of a volume, mounted at a place of the agent's own: a container that changes the volume cannot move what
-    /// another one is given. `mount_key` is the same at each start of the container.
-    ///
-    /// # Errors
-    /// If the path leads out of the volume, or is missing where it cannot be made.
-    pub async fn sub_path(
-        &self,
-        pod: &Pod,
-        root: &Root,
-        path: &str,
-        mount_key: &str,
-    ) -> Result<PathBuf, MaterialError> {
-        if path.is_empty() || !self.has_files {
-            return Ok(root.path.clone());
-        }
-        let at = self.pod_dir(pod.uid()).join("subpaths").join(mount_key);
-        let is_from_api = self.is_files_dir(pod, &root.path);
-        let (root, path) = (root.clone(), path.to_owned());
-        let mount = move || match sub_path::mount(&root, is_from_api, &path, &at) {
-            Ok(()) => Ok(at),
-            Err(source) => Err(MaterialError::Io { what: format!("subPath {path:?}"), source }),
-        };
-        self.write(self.folders(pod.uid()), mount).await
-    }
-
-    /// The text of a file that a container has left in a volume; `None` if there is none.
-    ///
-    /// # Errors
-    /// If it leads out of the volume, or cannot be read as text.
-    pub async fn read(&self, root: &Root, path: &str) -> io::Result<Option<String>> {
-        let (root, path) = (root.clone(), path.to_owned());
-        match self.has_files {
-            true => self.env.offload(move || sub_path::read(&root, &path)).await,
-            false => Ok(None),
-        }
-    }
 }
 
 fn volumes_of(pod: &Pod) -> &[Volume] {
@@ -625,25 +311,10 @@ fn mounted_names(pod: &Pod) -> BTreeSet<&str> {
     usual.chain(ephemeral).flatten().flatten().map(|mount| mount.name.as_str()).collect()
 }
 
-/// True if the volume cannot be set up without the API.
-fn needs_api(volume: &Volume) -> bool {
-    let is_claimed = volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some();
-    is_from_api(volume) || is_claimed || volume.csi.is_some()
-}
-
 /// True if the volume has files that come from the API.
 fn is_from_api(volume: &Volume) -> bool {
     volume.config_map.is_some()
         || volume.secret.is_some()
         || volume.downward_api.is_some()
         || volume.projected.is_some()
-}
-
-/// An older version kept these files on the disk. Containers that it has started look there for as long as they run.
-fn follow_older(dir: &Path, files: &Files, group: Option<u32>, moment: &str, live: bool) -> io::Result<()> {
-    match (dir.exists(), live) {
-        (false, _) => Ok(()),
-        (true, true) => files::write(dir, files, group, moment),
-        (true, false) => tree::remove(dir),
-    }
 }
