@@ -79,7 +79,8 @@ fn of_quorum(status: &ClusterStatus, installation: &Installation) -> Option<Prob
             Reason::QuorumLost,
             format!("{} reaches no quorum: nothing can be changed, and pods keep running", status.observer),
             format!(
-                "Bring back {} of the masters that are down. If they are lost for good, {for_good}.",
+                "Bring back {} of the masters that do not answer. If they run, check the network: they may have a \
+                 quorum of their own. Only if they are lost for good, {for_good}.",
                 -status.spare_failures
             ),
         )
