@@ -37,9 +37,8 @@ impl Drop for Bed {
 /// A port of loopback that nobody has, for packets and connections.
 pub fn free_port() -> SocketAddr {
     loop {
-        let packets = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let address = packets.local_addr().unwrap();
-        if std::net::TcpListener::bind(address).is_ok() {
+        let address = SocketAddr::from(([127, 0, 0, 1], crate::ports::free_ports(1)[0]));
+        if std::net::UdpSocket::bind(address).is_ok() {
             return address;
         }
     }

@@ -5,6 +5,8 @@ mod bed;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
 mod outside;
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
 mod resolver;
 
 use std::time::Duration;

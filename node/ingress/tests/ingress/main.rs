@@ -4,6 +4,8 @@
 mod bed;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
 mod routes;
 
 use std::{net::SocketAddr, time::Duration};
@@ -22,8 +24,8 @@ use tokio::{
 };
 
 /// An address where nobody listens.
-async fn nobody() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
+fn nobody() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], ports::free_ports(1)[0]))
 }
 
 #[tokio::test]
@@ -31,7 +33,7 @@ async fn requests_reach_pods_and_who_is_not_served_learns_why() {
     let bed = Bed::start().await;
     assert_eq!(bed.get("a.example", "/").await.0, 404);
     let (one, two) = (pod("one").await, pod("two").await);
-    bed.service("a", &[one, nobody().await]);
+    bed.service("a", &[one, nobody()]);
     bed.ingress("a.example", "a", json!({}));
     let served = (200, "one /x 127.0.0.1 http".to_owned());
     eventually("the first answer", || async { bed.get("a.example", "/x").await == served }).await;
@@ -49,8 +51,7 @@ async fn requests_reach_pods_and_who_is_not_served_learns_why() {
     assert_eq!(ask(&mut open, "a.example", "/").await.body, "two / 127.0.0.1 http");
 
     // No pod is ready; no pod listens; a pod hangs up without an answer.
-    for (name, pods, code) in
-        [("none", vec![], 503), ("gone", vec![nobody().await], 502), ("rude", vec![rude().await], 502)]
+    for (name, pods, code) in [("none", vec![], 503), ("gone", vec![nobody()], 502), ("rude", vec![rude().await], 502)]
     {
         bed.service(name, &pods);
         bed.ingress(name, name, json!({}));

@@ -138,6 +138,10 @@ fn without_lines(node: RaftNode, listener: Box<dyn Listener>) -> impl Stream<Ite
     served.buffer_unordered(64).filter_map(|other| std::future::ready(other.map(Ok)))
 }
 
+fn free_address() -> String {
+    format!("127.0.0.1:{}", crate::ports::free_ports(1)[0])
+}
+
 /// Bounds with which the log is purged after a few hundred entries.
 pub fn short_log() -> Limits {
     Limits { flush_interval: Duration::from_millis(50), kept_entries: 5, segment_bytes_max: 4096, ..Limits::default() }
@@ -174,10 +178,9 @@ impl Cluster {
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
         let dir = tempfile::tempdir().unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let listeners: Vec<_> =
-            (0..size).map(|_| runtime.block_on(Env::os().net().bind("127.0.0.1:0")).unwrap().address()).collect();
+        let addresses: Vec<_> = (0..size).map(|_| free_address()).collect();
         let members: BTreeMap<u64, MemberInfo> = (1..)
-            .zip(&listeners)
+            .zip(&addresses)
             .map(|(id, address)| {
                 let name = format!("m{id}");
                 (id, MemberInfo { name, peer_address: address.clone(), ..MemberInfo::default() })
@@ -198,7 +201,7 @@ impl Cluster {
 
     /// Starts one more member, which waits to be added; returns its id.
     pub fn add_member(&mut self) -> u64 {
-        let address = self.runtime.block_on(Env::os().net().bind("127.0.0.1:0")).unwrap().address();
+        let address = free_address();
         let id = self.members.len() as u64 + 1;
         let mut config = self.members[0].config.clone();
         let info = MemberInfo { name: format!("m{id}"), peer_address: address, ..MemberInfo::default() };
@@ -214,7 +217,7 @@ impl Cluster {
 
     /// Adds a member by etcd's rules, not started yet; returns its id and where it is to listen.
     pub fn add(&mut self, through: u64, learner: bool) -> (u64, String) {
-        let peer_address = self.runtime.block_on(Env::os().net().bind("127.0.0.1:0")).unwrap().address();
+        let peer_address = free_address();
         let peer_urls = vec![format!("http://{peer_address}")];
         let node = self.member(through).node();
         let add = MemberChange::Add { peer_urls, peer_address: peer_address.clone(), learner };

@@ -7,6 +7,8 @@ mod harness;
 mod load;
 mod membership;
 mod partitions;
+#[path = "../../../client/tests/common/ports.rs"]
+mod ports;
 mod state;
 
 use std::time::Duration;
