@@ -36,6 +36,7 @@ fn config(resource: &SharedResource) -> StorageConfig {
     StorageConfig::new(resource.info().group_resource())
         .with_version(resource.info().version)
         .with_compression(resource.is_numerous())
+        .with_index(resource.indexed_field())
         .with_decorate(move |object| restored.restore(object))
         .with_fields(resource.fields(), move |object, field| selected.field(object, field))
 }

@@ -156,6 +156,11 @@ pub trait Resource: Send + Sync + 'static {
         false
     }
 
+    /// The one of [`Resource::fields`] by which many clients list a few objects each, so that the watch cache indexes it.
+    fn indexed_field(&self) -> Option<&'static str> {
+        None
+    }
+
     /// For how long an object is kept after its last write, in seconds; `None`: for ever.
     fn ttl_s(&self, _object: &Value) -> Option<i64> {
         None

@@ -29,6 +29,7 @@ pub struct StorageConfig {
     /// The API server is ready before the cache of this resource is filled.
     pub is_optional: bool,
     pub(crate) is_compressed: bool,
+    pub(crate) indexed_field: Option<&'static str>,
     /// The keys with which its objects are encrypted in the store.
     pub(crate) keys: Option<Arc<Keys>>,
 }
@@ -43,6 +44,7 @@ impl StorageConfig {
             field: None,
             is_optional: false,
             is_compressed: false,
+            indexed_field: None,
             keys: None,
         }
     }
@@ -82,6 +84,12 @@ impl StorageConfig {
     #[must_use]
     pub fn with_compression(self, is_compressed: bool) -> Self {
         Self { is_compressed, ..self }
+    }
+
+    /// The one of its fields by which the watch cache finds objects without a scan.
+    #[must_use]
+    pub fn with_index(self, indexed_field: Option<&'static str>) -> Self {
+        Self { indexed_field, ..self }
     }
 
     /// `/registry/<group or core>/<plural>/`.

@@ -58,8 +58,11 @@ pub const CONVERTED_AT_ONCE_OBJECTS_MAX: usize = 256;
 pub const WATCH_STEP_CHANGES_MAX: usize = 256;
 
 /// How many changes that its selector rejects a watch may read from the store before it reaches the cache. Beyond that a
-/// new list is cheaper, and the watch ends with 410.
+/// new list is cheaper, and the watch ends with 410; with 429 while the cache is being filled.
 pub const REPLAY_SKIPPED_CHANGES_MAX: usize = 128;
+
+/// How long the client of such a watch is asked to wait for the cache.
+pub(crate) const FILL_RETRY_AFTER_S: u32 = 1;
 
 /// How many bytes of the state that a watch begins with are taken out of the cache at once, while there is room; else
 /// it is one object.

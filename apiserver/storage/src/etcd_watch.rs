@@ -24,8 +24,8 @@ pub(crate) struct Beginning {
     pub marked: bool,
 }
 
-/// Continues a watch in the watch cache, after a revision: 410 if the cache begins later, `None` while it serves nothing.
-pub(crate) type Resume = Box<dyn Fn(i64) -> Option<ApiResult<WatchEvents>> + Send>;
+/// Continues a watch in the watch cache, after a revision: 410 if the cache begins later, 429 while it serves nothing.
+pub(crate) type Resume = Box<dyn Fn(i64) -> ApiResult<WatchEvents> + Send>;
 
 /// Opens a watch of the store itself. Its first state leaves out at most `undecryptable_max` objects that may be intact.
 ///
@@ -142,17 +142,17 @@ impl Source {
         }
     }
 
-    /// Moves the watch to the cache if that has `event`, or ends it if the replay costs more than a list.
+    /// Moves the watch to the cache if that has `event`, or ends it if the replay costs too much.
     fn resume_before(&mut self, event: &mvccpb::Event) -> Option<Next> {
         // Not within a revision, whose earlier events the cache would repeat.
         let before = Some(event.kv.as_ref()?.mod_revision - 1).filter(|before| *before >= self.delivered)?;
-        match self.resume.as_ref()?(before)? {
+        match self.resume.as_ref()?(before) {
             Ok(events) => {
                 self.delivered = before;
                 Some(Next::Cached(events))
             }
             Err(_) if self.skipped < REPLAY_SKIPPED_CHANGES_MAX => None,
-            Err(too_old) => Some(Next::Event(WatchEvent::Error(too_old))),
+            Err(refusal) => Some(Next::Event(WatchEvent::Error(refusal))),
         }
     }
 

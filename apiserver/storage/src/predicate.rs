@@ -59,8 +59,17 @@ impl Predicate {
         if let Some(key) = self.key() {
             return Some(("metadata.name", key.split_once('/').map_or(key, |(_, name)| name)));
         }
-        let equal = self.fields.requirements.iter().find(|required| required.operator == FieldOperator::Equals)?;
-        Some((&equal.field, &equal.value))
+        self.equalities().next()
+    }
+
+    /// The value that all selected objects have in `field`, if the selector asks for one.
+    pub(crate) fn required_value(&self, field: &str) -> Option<&str> {
+        self.equalities().find_map(|(required, value)| (required == field).then_some(value))
+    }
+
+    fn equalities(&self) -> impl Iterator<Item = (&str, &str)> {
+        let equal = self.fields.requirements.iter().filter(|required| required.operator == FieldOperator::Equals);
+        equal.map(|required| (required.field.as_str(), required.value.as_str()))
     }
 
     pub fn is_everything(&self) -> bool {

@@ -201,6 +201,10 @@ impl Resource for Pods {
         true
     }
 
+    fn indexed_field(&self) -> Option<&'static str> {
+        Some("spec.nodeName")
+    }
+
     fn fields(&self) -> &'static [&'static str] {
         FIELDS
     }

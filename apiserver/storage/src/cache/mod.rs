@@ -11,6 +11,7 @@
 mod changes;
 mod feed;
 mod fill;
+mod objects;
 mod resource;
 mod storage;
 mod trim;

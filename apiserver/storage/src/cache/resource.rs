@@ -9,13 +9,13 @@ use keelstone_machinery::status::ApiResult;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{changes::Changes, watchers::Watchers};
+use super::{changes::Changes, objects::Objects, watchers::Watchers};
 use crate::{
     change::Change,
     compression::Dictionaries,
     constants::{LIST_SAMPLE_OBJECTS, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX, UNDECRYPTABLE_OBJECTS_MAX},
     own_writes::OwnWrites,
-    unreadable, StorageConfig, StoredObject, TypeFields, Unreadable,
+    unreadable, Predicate, StorageConfig, StoredObject, TypeFields, Unreadable,
 };
 
 /// The watch cache of one resource: its objects and their recent changes.
@@ -39,7 +39,7 @@ pub type Observe = Arc<dyn Fn(&str, Option<&Value>) + Send + Sync>;
 
 #[derive(Default)]
 pub struct State {
-    objects: BTreeMap<Box<str>, StoredObject>,
+    objects: Objects,
     /// Set if the objects are compressed.
     dictionaries: Option<Dictionaries>,
     /// The keys whose newest state cannot be read. `objects` keeps the state before, if there was one: watchers must not
@@ -98,20 +98,17 @@ impl Written {
 }
 
 impl State {
-    /// Objects whose key begins with `prefix`.
-    pub fn objects_under<'a>(&'a self, prefix: &'a str, start: &'a str) -> impl Iterator<Item = &'a StoredObject> {
-        // With an end, counting the rest of a list reads no key.
-        let (start, end) = (start.max(prefix), prefix_end(prefix));
-        let end = end.as_deref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)));
-        self.objects.range::<str, _>((Bound::Included(start), end)).map(|(_, object)| object)
+    pub fn objects(&self) -> &Objects {
+        &self.objects
     }
 
-    /// [`Self::objects_under`] as of before the change `sequence`; `None` if changes since then are gone.
+    /// [`Objects::candidates`] as of before the change `sequence`; `None` if changes since then are gone.
     pub fn objects_before<'a>(
         &'a self,
         sequence: u64,
         prefix: &'a str,
         start: &'a str,
+        predicate: &Predicate,
     ) -> Option<impl Iterator<Item = &'a StoredObject>> {
         // The first change of a key since then says what it was.
         let mut changed: BTreeMap<&str, Option<&StoredObject>> = BTreeMap::new();
@@ -121,7 +118,7 @@ impl State {
         let before: Vec<&StoredObject> = changed.values().copied().flatten().collect();
         // Both are in key order. A search for each key would make up most of a long list, as each page counts the rest.
         let mut changed = changed.into_keys().peekable();
-        let unchanged = self.objects_under(prefix, start).filter(move |object| {
+        let unchanged = self.objects.candidates(prefix, start, predicate).filter(move |object| {
             while changed.next_if(|key| *key < object.key()).is_some() {}
             changed.peek().is_none_or(|key| *key != object.key())
         });
@@ -130,20 +127,17 @@ impl State {
 
     /// About how many bytes the JSON of the first `max` objects under `prefix` has, judged by the first few.
     pub fn list_bytes(&self, prefix: &str, max: usize) -> usize {
+        let under_prefix = || self.objects.candidates(prefix, "", &Predicate::everything());
         let (mut sampled, mut bytes) = (0, 0);
-        for object in self.objects_under(prefix, "").take(LIST_SAMPLE_OBJECTS.min(max)) {
+        for object in under_prefix().take(LIST_SAMPLE_OBJECTS.min(max)) {
             sampled += 1;
             bytes += object.json_len(TypeFields::Kept);
         }
         let count = match prefix {
             "" => self.objects.len().min(max),
-            prefix => self.objects_under(prefix, "").take(max).count(),
+            _ => under_prefix().take(max).count(),
         };
         bytes * count / sampled.max(1)
-    }
-
-    pub fn object(&self, key: &str) -> Option<&StoredObject> {
-        self.objects.get(key)
     }
 
     pub fn filled(&self) -> bool {
@@ -236,10 +230,7 @@ impl State {
         // Its tree is still there, unless it waited for the end of a fill.
         self.tell(&written.key, object.as_ref());
         let new = object.map(|object| self.cached_form(&object));
-        let old = match &new {
-            Some(object) => self.objects.insert(written.key, object.clone()),
-            None => self.objects.remove(&written.key),
-        };
+        let old = self.objects.set(&written.key, new.as_ref());
         if old.is_some() || new.is_some() {
             let change = Change::new(written.revision, new, old);
             self.watchers.wake(self.changes.next(), &change);
@@ -276,19 +267,15 @@ impl State {
 
     /// Replaces all objects.
     fn replace(&mut self, objects: Vec<StoredObject>) {
-        objects.iter().for_each(|object| self.tell(object.key(), Some(object)));
-        let objects = objects.into_iter().map(|o| (o.key().into(), self.cached_form(&o))).collect();
-        let before = std::mem::replace(&mut self.objects, objects);
-        before.keys().filter(|key| !self.objects.contains_key(*key)).for_each(|gone| self.tell(gone, None));
+        let before = self.objects.take();
+        for object in objects {
+            self.tell(object.key(), Some(&object));
+            let cached = self.cached_form(&object);
+            self.objects.set(cached.key(), Some(&cached));
+        }
+        let keys_before = before.all().map(StoredObject::key);
+        keys_before.filter(|key| self.objects.get(key).is_none()).for_each(|gone| self.tell(gone, None));
     }
-}
-
-/// The least key after all that begin with `prefix`, if there is one. The bytes of `access::prefix_end` need not be text.
-fn prefix_end(prefix: &str) -> Option<String> {
-    let mut end = prefix.trim_end_matches(char::MAX).to_owned();
-    let next = (end.pop()?..=char::MAX).nth(1)?;
-    end.push(next);
-    Some(end)
 }
 
 /// Joins two iterators that are in key order and have no key in common.
@@ -306,7 +293,8 @@ fn in_key_order<'a>(
 
 impl ResourceCache {
     pub fn new(config: StorageConfig) -> Self {
-        let state = State { dictionaries: config.is_compressed.then(Dictionaries::default), ..State::default() };
+        let dictionaries = config.is_compressed.then(Dictionaries::default);
+        let state = State { objects: Objects::new(config.indexed_field), dictionaries, ..State::default() };
         Self { root: config.root(), config, own_writes: Arc::default(), state: RwLock::new(state) }
     }
 
@@ -322,7 +310,7 @@ impl ResourceCache {
     pub fn observe(&self, observe: Observe) {
         let mut state = self.write();
         state.observe = Some(observe);
-        state.objects.values().for_each(|object| state.tell(object.key(), Some(object)));
+        state.objects.all().for_each(|object| state.tell(object.key(), Some(object)));
     }
 
     /// Ends each watcher when it has read its changes. A storage that still has this cache asks the store from now on;
@@ -460,7 +448,7 @@ mod tests {
     }
 
     fn newest(cache: &ResourceCache) -> Vec<String> {
-        shown(cache.read().objects_under("", ""))
+        shown(cache.read().objects.all())
     }
 
     #[test]
@@ -474,16 +462,6 @@ mod tests {
             [("", usize::MAX, 100), ("1/", usize::MAX, 50), ("1/", 3, 3), ("", 200, 100), ("2/", 9, 0)]
         {
             assert_eq!(state.list_bytes(prefix, max), objects * bytes, "{prefix} {max}");
-        }
-    }
-
-    #[test]
-    fn a_prefix_has_its_own_keys_alone() {
-        let (cache, keys) = (cache(), ["a.b/c", "a/", "a/b", "a/\u{10ffff}z", "a0", "a0/b", "\u{10ffff}"]);
-        assert!(end_fill(&cache, keys.map(|key| object(key, 5)).into(), 10));
-        for (prefix, start) in [("a/", ""), ("a/", "a/b"), ("a/", "b"), ("a/\u{10ffff}", ""), ("", "a0")] {
-            let expected = keys.into_iter().filter(|key| key.starts_with(prefix) && *key >= start);
-            assert!(cache.read().objects_under(prefix, start).map(StoredObject::key).eq(expected), "{prefix} {start}");
         }
     }
 
@@ -521,7 +499,7 @@ mod tests {
         let state = cache.read();
         let at = |revision: i64, prefix, start| {
             let sequence = state.changes.after(revision)?;
-            Some(shown(state.objects_before(sequence, prefix, start)?))
+            Some(shown(state.objects_before(sequence, prefix, start, &Predicate::everything())?))
         };
         assert_eq!(at(10, "", "").unwrap(), ["a@5", "b@5", "d@5", "x/a@5"]);
         assert_eq!(at(12, "", "").unwrap(), ["a@5", "b@11", "c@12", "d@5", "x/a@5"]);
@@ -532,7 +510,8 @@ mod tests {
         cache.give_way();
         let state = cache.read();
         assert_eq!((state.changes.after(10), state.changes.base()), (None, 11));
-        assert_eq!(shown(state.objects_before(state.changes.after(11).unwrap(), "", "b").unwrap())[0], "b@11");
+        let sequence = state.changes.after(11).unwrap();
+        assert_eq!(shown(state.objects_before(sequence, "", "b", &Predicate::everything()).unwrap())[0], "b@11");
     }
 
     #[test]
@@ -598,7 +577,7 @@ mod tests {
         }));
         let same = || {
             let state = cache.read();
-            let cached = state.objects.values().map(|o| (o.key().to_owned(), o.revision())).collect::<BTreeMap<_, _>>();
+            let cached = state.objects.all().map(|o| (o.key().to_owned(), o.revision())).collect::<BTreeMap<_, _>>();
             assert_eq!(*seen.lock().unwrap(), cached);
         };
         same();

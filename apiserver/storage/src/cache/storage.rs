@@ -88,11 +88,11 @@ impl CachedStorage {
         let state = self.cache.read();
         let revision = state.revision(feed);
         if let Some(key) = options.predicate.key() {
-            let object = state.object(key).filter(|o| o.key().starts_with(prefix)).cloned();
+            let object = state.objects().get(key).filter(|o| o.key().starts_with(prefix)).cloned();
             let objects = object.into_iter().filter(|o| options.predicate.matches(o)).collect();
             return ListPage { objects, revision, ..ListPage::default() };
         }
-        let cut = Cut::new(state.objects_under(prefix, ""), options);
+        let cut = Cut::new(state.objects().candidates(prefix, "", &options.predicate), options);
         drop(state);
         let page = cut.page(revision, prefix, options);
         if !page.continue_token.is_empty() {
@@ -108,7 +108,7 @@ impl CachedStorage {
         let state = self.cache.read();
         let objects = state
             .paged(token.revision, self.shared.access.env().now())
-            .and_then(|first| state.objects_before(first, prefix, &start));
+            .and_then(|first| state.objects_before(first, prefix, &start, &options.predicate));
         let Some(cut) = objects.map(|objects| Cut::new(objects, options)) else { return Ok(None) };
         drop(state);
         Ok(Some(cut.page(token.revision, prefix, options)))
@@ -161,7 +161,7 @@ impl Storage for CachedStorage {
     async fn get(&self, key: &str, freshness: Freshness) -> ApiResult<StoredObject> {
         // The newest state of one key is one read of the store, as cheap as its revision.
         if freshness == Freshness::Latest || !self.bounded(self.fresh(freshness)).await? {
-            let known = self.cache.read().object(key).cloned();
+            let known = self.cache.read().objects().get(key).cloned();
             return self.direct.get_known(key, freshness, known).await;
         }
         let name = key.rsplit('/').next().unwrap_or(key);
@@ -169,7 +169,7 @@ impl Storage for CachedStorage {
         if let Some(unreadable) = state.unreadable_under(key).next().filter(|unreadable| unreadable.key == key) {
             return Err(unreadable.clone().into());
         }
-        state.object(key).cloned().ok_or_else(|| ApiStatus::not_found(self.group_resource(), name))
+        state.objects().get(key).cloned().ok_or_else(|| ApiStatus::not_found(self.group_resource(), name))
     }
 
     async fn list(&self, prefix: &str, options: ListOptions) -> ApiResult<ListPage> {
@@ -191,7 +191,7 @@ impl Storage for CachedStorage {
         update: &mut dyn Update,
         dry_run: bool,
     ) -> ApiResult<Outcome> {
-        let origin = self.cache.read().object(key).cloned();
+        let origin = self.cache.read().objects().get(key).cloned();
         self.direct.update_from(key, origin, preconditions, update, dry_run).await
     }
 

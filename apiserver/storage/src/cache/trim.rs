@@ -68,6 +68,6 @@ mod tests {
         assert!(cache.kept_bytes() < kept && cache.read().changes().base() == 2);
         trim([&cache].into_iter(), 0);
         assert_eq!(cache.kept_bytes(), 0);
-        assert_eq!(cache.read().object("a").unwrap().revision(), 3, "the newest object stays");
+        assert_eq!(cache.read().objects().get("a").unwrap().revision(), 3, "the newest object stays");
     }
 }

@@ -1,12 +1,14 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use keelstone_env::Env;
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::status::{ApiResult, ApiStatus};
 use tokio::{sync::OwnedSemaphorePermit, time::sleep_until};
 
 use super::{feed::Shared, resource::ResourceCache, storage::CachedStorage, watchers::Watcher};
 use crate::{
-    constants::{BOOKMARK_BEFORE_END, BOOKMARK_INTERVAL, WATCH_PIECE_BYTES_MAX, WATCH_STEP_CHANGES_MAX},
+    constants::{
+        BOOKMARK_BEFORE_END, BOOKMARK_INTERVAL, FILL_RETRY_AFTER_S, WATCH_PIECE_BYTES_MAX, WATCH_STEP_CHANGES_MAX,
+    },
     error::too_old_resource_version,
     etcd_watch::Resume,
     Predicate, StoredObject, WatchEvent, WatchEvents, WatchOptions, WatchStart,
@@ -106,7 +108,7 @@ impl Cursor {
         let state = self.cache.read();
         let mut piece = Piece { objects: Vec::new(), next: None, _permit: permit };
         let mut bytes = 0;
-        let objects = state.objects_before(self.sequence, &self.prefix, start)?;
+        let objects = state.objects_before(self.sequence, &self.prefix, start, &self.predicate)?;
         // The state of a watch of one key begins with it.
         let objects = objects.take_while(|object| self.predicate.key().is_none_or(|key| key == object.key()));
         for (scanned, object) in objects.enumerate() {
@@ -141,8 +143,11 @@ pub fn resume(storage: CachedStorage, prefix: String, options: WatchOptions) -> 
     let begun = env.now();
     Box::new(move |revision| {
         let timeout = options.timeout.map(|timeout| timeout.saturating_sub(env.now() - begun));
-        let is_usable = storage.cache.read().is_usable();
-        is_usable.then(|| after(&storage, &prefix, WatchOptions { timeout, ..options.clone() }, revision))
+        if !storage.cache.read().is_usable() {
+            // After a 410 the client would list from the store, which decodes every object.
+            return Err(ApiStatus::too_many_requests("the watch cache is not ready: try again", FILL_RETRY_AFTER_S));
+        }
+        after(&storage, &prefix, WatchOptions { timeout, ..options.clone() }, revision)
     })
 }
 

@@ -457,7 +457,7 @@ async fn an_old_start_is_served_by_the_store_until_the_cache_has_the_rest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_would_skip_much_of_the_stores_history_is_told_to_list() {
+async fn a_watch_that_would_skip_much_of_the_stores_history_is_told_to_list_or_to_wait_for_the_cache() {
     let before = world().await;
     let first = create(&*before.pods, "first").await;
     for number in 0..=REPLAY_SKIPPED_CHANGES_MAX {
@@ -470,10 +470,16 @@ async fn a_watch_that_would_skip_much_of_the_stores_history_is_told_to_list() {
         predicate: Predicate::new(|pod| pod["metadata"]["name"] == "own"),
         ..WatchOptions::default()
     };
-    let mut at_the_limit = w.pods.watch("", after(first + 1)).await.unwrap();
-    assert_eq!(next(&mut at_the_limit).await.unwrap(), ("ADDED", "own".into(), own));
-    let mut beyond = w.pods.watch("", after(first)).await.unwrap();
-    assert_eq!(next(&mut beyond).await.unwrap().2, 410);
+    // Without its feed, a cache is never filled.
+    let starting = Cacher::start(Env::os(), w.kv.clone());
+    starting.shutdown();
+    for (pods, spare, code) in [(w.pods.clone(), 1, 410), (starting.storage(config("pods")), 2, 429)] {
+        // At the limit a filled cache still takes the watch over.
+        let mut at_the_limit = pods.watch("", after(first + spare)).await.unwrap();
+        assert_eq!(next(&mut at_the_limit).await.unwrap(), ("ADDED", "own".into(), own));
+        let mut beyond = pods.watch("", after(first + spare - 1)).await.unwrap();
+        assert_eq!(next(&mut beyond).await.unwrap().2, code);
+    }
     let mut of_all =
         w.pods.watch("", WatchOptions { predicate: Predicate::everything(), ..after(first) }).await.unwrap();
     for revision in first + 1..=own {
