@@ -8,7 +8,7 @@ use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_master::{ClientFiles, Election, Master, MasterConfig, MasterError};
 use keelstone_status::Installation;
-use keelstone_store_server::{PeerTls, StoreConfig, StoreServer};
+use keelstone_store_server::{flags::election_timing, PeerTls, StoreConfig, StoreServer};
 
 use super::{
     access::AccessArguments,
@@ -64,6 +64,13 @@ pub struct ServerArguments {
     /// 'existing' for a master that joins a running cluster or replaces a dead one; read only at the first start.
     #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
     initial_cluster_state: String,
+    /// The time between the heartbeats of the store's leader, in milliseconds; the same on all masters.
+    #[arg(long, value_name = "MS", default_value_t = 100)]
+    heartbeat_interval: u64,
+    /// The time after which a silent leader of the store is replaced, in milliseconds; the same on all masters. Disks that
+    /// take 200 ms or more for a sync need six times their slowest sync.
+    #[arg(long, value_name = "MS", default_value_t = 600)]
+    election_timeout: u64,
     /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
     #[arg(long, value_parser = duration)]
     history_retention: Option<Duration>,
@@ -292,6 +299,7 @@ fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<Stor
     store.non_member_names = vec!["store-client".into()];
     store.bootstrap = arguments.initial_cluster_state == "new";
     store.listen_client.clone_from(&arguments.listen_store_client);
+    store.timing = election_timing(arguments.heartbeat_interval, arguments.election_timeout).map_err(Failure::Usage)?;
     store.history_retention = arguments.history_retention;
     let keep = arguments.backup_keep.max(1);
     store.backup = arguments.backup_dir.as_ref().map(|dir| RecorderOptions { keep, ..RecorderOptions::new(dir) });

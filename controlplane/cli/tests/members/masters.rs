@@ -5,6 +5,7 @@ use std::{
     io::Write,
     net::TcpStream,
     path::{Path, PathBuf},
+    process::Command,
     sync::Arc,
     time::Duration,
 };
@@ -178,6 +179,26 @@ fn a_master_whose_disk_is_lost_is_replaced() {
     successor.signal(Signal::SIGTERM);
     start(cluster.dir.path());
     eventually("they still do", || cluster.agree("after"));
+}
+
+#[test]
+fn a_master_takes_the_election_timeout_of_its_flags() {
+    if Command::new("etcdctl").arg("version").output().is_err() {
+        return keelstone_skip::test("etcdctl is missing");
+    }
+    let cluster = Cluster::of_one();
+    // The shortest lease is one and a half election time-outs, and 2 s at least.
+    let shortest_lease_is = |ttl: &str| {
+        let grant = Command::new("etcdctl").args(cluster.store_flags(0)).args(["lease", "grant", "1"]).output();
+        String::from_utf8_lossy(&grant.unwrap().stdout).contains(ttl)
+    };
+    assert!(shortest_lease_is("TTL(2s)"));
+    let arguments = cluster.arguments("m1");
+    cluster.kill(&["m1"]);
+    let with = |flag| [words(&arguments), vec![flag]].concat();
+    assert!(fails(&with("--heartbeat-interval=200")).contains("--election-timeout[600ms] should be at least"));
+    let _running = Running::start(&with("--election-timeout=2000"));
+    eventually("the store has the longer time-out", || shortest_lease_is("TTL(3s)"));
 }
 
 pub fn words(arguments: &[String]) -> Vec<&str> {

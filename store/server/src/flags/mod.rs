@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, io, path::Path};
 
 pub use duration::parse as parse_duration;
 pub use error::FlagsError;
-pub use settings::{LogSettings, Settings, TlsFiles};
+pub use settings::{election_timing, LogSettings, Settings, TlsFiles};
 pub use text::{help, version};
 
 /// The action that a command line, with its environment, asks for.

@@ -226,30 +226,38 @@ fn listeners(values: &Values<'_>, store: &mut StoreConfig, notes: &mut Vec<Strin
 }
 
 fn timing(values: &Values<'_>, store: &mut StoreConfig) -> Result<(), FlagsError> {
-    let (heartbeat, election) = (values.number("heartbeat-interval"), values.number("election-timeout"));
-    let refuse = |text: String| Err(FlagsError::Refused(text));
-    if heartbeat == 0 {
-        return refuse("--heartbeat-interval must be >0 (set to 0ms)".into());
-    }
-    if election == 0 {
-        return refuse("--election-timeout must be >0 (set to 0ms)".into());
-    }
-    if heartbeat.saturating_mul(HEARTBEATS_PER_ELECTION_MIN) > election {
-        return refuse(format!(
-            "--election-timeout[{election}ms] should be at least as {HEARTBEATS_PER_ELECTION_MIN} times as \
-             --heartbeat-interval[{heartbeat}ms]"
-        ));
-    }
-    if election > ELECTION_TIMEOUT_MS_MAX {
-        return refuse(format!(
-            "--election-timeout[{election}ms] is too long, and should be set less than {ELECTION_TIMEOUT_MS_MAX}ms"
-        ));
-    }
+    let timing = election_timing(values.number("heartbeat-interval"), values.number("election-timeout"))
+        .map_err(FlagsError::Refused)?;
     // Ours are shorter than etcd's: they stay unless somebody asks for others.
     if values.given("heartbeat-interval") || values.given("election-timeout") {
-        store.timing = Timing::new(Duration::from_millis(election), Duration::from_millis(heartbeat));
+        store.timing = timing;
     }
     Ok(())
+}
+
+/// The timing for the values of `--heartbeat-interval` and `--election-timeout`.
+///
+/// # Errors
+/// etcd's refusal of these values.
+pub fn election_timing(heartbeat_ms: u64, election_ms: u64) -> Result<Timing, String> {
+    if heartbeat_ms == 0 {
+        return Err("--heartbeat-interval must be >0 (set to 0ms)".into());
+    }
+    if election_ms == 0 {
+        return Err("--election-timeout must be >0 (set to 0ms)".into());
+    }
+    if heartbeat_ms.saturating_mul(HEARTBEATS_PER_ELECTION_MIN) > election_ms {
+        return Err(format!(
+            "--election-timeout[{election_ms}ms] should be at least as {HEARTBEATS_PER_ELECTION_MIN} times as \
+             --heartbeat-interval[{heartbeat_ms}ms]"
+        ));
+    }
+    if election_ms > ELECTION_TIMEOUT_MS_MAX {
+        return Err(format!(
+            "--election-timeout[{election_ms}ms] is too long, and should be set less than {ELECTION_TIMEOUT_MS_MAX}ms"
+        ));
+    }
+    Ok(Timing::new(Duration::from_millis(election_ms), Duration::from_millis(heartbeat_ms)))
 }
 
 fn progress_interval(values: &Values<'_>) -> Duration {
