@@ -10,6 +10,7 @@ use std::{
 };
 
 use nix::mount::{mount, umount2, MntFlags, MsFlags};
+use rustix::fs::{statx, AtFlags, StatxAttributes, StatxFlags, CWD};
 
 const TABLE: &str = "/proc/self/mountinfo";
 const NOTHING: Option<&str> = None;
@@ -61,7 +62,17 @@ fn unescaped(field: &[u8]) -> PathBuf {
 /// # Errors
 /// If it is not known.
 pub fn is_mounted(path: &Path) -> io::Result<bool> {
-    Ok(path.exists() && below(path)?.contains(&path.canonicalize()?))
+    // Every pod asks at each refresh of its files, and the table grows with the pods. Linux 5.8 and later need no table.
+    match statx(CWD, path, AtFlags::empty(), StatxFlags::empty()) {
+        Ok(file) if file.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT) => {
+            Ok(file.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+        }
+        _ => is_in_table(path),
+    }
+}
+
+fn is_in_table(path: &Path) -> io::Result<bool> {
+    Ok(path.exists() && has(&path.canonicalize()?)?)
 }
 
 /// Undoes all mounts at or below `dir`, at once even if they are in use.
@@ -136,5 +147,16 @@ mod tests {
         assert_eq!(unescaped(br"/a\040b\134c"), Path::new(r"/a b\c"));
         assert_eq!(unescaped(br"/a\04"), Path::new(r"/a\04"));
         assert!(below(Path::new("/")).unwrap().contains(&"/proc".into()));
+    }
+
+    #[test]
+    fn a_mount_point_is_found_with_and_without_the_table() {
+        let dir = tempfile::tempdir().unwrap();
+        let (link, missing) = (dir.path().join("link"), dir.path().join("missing"));
+        std::os::unix::fs::symlink("/proc", &link).unwrap();
+        let points = [(Path::new("/proc"), true), (&link, true), (Path::new("/proc/self"), false)];
+        for (path, expected) in points.into_iter().chain([(dir.path(), false), (&missing, false)]) {
+            assert_eq!([is_mounted(path).unwrap(), is_in_table(path).unwrap()], [expected; 2], "{}", path.display());
+        }
     }
 }

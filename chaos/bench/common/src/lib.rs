@@ -6,6 +6,8 @@ mod chart;
 pub mod go_clients;
 pub mod histogram;
 pub mod load;
+#[path = "../../../../store/client/tests/common/ports.rs"]
+mod ports;
 pub mod process;
 pub mod report;
 pub mod usage;

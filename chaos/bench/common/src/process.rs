@@ -2,12 +2,11 @@
 
 use std::{
     fs::File,
-    net::TcpListener,
     path::Path,
     process::{Child, Command, Stdio},
 };
 
-use crate::{io, Outcome};
+use crate::{io, Failure, Outcome};
 
 /// A process that ends with this value.
 pub struct Process(Child);
@@ -34,9 +33,8 @@ impl Drop for Process {
     }
 }
 
-/// Ports that were free a moment ago.
+/// Free ports that no outgoing connection takes before their server starts.
 pub fn free_ports(count: usize) -> Outcome<Vec<u16>> {
-    let listeners: Vec<TcpListener> =
-        io("free ports", (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>())?;
-    io("free ports", listeners.iter().map(|l| l.local_addr().map(|a| a.port())).collect())
+    let ports = crate::ports::free_ports(count);
+    (ports.len() == count).then_some(ports).ok_or_else(|| Failure::Failed("too few ports of loopback are free".into()))
 }

@@ -4,6 +4,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::LazyLock,
 };
 
 use super::Limits;
@@ -13,7 +14,9 @@ pub const ROOT: &str = "/sys/fs/cgroup";
 const CONTROLLERS: [&str; 2] = ["cpu", "memory"];
 
 pub fn is_unified() -> bool {
-    Path::new(ROOT).join("cgroup.controllers").exists()
+    // Asked for each file of each cgroup; it changes only with a reboot.
+    static IS_UNIFIED: LazyLock<bool> = LazyLock::new(|| Path::new(ROOT).join("cgroup.controllers").exists());
+    *IS_UNIFIED
 }
 
 /// The machine counts swap for each cgroup.

@@ -1,4 +1,4 @@
-//! Ports for servers that tests start. Tests of other crates include this file too.
+//! Ports for servers that tests start. Tests of other crates and the benchmarks include this file too.
 
 use std::{
     net::TcpListener,

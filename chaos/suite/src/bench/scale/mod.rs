@@ -9,6 +9,7 @@ use std::{
 
 use clap::Args;
 use http::Method;
+use keelstone_agent::constants::PODS_MAX;
 use keelstone_bench::{report::Table, usage::cpu_time};
 use keelstone_chaos_bed::{shell, Launch};
 use serde_json::{json, Value};
@@ -87,6 +88,7 @@ struct Scale {
 
 pub async fn scale(keelstone: &Path, arguments: &ScaleArguments, work: &Path) -> Outcome<()> {
     let (ScaleArguments { masters, nodes, pods, .. }, mut results) = (arguments, Vec::new());
+    check_room(*nodes, *pods)?;
     for (system, mut layout) in arguments.peers.systems(keelstone)? {
         println!("== {system}");
         layout.masters = (*masters).into();
@@ -101,6 +103,17 @@ pub async fn scale(keelstone: &Path, arguments: &ScaleArguments, work: &Path) ->
         table.add_figure((*name).into(), unit, &Vec::from_iter(results.iter().map(|(_, figures)| figures[row].2)));
     }
     Ok(())
+}
+
+/// Pods that fit on no node would be waited for until the step's time-out.
+fn check_room(nodes: u32, pods: u32) -> Outcome<()> {
+    let nodes_min = (pods as usize).div_ceil(PODS_MAX);
+    match nodes as usize >= nodes_min {
+        true => Ok(()),
+        false => {
+            Err(Failure::impossible(format!("a node takes {PODS_MAX} pods: {pods} pods need --nodes {nodes_min}")))
+        }
+    }
 }
 
 /// The nodes call the masters directly, each with a certificate of its own.
@@ -320,4 +333,15 @@ fn deployment(number: u32, replicas: u32) -> Value {
             },
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_that_fit_on_no_node_are_refused_before_the_start() {
+        assert!(check_room(40, 4_400).is_ok());
+        assert_eq!(check_room(40, 4_401).unwrap_err().text(), "a node takes 110 pods: 4401 pods need --nodes 41");
+    }
 }
