@@ -4,7 +4,11 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 
-use super::{error, gone_is_fine, messages::image_spec, pb, CriRuntime, RuntimeError, CALL, QUICK_CALL};
+use super::{
+    calls::{error, gone_is_fine, CALL, QUICK_CALL},
+    messages::image_spec,
+    pb, CriRuntime, RuntimeError,
+};
 use crate::{
     images::{Credential, Image, ImageStore},
     runtime::SandboxSpec,

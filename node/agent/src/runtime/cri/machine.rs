@@ -4,7 +4,7 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-use super::{pb, CriRuntime, RuntimeError, QUICK_CALL};
+use super::{calls::QUICK_CALL, pb, CriRuntime, RuntimeError};
 use crate::cgroups::{self, Driver};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

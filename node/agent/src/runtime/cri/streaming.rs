@@ -3,7 +3,7 @@
 use http::{HeaderValue, Uri};
 use keelstone_env::BoxedIo;
 
-use super::{bare, pb, CriRuntime, QUICK_CALL};
+use super::{bare, calls::QUICK_CALL, pb, CriRuntime};
 use crate::runtime::{RuntimeError, StreamRequest, StreamServer};
 
 impl CriRuntime {
