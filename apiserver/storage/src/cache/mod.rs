@@ -11,6 +11,8 @@
 mod changes;
 mod feed;
 mod fill;
+#[cfg(test)]
+mod fixtures;
 mod objects;
 mod resource;
 mod storage;

@@ -93,22 +93,10 @@ fn prefix_end(prefix: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use keelstone_machinery::{gvk::GroupResource, selector::FieldSelector};
     use proptest::{collection::vec, option, prelude::*, sample::select};
-    use serde_json::json;
 
     use super::*;
-    use crate::StorageConfig;
-
-    fn pod(key: &str, node: &str) -> StoredObject {
-        StorageConfig::new(GroupResource { group: String::new(), resource: "pods".into() })
-            .with_fields(&["node"], |pod, field| pod[field].as_str().map(str::to_owned))
-            .stored(key, 1, json!({"node": node}))
-    }
-
-    fn selecting(fields: &str) -> Predicate {
-        Predicate::selecting(Default::default(), FieldSelector::parse(fields).unwrap())
-    }
+    use crate::cache::fixtures::{pod, selecting};
 
     #[test]
     fn a_prefix_has_its_own_keys_alone() {

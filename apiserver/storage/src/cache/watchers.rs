@@ -95,22 +95,14 @@ impl Watchers {
 
 #[cfg(test)]
 mod tests {
-    use keelstone_machinery::{gvk::GroupResource, selector::FieldSelector};
     use proptest::{option, prelude::*, sample::select};
-    use serde_json::json;
 
     use super::*;
-    use crate::StorageConfig;
+    use crate::cache::fixtures::{pod, selecting};
 
     fn change(key: &str, new_node: Option<&str>, old_node: Option<&str>) -> Change {
-        let config = StorageConfig::new(GroupResource { group: String::new(), resource: "pods".into() })
-            .with_fields(&["node"], |pod, field| pod[field].as_str().map(str::to_owned));
-        let pod = |node| config.stored(key, 1, json!({"node": node}));
+        let pod = |node| pod(key, node);
         Change::new(1, new_node.map(pod), old_node.map(pod))
-    }
-
-    fn selecting(fields: &str) -> Predicate {
-        Predicate::selecting(Default::default(), FieldSelector::parse(fields).unwrap())
     }
 
     fn waiting(watchers: &mut Watchers, prefix: &str, predicate: &Predicate) -> Arc<Watcher> {
