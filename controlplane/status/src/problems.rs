@@ -131,8 +131,8 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
 
 fn of_report(name: &str, report: &Report, installation: &Installation, add: Add) {
     if report.too_distant {
-        let advice = "A nearer master takes over, if there is one. `ping` between masters must show less than 200 ms \
-                      (a third of --election-timeout).";
+        let advice = "A nearer master takes over, if there is one. `ping` between masters must show less than a third \
+                      of --election-timeout: 200 ms by default.";
         let message = format!("the others answer the leader {name} too late: nothing can be changed");
         add(Reason::NetworkTooSlow, message, advice.into());
     }

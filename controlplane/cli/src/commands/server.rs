@@ -8,7 +8,7 @@ use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
 use keelstone_master::{ClientFiles, Election, Master, MasterConfig, MasterError};
 use keelstone_status::Installation;
-use keelstone_store_server::{flags::election_timing, PeerTls, StoreConfig, StoreServer};
+use keelstone_store_server::{flags::election_timing, PeerTls, StoreConfig, StoreServer, Timing};
 
 use super::{
     access::AccessArguments,
@@ -65,11 +65,11 @@ pub struct ServerArguments {
     #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
     initial_cluster_state: String,
     /// The time between the heartbeats of the store's leader, in milliseconds; the same on all masters.
-    #[arg(long, value_name = "MS", default_value_t = 100)]
+    #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().heartbeat))]
     heartbeat_interval: u64,
     /// The time after which a silent leader of the store is replaced, in milliseconds; the same on all masters. Disks that
     /// take 200 ms or more for a sync need six times their slowest sync.
-    #[arg(long, value_name = "MS", default_value_t = 600)]
+    #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().election_timeout()))]
     election_timeout: u64,
     /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
     #[arg(long, value_parser = duration)]
@@ -286,6 +286,10 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
             ..ControllersConfig::default()
         },
     })
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<StoreConfig, Failure> {

@@ -3,13 +3,16 @@
 // Tests start processes.
 #![allow(clippy::disallowed_methods)]
 
+#[path = "../common/etcdctl.rs"]
+mod etcdctl;
 mod member;
 #[path = "../../../../store/client/tests/common/ports.rs"]
 mod ports;
 
 use std::{path::Path, process::Command, time::Duration};
 
-use member::{etcd, Ctl, Member};
+use etcdctl::Ctl;
+use member::{etcd, Member};
 use nix::sys::signal::Signal;
 use ports::free_ports;
 use tempfile::TempDir;

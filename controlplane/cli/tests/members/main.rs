@@ -8,6 +8,8 @@
 mod common;
 mod credentials;
 mod damage;
+#[path = "../common/etcdctl.rs"]
+mod etcdctl;
 mod identity;
 mod masters;
 mod released;

@@ -5,7 +5,6 @@ use std::{
     io::Write,
     net::TcpStream,
     path::{Path, PathBuf},
-    process::Command,
     sync::Arc,
     time::Duration,
 };
@@ -19,7 +18,10 @@ use tokio::{
     runtime::Runtime,
 };
 
-use crate::common::{eventually, fails, free_address, ok, refuses, run, Running};
+use crate::{
+    common::{eventually, fails, free_address, ok, refuses, run, Running},
+    etcdctl::Ctl,
+};
 
 pub const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -182,23 +184,26 @@ fn a_master_whose_disk_is_lost_is_replaced() {
 }
 
 #[test]
-fn a_master_takes_the_election_timeout_of_its_flags() {
-    if Command::new("etcdctl").arg("version").output().is_err() {
-        return keelstone_skip::test("etcdctl is missing");
-    }
-    let cluster = Cluster::of_one();
+fn masters_that_restart_in_turn_take_a_new_election_timeout() {
+    let Some(etcdctl) = Ctl::find(&[]) else { return };
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let etcdctl = etcdctl.with(&cluster.store_flags(0));
     // The shortest lease is one and a half election time-outs, and 2 s at least.
-    let shortest_lease_is = |ttl: &str| {
-        let grant = Command::new("etcdctl").args(cluster.store_flags(0)).args(["lease", "grant", "1"]).output();
-        String::from_utf8_lossy(&grant.unwrap().stdout).contains(ttl)
-    };
-    assert!(shortest_lease_is("TTL(2s)"));
-    let arguments = cluster.arguments("m1");
-    cluster.kill(&["m1"]);
-    let with = |flag| [words(&arguments), vec![flag]].concat();
-    assert!(fails(&with("--heartbeat-interval=200")).contains("--election-timeout[600ms] should be at least"));
-    let _running = Running::start(&with("--election-timeout=2000"));
-    eventually("the store has the longer time-out", || shortest_lease_is("TTL(3s)"));
+    let shortest_lease = || etcdctl.run(&["lease", "grant", "1"]);
+    assert!(shortest_lease().contains("TTL(2s)"));
+    let mut restarted = Vec::new();
+    for (master, name) in ["m1", "m2", "m3"].into_iter().enumerate() {
+        let arguments = cluster.arguments(name);
+        cluster.kill(&[name]);
+        let with = |flag| [words(&arguments), vec![flag]].concat();
+        assert!(fails(&with("--heartbeat-interval=200")).contains("--election-timeout[600ms] should be at least"));
+        restarted.push(Running::start(&with("--election-timeout=2000")));
+        eventually("all three take a write, whatever their time-outs", || {
+            cluster.creates(master, name);
+            cluster.agree(&format!(r#""name":"{name}""#))
+        });
+    }
+    assert!(shortest_lease().contains("TTL(3s)"));
 }
 
 pub fn words(arguments: &[String]) -> Vec<&str> {
