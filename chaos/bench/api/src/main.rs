@@ -26,7 +26,7 @@ mod watchers;
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::Parser;
-// glibc gives the pages of each large answer back, and the faults for the next one take a tenth of the machine.
+// glibc gives the pages of each large answer back, and the next one would pay for their page faults.
 use keelstone_allocator as _;
 use keelstone_bench::{io, load::Servers, report::Table, Failure, Outcome};
 use keelstone_chaos_bed::isolation;

@@ -1,6 +1,6 @@
 //! Rows of closed loops.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use futures::{future::LocalBoxFuture, FutureExt, StreamExt};
 use keelstone_etcd_api::pb;
@@ -87,13 +87,18 @@ pub async fn connections(cluster: &Cluster, clients: usize) -> Outcome<Vec<Conne
     Ok((0..clients).map(|client| opened[client % opened.len()].clone()).collect())
 }
 
+/// A single client calls the members in turn, as etcd's own does: on one member its rate would depend on who leads.
 fn puts(cluster: &Cluster, length: Duration, clients: usize) -> Measured<'_> {
     async move {
-        let connections = connections(cluster, clients).await?;
+        let connections = connections(cluster, clients.max(cluster.members.len())).await?;
         let value = value(VALUE_BYTES, 0);
-        let clients = connections.into_iter().zip(0..).map(|(connection, seed)| {
-            let (mut numbers, value) = (Numbers::new(seed), value.clone());
-            async move || put(&connection, key(PREFIX, numbers.below(KEYS)), value.clone()).await.map(drop)
+        let clients = (0..clients).map(|client| {
+            let mut own = VecDeque::from_iter(connections.iter().skip(client).step_by(clients).cloned());
+            let (mut numbers, value) = (Numbers::new(client as u64), value.clone());
+            async move || {
+                own.rotate_left(1);
+                put(&own[0], key(PREFIX, numbers.below(KEYS)), value.clone()).await.map(drop)
+            }
         });
         closed(cluster, length, clients.collect()).await
     }
