@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use keelstone_engine::{
     Batch, Column, Direction, Engine, EngineError, Page, RangeRequest, Snapshot, Write, PAGE_BYTES_MAX,
 };
@@ -21,7 +21,11 @@ use tokio::{
     task::block_in_place,
 };
 
-use crate::{constants::SPACE_POLL_INTERVAL, snapshot::RocksSnapshot, RocksOptions};
+use crate::{
+    constants::{PAGE_CHUNK_BYTES, SPACE_POLL_INTERVAL},
+    snapshot::RocksSnapshot,
+    RocksOptions,
+};
 
 /// An [`Engine`] on RocksDB.
 pub struct RocksEngine {
@@ -155,14 +159,14 @@ pub fn read_page<'a>(
     } else {
         iterator.seek_to_last();
     }
-    let mut bytes = 0;
+    let (mut bytes, mut chunk) = (0, BytesMut::new());
     while let Some((key, value)) = iterator.item() {
         if page.pairs.len() >= request.limit || bytes >= PAGE_BYTES_MAX {
             page.more = true;
             return Ok(page);
         }
         bytes += key.len() + value.len();
-        page.pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        page.pairs.push((copy_into(&mut chunk, key), Bytes::copy_from_slice(value)));
         if ascending {
             iterator.next();
         } else {
@@ -171,6 +175,15 @@ pub fn read_page<'a>(
     }
     iterator.status().map_err(error)?;
     Ok(page)
+}
+
+/// Copies `bytes` into the rest of `chunk`, or into a new chunk.
+fn copy_into(chunk: &mut BytesMut, bytes: &[u8]) -> Bytes {
+    if chunk.capacity() < bytes.len() {
+        *chunk = BytesMut::with_capacity(bytes.len().max(PAGE_CHUNK_BYTES));
+    }
+    chunk.extend_from_slice(bytes);
+    chunk.split().freeze()
 }
 
 impl Engine for RocksEngine {

@@ -50,6 +50,7 @@ pub use lease::{LeaseEvent, LeaseInfo, LeaseObserver};
 pub use mvcc::Mvcc;
 pub use options::MvccOptions;
 pub use range_bounds::RangeBounds;
+pub use read::EncodedRange;
 pub use reads::{txn_writes, Reads};
 pub use snapshot::{Installer, Pinned};
 pub use stream::RangeChunks;

@@ -16,7 +16,8 @@ use crate::{
     snapshot::{Installer, Pinned},
     txn,
     watch::{Activity, WatchSpec, Watcher},
-    Applied, AuthStatus, AuthView, Caller, Entry, LeaseInfo, MvccError, MvccOptions, Op, RangeChunks, Reads, Reply,
+    Applied, AuthStatus, AuthView, Caller, EncodedRange, Entry, LeaseInfo, MvccError, MvccOptions, Op, RangeChunks,
+    Reads, Reply,
 };
 
 /// The state machine. Readers never wait for a writer.
@@ -126,7 +127,17 @@ impl Mvcc {
         caller: Option<&Caller>,
         admit: &mut dyn FnMut(usize) -> Result<(), ApiError>,
     ) -> Result<pb::RangeResponse, ApiError> {
-        self.shared.range(request, caller, admit)
+        self.shared.range(request, caller, |view| read::range(view.index(), view.compacted, request, admit))
+    }
+
+    /// As [`Mvcc::range_for`], with the key-values encoded.
+    pub fn encoded_range_for(
+        &self,
+        request: &pb::RangeRequest,
+        caller: Option<&Caller>,
+        admit: &mut dyn FnMut(usize) -> Result<(), ApiError>,
+    ) -> Result<EncodedRange, ApiError> {
+        self.shared.range(request, caller, |view| read::encoded_range(view.index(), view.compacted, request, admit))
     }
 
     /// Answers a txn that only reads from one moment of the store, as its entry in the log would have been answered, if

@@ -99,6 +99,36 @@ pub fn range(
     Ok(pb::RangeResponse { header, kvs, more, count })
 }
 
+/// The answer to a range, for a caller that only sends it on: the key-values are neither decoded nor encoded again.
+#[derive(Debug, Default)]
+pub struct EncodedRange {
+    /// The answer without its key-values.
+    pub response: pb::RangeResponse,
+    /// The key-values in their wire form, which is how they are stored.
+    pub kvs: Vec<Bytes>,
+}
+
+/// As [`range`], with the key-values encoded.
+pub fn encoded_range(
+    index: Index<'_>,
+    compacted: i64,
+    request: &pb::RangeRequest,
+    admit: Admit<'_>,
+) -> Result<EncodedRange, ReadError> {
+    if request.count_only || request.keys_only || is_by_value(request) {
+        let mut response = range(index, compacted, request, admit)?;
+        let kvs = std::mem::take(&mut response.kvs).into_iter().map(|kv| record::encode(&kv)).collect();
+        return Ok(EncodedRange { response, kvs });
+    }
+    check_revision(compacted, index.revision, request.revision)?;
+    let SelectedKeys { keys, count, more } = find(index, request, admit)?;
+    admit(bytes(&keys))?;
+    let response = pb::RangeResponse { header: Some(header(index.revision)), kvs: Vec::new(), more, count };
+    // A record that the disk has damaged must be found here, not by the client.
+    let checked = |record: Bytes| record::decode_kv(record.clone()).map(|_| record);
+    Ok(EncodedRange { response, kvs: records(index, &keys, Ok, checked)? })
+}
+
 /// Asks `admit` for what [`range`] would ask it for, and reads no values. What [`range`] refuses needs no room.
 pub fn admit_range(
     index: Index<'_>,
@@ -202,37 +232,40 @@ pub fn values(
     admit: Admit<'_>,
 ) -> Result<Vec<mvccpb::KeyValue>, ReadError> {
     admit(bytes(found))?;
-    let mut kvs = Vec::with_capacity(found.len());
-    let mut rest = found;
-    while !rest.is_empty() {
-        let (page, next) = rest.split_at(fitting(rest, VALUES_PAGE_BYTES).min(VALUES_PAGE));
-        rest = next;
-        for record in records(index, page)? {
-            kvs.push(record::decode_kv(record)?);
-        }
-    }
-    Ok(kvs)
+    records(index, found, record::decode_kv, record::decode_kv)
 }
 
 fn bytes(found: &[(Bytes, Version)]) -> usize {
     found.iter().map(|(_, version)| version.bytes as usize).sum()
 }
 
-/// The records of several versions: recent ones from memory, all others in one read.
-fn records(index: Index<'_>, page: &[(Bytes, Version)]) -> Result<Vec<Bytes>, ReadError> {
-    let known: Vec<_> = page.iter().map(|(key, version)| index.recent_record(key, version.at)).collect();
-    let unknown = page.iter().zip(&known).filter(|(_, known)| known.is_none());
-    let keys: Vec<_> = unknown.map(|((_, version), _)| record::revision_key(index.generation, version.at)).collect();
-    let mut found = match keys.is_empty() {
-        true => Vec::new(),
-        false => index.rows.get_many(Column::Revisions, &keys)?,
+/// Reads the records of versions in pages: recent ones from memory, all others of a page in one read of the engine.
+fn records<T>(
+    index: Index<'_>,
+    mut versions: &[(Bytes, Version)],
+    from_memory: impl Fn(Bytes) -> Result<T, MvccError>,
+    from_engine: impl Fn(Bytes) -> Result<T, MvccError>,
+) -> Result<Vec<T>, ReadError> {
+    let mut all = Vec::with_capacity(versions.len());
+    while !versions.is_empty() {
+        let (page, rest) = versions.split_at(fitting(versions, VALUES_PAGE_BYTES).min(VALUES_PAGE));
+        versions = rest;
+        let known = index.recent_records(page);
+        let unknown = page.iter().zip(&known).filter(|(_, known)| known.is_none());
+        let keys = Vec::from_iter(unknown.map(|((_, version), _)| record::revision_key(index.generation, version.at)));
+        let mut read = match keys.is_empty() {
+            true => Vec::new(),
+            false => index.rows.get_many(Column::Revisions, &keys)?,
+        }
+        .into_iter();
+        for known in known {
+            all.push(match known {
+                Some(record) => from_memory(record)?,
+                None => from_engine(read.next().flatten().ok_or_else(missing)?)?,
+            });
+        }
     }
-    .into_iter();
-    let record = |known: Option<Bytes>| match known {
-        Some(record) => Ok(record),
-        None => found.next().flatten().ok_or_else(|| missing().into()),
-    };
-    known.into_iter().map(record).collect()
+    Ok(all)
 }
 
 /// How many of the first versions' records are about `bytes_max` together; at least one.

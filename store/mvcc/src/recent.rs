@@ -4,10 +4,10 @@
 
 use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
-    Mutex, MutexGuard, OnceLock, PoisonError,
+    Arc, Mutex, MutexGuard, OnceLock, PoisonError,
 };
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use crate::{
     constants::{RECENT_BYTES_MAX, RECENT_RECORD_BYTES_MAX, RECENT_ROWS_MAX},
@@ -46,11 +46,25 @@ pub struct Recent {
 /// Two slots; the first was used last.
 type Pair = [Slot; 2];
 
+/// A row and its hash. Rows are compared by hash first, because another row's bytes are rarely in the processor's cache.
+#[derive(Clone, Copy)]
+struct Hashed<'a> {
+    row: &'a [u8],
+    hash: u32,
+}
+
+impl<'a> Hashed<'a> {
+    fn new(row: &'a [u8]) -> Self {
+        Self { row, hash: crc32c::crc32c(row) }
+    }
+}
+
 /// Row, version and record lie one behind the other in a buffer that readers share: copying them costs less than
 /// keeping what they came in. Nothing is noted while the row is empty, which no row is.
 #[derive(Default)]
 struct Slot {
-    bytes: Bytes,
+    hash: u32,
+    bytes: Arc<[u8]>,
     row_end: usize,
     version_end: usize,
     /// The revision of the record; without a record, no bytes follow the version.
@@ -58,30 +72,37 @@ struct Slot {
 }
 
 impl Slot {
-    fn is(&self, row: &[u8]) -> bool {
-        !row.is_empty() && self.bytes.get(..self.row_end) == Some(row)
+    fn is(&self, Hashed { row, hash }: Hashed<'_>) -> bool {
+        self.hash == hash && !row.is_empty() && self.bytes[..self.row_end] == *row
     }
 
-    fn set(&mut self, row: &[u8], version: &[u8], record: Option<(Revision, &[u8])>) {
+    fn set(&mut self, Hashed { row, hash }: Hashed<'_>, version: &[u8], record: Option<(Revision, &[u8])>) {
         let (at, record) = record.unwrap_or_default();
-        self.bytes = [row, version, record].concat().into();
-        (self.row_end, self.version_end, self.at) = (row.len(), row.len() + version.len(), at);
+        let (row_end, version_end) = (row.len(), row.len() + version.len());
+        if self.bytes.len() != version_end + record.len() {
+            self.bytes = std::iter::repeat_n(0, version_end + record.len()).collect();
+        }
+        // In place, unless a reader has the old record.
+        let bytes = Arc::make_mut(&mut self.bytes);
+        bytes[..row_end].copy_from_slice(row);
+        bytes[row_end..version_end].copy_from_slice(version);
+        bytes[version_end..].copy_from_slice(record);
+        (self.hash, self.row_end, self.version_end, self.at) = (hash, row_end, version_end, at);
     }
 
     fn clear(&mut self) {
-        self.bytes = Bytes::new();
-        self.row_end = 0;
+        *self = Self::default();
     }
 }
 
 impl Recent {
-    fn pair(&self, row: &[u8]) -> Option<MutexGuard<'_, Pair>> {
-        let pair = &self.pairs.get()?[crc32c::crc32c(row) as usize % (RECENT_ROWS_MAX / 2)];
-        Some(lock(pair))
+    fn pair(&self, row: Hashed<'_>) -> Option<MutexGuard<'_, Pair>> {
+        Some(lock(&self.pairs.get()?[row.hash as usize % (RECENT_ROWS_MAX / 2)]))
     }
 
     /// The pair that has this row, in its first slot.
     fn known(&self, row: &[u8]) -> Option<MutexGuard<'_, Pair>> {
+        let row = Hashed::new(row);
         let mut pair = self.pair(row)?;
         if pair[1].is(row) {
             pair.swap(0, 1);
@@ -105,26 +126,31 @@ impl Recent {
     /// The record of the row's key that was written at `at`.
     pub fn record(&self, row: &[u8], at: Revision) -> Option<Bytes> {
         let [slot, _] = &*self.known(row)?;
-        (slot.at == at && slot.bytes.len() > slot.version_end).then(|| slot.bytes.slice(slot.version_end..))
+        (slot.at == at && slot.bytes.len() > slot.version_end).then(|| {
+            let mut record = Bytes::from_owner(Arc::clone(&slot.bytes));
+            record.advance(slot.version_end);
+            record
+        })
     }
 
     /// Remembers what is being written, and no longer what is being deleted.
     pub fn note(&self, note: &Note<'_>) {
         debug_assert!(!note.row.is_empty(), "no row is empty");
         self.pairs.get_or_init(|| (0..RECENT_ROWS_MAX / 2).map(|_| Mutex::default()).collect());
-        let Some(mut pair) = self.pair(note.row) else { return };
-        if !pair[0].is(note.row) {
+        let row = Hashed::new(note.row);
+        let Some(mut pair) = self.pair(row) else { return };
+        if !pair[0].is(row) {
             pair.swap(0, 1);
         }
-        debug_assert!(!pair[1].is(note.row), "a row has one slot at most");
+        debug_assert!(!pair[1].is(row), "a row has one slot at most");
         let slot = &mut pair[0];
         let others = self.bytes.load(Relaxed).saturating_sub(slot.bytes.len());
         match note.version {
             Some(version) => {
                 let fits = |bytes| bytes <= RECENT_RECORD_BYTES_MAX && others + bytes <= RECENT_BYTES_MAX;
-                slot.set(note.row, version, note.record.filter(|(_, record)| fits(record.len())));
+                slot.set(row, version, note.record.filter(|(_, record)| fits(record.len())));
             }
-            None if slot.is(note.row) => slot.clear(),
+            None if slot.is(row) => slot.clear(),
             None => {}
         }
         self.bytes.store(others + slot.bytes.len(), Relaxed);
@@ -214,6 +240,15 @@ mod tests {
         note(&recent, &row(1), version(6), Some((at(6), row(60))));
         assert_eq!((recent.version(&row(1), 5), recent.record(&row(1), at(5))), (None, None));
         assert_eq!(recent.record(&row(1), at(6)), Some(row(60)));
+    }
+
+    #[test]
+    fn a_record_that_a_reader_holds_is_not_overwritten() {
+        let recent = Recent::default();
+        note(&recent, &row(1), version(5), Some((at(5), row(50))));
+        let held = recent.record(&row(1), at(5));
+        note(&recent, &row(1), version(6), Some((at(6), row(60))));
+        assert_eq!((held, recent.record(&row(1), at(6))), (Some(row(50)), Some(row(60))));
     }
 
     #[test]

@@ -150,18 +150,18 @@ impl Shared {
         }
     }
 
-    /// Reads a range if `caller` may, as of the state that is read.
-    pub fn range(
+    /// Reads the range of `request` if `caller` may, as of the state that is read.
+    pub fn range<T>(
         &self,
         request: &pb::RangeRequest,
         caller: Option<&Caller>,
-        admit: read::Admit<'_>,
-    ) -> Result<pb::RangeResponse, ApiError> {
+        read: impl FnOnce(&View) -> Result<T, read::ReadError>,
+    ) -> Result<T, ApiError> {
         let view = self.view();
         view.auth.check(caller, Access::Read, &request.key, &request.range_end)?;
         if view.is_corrupt() {
             return Err(ApiError::Corrupt);
         }
-        read::range(view.index(), view.compacted, request, admit).map_err(|error| view.refuse(error))
+        read(&view).map_err(|error| view.refuse(error))
     }
 }

@@ -21,7 +21,7 @@ pub const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
 pub const IN_FLIGHT_REQUESTS_MAX: usize = 16_384;
 /// Bytes of requests in flight; the next one is `too many requests`.
 pub const IN_FLIGHT_BYTES_MAX: usize = 256 << 20;
-/// A larger range is sent in frames of about this number of bytes, each encoded when there is room for it in the
+/// A larger range is sent in frames of about this number of bytes, each made when there is room for it in the
 /// connection.
 pub const ANSWER_FRAME_BYTES: usize = 64 << 10;
 /// The first chunk of a streamed range; each may be twice as large as the one before, up to a request's size. So a stream that

@@ -53,6 +53,18 @@ impl Index<'_> {
         self.recent.record(&rows::current(self.generation, key), at)
     }
 
+    /// [`Index::recent_record`] of many versions.
+    pub fn recent_records(&self, versions: &[(Bytes, Version)]) -> Vec<Option<Bytes>> {
+        let mut row = rows::current(self.generation, &[]).to_vec();
+        let head_bytes = row.len();
+        let record = |(key, version): &(Bytes, Version)| {
+            row.truncate(head_bytes);
+            row.extend_from_slice(key);
+            self.recent.record(&row, version.at)
+        };
+        versions.iter().map(record).collect()
+    }
+
     /// Whether the key-value written at `at` can be read or watched once `compacted` is compacted: it is younger,
     /// the last of its key up to there, or a deletion at exactly `compacted`, for watches that start there.
     pub fn survives(&self, at: Revision, kv: &mvccpb::KeyValue, compacted: i64) -> Result<bool, MvccError> {
@@ -67,7 +79,7 @@ impl Index<'_> {
         if let RangeBounds::Key(key) = bounds {
             return Ok(self.at(key, main)?.map(|version| (key.clone(), version)).into_iter().collect());
         }
-        let mut found = Vec::new();
+        let mut found = Vec::with_capacity(max.min(INDEX_PAGE_ROWS));
         let mut gone = if main < self.revision { self.gone_since(bounds, main, max)? } else { BTreeSet::new() };
         self.each_current(bounds, max, |key, version| {
             while let Some(before) = gone.first().filter(|first| **first < key).cloned() {

@@ -82,7 +82,7 @@ pub fn current_bounds(generation: u8, bounds: &RangeBounds) -> Option<(Bytes, By
     Some((start, end))
 }
 
-/// The key in a row of kind current, in memory of its own.
+/// The key in a row of kind current.
 pub fn current_key(row: &Bytes) -> Bytes {
     row.slice(HEAD_BYTES.min(row.len())..)
 }

@@ -142,7 +142,15 @@ impl Pair {
                     assert_eq!(self.apply(Op::Txn(request)), expected.map(Response::Txn));
                 }
             }
-            Step::Range(request) => assert_eq!(self.store.mvcc.range(&request), self.model.range(&request)),
+            Step::Range(request) => {
+                assert_eq!(self.store.mvcc.range(&request), self.model.range(&request));
+                let encoded = self.store.mvcc.encoded_range_for(&request, None, &mut |_| Ok(()));
+                let decoded = encoded.map(|range| pb::RangeResponse {
+                    kvs: range.kvs.into_iter().map(|kv| prost::Message::decode(kv).unwrap()).collect(),
+                    ..range.response
+                });
+                assert_eq!(decoded, self.model.range(&request));
+            }
             Step::Compact(back) => {
                 let revision = self.model.revision - back;
                 let expected = self.model.compact(revision);

@@ -1,7 +1,11 @@
 //! Many keys: counts and pages at any revision are those of the naive model, through cuts and merges of the
 //! buckets that count, crashes at any flush boundary, compaction and a takeover of the older format.
 
-use keelstone_etcd_api::pb::{self, request_op::Request};
+use keelstone_engine::{Batch, Column, Direction, Engine, RangeRequest};
+use keelstone_etcd_api::{
+    pb::{self, request_op::Request},
+    ApiError,
+};
 use keelstone_mvcc::{constants::BUCKET_KEYS_MAX, Op, Response};
 use proptest::prelude::*;
 
@@ -149,4 +153,17 @@ fn a_limited_page_reads_only_its_values() {
     let response = response.unwrap();
     assert_eq!((response.kvs.len(), response.count, response.more), (10, 2_000, true));
     assert!(asked < 20_000, "{asked} bytes for ten values");
+}
+
+#[test]
+fn a_damaged_record_is_in_no_encoded_range() {
+    let store = Store::new();
+    store.put("a", "1");
+    let (column, direction) = (Column::Revisions, Direction::Ascending);
+    let rows = store.engine.range(&RangeRequest { column, start: bytes(""), end: None, direction, limit: 1 });
+    let mut damage = Batch::default();
+    damage.put(column, rows.unwrap().pairs.remove(0).0, bytes("no key-value"));
+    store.engine.write(damage).unwrap();
+    let read = store.reopen().mvcc.encoded_range_for(&range("a", "b"), None, &mut |_| Ok(()));
+    assert_eq!(read.unwrap_err(), ApiError::Corrupt);
 }

@@ -6,11 +6,12 @@ use std::{
     vec,
 };
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use http::{header::CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, Response};
 use hyper::body::{Body as HttpBody, Frame};
-use keelstone_etcd_api::{mvccpb::KeyValue, pb};
-use prost::Message;
+use keelstone_etcd_api::pb;
+use keelstone_mvcc::EncodedRange;
+use prost::{encoding::encode_varint, Message};
 use tonic::{body::Body, Status};
 
 use crate::{
@@ -24,42 +25,41 @@ const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const OK: HeaderValue = HeaderValue::from_static("0");
 
+/// The key of a `RangeResponse`'s `kvs` on the wire: field 2, with a length.
+const KVS_KEY: u8 = 2 << 3 | 2;
+
 /// Answers with a message that is encoded at once.
 pub fn whole(answer: Held<impl Message>) -> Result<Response<Body>, Status> {
     let length = answer.message.encoded_len();
-    at_once(answer, length)
-}
-
-fn at_once(answer: Held<impl Message>, length: usize) -> Result<Response<Body>, Status> {
-    let frame = first_frame(length, length, &answer.message)?;
+    let mut frame = first_frame(length, length)?;
+    answer.message.encode_raw(&mut frame);
     let permit = answer.permit.answered();
     if length <= ANSWER_FRAME_BYTES {
-        return Ok(respond(frame, None, Some(permit)));
+        return Ok(respond(frame.into(), None, Some(permit)));
     }
     // The connection takes the whole frame at once, and keeps it until the client has read it.
-    Ok(respond(Bytes::from_owner(LargeFrame { bytes: frame, _permit: permit }), None, None))
+    Ok(respond(Bytes::from_owner(LargeFrame { bytes: frame.into(), _permit: permit }), None, None))
 }
 
-/// Answers with a range. A large one is encoded while it is sent, so that it is not in memory twice.
-pub fn range(answer: Held<pb::RangeResponse>) -> Result<Response<Body>, Status> {
-    let length = answer.message.encoded_len();
-    if length <= ANSWER_FRAME_BYTES {
-        return at_once(answer, length);
-    }
-    let mut pieces = Pieces::new(answer.message);
-    let first = pieces.next().unwrap_or_default();
-    let frame = first_frame(length, first.encoded_len(), &first)?;
-    Ok(respond(frame, Some(pieces), Some(answer.permit.answered())))
+/// Answers with a range. A large one is copied while it is sent, so that it is not in memory twice.
+pub fn range(answer: Held<EncodedRange>) -> Result<Response<Body>, Status> {
+    let EncodedRange { response: mut last, kvs } = answer.message;
+    let length = last.encoded_len() + kvs.iter().map(field_bytes).sum::<usize>();
+    let first = pb::RangeResponse { header: last.header.take(), ..Default::default() };
+    let mut frame = first_frame(length, length.min(ANSWER_FRAME_BYTES))?;
+    first.encode_raw(&mut frame);
+    let mut pieces = Pieces { kvs: kvs.into_iter(), last };
+    pieces.fill(&mut frame);
+    Ok(respond(frame.into(), Some(pieces), Some(answer.permit.answered())))
 }
 
-/// The prefix of a message of `length` bytes, and the `bytes` of it that are `piece`.
-fn first_frame(length: usize, bytes: usize, piece: &impl Message) -> Result<Bytes, Status> {
+/// The prefix of a message of `length` bytes, with room for `bytes` of the message.
+fn first_frame(length: usize, bytes: usize) -> Result<Vec<u8>, Status> {
     let announced = u32::try_from(length).map_err(|_| Status::resource_exhausted("the answer exceeds 4 GiB"))?;
-    let mut frame = BytesMut::with_capacity(PREFIX_BYTES + bytes);
+    let mut frame = Vec::with_capacity(PREFIX_BYTES + bytes);
     frame.put_u8(0);
     frame.put_u32(announced);
-    piece.encode(&mut frame).map_err(|error| Status::internal(error.to_string()))?;
-    Ok(frame.freeze())
+    Ok(frame)
 }
 
 /// The response that says that the call succeeded.
@@ -69,37 +69,40 @@ fn respond(frame: Bytes, rest: Option<Pieces>, permit: Option<Admitted>) -> Resp
     response
 }
 
-/// A range in messages of about [`ANSWER_FRAME_BYTES`]. Their bytes, one behind the other, are those of the whole: that is
-/// how protobuf merges messages.
+/// The part of a range that is still to be sent.
 struct Pieces {
-    header: Option<pb::ResponseHeader>,
-    kvs: vec::IntoIter<KeyValue>,
-    /// The last message; `None` once it was sent.
-    last: Option<pb::RangeResponse>,
+    kvs: vec::IntoIter<Bytes>,
+    /// The fields that follow the key-values.
+    last: pb::RangeResponse,
 }
 
 impl Pieces {
-    fn new(mut whole: pb::RangeResponse) -> Self {
-        let (header, kvs) = (whole.header.take(), std::mem::take(&mut whole.kvs));
-        Self { header, kvs: kvs.into_iter(), last: Some(whole) }
+    /// Moves key-values into `frame` while they fit, and then what follows them.
+    fn fill(&mut self, frame: &mut Vec<u8>) {
+        while let Some(kv) = self.kvs.as_slice().first() {
+            if frame.len() + field_bytes(kv) > frame.capacity() {
+                return;
+            }
+            frame.put_u8(KVS_KEY);
+            encode_varint(kv.len() as u64, frame);
+            frame.put_slice(kv);
+            self.kvs.next();
+        }
+        std::mem::take(&mut self.last).encode_raw(frame);
+    }
+
+    /// A frame of about [`ANSWER_FRAME_BYTES`], or of one larger key-value.
+    fn next_frame(&mut self) -> Option<Bytes> {
+        let first = self.kvs.as_slice().first()?;
+        let mut frame = Vec::with_capacity(field_bytes(first).max(ANSWER_FRAME_BYTES) + self.last.encoded_len());
+        self.fill(&mut frame);
+        Some(frame.into())
     }
 }
 
-impl Iterator for Pieces {
-    type Item = pb::RangeResponse;
-
-    fn next(&mut self) -> Option<pb::RangeResponse> {
-        let (mut kvs, mut bytes) = (Vec::new(), 0);
-        while bytes < ANSWER_FRAME_BYTES {
-            let Some(kv) = self.kvs.next() else {
-                let last = self.last.take()?;
-                return Some(pb::RangeResponse { header: self.header.take(), kvs, ..last });
-            };
-            bytes += kv.encoded_len();
-            kvs.push(kv);
-        }
-        Some(pb::RangeResponse { header: self.header.take(), kvs, ..Default::default() })
-    }
+/// The bytes that an encoded key-value takes in a `RangeResponse`.
+fn field_bytes(kv: &Bytes) -> usize {
+    size_of_val(&KVS_KEY) + prost::length_delimiter_len(kv.len()) + kv.len()
 }
 
 /// One message, then the trailers.
@@ -134,8 +137,8 @@ impl HttpBody for Answer {
         if let Some(frame) = self.frame.take() {
             return Poll::Ready(Some(Ok(Frame::data(frame))));
         }
-        if let Some(piece) = self.rest.as_mut().and_then(Pieces::next) {
-            return Poll::Ready(Some(Ok(Frame::data(piece.encode_to_vec().into()))));
+        if let Some(frame) = self.rest.as_mut().and_then(Pieces::next_frame) {
+            return Poll::Ready(Some(Ok(Frame::data(frame))));
         }
         if std::mem::replace(&mut self.ended, true) {
             return Poll::Ready(None);
@@ -153,6 +156,7 @@ impl HttpBody for Answer {
 #[cfg(test)]
 mod tests {
     use http_body_util::BodyExt;
+    use keelstone_etcd_api::mvccpb::KeyValue;
 
     use super::*;
     use crate::{constants::IN_FLIGHT_BYTES_MAX, listeners::admission::Admission};
@@ -163,8 +167,13 @@ mod tests {
         pb::RangeResponse { header, kvs: values.iter().map(kv).collect(), more: true, count: 9 }
     }
 
+    fn encoded(mut response: pb::RangeResponse) -> EncodedRange {
+        let kvs = response.kvs.drain(..).map(|kv| kv.encode_to_vec().into()).collect();
+        EncodedRange { response, kvs }
+    }
+
     /// The frames of a range's answer.
-    async fn frames(message: pb::RangeResponse) -> Vec<Bytes> {
+    async fn frames(message: EncodedRange) -> Vec<Bytes> {
         let permit = Admission::default().admit(0).unwrap();
         let mut body = range(Held { message, permit }).unwrap().into_body();
         let mut frames = Vec::new();
@@ -187,11 +196,11 @@ mod tests {
             (vec![full - overhead], 1),
             (vec![full - overhead + 1], 1),
             (vec![full], 2),
-            (vec![full / 2; 10], 6),
-            (vec![1, 3 * full, 1, 1], 2),
+            (vec![full / 3; 10], 5),
+            (vec![1, 3 * full, 1, 1], 3),
         ] {
             let whole = response(&values);
-            let frames = frames(whole.clone()).await;
+            let frames = frames(encoded(whole.clone())).await;
             assert_eq!(frames.len(), count, "{values:?}");
             let bytes = frames.concat();
             assert_eq!(bytes[1..PREFIX_BYTES], u32::try_from(whole.encoded_len()).unwrap().to_be_bytes());
@@ -203,7 +212,8 @@ mod tests {
     async fn the_permit_is_kept_until_the_answer_is_sent() {
         let admission = Admission::default();
         let permit = admission.admit(IN_FLIGHT_BYTES_MAX).unwrap();
-        let mut body = range(Held { message: response(&[ANSWER_FRAME_BYTES; 3]), permit }).unwrap().into_body();
+        let mut body =
+            range(Held { message: encoded(response(&[ANSWER_FRAME_BYTES; 3])), permit }).unwrap().into_body();
         body.frame().await.unwrap().unwrap();
         assert!(admission.admit(1).is_err());
         drop(body);

@@ -5,6 +5,7 @@ use keelstone_etcd_api::{
     pb::{self, kv_server::Kv},
     ApiError,
 };
+use keelstone_mvcc::EncodedRange;
 use tonic::{Request, Response, Status};
 
 use super::{Services, StreamCount};
@@ -17,12 +18,9 @@ use crate::{
 
 /// The unary KV calls, for the fast path, which encodes their responses itself.
 impl Services {
-    pub(super) async fn held_range(
-        &self,
-        request: Request<pb::RangeRequest>,
-    ) -> Result<Held<pb::RangeResponse>, Status> {
+    pub(super) async fn held_range(&self, request: Request<pb::RangeRequest>) -> Result<Held<EncodedRange>, Status> {
         let (credentials, request) = Credentials::split(request);
-        let answer = self.unary(Method::Range, &credentials, self.member.range(request, &credentials)).await?;
+        let answer = self.unary(Method::Range, &credentials, self.member.encoded_range(request, &credentials)).await?;
         Ok(answer.into_inner())
     }
 
@@ -59,7 +57,9 @@ fn with_permit<T>(answer: Held<T>) -> Response<T> {
 #[tonic::async_trait]
 impl Kv for Services {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        self.held_range(request).await.map(with_permit)
+        let (credentials, request) = Credentials::split(request);
+        let answer = self.unary(Method::Range, &credentials, self.member.range(request, &credentials)).await?;
+        Ok(with_permit(answer.into_inner()))
     }
 
     type RangeStreamStream = Pin<Box<dyn Stream<Item = Result<pb::RangeStreamResponse, Status>> + Send>>;

@@ -5,7 +5,7 @@ use keelstone_env::{
     fault::{self, Point},
 };
 use keelstone_etcd_api::{pb, ApiError};
-use keelstone_mvcc::{check, txn_writes, Mvcc, Op, Reads, Response};
+use keelstone_mvcc::{check, txn_writes, Caller, EncodedRange, Mvcc, Op, Reads, Response};
 use keelstone_raft::RaftError;
 use prost::Message;
 
@@ -19,6 +19,8 @@ use crate::{
 
 /// Reserves memory before a response grows by that many bytes.
 type Admit<'a> = &'a mut dyn FnMut(usize) -> Result<(), ApiError>;
+/// Reads a range from the state machine.
+type Range<T> = fn(&Mvcc, &pb::RangeRequest, Option<&Caller>, Admit<'_>) -> Result<T, ApiError>;
 
 impl Member {
     /// Serves a Range; linearizable unless `serializable`.
@@ -27,6 +29,28 @@ impl Member {
         request: pb::RangeRequest,
         credentials: &Credentials,
     ) -> Result<Held<pb::RangeResponse>, RaftError> {
+        let mut answer = self.range_by(Mvcc::range_for, request, credentials).await?;
+        self.fill_header(&mut answer.message.header);
+        Ok(answer)
+    }
+
+    /// As [`Member::range`], with the key-values encoded.
+    pub(crate) async fn encoded_range(
+        &self,
+        request: pb::RangeRequest,
+        credentials: &Credentials,
+    ) -> Result<Held<EncodedRange>, RaftError> {
+        let mut answer = self.range_by(Mvcc::encoded_range_for, request, credentials).await?;
+        self.fill_header(&mut answer.message.response.header);
+        Ok(answer)
+    }
+
+    async fn range_by<T: Send + 'static>(
+        &self,
+        range: Range<T>,
+        request: pb::RangeRequest,
+        credentials: &Credentials,
+    ) -> Result<Held<T>, RaftError> {
         check::range(&request)?;
         let permit = self.admit(request.encoded_len())?;
         let is_early = bug::planted(Bug::EarlyPermission);
@@ -39,10 +63,8 @@ impl Member {
         fault::pause(Point::RangeRead).await;
         let caller = if is_early { None } else { self.caller(credentials)? };
         let is_long = !request.range_end.is_empty();
-        let read = move |mvcc: &Mvcc, admit: Admit<'_>| mvcc.range_for(&request, caller.as_ref(), admit);
-        let mut answer = self.read(permit, is_long, read).await?;
-        self.fill_header(&mut answer.message.header);
-        Ok(answer)
+        let read = move |mvcc: &Mvcc, admit: Admit<'_>| range(mvcc, &request, caller.as_ref(), admit);
+        Ok(self.read(permit, is_long, read).await?)
     }
 
     /// Answers a txn that only reads without the log, as etcd does; linearizable unless all that it reads is
