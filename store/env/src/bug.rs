@@ -5,16 +5,19 @@
 
 use std::cell::Cell;
 
-/// Declares [`Bug`], its ids and its groups from one table.
+/// Declares an enumeration of bugs, its ids and its groups from one table.
 macro_rules! bugs {
-    ($($(#[$group_doc:meta])* $group:ident { $($(#[$doc:meta])* $bug:ident = $id:literal,)* })*) => {
-        /// A bug as it was, or its effect at the nearest seam of ours.
+    (
+        $(#[$about:meta])* enum $name:ident;
+        $($(#[$group_doc:meta])* $group:ident { $($(#[$doc:meta])* $bug:ident = $id:literal,)* })*
+    ) => {
+        $(#[$about])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Bug {
+        pub enum $name {
             $($($(#[$doc])* $bug,)*)*
         }
 
-        impl Bug {
+        impl $name {
             pub const ALL: &[Self] = &[$($(Self::$bug,)*)*];
             $($(#[$group_doc])* pub const $group: &[Self] = &[$(Self::$bug,)*];)*
 
@@ -29,6 +32,8 @@ macro_rules! bugs {
 }
 
 bugs! {
+    /// A bug as it was, or its effect at the nearest seam of ours.
+    enum Bug;
     /// Known bugs of other systems and of earlier releases.
     KNOWN {
         /// etcd 13766: the applied index becomes durable apart from the data.
@@ -141,19 +146,95 @@ bugs! {
     }
 }
 
+bugs! {
+    /// A bug in a cluster's life cycle. [`Bug`] is exhaustive, so it cannot take these.
+    #[non_exhaustive]
+    enum LifecycleBug;
+    /// Bugs of backups and restores.
+    OF_RESTORES {
+        /// A restore to a time takes the copy that ends last, even if its master was down at that time.
+        LatestCopy = "latest-copy",
+        /// A restore to a time also replays the writes after that time.
+        LateRestore = "late-restore",
+        /// A master's start replaces the encryption keys in the record with its own.
+        ForgottenKey = "forgotten-key",
+        /// A StorageVersionMigration does not rewrite an unchanged object.
+        IdleMigration = "idle-migration",
+        /// Every restore of one backup starts at the same revision.
+        FixedEpoch = "fixed-epoch",
+        /// A restored master does not stop the members of the cluster that it replaces.
+        SurvivingCluster = "surviving-cluster",
+        /// An informer ignores a listed object whose resourceVersion is lower than the cached one.
+        IgnoredRelist = "ignored-relist",
+    }
+    /// Bugs of credentials.
+    OF_CREDENTIALS {
+        /// Removing a machine does not revoke its certificates.
+        UnrevokedMachine = "unrevoked-machine",
+        /// A rotation keeps the secrets with which machines ask for new certificates.
+        LastingSecret = "lasting-secret",
+        /// A rotation never stops trusting the old CA.
+        LastingCa = "lasting-ca",
+    }
+    /// Bugs of `keelstone status`.
+    OF_STATUS {
+        /// The status does not test whether writes succeed.
+        UntestedWrites = "untested-writes",
+        /// The status does not compare the masters' settings.
+        UncomparedSettings = "uncompared-settings",
+        /// The status does not compare the masters' clocks.
+        UncomparedClocks = "uncompared-clocks",
+    }
+    /// Bugs that take months to show.
+    OF_YEARS {
+        /// Certificates are never renewed.
+        NoRenewal = "no-renewal",
+        /// Old backups are never deleted.
+        LastingBackups = "lasting-backups",
+    }
+}
+
+impl LifecycleBug {
+    /// As [`plant`].
+    pub fn plant(self) -> Planted {
+        PLANTED.set(Some(Switch::Lifecycle(self)));
+        Planted(())
+    }
+
+    /// As [`planted`].
+    #[inline(always)]
+    pub fn is_planted(self) -> bool {
+        Switch::Lifecycle(self).is_on()
+    }
+}
+
 impl Bug {
     pub fn by_id(id: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|bug| bug.id() == id)
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Switch {
+    Bug(Bug),
+    Lifecycle(LifecycleBug),
+}
+
+impl Switch {
+    #[inline(always)]
+    fn is_on(self) -> bool {
+        // A thread that is ending has no thread-local values any more.
+        cfg!(debug_assertions) && PLANTED.try_with(Cell::get) == Ok(Some(self))
+    }
+}
+
 thread_local! {
-    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+    static PLANTED: Cell<Option<Switch>> = const { Cell::new(None) };
 }
 
 /// From now on this thread runs with `bug`, until the guard is dropped.
 pub fn plant(bug: Bug) -> Planted {
-    PLANTED.set(Some(bug));
+    PLANTED.set(Some(Switch::Bug(bug)));
     Planted(())
 }
 
@@ -169,8 +250,7 @@ impl Drop for Planted {
 /// Whether the simulation has planted `bug` on this thread; never true outside of the simulation.
 #[inline(always)]
 pub fn planted(bug: Bug) -> bool {
-    // A thread that is ending has no thread-local values any more.
-    cfg!(debug_assertions) && PLANTED.try_with(Cell::get) == Ok(Some(bug))
+    Switch::Bug(bug).is_on()
 }
 
 /// Declares the released `Defect` and `PutIn` of a crate as forwards to these bugs.
@@ -225,6 +305,9 @@ mod tests {
         assert!(planted(Bug::ListRewinds) && !planted(Bug::WatchGoesBack));
         drop(guard);
         assert!(!planted(Bug::ListRewinds));
+        let _guard = LifecycleBug::FixedEpoch.plant();
+        assert!(LifecycleBug::FixedEpoch.is_planted() && !LifecycleBug::LatestCopy.is_planted());
+        assert!(!Bug::ALL.iter().copied().any(planted));
     }
 
     #[test]

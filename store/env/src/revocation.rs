@@ -82,13 +82,15 @@ impl Revocations {
     }
 
     /// Whether a certificate of the chain is revoked.
-    pub(crate) fn covers<'a>(&self, chain: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> bool {
+    #[doc(hidden)]
+    pub fn covers<'a>(&self, chain: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> bool {
         let revoked = self.0.borrow();
         !revoked.0.is_empty() && revoked.has_any(&serials(chain))
     }
 
     /// The same connection, whose reads and writes fail once a certificate of the chain is revoked.
-    pub(crate) fn guard(&self, io: BoxedIo, chain: &[CertificateDer<'_>]) -> BoxedIo {
+    #[doc(hidden)]
+    pub fn guard(&self, io: BoxedIo, chain: &[CertificateDer<'_>]) -> BoxedIo {
         let serials = serials(chain);
         let revocation = || {
             let (mut lists, serials) = (self.0.clone(), serials.clone());
