@@ -1,8 +1,10 @@
 //! The status of a cluster, as `/statusz/cluster` and `keelstone status -o json` have it.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use crate::{constants::NODES_NAMED_MAX, problems, Problem, Report};
+use crate::{agreement, constants::NODES_NAMED_MAX, nodes, problems, NodeFacts, Problem, Reason, Report};
 
 /// What one master has found out by asking all members of the store.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +17,7 @@ pub struct Observation {
     pub masters: Vec<Master>,
 }
 
-/// What has made the cluster, which decides the commands that mend it.
+/// What has made the cluster, which decides the commands that fix it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Installation {
     /// `keelstone up`, with its folder.
@@ -56,6 +58,17 @@ pub enum Health {
     Unavailable,
 }
 
+impl Health {
+    /// The exit code of `keelstone status`.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Self::Healthy => 0,
+            Self::Degraded => 3,
+            Self::Unavailable => 4,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -72,6 +85,15 @@ pub struct Master {
     pub alarms: Vec<String>,
     /// `None` if it does not answer, or is of a release without reports.
     pub report: Option<Report>,
+    /// How far its clock is ahead of the observer's, at least; negative if it is behind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_offset_ms: Option<i64>,
+    /// Why the observer's call to it failed, unless by a time-out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The id of another cluster, one of whose members answers at its address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_cluster: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +141,7 @@ impl ClusterStatus {
         let (scheduler_leader, controllers_leader) = (holder(|r| r.leads_scheduler), holder(|r| r.leads_controllers));
         let mut status = Self {
             observer,
+            health: Health::Healthy,
             spare_failures,
             store_leader,
             scheduler_leader,
@@ -126,9 +149,34 @@ impl ClusterStatus {
             masters,
             ..Self::default()
         };
-        status.problems = problems::of_masters(&status, &installation);
-        status.health = status.problems.iter().map(|problem| problem.reason.health()).max().unwrap_or(Health::Healthy);
+        status.add(problems::of_masters(&status, &installation));
+        status.add(agreement::problems(&status));
         status
+    }
+
+    /// Chooses among the views of several servers, and returns the index of the chosen one with its status. That has the
+    /// problem `TwoClusters` if the views are not all of one cluster.
+    pub fn best_of(views: &[Self]) -> Option<(usize, Self)> {
+        // Of equal views the worse one knows more: only a master's own write test is current.
+        let (index, best) = views.iter().enumerate().max_by_key(|(_, view)| (view.rank(), view.health))?;
+        let mut best = best.clone();
+        if best.problems.iter().all(|problem| problem.reason != Reason::TwoClusters) {
+            best.add(agreement::of_views(views));
+        }
+        Some((index, best))
+    }
+
+    fn add(&mut self, problems: impl IntoIterator<Item = Problem>) {
+        self.problems.extend(problems);
+        self.problems.sort_by_key(|problem| problem.reason);
+        // The health may come from a newer release, by a problem that this one does not know.
+        self.health = self.problems.iter().map(|problem| problem.reason.health()).fold(self.health, Health::max);
+    }
+
+    /// Adds the problems of Nodes other than their readiness. `recorded` has the machines of the cluster's record, if it
+    /// has one.
+    pub fn check_nodes(&mut self, all: &[NodeFacts], recorded: Option<&BTreeSet<String>>) {
+        self.add(nodes::problems(all, recorded));
     }
 
     /// Adds the nodes, each by its name and whether it is ready.
@@ -141,20 +189,14 @@ impl ClusterStatus {
                 nodes.not_ready.push(name.to_owned());
             }
         }
-        if let Some(problem) = problems::of_nodes(&nodes) {
-            self.health = self.health.max(problem.reason.health());
-            self.problems.push(problem);
-        }
+        self.add(nodes::not_ready(&nodes));
         self.nodes = Some(nodes);
     }
 
     /// Adds the faults that `keelstone fault` has injected.
     pub fn add_faults(&mut self, faults: &[impl ToString], installation: &Installation) {
         let faults: Vec<_> = faults.iter().map(ToString::to_string).collect();
-        if let Some(problem) = problems::of_faults(&faults, installation) {
-            self.health = self.health.max(problem.reason.health());
-            self.problems.insert(0, problem);
-        }
+        self.add(problems::of_faults(&faults, installation));
     }
 
     /// Of the views of several masters, the one with the greatest rank is the nearest to the truth: it is from the side of

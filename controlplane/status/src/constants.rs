@@ -12,5 +12,10 @@ pub const UPLOAD_AGE_S_MAX: u64 = 3_600;
 /// one is renewed when a third is left.
 pub const CERTIFICATE_LEFT_S_MIN: i64 = 30 * 86_400;
 pub const CERTIFICATE_LEFT_PERCENT_MIN: i64 = 20;
-/// Of more nodes that are not ready, the rest are only counted.
+/// Two masters' clocks may differ by this much.
+pub const CLOCK_OFFSET_MS_MAX: u64 = 5_000;
+/// A master does not count as able to write while its test write has waited longer. It is less than the time that a master
+/// takes for a status, so that a write which hangs shows in the first one.
+pub const WRITE_WAIT_MS_MAX: u64 = 700;
+/// Of more nodes with one problem, the rest are only counted.
 pub const NODES_NAMED_MAX: usize = 10;

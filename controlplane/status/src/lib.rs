@@ -2,15 +2,19 @@
 //!
 //! Pure. The masters, `keelstone status` and the dashboard all show what this crate decides.
 
+mod agreement;
 mod changes;
 mod cluster;
+mod commands;
 pub mod constants;
+mod nodes;
 mod problems;
 mod report;
 mod text;
 
 pub use changes::{Change, Changes};
 pub use cluster::{ClusterStatus, Health, Installation, Master, Nodes, Observation, Role};
+pub use nodes::NodeFacts;
 pub use problems::{Problem, Reason};
-pub use report::{Backup, Certificate, Report};
+pub use report::{Backup, Certificate, Report, WriteTest};
 pub use text::table;

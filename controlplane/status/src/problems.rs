@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    commands::shell_word,
     constants::{
         BACKUP_AGE_S_MAX, CERTIFICATE_LEFT_PERCENT_MIN, CERTIFICATE_LEFT_S_MIN, DISK_FREE_BYTES_MIN, LAG_ENTRIES_MAX,
-        QUOTA_PERCENT_MAX, UPLOAD_AGE_S_MAX,
+        QUOTA_PERCENT_MAX, UPLOAD_AGE_S_MAX, WRITE_WAIT_MS_MAX,
     },
     text::{bytes, ends, period},
-    Backup, ClusterStatus, Health, Installation, Master, Nodes, Report,
+    Backup, ClusterStatus, Health, Installation, Master, Report, WriteTest,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,18 +28,27 @@ pub struct Problem {
 pub enum Reason {
     /// Before all others, because it is their likely cause.
     FaultInjected,
+    TwoClusters,
     QuorumLost,
     NoLeader,
     NetworkTooSlow,
     StoreFull,
+    WritesFailing,
     StateDiffers,
     MasterLost,
+    MasterCannotWrite,
+    MasterNotReady,
+    SettingsDiffer,
+    ClocksDiffer,
     MasterBehind,
     StoreNearlyFull,
     DiskNearlyFull,
     BackupFailing,
     UploadFailing,
     CertificateEnding,
+    PodRangesOverlap,
+    NodesNotRecorded,
+    NodesUnderPressure,
     NodesNotReady,
     /// A problem that only a newer release knows.
     #[serde(other)]
@@ -48,7 +58,9 @@ pub enum Reason {
 impl Reason {
     pub(crate) fn health(self) -> Health {
         match self {
-            Self::QuorumLost | Self::NoLeader | Self::NetworkTooSlow | Self::StoreFull => Health::Unavailable,
+            Self::QuorumLost | Self::NoLeader | Self::NetworkTooSlow | Self::StoreFull | Self::WritesFailing => {
+                Health::Unavailable
+            }
             _ => Health::Degraded,
         }
     }
@@ -65,8 +77,48 @@ pub(crate) fn of_masters(status: &ClusterStatus, installation: &Installation) ->
             of_report(&master.name, report, installation, &mut add);
         }
     }
-    problems.sort_by_key(|problem| problem.reason);
+    // Otherwise the cause of failed writes and of masters that are not ready is already named.
+    if problems.iter().all(|problem| problem.reason.health() != Health::Unavailable) {
+        problems.extend(of_writes(status, installation));
+        problems.extend(status.masters.iter().filter_map(|master| of_readiness(master, installation)));
+    }
     problems
+}
+
+fn of_writes(status: &ClusterStatus, installation: &Installation) -> Vec<Problem> {
+    // A learner accepts no writes.
+    let voters = status.masters.iter().filter(|master| master.votes);
+    let tests: Vec<(&Master, &WriteTest)> =
+        voters.filter_map(|master| Some((master, master.report.as_ref()?.write_test.as_ref()?))).collect();
+    let failure = |test: &WriteTest| {
+        let is_late = test.waiting_ms > WRITE_WAIT_MS_MAX;
+        test.error.clone().or_else(|| is_late.then(|| format!("no answer after {} ms", test.waiting_ms)))
+    };
+    let advice = |name: &str| {
+        format!("Free up space on any master whose disk is full (`df -h`). If none is, {}.", installation.log(name))
+    };
+    // Slow writes alone are no outage.
+    let first_error = tests.iter().find_map(|(master, test)| Some((&master.name, test.error.as_ref()?)));
+    if let Some((name, error)) = first_error.filter(|_| tests.iter().all(|(_, test)| failure(test).is_some())) {
+        let message = format!("no master can write; at {name}: {error}");
+        return vec![Problem { reason: Reason::WritesFailing, master: String::new(), message, advice: advice(name) }];
+    }
+    let of_master = |(master, test): &(&Master, &WriteTest)| {
+        let (name, why) = (&master.name, failure(test)?);
+        let message = format!("{name} cannot write: {why}");
+        Some(Problem { reason: Reason::MasterCannotWrite, master: name.clone(), message, advice: advice(name) })
+    };
+    tests.iter().filter_map(of_master).collect()
+}
+
+fn of_readiness(master: &Master, installation: &Installation) -> Option<Problem> {
+    let (name, why) = (&master.name, master.report.as_ref()?.not_ready.as_ref()?);
+    let advice = match why.contains("decrypt") {
+        true => format!("Add the missing key to the --encryption-provider-config of {name}, and restart it."),
+        false => format!("That is normal while it starts or stops. If it lasts, {}.", installation.log(name)),
+    };
+    let message = format!("the API server of {name} is not ready: {why}");
+    Some(Problem { reason: Reason::MasterNotReady, master: name.clone(), message, advice })
 }
 
 fn of_quorum(status: &ClusterStatus, installation: &Installation) -> Option<Problem> {
@@ -97,15 +149,31 @@ type Add<'a> = &'a mut dyn FnMut(Reason, String, String);
 
 fn of_member(master: &Master, spare_failures: i64, installation: &Installation, add: Add) {
     let name = &master.name;
-    if !master.answers() {
+    // Until its first start, a member is known by its peer address. As a learner it is joining.
+    let is_unstarted = name.contains(':');
+    // To start or to replace a master that runs in another cluster would not help.
+    if !master.answers() && master.other_cluster.is_none() && (master.votes || !is_unstarted) {
         let outlook = match spare_failures {
             0 if master.votes => "; one more failure stops the cluster",
             _ => "",
         };
-        // Without a quorum no member can be removed.
-        let advice =
-            installation.start(name) + &if spare_failures < 0 { String::new() } else { installation.replace(name) };
-        add(Reason::MasterLost, format!("{name} does not answer{outlook}"), advice);
+        // These are the words of rustls, for a certificate that this side and that the other side refuses.
+        let tls_error = master.error.as_ref().filter(|error| error.contains("certificate") || error.contains("alert"));
+        // Without a quorum no member can be removed, and the observer may be the one that is wrong.
+        let advice = match (tls_error, spare_failures < 0) {
+            (None, _) if is_unstarted => {
+                "It was added, but has never started. Start the master at that address.".into()
+            }
+            (None, false) => installation.start(name) + &installation.replace(name),
+            (None, true) => installation.start(name),
+            (Some(_), false) => installation.certify(name),
+            (Some(_), true) => format!(
+                "It runs, but the two masters have different CAs or clocks. Run `keelstone status` on {name}: the side \
+                 with a quorum names the master to fix."
+            ),
+        };
+        let cause = tls_error.map(|error| format!(" ({error})")).unwrap_or_default();
+        add(Reason::MasterLost, format!("{name} does not answer{cause}{outlook}"), advice);
     }
     if master.lag > LAG_ENTRIES_MAX {
         let advice = format!(
@@ -147,7 +215,8 @@ fn of_report(name: &str, report: &Report, installation: &Installation, add: Add)
         );
     }
     if let Some(free) = report.disk_free_bytes.filter(|free| *free < used.max(DISK_FREE_BYTES_MIN)) {
-        let advice = format!("Make room on {name}; `df -h` there shows the disk. A master ends when its disk is full.");
+        let advice =
+            format!("Free up space on {name}; `df -h` there shows the disk. A master cannot write to a full disk.");
         add(Reason::DiskNearlyFull, format!("the disk of {name} has {} free", bytes(free)), advice);
     }
     for (reason, what, backup, age_s_max) in [
@@ -180,17 +249,6 @@ fn fault_of(backup: &Backup, uptime_s: u64, age_s_max: u64) -> Option<String> {
     }
 }
 
-pub(crate) fn of_nodes(nodes: &Nodes) -> Option<Problem> {
-    let (first, count) = (nodes.not_ready.first()?, nodes.count - nodes.ready);
-    let more = if count > nodes.not_ready.len() { ", ..." } else { "" };
-    Some(Problem {
-        reason: Reason::NodesNotReady,
-        master: String::new(),
-        message: format!("{count} of {} nodes not ready: {}{more}", nodes.count, nodes.not_ready.join(", ")),
-        advice: format!("`kubectl describe node {first}` shows why."),
-    })
-}
-
 pub(crate) fn of_faults(faults: &[String], installation: &Installation) -> Option<Problem> {
     let Installation::Up(dir) = installation else { return None };
     (!faults.is_empty()).then(|| Problem {
@@ -199,39 +257,4 @@ pub(crate) fn of_faults(faults: &[String], installation: &Installation) -> Optio
         message: format!("injected by hand: {}", faults.join("; ")),
         advice: format!("`keelstone fault heal --dir {}` ends that, and the problems that it causes.", shell_word(dir)),
     })
-}
-
-impl Installation {
-    fn start(&self, name: &str) -> String {
-        match self {
-            Self::Up(dir) => format!("`keelstone up --dir {}` starts it.", shell_word(dir)),
-            Self::Init | Self::Other => format!("On {name}, run `systemctl start keelstone-server`."),
-        }
-    }
-
-    fn replace(&self, name: &str) -> String {
-        let name = shell_word(name);
-        match self {
-            Self::Up(_) => String::new(),
-            Self::Init => format!(
-                " If it is lost for good: on another master `keelstone remove {name}`, then let a new one join."
-            ),
-            Self::Other => format!(" If it is lost for good: `keelstone store member replace {name}`."),
-        }
-    }
-
-    fn log(&self, name: &str) -> String {
-        match self {
-            Self::Up(dir) => format!("read `tail {}`", shell_word(&format!("{dir}/logs/{name}.log"))),
-            Self::Init | Self::Other => format!("read `journalctl -u keelstone-server` on {name}"),
-        }
-    }
-}
-
-/// People paste these commands into a shell.
-fn shell_word(text: &str) -> String {
-    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
 }

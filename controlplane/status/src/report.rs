@@ -1,5 +1,7 @@
 //! What a master says of itself. Masters of different releases read each other's reports, so every field has a default.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Durations are by the reporting master's own clock, so that a skewed clock elsewhere raises no alarm.
@@ -27,6 +29,28 @@ pub struct Report {
     /// The backup folder, and its copy in a bucket.
     pub backup: Option<Backup>,
     pub upload: Option<Backup>,
+    /// The id of the store's cluster, in hexadecimal. Release 0.2.0 lacks this and the following fields.
+    pub cluster_id: Option<String>,
+    /// Its wall clock, in milliseconds since 1970.
+    pub unix_ms: Option<i64>,
+    /// Why its `/readyz` fails.
+    pub not_ready: Option<String>,
+    pub write_test: Option<WriteTest>,
+    /// The settings that must be the same on all masters, by their flags; secret and long ones as digests.
+    pub settings: BTreeMap<String, String>,
+    /// The ids of the keys whose service account tokens it accepts. It signs with the first.
+    pub token_keys: Vec<String>,
+}
+
+/// The outcome of a write that goes through the store's log and changes nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WriteTest {
+    /// Of the last one that has finished.
+    pub error: Option<String>,
+    /// How long the one in progress has waited.
+    pub waiting_ms: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,4 +68,12 @@ pub struct Backup {
     /// Since it was last complete; `None` if it has not been since the master's start.
     pub age_seconds: Option<u64>,
     pub error: Option<String>,
+}
+
+impl Backup {
+    /// `complete_unix_ms` is when it was last complete, or 0.
+    pub fn new(complete_unix_ms: u64, now_unix_s: i64, error: Option<String>) -> Self {
+        let age_s = now_unix_s.unsigned_abs().saturating_sub(complete_unix_ms / 1_000);
+        Self { age_seconds: (complete_unix_ms > 0).then_some(age_s), error }
+    }
 }

@@ -41,6 +41,62 @@ fn reasons(changes: Value) -> Vec<Reason> {
     status(Installation::Other, "m1", masters).problems.iter().map(|problem| problem.reason).collect()
 }
 
+fn disagreeing() -> ClusterStatus {
+    let settings =
+        |range: &str, keys: &str| json!({"service-cluster-ip-range": range, "encryption-provider-config": keys});
+    let usual = json!({"settings": settings("10.96.0.0/16", "digest 1"), "tokenKeys": ["a"]});
+    let odd = json!({"settings": settings("10.43.0.0/16", "digest 2"), "tokenKeys": ["b"], "notReady": "cannot decrypt",
+        "writeTest": {"waitingMs": 800}});
+    let mut masters = vec![master("m1", usual.clone()), master("m2", usual), master("m3", odd), down("m4"), down("m5")];
+    for (master, offset_ms) in masters.iter_mut().zip([0, 0, 3 * 3_600_000]) {
+        master.clock_offset_ms = Some(offset_ms);
+    }
+    masters[3].error = Some("invalid peer certificate: UnknownIssuer".into());
+    masters[4].other_cluster = Some("5eed".into());
+    status(Installation::Init, "m1", masters)
+}
+
+fn with_full_disks() -> ClusterStatus {
+    let full = json!({"diskFreeBytes": 0, "writeTest": {"error": "etcdserver: mvcc: database space exceeded"}});
+    status(Installation::Init, "m2", vec![master("m2", full)])
+}
+
+fn with_odd_nodes() -> ClusterStatus {
+    let node = |name: &str, range: &str| {
+        let mut node = NodeFacts::default();
+        (node.name, node.pod_ranges) = (name.into(), vec![range.parse().unwrap()]);
+        node
+    };
+    let mut nodes = [node("w1", "10.88.1.0/24"), node("w2", "10.88.2.0/24"), node("w3", "10.88.2.0/24")];
+    nodes[0].pressures.push("DiskPressure".into());
+    let mut status = without("m1", &[]);
+    status.check_nodes(&nodes, Some(&["w1".into(), "w3".into()].into()));
+    status
+}
+
+#[test]
+fn the_views_of_two_clusters_are_told_apart() {
+    let view = |names: &[&str], id: Option<&str>| {
+        let masters = names.iter().map(|name| master(name, json!({"clusterId": id}))).collect();
+        let (observer, leader) = (names[0].to_owned(), Some(names[0].to_owned()));
+        ClusterStatus::of(Observation { observer, installation: Installation::Init, leader, masters })
+    };
+    let health = |other| ClusterStatus::best_of(&[view(&["m1", "m2"], Some("a")), other]).unwrap().1.health;
+    assert_eq!([Some("a"), None].map(|id| health(view(&["m2", "m1"], id))), [Health::Healthy; 2]);
+    assert_eq!([view(&["m2", "m1"], Some("b")), view(&["m3"], None)].map(health), [Health::Degraded; 2]);
+}
+
+#[test]
+fn a_master_that_joins_is_no_problem_and_its_address_is_no_name() {
+    let problems = |votes: bool| {
+        let mut added = down("10.0.0.13:2380");
+        added.votes = votes;
+        status(Installation::Init, "m1", vec![master("m1", json!({})), master("m2", json!({})), added]).problems
+    };
+    assert_eq!(problems(false), []);
+    assert!(!problems(true)[0].advice.contains("10.0.0.13"));
+}
+
 #[test]
 fn the_text_names_each_problem_and_its_next_command() {
     let mut healthy = without("m1", &[]);
@@ -59,7 +115,8 @@ fn the_text_names_each_problem_and_its_next_command() {
     slow.add_faults(&["packets from m1 to m2 take 300 ms longer"], &Installation::Up("run".into()));
     let all =
         [healthy, without("m2", &["m1"]), without("m1", &["m1"]), without("m2", &["m1", "m3"]), ailing, full, slow];
-    let text = all.map(|status| status.to_string()).join("\n===\n\n");
+    let all = [all.to_vec(), vec![disagreeing(), with_full_disks(), with_odd_nodes()]].concat();
+    let text = all.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n===\n\n");
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/status.txt");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(file, &text).unwrap();
