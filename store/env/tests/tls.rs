@@ -2,7 +2,7 @@
 #![cfg(not(madsim))]
 #![allow(clippy::disallowed_methods, reason = "openssl writes real files")]
 
-use std::{fs, io, process::Command, sync::Arc};
+use std::{fs, io, process::Command, sync::Arc, time::Duration};
 
 use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor, TlsConnector, TlsFiles, TlsVersion, TLS_FILES_INTERVAL};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -294,5 +294,71 @@ async fn a_revoked_certificate_is_refused_also_in_a_resumed_session_and_its_conn
         assert_eq!(meet(&*server, false, &*ann()).await, Seen::Refused);
         change("").await;
         assert_eq!(meet(&*server, false, &*ann()).await, Seen::User("ann".into()));
+    }
+}
+
+#[tokio::test]
+async fn only_a_valid_ca_that_may_sign_vouches_for_others() {
+    let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(Env::os().unix_time_s().cast_unsigned());
+    let day = Duration::from_secs(86_400);
+    let ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let (signs, other) = (rcgen::KeyUsagePurpose::KeyCertSign, rcgen::KeyUsagePurpose::DigitalSignature);
+    let cases = [
+        ("a CA", ca, vec![signs], now - day, None),
+        ("a CA without usages", ca, vec![], now - day, None),
+        ("a CA for other usages", ca, vec![other], now - day, Some("UnknownIssuer")),
+        ("CA:FALSE", rcgen::IsCa::ExplicitNoCa, vec![], now - day, Some("UnknownIssuer")),
+        ("no basic constraints", rcgen::IsCa::NoCa, vec![], now - day, Some("UnknownIssuer")),
+        ("an expired CA", ca, vec![signs], now - 3 * day, Some("Expired")),
+        ("a future CA", ca, vec![signs], now + day, Some("NotValidYet")),
+    ];
+    let own = rcgen::generate_simple_self_signed(["server".to_owned()]).unwrap();
+    let own = (own.cert.pem(), own.signing_key.serialize_pem());
+    for (what, is_ca, key_usages, not_before, refusal) in cases {
+        let mut params = rcgen::CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "issuer");
+        (params.is_ca, params.key_usages) = (is_ca, key_usages);
+        (params.not_before, params.not_after) = (not_before, not_before + 2 * day);
+        let (issuer_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+        let bundle = params.self_signed(&issuer_key).unwrap().pem();
+        let leaf = rcgen::CertificateParams::new(["server".to_owned()]).unwrap();
+        let leaf = (leaf.signed_by(&key, &rcgen::Issuer::new(params, issuer_key)).unwrap().pem(), key.serialize_pem());
+
+        let serving = |(certificate, key), client_ca| ServerTls { certificate, key, client_ca, ..ServerTls::default() };
+        let as_client = ClientTls { ca: own.0.clone(), identity: Some(leaf.clone()), alpn: Vec::new() };
+        let as_server = ClientTls { ca: bundle.clone(), identity: None, alpn: Vec::new() };
+        for (server, client) in [(serving(own.clone(), Some(bundle)), as_client), (serving(leaf, None), as_server)] {
+            let ((server, client), (near, far)) = (sides(&server, &client), tokio::io::duplex(1 << 16));
+            let met = tokio::join!(server.accept(Box::new(far)), client.connect(Box::new(near), "server"));
+            let said = [met.0.err(), met.1.err()].into_iter().flatten().map(|e| format!("{e:?}")).collect::<String>();
+            assert!(refusal.map_or(said.is_empty(), |refusal| said.contains(refusal)), "{what}: {said}");
+        }
+    }
+}
+
+/// A resumed session would go on after the certificate has expired.
+#[tokio::test]
+async fn a_port_that_verifies_clients_in_the_handshake_resumes_no_session() {
+    let [own, ann] = ["server", "ann"].map(|name| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap());
+    for version in VERSIONS {
+        let (certificate, key) = (own.cert.pem(), own.signing_key.serialize_pem());
+        let (client_ca, only_version) = (Some(ann.cert.pem()), Some(version));
+        let server = ServerTls { certificate, key, client_ca, only_version, ..ServerTls::default() };
+        let server = Env::os().tls().server(&server).unwrap();
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(own.cert.der().clone()).unwrap();
+        let key = PrivateKeyDer::try_from(ann.signing_key.serialize_der()).unwrap();
+        let client = rustls::ClientConfig::builder().with_root_certificates(roots);
+        let client = client.with_client_auth_cert(vec![ann.cert.der().clone()], key).unwrap();
+        let client = tokio_rustls::TlsConnector::from(Arc::new(client));
+        for _ in 0..2 {
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let met = tokio::join!(server.accept(Box::new(far)), client.connect("server".try_into().unwrap(), near));
+            let (mut accepted, mut connected) = (met.0.unwrap(), met.1.unwrap());
+            accepted.io.write_u8(1).await.unwrap();
+            accepted.io.flush().await.unwrap();
+            connected.read_u8().await.unwrap();
+            assert_eq!(connected.get_ref().1.handshake_kind(), Some(rustls::HandshakeKind::Full), "{version:?}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::{io, sync::Arc};
 use async_trait::async_trait;
 use rustls::{
     client::danger::ServerCertVerifier,
+    server::NoServerSessionStorage,
     sign::{CertifiedKey, SingleCertAndKey},
     ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
 };
@@ -53,7 +54,6 @@ fn server(config: &ServerTls, revocations: Option<&Revocations>) -> io::Result<A
     let authorities = config.client_ca.as_deref().map(|pem| ClientAuthorities::new(pem, revocations.cloned()));
     let authorities = authorities.transpose()?.map(Arc::new);
     let own = own(&config.certificate, &config.key)?;
-    // Each has its own cache of sessions, so a session whose certificate was not verified resumes at no other.
     let acceptor = |demand| -> io::Result<tokio_rustls::TlsAcceptor> {
         let builder = ServerConfig::builder_with_provider(provider());
         let builder = builder.with_protocol_versions(&versions(config.only_version)).map_err(invalid)?;
@@ -63,6 +63,10 @@ fn server(config: &ServerTls, revocations: Option<&Revocations>) -> io::Result<A
         };
         let mut server = builder.with_cert_resolver(own.clone());
         server.alpn_protocols = alpn(&config.alpn);
+        // rustls verifies no certificate in a resumed session, which would outlast the certificate and its CA.
+        if authorities.is_some() && demand != Demand::KeyOnly {
+            (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        }
         Ok(Arc::new(server).into())
     };
     let revocations = revocations.cloned();
@@ -93,8 +97,7 @@ struct RustlsAcceptor {
 }
 
 impl RustlsAcceptor {
-    /// The connection of a trusted client. It is of use until its certificate is revoked, also if it has resumed a
-    /// session, for which no certificate is verified.
+    /// The connection of a trusted client. It is of use until its certificate is revoked.
     fn guarded(&self, stream: tokio_rustls::server::TlsStream<BoxedIo>) -> BoxedIo {
         match (&self.revocations, stream.get_ref().1.peer_certificates().map(<[_]>::to_vec)) {
             (Some(revocations), Some(chain)) => revocations.guard(Box::new(stream), &chain),

@@ -1,7 +1,9 @@
 //! Which certificates are trusted: those that rustls accepts, and two kinds that Go accepts too and that OpenSSL 3.0
 //! makes by default: one that is itself in the bundle (`req -x509`), and a client's of version 1 (`x509 -req`).
+//!
+//! rustls takes any certificate as a trust anchor. Here, as in Go, only a CA that may sign is one, and only while it is valid.
 
-use std::{io, sync::Arc};
+use std::{io, ops::RangeInclusive, sync::Arc};
 
 use rustls::{
     client::{
@@ -14,7 +16,7 @@ use rustls::{
     },
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use x509_parser::{
     extensions::ExtendedKeyUsage,
     prelude::{FromDer, X509Certificate, X509Version},
@@ -30,31 +32,74 @@ use crate::Revocations;
 #[derive(Debug)]
 pub struct Bundle {
     certificates: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
+    /// Those that may sign others.
+    issuers: Vec<Issuer>,
+    /// The subjects of all, by which clients choose their certificate.
+    subjects: Vec<DistinguishedName>,
+}
+
+#[derive(Debug)]
+struct Issuer {
+    certificate: CertificateDer<'static>,
+    anchor: TrustAnchor<'static>,
+    valid_unix_s: RangeInclusive<i64>,
+}
+
+/// Version 1 has no extensions with which to say so.
+fn may_sign(certificate: &X509Certificate<'_>) -> bool {
+    let has_usage = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+    certificate.version() == X509Version::V1 || certificate.is_ca() && has_usage
+}
+
+fn unix_s(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
 impl Bundle {
     pub fn new(pem: &str) -> io::Result<Self> {
-        let (certificates, mut roots) = (certificates(pem)?, RootCertStore::empty());
+        let (certificates, mut all) = (certificates(pem)?, RootCertStore::empty());
         for certificate in &certificates {
-            roots.add(certificate.clone()).map_err(invalid)?;
+            all.add(certificate.clone()).map_err(invalid)?;
         }
-        Ok(Self { certificates, roots: Arc::new(roots) })
+        let subjects = all.subjects();
+        let issuers = certificates.iter().zip(all.roots).filter_map(|(certificate, anchor)| {
+            let parsed = parse(certificate).ok().filter(may_sign)?;
+            let valid_unix_s = parsed.validity().not_before.timestamp()..=parsed.validity().not_after.timestamp();
+            Some(Issuer { certificate: certificate.clone(), anchor, valid_unix_s })
+        });
+        let issuers = issuers.collect();
+        Ok(Self { certificates, issuers, subjects })
     }
 
     fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         self.certificates.iter().any(|own| own[..] == certificate[..])
     }
 
-    /// Whether a certificate of the bundle has signed `leaf` itself. Authorities with name constraints do not count:
-    /// only rustls can check these.
-    fn has_signed(&self, leaf: &X509Certificate<'_>) -> bool {
-        let parsed = self.certificates.iter().filter_map(|own| Some(X509Certificate::from_der(own).ok()?.1));
+    fn issuers_at(&self, now: UnixTime) -> impl Iterator<Item = &Issuer> {
+        self.issuers.iter().filter(move |issuer| issuer.valid_unix_s.contains(&unix_s(now)))
+    }
+
+    /// Runs `verify` with the CAs that are valid at `now`. If it needs one that is not, the error says so.
+    fn with_roots(&self, now: UnixTime, verify: impl Fn(RootCertStore) -> Result<(), Error>) -> Result<(), Error> {
+        let Err(refusal) = verify(self.issuers_at(now).map(|issuer| issuer.anchor.clone()).collect()) else {
+            return Ok(());
+        };
+        let mut invalid = self.issuers.iter().filter(|issuer| !issuer.valid_unix_s.contains(&unix_s(now)));
+        Err(match invalid.find(|issuer| verify(RootCertStore { roots: vec![issuer.anchor.clone()] }).is_ok()) {
+            Some(issuer) if unix_s(now) < *issuer.valid_unix_s.start() => CertificateError::NotValidYet.into(),
+            Some(_) => CertificateError::Expired.into(),
+            None => refusal,
+        })
+    }
+
+    /// Whether a valid CA of the bundle has signed `leaf` itself. CAs with name constraints do not count: only rustls can
+    /// check these.
+    fn has_signed(&self, leaf: &X509Certificate<'_>, now: UnixTime) -> bool {
+        let parsed = self.issuers_at(now).filter_map(|own| parse(&own.certificate).ok());
         let mut issuers = parsed.filter(|own| own.subject().as_raw() == leaf.issuer().as_raw());
         issuers.any(|issuer| {
             let (text, signature) = (leaf.tbs_certificate.as_ref(), &leaf.signature_value.data);
-            (issuer.is_ca() || issuer.version() == X509Version::V1)
-                && matches!(issuer.name_constraints(), Ok(None))
+            matches!(issuer.name_constraints(), Ok(None))
                 && is_signed(&issuer.public_key().raw.into(), algorithms().all, text, signature)
         })
     }
@@ -73,7 +118,7 @@ fn check_terms(
     now: UnixTime,
     fits: fn(&ExtendedKeyUsage<'_>) -> bool,
 ) -> Result<(), Error> {
-    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    let now = unix_s(now);
     let fault = match leaf.extended_key_usage() {
         _ if now < leaf.validity().not_before.timestamp() => CertificateError::NotValidYet,
         _ if now > leaf.validity().not_after.timestamp() => CertificateError::Expired,
@@ -96,9 +141,9 @@ impl ServerCertVerifier for Bundle {
         let parsed = ParsedCertificate::try_from(leaf)?;
         match self.contains(leaf) {
             true => check_terms(&parse(leaf)?, now, |purposes| purposes.server_auth)?,
-            false => {
-                verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms().all)?
-            }
+            false => self.with_roots(now, |roots| {
+                verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, now, algorithms().all)
+            })?,
         }
         verify_server_name(&parsed, name).map(|()| ServerCertVerified::assertion())
     }
@@ -163,15 +208,12 @@ impl ServerCertVerifier for Anybody {
 #[derive(Debug)]
 pub struct ClientAuthorities {
     bundle: Bundle,
-    chains: Arc<dyn ClientCertVerifier>,
     revocations: Option<Revocations>,
 }
 
 impl ClientAuthorities {
     pub fn new(pem: &str, revocations: Option<Revocations>) -> io::Result<Self> {
-        let bundle = Bundle::new(pem)?;
-        let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&bundle.roots), provider());
-        Ok(Self { bundle, chains: chains.build().map_err(invalid)?, revocations })
+        Ok(Self { bundle: Bundle::new(pem)?, revocations })
     }
 
     pub fn verify(
@@ -183,10 +225,18 @@ impl ClientAuthorities {
         if self.revocations.as_ref().is_some_and(|revoked| revoked.covers(intermediates.iter().chain([leaf]))) {
             return Err(CertificateError::Revoked.into());
         }
-        let Err(refusal) = self.chains.verify_client_cert(leaf, intermediates, now) else { return Ok(()) };
+        let chained = self.bundle.with_roots(now, |roots| {
+            // Fails only without a root.
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();
+            verifier
+                .map_err(|_| CertificateError::UnknownIssuer)?
+                .verify_client_cert(leaf, intermediates, now)
+                .map(drop)
+        });
+        let Err(refusal) = chained else { return Ok(()) };
         let parsed = parse(leaf)?;
         if parsed.version() == X509Version::V1 && parsed.extensions().is_empty() {
-            if !self.bundle.has_signed(&parsed) {
+            if !self.bundle.has_signed(&parsed, now) {
                 return Err(CertificateError::UnknownIssuer.into());
             }
         } else if !self.bundle.contains(leaf) || ParsedCertificate::try_from(leaf).is_err() {
@@ -215,7 +265,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.0.chains.root_hint_subjects()
+        &self.0.bundle.subjects
     }
 
     fn verify_client_cert(
