@@ -33,6 +33,15 @@ pub const FRAME_BYTES_MAX: usize = 512 << 20;
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// How often an idle store is asked how far it is, so that the backup can say up to when it is complete.
 pub const MARK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a frame of the log stands for the store's state. A backup without a frame for longer has a gap, and a restore to
+/// a time in it is refused.
+pub const LAG_MAX: Duration = Duration::from_secs(10);
+/// Stretches of time that an error lists; of more it lists those nearest to the wanted time.
+pub(crate) const STRETCHES_LISTED_MAX: usize = 8;
+/// Clusters that a backup directory remembers; at the limit the first and the newest stay.
+pub(crate) const LINEAGE_CLUSTERS_MAX: usize = 64;
+/// Keys in a page of [`Contents`](crate::Contents); the next page has the following ones.
+pub const PAGE_KEYS_MAX: i64 = 100;
 /// How often leases are compared.
 pub const LEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between full backups, by default.
@@ -45,6 +54,6 @@ pub const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(10);
 /// A restored lease whose time to live the backup does not know, in seconds.
 pub const LEASE_TTL_S_UNKNOWN: i64 = 300;
-/// Added to the revision of a restored cluster unless asked otherwise: more than were lost, whatever was lost
-/// (a day of ten thousand writes a second).
+/// The least distance between a restored cluster's revision and the highest known one: more than were lost, whatever was
+/// lost (a day of ten thousand writes a second).
 pub const EPOCH_REVISIONS: i64 = 1_000_000_000;

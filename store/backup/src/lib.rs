@@ -8,8 +8,10 @@ pub mod archive;
 pub mod bbolt;
 mod bulk;
 pub mod constants;
+mod contents;
 mod error;
 pub mod etcd;
 
 pub use bulk::{throttle, write_in_steps};
+pub use contents::Contents;
 pub use error::BackupError;

@@ -1,6 +1,9 @@
 //! Which of a bucket's copies is restored, and which have expired. Pure.
 
-use keelstone_backup::archive::Target;
+use keelstone_backup::{
+    archive::{Lineage, Target},
+    constants::EPOCH_REVISIONS,
+};
 
 use crate::{constants::SAME_MOMENT_MS, manifest::Reach, RemoteBackup};
 
@@ -12,7 +15,8 @@ pub(crate) enum NoChoice {
     Ambiguous,
 }
 
-/// The copy that gets closest to `target`, by its position.
+/// The copy that gets closest to `target`, by its position. For a time that only settles the cluster: a manifest does not
+/// show the gaps in a log.
 ///
 /// Of several clusters the newest counts, if it continues the others as a restored one does: it began after their end,
 /// at a higher revision. A drill beside the real cluster, or an empty cluster after it, must not be restored by mistake.
@@ -22,12 +26,7 @@ pub(crate) fn choose(backups: &[RemoteBackup], target: Target) -> Result<(usize,
     let (_, newest, _) = covering.iter().max_by_key(|(_, backup, _)| backup.latest().1).ok_or(NoChoice::NotCovered)?;
     let cluster_id = newest.cluster_id();
     let (own, others): (Vec<_>, Vec<_>) = covering.iter().partition(|(_, backup, _)| backup.cluster_id() == cluster_id);
-    let of_cluster = backups.iter().filter(|backup| backup.cluster_id() == cluster_id);
-    let begun_unix_ms = of_cluster.clone().map(|backup| backup.manifest.created_unix_ms).min().unwrap_or(0);
-    let highest = of_cluster.map(|backup| backup.latest().0).max().unwrap_or(0);
-    let is_continued =
-        |(revision, unix_ms): (i64, u64)| revision < highest && unix_ms <= begun_unix_ms + SAME_MOMENT_MS;
-    if !others.iter().all(|(_, backup, _)| is_continued(backup.latest())) {
+    if !others.iter().all(|(_, backup, _)| continues(cluster_id, backup, backups)) {
         return Err(NoChoice::Ambiguous);
     }
     // Clocks differ, revisions do not: time decides only if a time is asked for.
@@ -37,6 +36,33 @@ pub(crate) fn choose(backups: &[RemoteBackup], target: Target) -> Result<(usize,
     };
     let best = own.into_iter().max_by_key(|(_, backup, reach)| closeness(backup, reach));
     best.map(|(at, _, reach)| (*at, reach.clone())).ok_or(NoChoice::NotCovered)
+}
+
+/// Whether the cluster `cluster_id` started after `earlier` had ended, and has a higher revision.
+fn continues(cluster_id: u64, earlier: &RemoteBackup, backups: &[RemoteBackup]) -> bool {
+    let of_cluster = backups.iter().filter(|backup| backup.cluster_id() == cluster_id);
+    let begun_unix_ms = of_cluster.clone().map(|backup| backup.manifest.created_unix_ms).min().unwrap_or(0);
+    let highest = of_cluster.map(|backup| backup.latest().0).max().unwrap_or(0);
+    let (revision, unix_ms) = earlier.latest();
+    revision < highest && unix_ms <= begun_unix_ms + SAME_MOMENT_MS
+}
+
+/// What a restore from `chosen` replaces: its cluster, and the clusters that are related to it through restores.
+pub(crate) fn lineage(chosen: &RemoteBackup, backups: &[RemoteBackup]) -> Lineage {
+    let line = |backup: &RemoteBackup| [&backup.manifest.predecessors[..], &[backup.cluster_id()]].concat();
+    // An older release does not say what it has replaced, but its revisions show that it was restored.
+    let seems_restored_from = |later: &RemoteBackup, earlier| {
+        later.manifest.fulls().all(|(_, revision, _)| revision > EPOCH_REVISIONS)
+            && continues(later.cluster_id(), earlier, backups)
+    };
+    let own = line(chosen);
+    let related = backups.iter().filter(|other| {
+        line(other).iter().any(|id| own.contains(id))
+            || seems_restored_from(other, chosen)
+            || seems_restored_from(chosen, other)
+    });
+    let highest = backups.iter().map(|backup| backup.latest().0).max().unwrap_or(0);
+    Lineage::new(own.iter().copied().chain(related.flat_map(line)), highest)
 }
 
 /// The copies that have keys, best first, for a restore from the cluster `cluster_id`: those of all clusters if one
@@ -50,15 +76,27 @@ pub(crate) fn key_sources(backups: &[RemoteBackup], cluster_id: u64) -> Vec<&Rem
     sources
 }
 
-/// Whether a copy that was last written at `modified_unix_ms` may go; `revision` is 0 if it never got a manifest.
+/// Whether a copy that was last written at `modified_unix_ms` may go; `copy` is `None` if it never got a manifest.
 ///
-/// It has to be older than the retention, which begins at `since_unix_ms`, and so has a later copy that reaches as far.
-/// So a cluster that is restored after weeks still keeps its predecessor's backup for a whole retention.
-pub(crate) fn has_expired(revision: i64, modified_unix_ms: u64, backups: &[RemoteBackup], since_unix_ms: u64) -> bool {
+/// It has to be older than the retention, which begins at `since_unix_ms`, and so has a later copy that reaches as far: one
+/// of its own cluster, or of a cluster that was restored from it after its end. So a cluster that is restored after weeks
+/// still keeps its predecessor's backup for a whole retention, and a drill or an unrelated cluster deletes nothing.
+pub(crate) fn has_expired(
+    copy: Option<&RemoteBackup>,
+    modified_unix_ms: u64,
+    backups: &[RemoteBackup],
+    since_unix_ms: u64,
+) -> bool {
+    let follows = |other: &RemoteBackup, copy: &RemoteBackup| match other.cluster_id() == copy.cluster_id() {
+        true => other.latest().0 >= copy.latest().0,
+        false => {
+            other.manifest.predecessors.contains(&copy.cluster_id()) && continues(other.cluster_id(), copy, backups)
+        }
+    };
     let replaces = |other: &RemoteBackup| {
         other.modified_unix_ms > modified_unix_ms
             && other.manifest.created_unix_ms < since_unix_ms
-            && other.latest().0 >= revision
+            && copy.is_none_or(|copy| follows(other, copy))
     };
     modified_unix_ms < since_unix_ms && backups.iter().any(replaces)
 }

@@ -3,21 +3,24 @@
 use std::path::{Path, PathBuf};
 
 use keelstone_backup::{
-    archive::{Folder, Target},
+    archive::{Folder, Survey, Target},
     write_in_steps, BackupError,
 };
-use keelstone_env::OpenMode;
+use keelstone_env::{bug::LifecycleBug, OpenMode};
 
 use crate::{
-    choice::{choose, key_sources, NoChoice},
+    choice::{choose, key_sources, lineage, NoChoice},
     constants::{DOWNLOAD_TRIES, SAME_MOMENT_MS},
-    manifest::{Content, File, Manifest},
+    manifest::{Content, File, Manifest, Reach},
     scan::KEYS,
     OffsiteError, Remote, RemoteBackup,
 };
 
 /// Takes lines of progress, for people.
 type Tell<'a> = &'a (dyn Fn(&str) + Sync);
+
+/// The directory, in a download, with the keys of the other copies: one numbered directory each, the newest first.
+const OTHER_KEYS: &str = "other-keys";
 
 impl Remote {
     /// Fills the new folder `into` with the newest keys and with what a restore to `target` needs, from the copy that gets
@@ -29,18 +32,25 @@ impl Remote {
         let found = self.find().await?;
         found.unreadable.iter().for_each(|error| tell(&format!("warning: a backup is passed over: {error}")));
         let (all, mut backups) = (found.backups.clone(), found.backups);
-        let (mut best, wanted) = choose(&backups, target).map_err(|why| self.no_choice(&why, &backups))?;
-        let cluster_id = backups[best].cluster_id();
+        let (newest, _) = choose(&backups, target).map_err(|why| self.no_choice(&why, &backups))?;
+        let cluster_id = backups[newest].cluster_id();
+        backups.retain(|backup| backup.cluster_id() == cluster_id);
+        let (mut best, wanted) = self.best(&backups, target, into, tell).await?;
         loop {
             tell(&format!("downloading from {}", self.describe(&backups[best])));
-            let files = |manifest: &Manifest| Some(manifest.reach(target)?.files);
+            let files = |manifest: &Manifest| {
+                let mut files = manifest.reach(target)?.files;
+                if let Target::Time(unix_ms) = target {
+                    files.extend(manifest.logs_at(unix_ms).cloned());
+                }
+                Some(files)
+            };
             let Err(error) = self.fetch(&backups[best], files, into, tell).await else { break };
             // Each pass forgets a file, so they come to an end.
             if error.lost_object().and_then(|object| backups[best].manifest.forget(object)).is_none() {
                 return Err(error);
             }
-            backups.retain(|backup| backup.cluster_id() == cluster_id);
-            let next = choose(&backups, target).ok();
+            let next = self.best(&backups, target, into, tell).await.ok();
             let Some((next, _)) = next.filter(|(_, reach)| reach.unix_ms + SAME_MOMENT_MS >= wanted.unix_ms) else {
                 let hint = "name another backup by its URL, or an earlier moment";
                 return Err(OffsiteError::refused(format!("{error}; {hint}:{}", self.listing(&all))));
@@ -48,14 +58,67 @@ impl Remote {
             tell(&format!("warning: {error}"));
             best = next;
         }
-        let keys = self.fetch_keys(&all, cluster_id, into, tell).await;
-        if keys.is_err() {
+        let (folder, replaced) = (Folder::new(&self.env, into), lineage(&backups[best], &all));
+        let completed = async {
+            self.env.offload(move || replaced.note(&folder)).await?;
+            self.fetch_keys(&all, cluster_id, into, tell).await
+        };
+        let completed = completed.await;
+        if completed.is_err() {
             self.remove(into).await?;
         }
-        keys
+        completed
     }
 
-    /// Adds the newest keys to `into`, also for an earlier moment: they are the ones that the workers have.
+    /// The best of one cluster's copies, by its position. For a time that is the one with the highest revision then, which
+    /// only its log tells: that part is downloaded to `scratch`, and removed again.
+    async fn best(
+        &self,
+        backups: &[RemoteBackup],
+        target: Target,
+        scratch: &Path,
+        tell: Tell<'_>,
+    ) -> Result<(usize, Reach), OffsiteError> {
+        let unix_ms = match target {
+            Target::Time(unix_ms) if !LifecycleBug::LatestCopy.is_planted() => unix_ms,
+            _ => return choose(backups, target).map_err(|why| self.no_choice(&why, backups)),
+        };
+        let (mut found, mut refusals) = (Vec::new(), String::new());
+        for (at, backup) in backups.iter().enumerate() {
+            match self.reach_at(backup, unix_ms, scratch).await {
+                Ok(reach) => found.push((at, reach)),
+                Err(error @ OffsiteError::Request(_)) => return Err(error),
+                Err(error) => {
+                    if error.lost_object().is_some() {
+                        tell(&format!("warning: {error}"));
+                    }
+                    refusals += &format!("\n  {}: {error}", self.describe(backup));
+                }
+            }
+        }
+        let best = found.into_iter().max_by_key(|(_, reach)| reach.revision);
+        best.ok_or_else(|| OffsiteError::refused(format!("no backup holds that moment:{refusals}")))
+    }
+
+    /// The revision that a copy restores for a time.
+    async fn reach_at(&self, backup: &RemoteBackup, unix_ms: u64, scratch: &Path) -> Result<Reach, OffsiteError> {
+        self.fetch(backup, |manifest| Some(manifest.logs_at(unix_ms).cloned().collect()), scratch, &|_| {}).await?;
+        let (folder, fulls) = (Folder::new(&self.env, scratch), Vec::from_iter(backup.manifest.telling_fulls()));
+        let read = move || folder.create().and_then(|()| Survey::revision_at(&folder, fulls.into_iter(), unix_ms));
+        let revision = self.env.offload(read).await;
+        self.remove(scratch).await?;
+        let revision = revision.map_err(|error| match backup.manifest.logs_at(unix_ms).count() {
+            // Without a segment the times in the error are those of full backups, and would mislead.
+            0 => OffsiteError::refused("it has nothing of that time"),
+            _ => error.into(),
+        })?;
+        let reach = backup.manifest.reach(Target::Time(unix_ms)).filter(|reach| reach.revision >= revision);
+        let reach = reach.ok_or_else(|| OffsiteError::refused("it lacks a part of the log before that time"))?;
+        Ok(Reach { revision, unix_ms, ..reach })
+    }
+
+    /// Adds the newest keys to `into`, also for an earlier moment: they are the ones that the workers have. The keys of the
+    /// other copies go to [`OTHER_KEYS`], because the master that wrote last may have had outdated ones.
     async fn fetch_keys(
         &self,
         backups: &[RemoteBackup],
@@ -63,14 +126,22 @@ impl Remote {
         into: &Path,
         tell: Tell<'_>,
     ) -> Result<(), OffsiteError> {
-        let (incoming, mut damage) = (into.join("incoming"), None);
+        let (incoming, disk) = (into.join("incoming"), self.env.disk());
+        let (mut fetched, mut damage) = (0, None);
         for backup in key_sources(backups, cluster_id) {
             match self.fetch(backup, |manifest| Some(manifest.keys().cloned().collect()), &incoming, &|_| {}).await {
                 Ok(()) => {
-                    tell(&format!("the keys are those of {}", self.describe(backup)));
-                    let moved = self.env.disk().rename(&incoming.join(KEYS), &into.join(KEYS));
-                    moved.map_err(BackupError::at(&incoming))?;
-                    return self.remove(&incoming).await;
+                    let place = match fetched {
+                        0 => into.join(KEYS),
+                        _ => into.join(OTHER_KEYS).join(format!("{fetched:03}")),
+                    };
+                    let made = disk.create_dir_all(place.parent().unwrap_or(into));
+                    made.and_then(|()| disk.rename(&incoming.join(KEYS), &place)).map_err(BackupError::at(&place))?;
+                    self.remove(&incoming).await?;
+                    if fetched == 0 {
+                        tell(&format!("the keys are those of {}", self.describe(backup)));
+                    }
+                    fetched += 1;
                 }
                 Err(error) if error.lost_object().is_some() => {
                     tell(&format!("warning: {error}"));
@@ -79,7 +150,7 @@ impl Remote {
                 Err(error) => return Err(error),
             }
         }
-        damage.map_or(Ok(()), Err)
+        damage.filter(|_| fetched == 0).map_or(Ok(()), Err)
     }
 
     /// Fills the folder `into`, which is emptied first, with all files of a copy.

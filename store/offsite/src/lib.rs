@@ -30,4 +30,4 @@ pub use key::{Key, KeyError};
 pub use remote::{Found, Remote, RemoteBackup};
 pub use s3::{Authorities, CredentialSource, S3Bucket, S3Options, S3Url};
 pub use service::{Offsite, OffsiteOptions, Status};
-pub use trial::{Digest, Scratch};
+pub use trial::{Digest, Scratch, TrialCheck};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use keelstone_backup::archive::Target;
+use keelstone_backup::{archive::Target, constants::LAG_MAX};
 use serde::{Deserialize, Serialize};
 
 use crate::constants::PIECE_BYTES_MAX;
@@ -15,6 +15,9 @@ pub(crate) struct Manifest {
     pub cluster_id: u64,
     /// When this copy was begun.
     pub created_unix_ms: u64,
+    /// The clusters that this one has replaced, oldest first. Older releases do not write it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub predecessors: Vec<u64>,
     /// By [`Content::name`], so those of one kind are in order, oldest first.
     pub files: BTreeMap<String, File>,
 }
@@ -116,7 +119,7 @@ pub(crate) fn cut(old: &[u64], bytes: u64) -> (Vec<u64>, usize) {
 
 impl Manifest {
     pub fn new(cluster_id: u64, created_unix_ms: u64) -> Self {
-        Self { version: VERSION, cluster_id, created_unix_ms, files: BTreeMap::new() }
+        Self { version: VERSION, cluster_id, created_unix_ms, predecessors: Vec::new(), files: BTreeMap::new() }
     }
 
     /// Name, revision and time of the full backups, oldest first.
@@ -136,6 +139,18 @@ impl Manifest {
 
     pub fn keys(&self) -> impl Iterator<Item = &String> {
         self.files.iter().filter(|(_, file)| matches!(file.content, Content::Key { .. })).map(|(name, _)| name)
+    }
+
+    /// The segments that can tell the revision at a time.
+    pub fn logs_at(&self, unix_ms: u64) -> impl Iterator<Item = &String> {
+        let end = |log: &Log| log.unix_ms.saturating_add(LAG_MAX.as_secs() * 1000);
+        self.logs().filter(move |(_, log)| (log.begun_unix_ms..=end(log)).contains(&unix_ms)).map(|(name, _)| name)
+    }
+
+    /// Revision and time of the full backups, without those of a revision that the log had before.
+    pub fn telling_fulls(&self) -> impl Iterator<Item = (i64, u64)> + '_ {
+        let fulls = self.fulls().map(|(_, revision, unix_ms)| (revision, unix_ms));
+        fulls.filter(|full| !self.logs().any(|(_, log)| log.through == full.0 && log.unix_ms <= full.1))
     }
 
     /// The files from which a restore to `target` is planned; `None` if they do not cover it.

@@ -2,8 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jiff::Timestamp;
-use keelstone_backup::archive::Target;
+use keelstone_backup::archive::{format_time, Target};
 use keelstone_env::Env;
 
 use crate::{
@@ -12,7 +11,7 @@ use crate::{
     constants::MANIFEST_BYTES_MAX,
     key::SEAL_BYTES,
     manifest::{Manifest, VERSION},
-    Bucket, Key, Object, OffsiteError,
+    Bucket, Key, Object, OffsiteError, TrialCheck,
 };
 
 pub(crate) const MANIFEST: &str = "manifest";
@@ -25,6 +24,7 @@ pub struct Remote {
     /// Empty, or with a `/` at its end.
     prefix: String,
     key: Key,
+    pub(crate) trial_check: Option<Arc<dyn TrialCheck>>,
 }
 
 /// One master's copy of its backup folder.
@@ -59,7 +59,13 @@ impl RemoteBackup {
 impl Remote {
     /// `prefix` is that of an [`S3Url`](crate::S3Url).
     pub fn new(env: &Env, bucket: Arc<dyn Bucket>, prefix: &str, key: Key) -> Self {
-        Self { env: env.clone(), bucket, prefix: prefix.to_owned(), key }
+        Self { env: env.clone(), bucket, prefix: prefix.to_owned(), key, trial_check: None }
+    }
+
+    /// The same place, whose trial restores must also pass `check`.
+    #[must_use]
+    pub fn with_trial_check(self, check: Arc<dyn TrialCheck>) -> Self {
+        Self { trial_check: Some(check), ..self }
     }
 
     /// The URL that names this copy alone.
@@ -75,7 +81,8 @@ impl Remote {
     pub(crate) fn describe(&self, backup: &RemoteBackup) -> String {
         let (first, first_ms) = backup.manifest.fulls().next().map_or((0, 0), |(_, revision, ms)| (revision, ms));
         let (last, last_ms) = backup.latest();
-        format!("{}: revisions {first} to {last}, {} to {}", self.url_of(backup), time(first_ms), time(last_ms))
+        let (from, to) = (format_time(first_ms), format_time(last_ms));
+        format!("{}: revisions {first} to {last}, {from} to {to}", self.url_of(backup))
     }
 
     /// The place of a folder's copy. With another key it is another place, so that what the old key opens stays.
@@ -166,12 +173,9 @@ impl Remote {
         }
         for (dir, objects) in dirs.iter().filter(|(dir, _)| *dir != own_dir) {
             let (manifest, pieces): (Vec<_>, Vec<_>) = objects.iter().partition(|object| is_manifest(object));
-            let revision = match backups.iter().find(|backup| backup.dir == *dir) {
-                Some(backup) => backup.latest().0,
-                None if manifest.is_empty() => 0,
-                None => continue,
-            };
-            if has_expired(revision, modified_unix_ms(objects), &backups, since_unix_ms) {
+            let copy = backups.iter().find(|backup| backup.dir == *dir);
+            let is_unreadable = copy.is_none() && !manifest.is_empty();
+            if !is_unreadable && has_expired(copy, modified_unix_ms(objects), &backups, since_unix_ms) {
                 tracing::info!(url = self.url(dir), "the backup of a departed master has expired and is deleted");
                 for object in manifest.into_iter().chain(pieces) {
                     self.bucket.delete(&object.key).await?;
@@ -204,9 +208,4 @@ fn is_manifest(object: &Object) -> bool {
 
 fn modified_unix_ms(objects: &[Object]) -> u64 {
     objects.iter().map(|object| object.modified_unix_ms).max().unwrap_or(0)
-}
-
-/// As `--to-time` takes it.
-pub(crate) fn time(unix_ms: u64) -> Timestamp {
-    Timestamp::from_second(unix_ms.div_ceil(1000).cast_signed()).unwrap_or(Timestamp::MAX)
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use keelstone_backup::{
-    archive::{read_progress, Folder, Frame, Full, SegmentName, SegmentReader},
+    archive::{read_progress, Folder, Frame, Full, Lineage, SegmentName, SegmentReader},
     BackupError,
 };
 use keelstone_env::{DiskFile, Env, OpenMode};
@@ -37,6 +37,8 @@ pub(crate) struct Scan {
     /// The names of all files of the folder.
     pub names: BTreeSet<String>,
     pub uploads: Vec<Upload>,
+    /// The clusters that the folder's cluster has replaced.
+    pub predecessors: Vec<u64>,
     /// A file that cannot be read. It does not keep the others from the bucket.
     pub fault: Option<BackupError>,
 }
@@ -59,7 +61,7 @@ impl Scanner {
         if read_progress(&self.folder)?.is_none_or(|progress| progress.cluster_id != self.cluster_id) {
             return Ok(None);
         }
-        let mut scan = Scan::default();
+        let mut scan = Scan { predecessors: Lineage::predecessors(&self.folder), ..Scan::default() };
         let mut note = |name: String, wanted: &dyn Fn(Option<&File>) -> Wanted| {
             match if self.busy.contains(&name) { Ok(None) } else { wanted(self.known.get(&name)) } {
                 Ok(upload) => scan.uploads.extend(upload),

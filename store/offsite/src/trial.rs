@@ -6,11 +6,12 @@ use std::{
     sync::Arc,
 };
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use keelstone_backup::{
     archive::{self, Folder, Target},
     etcd::{Epoch, ImportPlace},
-    BackupError,
+    BackupError, Contents,
 };
 use keelstone_engine::Engine;
 use keelstone_etcd_api::{mvccpb::KeyValue, pb};
@@ -21,6 +22,7 @@ use ring::digest::{Context, SHA256};
 use crate::{
     constants::{DIGEST_CHUNK_BYTES, DIGEST_PAGE_KEYS, TRIAL_SPACE_FACTOR},
     manifest::Manifest,
+    scan::KEYS,
     OffsiteError, Remote, RemoteBackup,
 };
 
@@ -33,6 +35,16 @@ pub struct Scratch {
     pub engine: fn(&Path) -> Result<Arc<dyn Engine>, String>,
     /// The free space at a path that need not exist, if it is known.
     pub free_bytes: fn(&Path) -> Option<u64>,
+}
+
+/// What a real restore needs beyond equal bytes, such as the keys that decrypt them.
+#[async_trait]
+pub trait TrialCheck: Send + Sync + 'static {
+    /// `keys_dir` has the files of the copy's `keys/`, and is missing if there are none.
+    ///
+    /// # Errors
+    /// Says what a real restore would lack.
+    async fn check(&self, contents: &Contents, keys_dir: &Path) -> Result<(), String>;
 }
 
 /// All keys of one revision, with their values, revisions, versions and leases, as a hash.
@@ -129,14 +141,24 @@ impl Remote {
         }
         let (folder, scratch) = (Folder::new(&self.env, scratch.dir.join("backup")), scratch.clone());
         self.fetch(backup, files, folder.dir(), &|_| {}).await?;
+        let keys_dir = folder.dir().join(KEYS);
         let restore = move || {
             let plan = archive::plan(&folder, target)?;
             let engine = (scratch.engine)(&scratch.dir.join("engine")).map_err(OffsiteError::Refused)?;
             let mvcc = Mvcc::open(engine, MvccOptions::default()).map_err(BackupError::from)?;
             let applied = Applied { index: 1, log_id: Bytes::from_static(b"trial"), membership: Bytes::new() };
             let revision = archive::restore(&folder, &plan, &mvcc, ImportPlace { applied, epoch: Epoch::default() })?;
-            Digest::of_state(&mvcc, revision)
+            Digest::of_state(&mvcc, revision).map(|digest| (digest, mvcc))
         };
-        self.env.offload(restore).await
+        let (digest, mvcc) = self.env.offload(restore).await?;
+        let contents = Contents::new(&self.env, Arc::new(mvcc));
+        let checked = match &self.trial_check {
+            Some(check) => check.check(&contents, &keys_dir).await,
+            None => Ok(()),
+        };
+        // Closing an engine blocks.
+        self.env.offload(move || drop(contents)).await;
+        let unusable = |why| OffsiteError::refused(format!("{} would not be of use: {why}", self.url_of(backup)));
+        checked.map(|()| digest).map_err(unusable)
     }
 }

@@ -98,6 +98,9 @@ impl Uploader {
             busy: self.uploads.keys().cloned().collect(),
         };
         let Some(scan) = self.remote.env.offload(move || scanner.scan()).await? else { return Ok(Round::Waiting) };
+        if !scan.predecessors.is_empty() {
+            self.manifest.predecessors = scan.predecessors;
+        }
         self.uploads.retain(|name, _| scan.names.contains(name));
         self.uploads.extend(scan.uploads.into_iter().map(|upload| (upload.file.content.name(), upload)));
         for kind in ["key", "log", "full"] {

@@ -3,9 +3,12 @@ use std::{
     sync::Arc,
 };
 
-use keelstone_env::{Disk, Env};
+use keelstone_env::{bug::LifecycleBug, Disk, Env};
 
-use super::progress::{progress_path, read_progress};
+use super::{
+    lineage::{ASIDE, PREDECESSORS, RESTORES},
+    progress::{progress_path, read_progress},
+};
 use crate::BackupError;
 
 /// A backup's folder: names in, names out. All calls block.
@@ -40,6 +43,11 @@ const UNFINISHED: &str = "incoming";
 impl Folder {
     pub fn new(env: &Env, dir: impl Into<PathBuf>) -> Self {
         Self { disk: Arc::clone(env.disk()), dir: dir.into() }
+    }
+
+    /// Another one on the same disk.
+    pub(super) fn at(&self, dir: PathBuf) -> Self {
+        Self { disk: Arc::clone(&self.disk), dir }
     }
 
     pub fn disk(&self) -> &dyn Disk {
@@ -141,10 +149,12 @@ impl Folder {
     pub fn set_aside_other_cluster(&self, cluster_id: u64) -> Result<Option<PathBuf>, BackupError> {
         let other = read_progress(self)?.map(|said| said.cluster_id).filter(|id| ![0, cluster_id].contains(id));
         let Some(other) = other else { return Ok(None) };
-        let aside = self.dir.join(format!("cluster-{other:x}"));
+        let aside = self.dir.join(format!("{ASIDE}{other:x}"));
         self.disk.create_dir_durably(&aside).map_err(BackupError::at(&aside))?;
-        let is_backup =
-            |path: &PathBuf| path.extension().is_some_and(|kind| [FULL, CLOSED, OPEN].iter().any(|k| kind == *k));
+        let is_backup = |path: &PathBuf| {
+            path.extension().is_some_and(|kind| [FULL, CLOSED, OPEN].iter().any(|k| kind == *k))
+                || [PREDECESSORS, RESTORES].iter().any(|name| path.ends_with(name))
+        };
         // The progress names the cluster, so it goes last.
         for path in self.list()?.into_iter().filter(is_backup).chain([progress_path(self)]) {
             let moved = aside.join(path.file_name().unwrap_or_default());
@@ -159,6 +169,7 @@ impl Folder {
     /// Removes all but the newest `keep` full backups, and the segments that only older ones need. Returns how
     /// many files went.
     pub fn prune(&self, keep: usize) -> Result<usize, BackupError> {
+        let keep = if LifecycleBug::LastingBackups.is_planted() { usize::MAX } else { keep };
         let fulls = self.fulls()?;
         let (old, kept) = fulls.split_at(fulls.len().saturating_sub(keep.max(1)));
         let Some(oldest) = kept.first() else { return Ok(0) };

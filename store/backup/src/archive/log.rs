@@ -168,7 +168,7 @@ pub(super) fn resume(folder: &Folder) -> Result<Log, BackupError> {
     Ok(log)
 }
 
-fn is_headless(folder: &Folder, path: &Path) -> Result<bool, BackupError> {
+pub(super) fn is_headless(folder: &Folder, path: &Path) -> Result<bool, BackupError> {
     let file = folder.disk().open(path, OpenMode::Read).map_err(BackupError::at(path))?;
     Ok(file.len()? < HEADER_BYTES as u64)
 }

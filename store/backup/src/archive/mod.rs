@@ -5,6 +5,7 @@
 //! log-<first revision>.seg         a closed segment: the changes from that revision on
 //! log-<first revision>.part        the segment that is being written
 //! state.json                       how far the backup is, for people
+//! lineage.json, restores.json      the clusters that a restore from here replaces
 //! owner                            the store that writes here: a later one takes over, an earlier one then stops
 //! ```
 //!
@@ -17,6 +18,7 @@
 mod folder;
 mod frame;
 mod grpc_source;
+mod lineage;
 mod log;
 mod mvcc_source;
 mod plan;
@@ -25,16 +27,20 @@ mod recorder;
 mod restore;
 mod segment;
 mod source;
+mod time;
+mod timeline;
 mod verify;
 
 pub use folder::{Folder, Full, SegmentName};
 pub use frame::{Change, Frame, LeaseMark};
 pub use grpc_source::{GrpcSource, GrpcSourceOptions};
+pub use lineage::Lineage;
 pub use mvcc_source::MvccSource;
-pub use plan::{plan, Plan, Target};
+pub use plan::{plan, Plan, Survey, Target};
 pub use progress::{read_progress, Progress};
 pub use recorder::{Recorder, RecorderOptions};
 pub use restore::restore;
 pub use segment::{SegmentHeader, SegmentReader, SegmentWriter};
 pub use source::{Source, SourceError, WatchPart};
+pub use time::{format_time, parse_time};
 pub use verify::{verify, Verified};

@@ -16,13 +16,16 @@ use tokio::{
 use super::{
     folder::Folder,
     frame::Frame,
+    lineage::{Lineage, PREDECESSORS},
     log::{append, refused, resume, Broken, Log},
     progress::{read_progress, write_progress, Progress},
     segment::SegmentHeader,
     Source, SourceError, WatchPart,
 };
 use crate::{
-    constants::{FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES},
+    constants::{
+        FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LAG_MAX, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES,
+    },
     etcd::EtcdFile,
     throttle, write_in_steps, BackupError,
 };
@@ -148,16 +151,17 @@ impl Recorder {
     async fn session(&self) -> Result<std::convert::Infallible, Broken> {
         let cluster_id = self.check_cluster().await?;
         let mut log = self.resume().await?;
+        self.wait_for_store(&log).await?;
         let fulls = self.blocking(Folder::fulls).await?;
         if fulls.is_empty() {
             log = self.begin_chain().await?;
         }
         let mut next_full = self.env.now() + self.until_next_full(fulls.last().map(|full| full.unix_ms));
-        self.check_not_behind(&log).await?;
         self.compare_leases(&mut log).await?;
         let mut changes = self.source.watch(log.through + 1).await?;
         let mut tick = tokio::time::interval(self.options.flush_interval);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut predecessors = Vec::new();
         let mut next_leases = self.env.now() + LEASE_INTERVAL;
         // A new full backup is taken beside the log.
         let mut full: Option<BoxFuture<'_, Result<i64, Broken>>> = None;
@@ -173,6 +177,7 @@ impl Recorder {
                     if full.is_none() && now >= next_full {
                         full = Some(Box::pin(self.full(Speed::Throttled)));
                     }
+                    self.note_predecessors(&mut predecessors).await?;
                     self.tell(&log, cluster_id).await?;
                 }
                 done = async { match &mut full { Some(full) => full.await, None => std::future::pending().await } } => {
@@ -216,17 +221,38 @@ impl Recorder {
         Ok(cluster_id)
     }
 
-    /// A member that lags catches up; a store that was restored to an older revision never does.
-    async fn check_not_behind(&self, log: &Log) -> Result<(), Broken> {
-        let (_, revision) = self.source.status().await?;
-        if revision >= log.through {
-            return Ok(());
+    /// Waits until the store has caught up with its cluster, so that no frame claims an old revision for the present time.
+    /// A member without a quorum is backed up after [`LAG_MAX`], unless it is behind its own backup: after a power cut it
+    /// does not know that the end of its log is committed until there is a leader.
+    async fn wait_for_store(&self, log: &Log) -> Result<(), Broken> {
+        let (deadline, through) = (self.env.now() + LAG_MAX, log.through);
+        loop {
+            let is_current = self.source.is_current().await;
+            let (_, revision) = self.source.status().await?;
+            if revision >= through && (is_current || self.env.now() >= deadline) {
+                return Ok(());
+            }
+            if is_current {
+                return Err(SourceError(format!(
+                    "the store is at revision {revision}, its backup at {through}: a member that lags catches up, but a \
+                     store whose disks were rolled back needs a new backup directory"
+                ))
+                .into());
+            }
+            tokio::time::sleep(self.options.flush_interval).await;
         }
-        let through = log.through;
-        let text = format!(
-            "the store is at revision {revision}, its backup at {through}; a restored store needs a folder of its own"
-        );
-        Err(SourceError(text).into())
+    }
+
+    /// A member that has joined a restored cluster learns of its predecessors only after a while. `noted` is what the
+    /// directory has.
+    async fn note_predecessors(&self, noted: &mut Vec<u64>) -> Result<(), Broken> {
+        let predecessors = self.source.predecessors();
+        if predecessors != *noted {
+            let lineage = Lineage::new(predecessors.iter().copied(), 0);
+            self.blocking(move |folder| lineage.write_file(folder, PREDECESSORS)).await?;
+            *noted = predecessors;
+        }
+        Ok(())
     }
 
     /// Goes on where the last run ended.
@@ -284,10 +310,14 @@ impl Recorder {
         self.write(log, cluster_id, through).await
     }
 
-    /// Notes that the backup is complete up to `revision` now.
+    /// Notes that the backup is complete up to `revision` now. A member that is cut off notes nothing, and leaves a gap.
     async fn mark(&self, log: &mut Log, cluster_id: u64, revision: i64) -> Result<(), Broken> {
         self.flush(log, cluster_id).await?;
-        if revision >= log.through {
+        if revision < log.through || !self.source.is_current().await {
+            return Ok(());
+        }
+        // It may have caught up just now.
+        if revision > log.through || self.source.status().await?.1 <= revision {
             self.write(log, cluster_id, revision).await?;
         }
         Ok(())

@@ -29,8 +29,16 @@ pub fn restore(folder: &Folder, plan: &Plan, mvcc: &Mvcc, start: ImportPlace) ->
     let mut through = plan.full.revision;
     for segment in &plan.segments {
         let mut reader = SegmentReader::open(folder.disk(), &segment.path, segment.is_open)?;
-        while let Some(frame) = reader.next()? {
-            through = filling.frame(frame, through, plan.revision)?;
+        if reader.header().first_revision > through.saturating_add(1) {
+            break;
+        }
+        loop {
+            match reader.next() {
+                Ok(Some(frame)) => through = filling.frame(frame, through, plan.revision)?,
+                // Damage after the moment does not matter. Before it, the log ends too early.
+                Ok(None) | Err(BackupError::Damaged(_)) => break,
+                Err(error) => return Err(error),
+            }
         }
     }
     if through != plan.revision {

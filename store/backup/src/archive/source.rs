@@ -20,6 +20,14 @@ pub trait Source: Send + Sync + 'static {
     /// Users and roles, unless they are as `known`. A source that cannot see passwords' hashes never says them:
     /// then only its full backups have them.
     async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError>;
+    /// Whether the store has, on return, all that its cluster had committed at the call. A source that cannot tell says yes.
+    async fn is_current(&self) -> bool {
+        true
+    }
+    /// The clusters that the store's cluster has replaced through restores and recoveries, oldest first.
+    fn predecessors(&self) -> Vec<u64> {
+        Vec::new()
+    }
 }
 
 /// One message of a watch.

@@ -354,6 +354,121 @@ async fn damage_is_named_and_never_restored() {
     restored(dir.path(), Target::Latest).unwrap();
 }
 
+#[tokio::test]
+async fn damage_that_a_moment_does_not_need_does_not_prevent_it() {
+    let (dir, env) = (TempDir::new().unwrap(), Env::os());
+    let folder = Folder::new(&env, dir.path());
+    let mut store = Store::default();
+    let mut revisions = Vec::new();
+    for round in 0..7 {
+        store.apply(&[put("a", &format!("{round}").repeat(1_100), 0)]);
+        catch_up(source(&store), &store, options(dir.path())).await.unwrap();
+        revisions.push(store.mvcc.revision());
+        if round == 4 {
+            Recorder::new(env.clone(), source(&store), options(dir.path())).unwrap().full_once().await.unwrap();
+        }
+    }
+    let (all, segments) = (content(&store.mvcc), folder.segments().unwrap());
+    let firsts = Vec::from_iter(segments.iter().map(|segment| segment.first_revision));
+    assert_eq!(firsts, [revisions[1], revisions[3], revisions[5]], "two revisions in each");
+    let damage_second_frame = |at: usize| {
+        let mut bytes = env.disk().read(&segments[at].path).unwrap();
+        let late = bytes.len() - 100;
+        bytes[late] ^= 1;
+        env.disk().write_atomically(&segments[at].path, &bytes).unwrap();
+    };
+    damage_second_frame(0);
+    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
+    assert_eq!(restored(dir.path(), Target::Revision(revisions[1])).unwrap(), until(&all, revisions[1]));
+    for lost in &revisions[2..4] {
+        assert!(restored(dir.path(), Target::Revision(*lost)).unwrap_err().to_string().contains("a frame is damaged"));
+    }
+    damage_second_frame(2);
+    let now = Target::Time(env.unix_time_s().cast_unsigned() * 1000 + 1000);
+    for target in [Target::Latest, now] {
+        let said = restored(dir.path(), target).unwrap_err().to_string();
+        assert!(said.contains(&format!("--to-revision {} does not need it", revisions[5])), "{said}");
+    }
+    assert_eq!(restored(dir.path(), Target::Revision(revisions[5])).unwrap(), until(&all, revisions[5]));
+}
+
+/// A member that knows whether it is behind its cluster.
+struct Lagging {
+    inner: Arc<dyn Source>,
+    is_current: AtomicBool,
+}
+
+#[async_trait]
+impl Source for Lagging {
+    async fn status(&self) -> Result<(u64, i64), SourceError> {
+        self.inner.status().await
+    }
+
+    async fn snapshot(&self) -> Result<BoxStream<'static, Result<Bytes, SourceError>>, SourceError> {
+        self.inner.snapshot().await
+    }
+
+    async fn watch(&self, start: i64) -> Result<BoxStream<'static, Result<WatchPart, SourceError>>, SourceError> {
+        self.inner.watch(start).await
+    }
+
+    async fn leases(&self) -> Result<Vec<i64>, SourceError> {
+        self.inner.leases().await
+    }
+
+    async fn lease_ttl_s(&self, id: i64) -> Result<Option<i64>, SourceError> {
+        self.inner.lease_ttl_s(id).await
+    }
+
+    async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError> {
+        self.inner.auth(known).await
+    }
+
+    async fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::SeqCst)
+    }
+}
+
+/// Tokio's clock, from 1970 on.
+struct PausedWall(tokio::time::Instant);
+
+impl keelstone_env::WallClock for PausedWall {
+    fn since_unix_epoch(&self) -> Duration {
+        self.0.elapsed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_without_a_quorum_neither_fails_its_backup_nor_vouches_for_the_time() {
+    let (dir, env) = (TempDir::new().unwrap(), Env::os());
+    let env = env.with_wall(Arc::new(PausedWall(env.now())));
+    let minute = || tokio::time::sleep(Duration::from_secs(60));
+    let (mut before, mut store) = (Store::default(), Store::default());
+    before.apply(&[put("a", "1", 0), put("a", "2", 0)]);
+    let recorder = Recorder::new(env.clone(), source(&before), RecorderOptions::new(dir.path())).unwrap();
+    recorder.run(minute()).await.unwrap();
+
+    // After a power cut it lacks the end of its log until there is a leader.
+    store.apply(&[put("a", "1", 0)]);
+    let member = Arc::new(Lagging { inner: source(&store), is_current: AtomicBool::new(false) });
+    let recorder = Recorder::new(env.clone(), member.clone(), RecorderOptions::new(dir.path())).unwrap();
+    let progress = recorder.progress();
+    let story = async {
+        for value in ["2", "3"] {
+            member.is_current.store(false, Ordering::SeqCst);
+            minute().await;
+            assert_eq!(progress.borrow().error, None);
+            store.apply(&[put("a", value, 0)]);
+            member.is_current.store(true, Ordering::SeqCst);
+            minute().await;
+        }
+    };
+    recorder.run(story).await.unwrap();
+    let at = |unix_s: u64| plan(&Folder::new(&env, dir.path()), Target::Time(unix_s * 1000)).map(|plan| plan.revision);
+    assert_eq!((at(150).unwrap(), at(270).unwrap()), (3, 4));
+    assert!(at(210).unwrap_err().to_string().contains("has a gap from 1970-01-01T00:0"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 

@@ -43,6 +43,7 @@ impl Connection {
         &self,
         method: Method,
         url: &str,
+        header: Option<(&str, &str)>,
         content: Bytes,
         bytes_max: usize,
     ) -> Result<(StatusCode, Bytes), Failed> {
@@ -60,8 +61,9 @@ impl Connection {
         let request = Request::builder()
             .method(method)
             .uri(url.path_and_query().map_or("/", |target| target.as_str()))
-            .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
-            .body(Full::new(content))?;
+            .header(HOST, url.authority().map_or("", |authority| authority.as_str()));
+        let request = header.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        let request = request.body(Full::new(content))?;
         let (head, mut body) = sender.send_request(request).await?.into_parts();
         let bytes_max = if head.status.is_success() { bytes_max } else { ANSWER_BYTES_MAX };
         let mut answer = Vec::new();

@@ -7,6 +7,7 @@ mod url;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use base64::{engine::general_purpose::STANDARD, Engine};
 use bytes::Bytes;
 pub use connection::Authorities;
 use connection::Connection;
@@ -14,6 +15,7 @@ pub use credentials::CredentialSource;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use keelstone_env::Env;
+use md5::{Digest, Md5};
 use percent_encoding::percent_decode_str;
 use rusty_s3::{actions::ListObjectsV2, Credentials, S3Action, UrlStyle};
 pub use url::S3Url;
@@ -45,8 +47,11 @@ pub struct S3Bucket {
     connection: Connection,
 }
 
+/// A bucket with Object Lock refuses a PUT without a checksum. This is the one that all servers know.
+const CONTENT_MD5: &str = "content-md5";
+
 enum Call<'a> {
-    Put { key: &'a str, content: Bytes },
+    Put { key: &'a str, content: Bytes, md5: &'a str },
     Get { key: &'a str, bytes_max: usize },
     List { prefix: &'a str, token: Option<&'a str> },
     Delete { key: &'a str },
@@ -65,7 +70,11 @@ impl S3Bucket {
         let now = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
         let (bucket, credentials, life) = (&self.bucket, Some(credentials), SIGNATURE_LIFE);
         let (method, url) = match *call {
-            Call::Put { key, .. } => (Method::PUT, bucket.put_object(credentials, key).sign_with_time(life, &now)),
+            Call::Put { key, md5, .. } => {
+                let mut put = bucket.put_object(credentials, key);
+                put.headers_mut().insert(CONTENT_MD5, md5);
+                (Method::PUT, put.sign_with_time(life, &now))
+            }
             Call::Get { key, .. } => (Method::GET, bucket.get_object(credentials, key).sign_with_time(life, &now)),
             Call::Delete { key } => (Method::DELETE, bucket.delete_object(credentials, key).sign_with_time(life, &now)),
             Call::List { prefix, token } => {
@@ -84,17 +93,18 @@ impl S3Bucket {
     async fn call(&self, call: Call<'_>) -> Result<Bytes, OffsiteError> {
         let credentials = self.credentials.read(&self.env).await?;
         let (verb, key, content, bytes_max, expected_bytes) = match &call {
-            Call::Put { key, content } => ("writing", *key, content.clone(), ANSWER_BYTES_MAX, content.len()),
+            Call::Put { key, content, .. } => ("writing", *key, content.clone(), ANSWER_BYTES_MAX, content.len()),
             Call::Get { key, bytes_max } => ("reading", *key, Bytes::new(), *bytes_max, *bytes_max),
             Call::List { prefix, .. } => ("listing", *prefix, Bytes::new(), ANSWER_BYTES_MAX, 0),
             Call::Delete { key } => ("deleting", *key, Bytes::new(), ANSWER_BYTES_MAX, 0),
         };
         let transfer = Duration::from_secs((expected_bytes as u64).min(PIECE_BYTES_MAX) / BYTES_PER_S_MIN);
+        let header = if let Call::Put { md5, .. } = &call { Some((CONTENT_MD5, *md5)) } else { None };
         let mut why = String::new();
         for earlier_tries in 0..REQUEST_TRIES {
             tokio::time::sleep(REQUEST_PAUSE * earlier_tries).await;
             let (method, url) = self.sign(&call, &credentials);
-            let exchange = self.connection.exchange(method, &url, content.clone(), bytes_max);
+            let exchange = self.connection.exchange(method, &url, header, content.clone(), bytes_max);
             match tokio::time::timeout(REQUEST_TIME_MAX + transfer, exchange).await {
                 Ok(Ok((status, answer))) if status.is_success() => return Ok(answer),
                 Ok(Ok((status, answer))) => {
@@ -123,7 +133,9 @@ impl Bucket for S3Bucket {
     }
 
     async fn put(&self, key: &str, content: Bytes) -> Result<(), OffsiteError> {
-        self.call(Call::Put { key, content }).await.map(drop)
+        let hashed = content.clone();
+        let md5 = self.env.offload(move || STANDARD.encode(Md5::digest(&hashed))).await;
+        self.call(Call::Put { key, content, md5: &md5 }).await.map(drop)
     }
 
     async fn get(&self, key: &str, bytes_max: usize) -> Result<Bytes, OffsiteError> {
@@ -202,6 +214,33 @@ fn refusal(status: StatusCode, xml: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn an_upload_has_a_signed_checksum() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let env = Env::os();
+        let listener = env.net().bind("127.0.0.1:0").await.unwrap();
+        let (access_key_id, secret_access_key) = ("id".into(), "secret".into());
+        let options = S3Options {
+            endpoint: Some(format!("http://{}", listener.address())),
+            region: "r".into(),
+            credentials: CredentialSource::Fixed { access_key_id, secret_access_key, session_token: None },
+            authorities: Authorities::Pem(String::new()),
+        };
+        let bucket = S3Bucket::new(&env, "b", options).unwrap();
+        let serve = async {
+            let (mut io, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+            while !request.ends_with(b"\r\n\r\nabc") {
+                request.push(io.read_u8().await.unwrap());
+            }
+            io.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+            String::from_utf8(request).unwrap()
+        };
+        let (request, put) = tokio::join!(serve, bucket.put("key", "abc".into()));
+        put.unwrap();
+        assert!(request.contains("\r\ncontent-md5: kAFQmDzST7DWlj99KOF/cg==\r\n"), "{request}");
+        assert!(request.contains("X-Amz-SignedHeaders=content-md5%3Bhost"), "{request}");
+    }
 
     #[test]
     fn a_bucket_is_below_its_endpoint() {

@@ -1,7 +1,7 @@
 use keelstone_backup::{archive::Target, constants::EPOCH_REVISIONS};
 
 use crate::{
-    choice::{choose, has_expired, NoChoice},
+    choice::{choose, has_expired, lineage, NoChoice},
     manifest::{Content, File, Log, Manifest},
     RemoteBackup,
 };
@@ -18,6 +18,13 @@ fn copy(cluster_id: u64, begin: (i64, u64), end: (i64, u64)) -> RemoteBackup {
         manifest.files.insert(content.name(), File { upload: 0, ends: vec![1], content });
     }
     RemoteBackup { dir: String::new(), manifest, modified_unix_ms: unix_ms }
+}
+
+/// The copy of a cluster that was restored at the hour `begin`.
+fn restored_from(predecessor: u64, cluster_id: u64, begin: u64) -> RemoteBackup {
+    let mut restored = copy(cluster_id, (EPOCH_REVISIONS + 100, begin), (EPOCH_REVISIONS + 200, 50));
+    restored.manifest.predecessors = vec![predecessor];
+    restored
 }
 
 fn chosen(backups: &[RemoteBackup], target: Target) -> Result<usize, NoChoice> {
@@ -54,12 +61,27 @@ fn neither_a_drill_nor_an_empty_cluster_is_taken_for_the_successor() {
 #[test]
 fn a_copy_expires_a_whole_retention_after_it_was_replaced() {
     let expired = |other: RemoteBackup, since: u64| {
-        has_expired(100, 10 * HOUR, &[copy(1, (1, 0), (100, 10)), other], since * HOUR)
+        let own = copy(1, (1, 0), (100, 10));
+        has_expired(Some(&own), 10 * HOUR, &[own.clone(), other], since * HOUR)
     };
     assert!(expired(copy(1, (1, 0), (500, 50)), 11));
     assert!(!expired(copy(1, (1, 0), (500, 50)), 10));
-    let restored = || copy(2, (EPOCH_REVISIONS, 40), (EPOCH_REVISIONS + 1, 50));
+    let restored = || restored_from(1, 2, 40);
     assert!(!expired(restored(), 40) && expired(restored(), 41));
+    assert!(!expired(restored_from(1, 2, 5), 49), "a drill started while the cluster was running");
+    assert!(!expired(restored_from(7, 2, 40), 49), "the successor of another cluster");
+    assert!(!expired(copy(3, (1, 11), (500, 50)), 49), "an unrelated cluster");
     assert!(!expired(copy(3, (1, 11), (99, 50)), 49), "an empty cluster replaces nothing");
     assert!(!expired(copy(1, (1, 0), (100, 10)), 49), "two equal copies must not delete each other");
+}
+
+#[test]
+fn a_restore_replaces_the_relatives_of_its_cluster_and_exceeds_all_revisions() {
+    let stranger = copy(4, (1, 0), (5 * EPOCH_REVISIONS, 60));
+    let of_an_older_release = copy(3, (EPOCH_REVISIONS + 100, 11), (EPOCH_REVISIONS + 101, 12));
+    let backups = [copy(1, (1, 0), (100, 10)), restored_from(1, 2, 5), of_an_older_release, stranger];
+    let replaced = lineage(&backups[0], &backups);
+    assert_eq!((replaced.clusters, replaced.revision), (vec![1, 2, 3], 5 * EPOCH_REVISIONS));
+    assert_eq!(lineage(&backups[1], &backups).clusters, [1, 2]);
+    assert_eq!(lineage(&backups[2], &backups).clusters, [3, 1]);
 }

@@ -2,6 +2,7 @@
 
 mod choice;
 mod formats;
+mod outages;
 mod restore;
 mod upload;
 

@@ -178,13 +178,59 @@ async fn an_earlier_moment_comes_with_the_newest_keys() {
     }
     let record = async || {
         assert_eq!(site.download(Target::Revision(2)).await?, 2);
-        assert_eq!(site.env.disk().list(&site.path("down")).unwrap().len(), 2, "a full backup and the keys");
+        assert!(!site.env.disk().exists(&site.path("down/incoming")));
         Ok::<_, String>(String::from_utf8(site.env.disk().read(&site.path("down/keys/record")).unwrap()).unwrap())
     };
-    for expected in ["restored", "successor", "departed"] {
+    let all = ["restored", "successor", "departed"];
+    for (at, expected) in all.into_iter().enumerate() {
         assert_eq!(record().await.unwrap(), expected);
+        let others = site.env.disk().list(&site.path("down/other-keys")).unwrap_or_default();
+        let mut others =
+            Vec::from_iter(others.iter().map(|dir| (dir, site.env.disk().read(&dir.join("record")).unwrap())));
+        others.sort();
+        assert!(others.iter().map(|(_, text)| &text[..]).eq(all[at + 1..].iter().map(|name| name.as_bytes())));
         site.bucket.damage(&key_objects.pop().unwrap());
     }
     assert!(record().await.unwrap_err().contains("changed, cut or renamed"));
     assert!(!site.env.disk().exists(&site.path("down")));
+}
+
+/// Passes if the file `record` among the keys names the value of every key with the prefix `secret/`.
+struct Opens;
+
+#[async_trait]
+impl crate::TrialCheck for Opens {
+    async fn check(&self, contents: &keelstone_backup::Contents, keys_dir: &std::path::Path) -> Result<(), String> {
+        let record = Env::os().disk().read(&keys_dir.join("record")).map_err(|error| error.to_string())?;
+        let mut after = None;
+        loop {
+            let page = contents.page(b"secret/", after.as_deref()).await.unwrap();
+            if let Some(closed) = page.iter().find(|kv| kv.value != record) {
+                assert_eq!(contents.get(&closed.key).await.unwrap().as_ref(), Some(closed));
+                return Err(format!("no key opens {}", String::from_utf8_lossy(&closed.key)));
+            }
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.key.clone());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trial_shows_its_check_every_key_and_the_files_of_keys() {
+    let mut site = Site::new();
+    site.remote = site.remote.with_trial_check(Arc::new(Opens));
+    site.write_key_file("m1", "key1");
+    for key in ["secret", "secret0"] {
+        site.put(key, "other");
+    }
+    for number in 0..keelstone_backup::constants::PAGE_KEYS_MAX {
+        site.put(&format!("secret/{number}"), "key1");
+    }
+    site.back_up(site.options("m1")).await;
+    site.trial().await.unwrap();
+    site.put("secret/last", "key2");
+    site.back_up(site.options("m1")).await;
+    let said = site.trial().await.unwrap_err().to_string();
+    assert!(said.ends_with("would not be of use: no key opens secret/last"), "{said}");
+    assert!(!site.env.disk().exists(&site.path("trial")));
 }
