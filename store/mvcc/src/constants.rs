@@ -38,3 +38,10 @@ pub const RECENT_ROWS_MAX: usize = 32_768;
 pub const RECENT_RECORD_BYTES_MAX: usize = 4 << 10;
 /// Bytes of all that is remembered; then values are not, but where they take the place of others.
 pub const RECENT_BYTES_MAX: usize = 16 << 20;
+/// The members of a restored cluster agree on its first revision through the term of its first leader: this many revisions
+/// for each term.
+pub const REVISIONS_PER_TERM: i64 = 1_000;
+/// Only a restore gives a cluster's first leader a term as high as this; a lower one leaves the revision as it is.
+pub const RESTORED_TERM_MIN: u64 = 1_000_000;
+/// The index of the first entry that a restored cluster applies.
+pub const RESTORED_FIRST_INDEX: u64 = 2;

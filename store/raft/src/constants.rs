@@ -80,8 +80,16 @@ pub const PRESENCE_INTERVAL: Duration = Duration::from_millis(500);
 pub const FORMATION_INTERVAL: Duration = Duration::from_millis(100);
 /// The time-out of a `Describe` call to another member.
 pub const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(1);
-/// Clusters that a recovered or restored member remembers to have succeeded; the oldest is forgotten first.
+/// Clusters that a recovered or restored member remembers to have succeeded; at the limit the first and the newest stay.
 pub const PREDECESSORS_MAX: usize = 16;
+/// Addresses of old members that a restored member calls; of more, the last ones given.
+pub(crate) const OLD_PEERS_MAX: usize = 32;
+/// The pause between the calls to one of them: shorter than an election, so that returning members take no write.
+pub(crate) const OLD_PEER_INTERVAL: Duration = Duration::from_millis(250);
+/// How long after its start a member calls that often. Machines that are gone for good never answer.
+pub(crate) const OLD_PEER_EAGER_TIME: Duration = Duration::from_secs(24 * 3600);
+/// The pause between the calls after that.
+pub(crate) const OLD_PEER_LATE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long another holder of the data folder may take to let go before the start fails.
 pub const DATA_LOCK_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often the leader compares the members' state hashes.

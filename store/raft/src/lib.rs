@@ -36,12 +36,12 @@ pub(crate) mod peer {
 pub use config::{Limits, MemberInfo, RaftConfig, Timing};
 pub use error::RaftError;
 pub use leader::status::RaftStatus;
-pub use log::seed::seed_log;
+pub use log::seed::{seed_log, seed_log_above};
 pub use members::data_dir::{has_log, lock_data_dir, DataOwner};
 pub use members::discover::{discover, Discovered};
 pub use members::membership::MemberChanged;
 pub use members::recover::{plan_recovery, recover, Recovery};
-pub use members::reports::MemberReport;
+pub use members::reports::{Absence, MemberReport};
 pub use members::rules::MemberChange;
 pub use node::RaftNode;
 #[cfg(madsim)]

@@ -37,6 +37,7 @@ use crate::{
     },
     members::{
         autopilot, data_dir::lock_data_dir, features, membership::MemberProgress, ownership, presence, start_checks,
+        succession,
     },
     peer,
     state::{
@@ -188,6 +189,7 @@ impl RaftNode {
             env.spawn(maintenance::run(Arc::clone(&core))),
             env.spawn(start_checks::run(Arc::clone(&core))),
             env.spawn(presence::run(Arc::clone(&core))),
+            env.spawn(succession::run(Arc::clone(&core))),
             env.spawn(autopilot::run(Arc::clone(&core))),
             env.spawn(state_check::run(Arc::clone(&core))),
             env.spawn(repair::run(Arc::clone(&core))),
@@ -241,9 +243,14 @@ impl RaftNode {
         self.core().status.borrow().clone()
     }
 
-    /// Whether a restore or a recovery has made this member's folder.
+    /// Whether a restore or a recovery has made this member's cluster.
     pub fn is_successor(&self) -> bool {
-        !self.core().owner().predecessors.is_empty()
+        !self.predecessors().is_empty()
+    }
+
+    /// The clusters that this one has replaced, oldest first.
+    pub fn predecessors(&self) -> Vec<u64> {
+        self.core().owner().predecessors
     }
 
     /// Whether this member leads and has no recent answer of `id`, or no such member.

@@ -169,3 +169,12 @@ pub const AUTHENTICATE_TRIES_MAX: usize = 3;
 pub const COORDINATION_WAITERS_MAX: usize = 4_096;
 /// Lease of a lock or a leadership whose client brought none; as etcd's.
 pub const COORDINATION_LEASE_TTL_S: i64 = 60;
+/// The highest revision at which a restored cluster starts; a restore that needs a higher one is refused. It leaves 10^15
+/// revisions below 2^53, up to which a JSON number is exact. As microseconds it is in the year 2223.
+pub(crate) const START_REVISION_MAX: i64 = 8_000_000_000_000_000;
+/// A restoring machine's clock may be this much behind the backup's; at more it counts as wrong.
+pub(crate) const CLOCK_BEHIND_MS_MAX: u64 = 60_000;
+/// 2026-01-01. A clock before this is wrong, also if the backup has no time to compare it with.
+pub(crate) const CLOCK_UNIX_MS_MIN: u64 = 1_767_225_600_000;
+/// How long a member's backup waits for the leader's confirmation that the member is current; then it is not.
+pub(crate) const BACKUP_CONFIRM_TIME_MAX: Duration = Duration::from_secs(1);

@@ -13,6 +13,7 @@ use keelstone_env::bug::{self, Bug};
 use keelstone_etcd_api::ApiError;
 
 use crate::{
+    constants::{RESTORED_FIRST_INDEX, RESTORED_TERM_MIN, REVISIONS_PER_TERM},
     read::ReadError,
     record::{self, StateRecord, STATE_KEY},
     shared::{Shared, Writer},
@@ -57,11 +58,12 @@ pub fn apply(shared: &Shared, entries: Vec<Entry>) -> Result<Vec<Reply>, MvccErr
     view.format = view.format.max(shared.format.load(Ordering::Relaxed));
     let mut working = Working::new(view);
     let mut replies = Vec::with_capacity(entries.len());
-    let mut changed = false;
+    let (mut changed, mut skipped) = (false, false);
     for entry in entries {
         match position(&working.view, entry.index)? {
             Position::AlreadyApplied => replies.push(Ok(Response::None)),
             Position::Next => {
+                skipped |= first_revision(&entry).is_some_and(|revision| working.skip_to(revision));
                 replies.push(apply_entry(&mut working, entry)?);
                 changed = true;
             }
@@ -89,9 +91,19 @@ pub fn apply(shared: &Shared, entries: Vec<Entry>) -> Result<Vec<Reply>, MvccErr
     debug_assert!(before.revision <= revision && before.compacted <= view.compacted, "revisions only grow");
     debug_assert!(before.applied_next < view.applied_next, "the applied index only grows");
     shared.publish(view);
-    shared.hub.publish(events, revision);
+    match skipped {
+        true => shared.hub.reset(revision),
+        false => shared.hub.publish(events, revision),
+    }
     shared.notify_leases(lease_events);
     Ok(replies)
+}
+
+/// The revision at which a restored cluster starts, if `entry` is its first. Its members were restored at different times,
+/// and each starts in the term of its own. Raft makes the first leader's term higher than those of a majority.
+fn first_revision(entry: &Entry) -> Option<i64> {
+    let is_first = entry.index == RESTORED_FIRST_INDEX && entry.term >= RESTORED_TERM_MIN;
+    i64::try_from(entry.term).ok().filter(|_| is_first)?.checked_mul(REVISIONS_PER_TERM).filter(|at| *at < i64::MAX / 2)
 }
 
 /// etcd 13766 put back: the applied index is durable before what was applied.

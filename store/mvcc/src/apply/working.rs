@@ -149,6 +149,16 @@ impl Working {
         self.mix_tagged(b'c', &[revision]);
     }
 
+    /// Makes `revision` the current one and compacts all before it; false if the store is there already.
+    pub fn skip_to(&mut self, revision: i64) -> bool {
+        let skips = revision > self.view.revision;
+        if skips {
+            self.view.revision = revision;
+            self.compact(revision);
+        }
+        skips
+    }
+
     pub fn set_alarm(&mut self, member: u64, alarm: i32) {
         self.view.alarms.insert((member, alarm));
         self.mix_tagged(b'a', &[member.cast_signed(), i64::from(alarm)]);

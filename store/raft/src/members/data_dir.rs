@@ -7,7 +7,8 @@ use keelstone_env::{DiskLock, Env};
 use prost::Message;
 
 use crate::{
-    constants::{DATA_LOCK_TIME_MAX, PREDECESSORS_MAX},
+    constants::{DATA_LOCK_TIME_MAX, OLD_PEERS_MAX, PREDECESSORS_MAX},
+    peer::Lineage,
     MemberInfo, RaftError,
 };
 
@@ -49,6 +50,15 @@ pub struct DataOwner {
     /// The index of a membership that had this member: a later one without it is a removal, an earlier one is not.
     #[prost(uint64, optional, tag = "11")]
     pub(crate) listed_at: Option<u64>,
+    /// Orders clusters with a common predecessor: the time of the restore or recovery in microseconds, or higher.
+    #[prost(int64, tag = "12")]
+    pub(crate) epoch: i64,
+    /// Where members of the predecessors may still start; this member calls them.
+    #[prost(string, repeated, tag = "13")]
+    pub(crate) old_peers: Vec<String>,
+    /// The cluster that has replaced this member's; 0 if it has met none.
+    #[prost(fixed64, tag = "14")]
+    pub(crate) replaced_by: u64,
 }
 
 /// The members that a member can ask for the state if it has lost its own, and with it the list of members.
@@ -76,8 +86,25 @@ impl DataOwner {
         let mut others = old.old_members.clone().unwrap_or_default();
         others.peer_addresses.extend(addresses_but(old.member_id, old_members));
         let mut owner = Self { old_members: Some(others), ..Self::new(cluster_id, old.member_id) };
+        owner.old_peers.clone_from(&old.old_peers);
         owner.succeed(old);
         owner
+    }
+
+    /// The same owner, whose cluster also replaces `clusters` (oldest first) and all that were restored from them before
+    /// `epoch`. Their members may start at `old_peers`.
+    #[must_use]
+    pub fn replacing(mut self, clusters: &[u64], epoch: i64, old_peers: &[String]) -> Self {
+        let later = std::mem::take(&mut self.predecessors);
+        self.add_predecessors(clusters.iter().chain(&later));
+        self.epoch = self.epoch.max(epoch);
+        self.old_peers.extend_from_slice(old_peers);
+        self.old_peers.drain(..self.old_peers.len().saturating_sub(OLD_PEERS_MAX));
+        self
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        Lineage { cluster_id: self.cluster_id, predecessors: self.predecessors.clone(), epoch: self.epoch }
     }
 
     /// Where the old cluster may still run; `None` unless this is the first start after a restore or a recovery.
@@ -91,12 +118,22 @@ impl DataOwner {
 
     /// Makes this owner's cluster the successor of the cluster of `old`, and of all that it has succeeded.
     pub(crate) fn succeed(&mut self, old: &Self) {
-        for id in old.predecessors.iter().chain([&old.cluster_id]) {
+        self.add_predecessors(old.predecessors.iter().chain([&old.cluster_id]));
+        if old.epoch > 0 && old.cluster_id != self.cluster_id {
+            self.epoch = self.epoch.max(old.epoch.saturating_add(1));
+        }
+    }
+
+    fn add_predecessors<'a>(&mut self, ids: impl Iterator<Item = &'a u64>) {
+        for id in ids {
             if *id != self.cluster_id && !self.predecessors.contains(id) {
                 self.predecessors.push(*id);
             }
+            // The first one stays: all that descend from it recognize each other by it.
+            if self.predecessors.len() > PREDECESSORS_MAX {
+                self.predecessors.remove(1);
+            }
         }
-        self.predecessors.drain(..self.predecessors.len().saturating_sub(PREDECESSORS_MAX));
     }
 
     /// The same owner, with the other members of `members` noted.
@@ -159,10 +196,19 @@ impl DataOwner {
         Ok(())
     }
 
+    /// Why this member does not run any more.
+    pub(crate) fn replacement(&self) -> String {
+        format!(
+            "a recovery or a restore has ended this member's cluster {:x}: save what you need of its data with `keelstone \
+             store export`, move the data directory away (or run `keelstone reset`), and add this member to the new cluster {:x}",
+            self.cluster_id, self.replaced_by
+        )
+    }
+
     /// Checks that a folder with a log is this owner's, and returns what its file says; writes the file if there is none.
     ///
     /// # Errors
-    /// If the folder is another member's, or this member was removed.
+    /// If the folder is another member's, or this member was removed, or its cluster replaced.
     pub(crate) fn claim(self, env: &Env, data_dir: &Path) -> Result<Self, RaftError> {
         let Some(found) = Self::read(env, data_dir)? else {
             self.write(env, data_dir)?;
@@ -175,6 +221,9 @@ impl DataOwner {
                  must be added as a new member",
                 found.cluster_id
             )));
+        }
+        if found.replaced_by != 0 {
+            return Err(RaftError::Fatal(format!("{whose}: {}", found.replacement())));
         }
         if (found.cluster_id, found.member_id) != (self.cluster_id, self.member_id) {
             return Err(RaftError::Fatal(format!(
@@ -241,15 +290,17 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_remembers_its_newest_predecessors_and_never_itself() {
+    fn a_successor_remembers_its_first_and_its_newest_predecessors_and_never_itself() {
         let mut owner = DataOwner::new(1, 1);
         for cluster_id in 2..=PREDECESSORS_MAX as u64 + 2 {
             let old = std::mem::replace(&mut owner, DataOwner::new(cluster_id, 1));
             owner.succeed(&old);
             owner.succeed(&owner.clone());
         }
-        assert_eq!(owner.predecessors, (2..owner.cluster_id).collect::<Vec<_>>());
+        assert_eq!(owner.predecessors, Vec::from_iter([1].into_iter().chain(3..owner.cluster_id)));
         assert_eq!(owner.predecessors.len(), PREDECESSORS_MAX);
+        let peers = Vec::from_iter((0..=OLD_PEERS_MAX).map(|port| format!("old:{port}")));
+        assert_eq!(owner.replacing(&[], 1, &peers).old_peers, peers[1..]);
     }
 
     #[test]

@@ -29,13 +29,27 @@ pub(crate) struct Description {
     pub catching_up: bool,
     pub instance: u64,
     pub predecessors: Vec<u64>,
+    pub epoch: i64,
+    pub old_peers: Vec<String>,
+    pub is_replaced: bool,
+}
+
+impl Description {
+    pub fn lineage(&self) -> peer::Lineage {
+        peer::Lineage { cluster_id: self.cluster_id, predecessors: self.predecessors.clone(), epoch: self.epoch }
+    }
 }
 
 /// Asks whoever listens at `address`; `key` names the connection among `peers`. With `confirmed` only a member of a cluster
 /// with a leader answers, and with all that is committed.
 pub(crate) async fn describe(peers: &Peers, key: u64, address: &str, confirmed: bool) -> Option<Description> {
+    ask(peers, key, address, peer::DescribeRequest { confirmed, ..Default::default() }).await
+}
+
+/// As [`describe`], with any request.
+pub(crate) async fn ask(peers: &Peers, key: u64, address: &str, request: peer::DescribeRequest) -> Option<Description> {
     let mut client = peers.client(key, address).ok()?;
-    let call = client.describe(peer::DescribeRequest { confirmed, with_report: false });
+    let call = client.describe(request);
     let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
     let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;
     // An older release leaves out the end of its log and the membership there.
@@ -53,6 +67,9 @@ pub(crate) async fn describe(peers: &Peers, key: u64, address: &str, confirmed: 
         catching_up: found.catching_up,
         instance: found.instance,
         predecessors: found.predecessors,
+        epoch: found.epoch,
+        old_peers: found.old_peers,
+        is_replaced: found.replaced,
     })
 }
 
@@ -63,7 +80,7 @@ impl Core {
         let membership = peer::StoredMembership::decode(applied.membership).map_err(std::io::Error::other)?;
         let owner = self.owner();
         // A recovery by mistake must not end the old cluster: its first start is refused if that still has a leader.
-        let predecessors = if owner.old_members().is_none() { owner.predecessors.clone() } else { Vec::new() };
+        let lineage = if owner.old_members().is_none() { owner.lineage() } else { peer::Lineage::default() };
         Ok(peer::DescribeResponse {
             cluster_id: self.config.cluster_id,
             member_id: self.config.id,
@@ -75,7 +92,10 @@ impl Core {
             last_log_id: self.last_log_id()?.as_ref().map(convert::log_id_out),
             catching_up: owner.catching_up,
             instance: self.instance,
-            predecessors,
+            predecessors: lineage.predecessors,
+            epoch: lineage.epoch,
+            replaced: owner.replaced_by != 0,
+            old_peers: owner.old_peers,
             declines_leadership: self.declines_leadership(),
             ..Default::default()
         })

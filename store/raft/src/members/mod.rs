@@ -14,3 +14,4 @@ pub(crate) mod recover;
 pub(crate) mod reports;
 pub(crate) mod rules;
 pub(crate) mod start_checks;
+pub(crate) mod succession;

@@ -11,7 +11,7 @@ use keelstone_etcd_api::ApiError;
 use crate::{
     constants::PRESENCE_INTERVAL,
     core::Core,
-    members::{data_dir::DataOwner, describe::Description, rules::MemberChange, start_checks::check_successors},
+    members::{data_dir::DataOwner, describe::Description, rules::MemberChange, succession},
     RaftError, RaftStatus,
 };
 
@@ -44,9 +44,10 @@ pub(crate) async fn run(core: Arc<Core>) {
             let mut others = status.members.clone();
             others.remove(&core.config.id);
             let others = core.describe_members(&others).await;
-            if let Err(error) = check_successors(&core, &others) {
-                return core.fail(&error.to_string());
+            if succession::check_successors(&core, &others).await.is_err() {
+                return;
             }
+            succession::inherit(&core, &others).await;
             // A follower takes the leader that it last heard for the leader, however long ago that was.
             if !status.is_leader() && removed_by_others(&core, &others, listed_at) {
                 return leave(&core).await;
@@ -129,7 +130,7 @@ async fn record_membership(core: &Core) {
     let (env, file) = (core.env.clone(), path.display().to_string());
     let mut record = DataOwner::new(core.config.cluster_id, core.config.id);
     let owner = core.owner();
-    (record.log_birth_ns, record.predecessors) = (owner.log_birth_ns, owner.predecessors);
+    (record.log_birth_ns, record.predecessors, record.epoch) = (owner.log_birth_ns, owner.predecessors, owner.epoch);
     let write = move || match DataOwner::read_file(&env, &path) {
         Ok(Some(found)) if found == record => Ok(()),
         _ => record.write_file(&env, &path),

@@ -54,6 +54,7 @@ pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery
     let id = folder.recovery.member_id;
     // First of all it stops to be a member of the old cluster.
     let owner = DataOwner::successor(env.random().next_u64().max(1), &folder.owner, &folder.members);
+    let owner = owner.replacing(&[], env.unix_time_s().saturating_mul(1_000_000), &[]);
     let (disk, dir) = (env.clone(), data_dir.to_owned());
     env.offload(move || owner.write(&disk, &dir)).await?;
 

@@ -20,7 +20,7 @@ use crate::{
     constants::{MESSAGE_BYTES_MAX, SNAPSHOT_CHUNK_TIME_MAX},
     leader::leadership::{LeaderCheck, Witness},
     log::gate,
-    members::membership,
+    members::{membership, start_checks::leave_reused_term, succession},
     peer::{
         self,
         answer::Result as Outcome,
@@ -139,6 +139,7 @@ impl PeerHandler {
         self.check_part()?;
         let request = convert::append_in(request)?;
         self.node.core().peers.contacts.note_append(request.vote.leader_id().voted_for);
+        leave_reused_term(self.node.core(), &request.vote).await;
         let (previous, last) =
             (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
         let response = self.node.core().raft.append_entries(request).await.map_err(unavailable)?;
@@ -334,6 +335,10 @@ impl Peer for PeerHandler {
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
         let (request, core) = (request.into_inner(), self.node.core());
+        if let Some(caller) = &request.caller {
+            // The answer says whether this member has stopped.
+            let _ = succession::meet(core, caller).await;
+        }
         if request.confirmed {
             self.node.read_index().await.map_err(unavailable)?;
         }

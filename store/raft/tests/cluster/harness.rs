@@ -69,6 +69,17 @@ impl Member {
         self.config.data_dir.join("wal")
     }
 
+    /// A snapshot of the disk of a member that is down. The result rolls the disk back, which keeps the directories.
+    pub fn disk_snapshot(&self) -> impl FnOnce() {
+        let (disk, dirs) = (Arc::clone(Env::os().disk()), [self.wal_dir(), self.config.data_dir.join("state")]);
+        let files = move || Vec::from_iter(dirs.iter().flat_map(|dir| Env::os().disk().list(dir).unwrap()));
+        let saved = Vec::from_iter(files().into_iter().map(|file| (disk.read(&file).unwrap(), file)));
+        move || {
+            files().iter().for_each(|file| disk.remove_file(file).unwrap());
+            saved.iter().for_each(|(bytes, file)| disk.write_atomically(file, bytes).unwrap());
+        }
+    }
+
     /// Whether the log has lost its first part.
     fn has_purged(&self) -> bool {
         !Env::os().disk().exists(&self.wal_dir().join(format!("{:016x}.wal", 1)))

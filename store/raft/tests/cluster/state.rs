@@ -69,6 +69,32 @@ fn a_leader_that_differs_is_repaired_by_the_others() {
     found_and_repaired(true);
 }
 
+#[test]
+fn a_member_is_repaired_although_a_rolled_back_majority_uses_its_term_again() {
+    let mut cluster = Cluster::start(3, Limits::default());
+    let first = cluster.leader();
+    let (behind, ahead) = (first % 3 + 1, (first + 1) % 3 + 1);
+    cluster.put_surely(first, "key", "on all");
+    cluster.converge();
+    cluster.member(behind).crash();
+    cluster.put_surely(first, "key", "on two");
+    cluster.member(first).crash();
+    let roll_back = cluster.member(behind).disk_snapshot();
+    // Each time only the longer log can win the next term.
+    cluster.member(behind).start();
+    (0..5).for_each(|_| _ = cluster.put_surely(ahead, "key", "rolled back"));
+    cluster.member(ahead).crash();
+    cluster.member(behind).crash();
+    roll_back();
+    cluster.member(first).start();
+    cluster.member(behind).start();
+    (0..10).for_each(|_| _ = cluster.put_surely(first, "key", "new"));
+    cluster.member(ahead).start();
+    let mvcc = cluster.member(ahead).mvcc();
+    eventually("it takes entries again", || local_get(&mvcc, "key").as_deref() == Some("new"));
+    cluster.converge();
+}
+
 const LOST: &str = "a value on a block that rots";
 
 /// A cluster in which one member has lost the first version of a key on its disk. Newer ones may be in memory.

@@ -10,6 +10,16 @@ use keelstone_raft::{lock_data_dir, DamageNote, DataOwner, RaftError};
 
 use crate::{StoreConfig, StoreError};
 
+/// The directory of the log and the file `member`: a master has them in `store`; a member of the store alone, and a restore
+/// without `--for-server`, in `data_dir` itself.
+pub fn log_dir(env: &Env, data_dir: &Path) -> PathBuf {
+    let of_master = data_dir.join("store");
+    match env.disk().exists(&data_dir.join("wal")) && !env.disk().exists(&of_master.join("wal")) {
+        true => data_dir.to_owned(),
+        false => of_master,
+    }
+}
+
 /// The folder of a member's database, and what becomes of it when it is damaged: it is set aside as `<name>.damaged` and
 /// a new one begun, which takes another member's state when the member starts. A member that is alone keeps what it has.
 ///

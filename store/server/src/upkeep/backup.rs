@@ -2,15 +2,20 @@
 
 use std::sync::{Arc, PoisonError};
 
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
 use keelstone_backup::{
-    archive::{Folder, MvccSource, Progress, Recorder, RecorderOptions},
+    archive::{Folder, MvccSource, Progress, Recorder, RecorderOptions, Source, SourceError, WatchPart},
     etcd::About,
     BackupError,
 };
+use keelstone_mvcc::{AuthContent, AuthStatus};
+use keelstone_raft::RaftNode;
 use tokio::sync::watch;
 
 use crate::{
-    constants::{BACKUP_RETRY_PAUSE, CLUSTER_VERSION_OF_SNAPSHOTS},
+    constants::{BACKUP_CONFIRM_TIME_MAX, BACKUP_RETRY_PAUSE, CLUSTER_VERSION_OF_SNAPSHOTS},
     member::Member,
 };
 
@@ -72,7 +77,8 @@ async fn run(member: &Arc<Member>, options: &RecorderOptions, was_damaged: bool)
         members: member.members(&status),
     };
     let env = member.env.clone();
-    let source = Arc::new(MvccSource::new(env.clone(), Arc::clone(&member.mvcc), member.cluster_id, about));
+    let state = MvccSource::new(env.clone(), Arc::clone(&member.mvcc), member.cluster_id, about);
+    let source = Arc::new(MemberSource { state, raft: member.raft.clone() });
     let options = options.clone();
     let recorder = env.clone().offload(move || Recorder::new(env, source, options)).await?;
     *member.backup.lock().unwrap_or_else(PoisonError::into_inner) = Some(recorder.progress());
@@ -91,6 +97,47 @@ async fn run(member: &Arc<Member>, options: &RecorderOptions, was_damaged: bool)
         };
     }
     recorder.run(stop).await
+}
+
+/// The member's state, and what Raft knows about it.
+struct MemberSource {
+    state: MvccSource,
+    raft: RaftNode,
+}
+
+#[async_trait]
+impl Source for MemberSource {
+    async fn status(&self) -> Result<(u64, i64), SourceError> {
+        self.state.status().await
+    }
+
+    async fn snapshot(&self) -> Result<BoxStream<'static, Result<Bytes, SourceError>>, SourceError> {
+        self.state.snapshot().await
+    }
+
+    async fn watch(&self, start: i64) -> Result<BoxStream<'static, Result<WatchPart, SourceError>>, SourceError> {
+        self.state.watch(start).await
+    }
+
+    async fn leases(&self) -> Result<Vec<i64>, SourceError> {
+        self.state.leases().await
+    }
+
+    async fn lease_ttl_s(&self, id: i64) -> Result<Option<i64>, SourceError> {
+        self.state.lease_ttl_s(id).await
+    }
+
+    async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError> {
+        self.state.auth(known).await
+    }
+
+    async fn is_current(&self) -> bool {
+        matches!(tokio::time::timeout(BACKUP_CONFIRM_TIME_MAX, self.raft.read_index()).await, Ok(Ok(())))
+    }
+
+    fn predecessors(&self) -> Vec<u64> {
+        self.raft.predecessors()
+    }
 }
 
 impl Member {

@@ -23,6 +23,7 @@ mod http_and_tls;
 mod login;
 mod members;
 mod requests;
+mod restores;
 mod snapshots;
 mod watches;
 mod web;

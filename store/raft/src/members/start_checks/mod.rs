@@ -6,12 +6,13 @@ mod restored;
 mod stale_log;
 
 use std::{
-    collections::BTreeMap,
     future::Future,
     sync::{atomic::Ordering, Arc},
 };
 
-use crate::{constants::FORMATION_INTERVAL, core::Core, members::describe::Description, RaftError};
+pub(crate) use stale_log::leave_reused_term;
+
+use crate::{constants::FORMATION_INTERVAL, core::Core, members::succession::check_successors, RaftError};
 
 pub(crate) async fn run(core: Arc<Core>) {
     match check(&core).await {
@@ -36,19 +37,7 @@ async fn check(core: &Core) -> Result<(), RaftError> {
     }
     core.take_part()?;
     // Members that a recovery has left behind may be a quorum among themselves.
-    check_successors(core, &core.describe_others().await)
-}
-
-/// Refuses to go on if one of the `others` belongs to a cluster that has succeeded this one.
-pub(crate) fn check_successors(core: &Core, others: &BTreeMap<u64, Description>) -> Result<(), RaftError> {
-    let Some(successor) = others.values().find(|found| found.predecessors.contains(&core.config.cluster_id)) else {
-        return Ok(());
-    };
-    Err(RaftError::Fatal(format!(
-        "a recovery or a restore at {} has ended this member's cluster {:x}: move the data folder away and add this \
-         member to the new cluster {:x}",
-        successor.address, core.config.cluster_id, successor.cluster_id
-    )))
+    check_successors(core, &core.describe_others().await).await
 }
 
 /// Repeats `ask` until it has an answer, and logs once for whom this member waits.

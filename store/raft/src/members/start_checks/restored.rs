@@ -7,7 +7,7 @@ use crate::{core::Core, members::describe::Description, RaftError};
 pub(super) async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
     let owner = core.owner();
     let Some(old_members) = owner.old_members() else { return Ok(()) };
-    let addresses: Vec<String> = old_members.chain(&core.config.witnesses).cloned().collect();
+    let addresses: Vec<String> = old_members.chain(&core.config.witnesses).chain(&owner.old_peers).cloned().collect();
     let old = match owner.refused {
         true => Some("an earlier start has met the old cluster".to_owned()),
         false => find_old_cluster(core, &addresses).await,

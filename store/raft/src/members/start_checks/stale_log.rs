@@ -8,14 +8,15 @@ use std::{
 
 use openraft::raft::VoteRequest;
 
-use super::check_successors;
 use crate::{
     constants::FORMATION_INTERVAL,
     core::Core,
     members::{
         catch_up::{self, Position, Report},
         describe::Description,
+        succession::check_successors,
     },
+    transport::convert,
     types::{log_id, StoredMembership, Vote},
     MemberInfo, RaftError,
 };
@@ -88,7 +89,7 @@ async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Resul
             configs = vec![members.keys().copied().chain([own]).collect()];
         }
         let mut answers = core.describe_members(&members).await;
-        check_successors(core, &answers)?;
+        check_successors(core, &answers).await?;
         answers.retain(|_, found| found.cluster_id == core.config.cluster_id && found.instance != core.instance);
         if let Some(original) = answers.values().find(|found| found.member_id == own) {
             return Err(RaftError::Fatal(format!(
@@ -122,6 +123,23 @@ async fn close_term(core: &Core, term: u64) -> Result<(), RaftError> {
     if core.takes_part.load(Ordering::Acquire) || core.saved_term()? >= term {
         return Ok(());
     }
+    vote_for_nobody(core, term).await
+}
+
+/// Gives up this member's term if it knows another leader of it than the one that sends `vote`. That happens when the disks of a
+/// majority are rolled back: they use the term again, and this member would take none of their entries, not even the alarm that
+/// starts its repair. The higher term in its answer causes an election.
+pub(crate) async fn leave_reused_term(core: &Core, vote: &Vote) {
+    let (Some(own), other) = (core.own_vote(), convert::vote_out(vote)) else { return };
+    if own.committed && own.term == other.term && own.node != other.node {
+        tracing::warn!(term = own.term, "this term has had two leaders: the disks of a majority were rolled back");
+        if let Err(error) = vote_for_nobody(core, own.term + 1).await {
+            tracing::debug!(%error, "the term could not be left yet");
+        }
+    }
+}
+
+async fn vote_for_nobody(core: &Core, term: u64) -> Result<(), RaftError> {
     let mut request = VoteRequest::new(Vote::new(term, NOBODY), core.last_log_id()?);
     // The lease of the leader in the old folder does not count.
     request.leadership_transfer = true;
