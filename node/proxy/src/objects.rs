@@ -68,7 +68,7 @@ pub struct Service {
     /// The node to which neighbours send what is for these.
     pub announcer: Box<str>,
     /// The clients that may use the addresses of the load balancer; empty: all clients.
-    #[serde(skip_serializing)]
+    #[serde(serialize_with = "crate::reduced::ranges")]
     pub source_ranges: Vec<IpNet>,
     pub ports: Vec<ServicePort>,
     /// How long a client stays with its endpoint.

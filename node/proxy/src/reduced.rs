@@ -1,7 +1,8 @@
 //! Objects of the API, reduced to what is used of them while they are read.
 
+use ipnet::IpNet;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::ObjectMeta, Metadata};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// The part of an object's metadata that an informer needs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -21,6 +22,11 @@ impl<T: Metadata<Ty = ObjectMeta>> From<&T> for Meta {
             resource_version: keep(&meta.resource_version),
         }
     }
+}
+
+/// A reduced type serializes all its fields: after a rollback, that is how an informer finds what has changed.
+pub(crate) fn ranges<S: Serializer>(ranges: &[IpNet], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(ranges.iter().map(ToString::to_string))
 }
 
 /// Makes a reduced type an object that informers can follow in place of the API's type.

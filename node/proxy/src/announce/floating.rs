@@ -1,6 +1,7 @@
 use std::{
     io::{self, Read},
     net::IpAddr,
+    sync::{Mutex, PoisonError},
 };
 
 use socket2::Socket;
@@ -16,6 +17,8 @@ pub struct FloatingAddress {
     address: IpAddr,
     interface: Interface,
     announcements: Socket,
+    /// The hardware address of the last announcement, and the one before that.
+    announced_as: Mutex<[[u8; 6]; 2]>,
 }
 
 impl FloatingAddress {
@@ -31,7 +34,8 @@ impl FloatingAddress {
         let no_network = || io::Error::other("it is in no network of this machine");
         let interface = interfaces.of(&address, own).ok_or_else(no_network)?.clone();
         let announcements = neighbours::listen(&interface, &address)?;
-        Ok(Self { address, interface, announcements })
+        let announced_as = Mutex::new([interface.hardware; 2]);
+        Ok(Self { address, interface, announcements, announced_as })
     }
 
     /// The name of the interface.
@@ -68,7 +72,14 @@ impl FloatingAddress {
     /// # Errors
     /// If the interface is down.
     pub fn announce(&self) -> io::Result<()> {
-        neighbours::tell(&self.interface, &self.address)
+        // A bond may take the hardware address of its new port at a failover.
+        let mut interface = self.interface.clone();
+        interface.hardware = kernel::hardware(&interface)?;
+        let mut own = self.announced_as.lock().unwrap_or_else(PoisonError::into_inner);
+        if own[0] != interface.hardware {
+            *own = [interface.hardware, own[0]];
+        }
+        neighbours::tell(&interface, &self.address)
     }
 
     /// The hardware address of another machine that has announced the address since the last call.
@@ -78,7 +89,9 @@ impl FloatingAddress {
             let length = (&self.announcements).read(&mut packet).ok()?;
             Some(neighbours::announcer(&packet[..length], &self.address))
         };
-        let announcers = std::iter::from_fn(&mut next).take(ANNOUNCEMENTS_READ_MAX).flatten();
-        announcers.filter(|hardware| *hardware != self.interface.hardware).last()
+        let announcers: Vec<[u8; 6]> = std::iter::from_fn(&mut next).take(ANNOUNCEMENTS_READ_MAX).flatten().collect();
+        // This machine hears its own announcements too. They may be from before a change of its hardware address.
+        let own = *self.announced_as.lock().unwrap_or_else(PoisonError::into_inner);
+        announcers.into_iter().rfind(|hardware| !own.contains(hardware))
     }
 }

@@ -1,9 +1,9 @@
-//! Changes the addresses of an interface over netlink (linux/if_addr.h). All calls block.
+//! Reads an interface and changes its addresses over netlink (linux/if_addr.h). All calls block.
 
 use std::{io, net::IpAddr};
 
 use super::interface::{single, Interface};
-use crate::netlink::{attribute, number, Netlink, ACKNOWLEDGE};
+use crate::netlink::{attribute, find, number, Netlink, ACKNOWLEDGE};
 
 const CREATE_OR_REPLACE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_REPLACE) as u16;
 
@@ -37,9 +37,19 @@ fn change((kind, flags): (u16, u16), interface: &Interface, address: &IpAddr, mo
 
 /// Whether the interface is up and has a carrier.
 pub fn is_running(interface: &Interface) -> io::Result<bool> {
-    let header = [0, interface.index, 0, 0].map(u32::to_ne_bytes).concat();
-    let mut flags = None;
-    let read = |link: &[u8], _: &[u8]| flags = number(link, 8, i32::from_ne_bytes);
-    Netlink::open(libc::NETLINK_ROUTE)?.call((libc::RTM_GETLINK, ACKNOWLEDGE), &header, &[], read)?;
+    let flags = read_link(interface, |link, _| number(link, 8, i32::from_ne_bytes))?;
     Ok(flags.is_some_and(|flags| flags & libc::IFF_RUNNING != 0))
+}
+
+/// The interface's hardware address at this moment; zeros if it has none.
+pub fn hardware(interface: &Interface) -> io::Result<[u8; 6]> {
+    Ok(read_link(interface, |_, attributes| find(attributes, libc::IFLA_ADDRESS)?.try_into().ok())?.unwrap_or_default())
+}
+
+fn read_link<T>(interface: &Interface, read: impl Fn(&[u8], &[u8]) -> Option<T>) -> io::Result<Option<T>> {
+    let header = [0, interface.index, 0, 0].map(u32::to_ne_bytes).concat();
+    let mut found = None;
+    let each = |link: &[u8], attributes: &[u8]| found = read(link, attributes);
+    Netlink::open(libc::NETLINK_ROUTE)?.call((libc::RTM_GETLINK, ACKNOWLEDGE), &header, &[], each)?;
+    Ok(found)
 }

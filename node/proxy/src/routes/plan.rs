@@ -29,7 +29,7 @@ pub type Routes = BTreeMap<IpNet, IpAddr>;
 pub struct Neighbour {
     pub meta: Meta,
     pub addresses: Vec<IpAddr>,
-    #[serde(skip_serializing)]
+    #[serde(serialize_with = "crate::reduced::ranges")]
     pub ranges: Vec<IpNet>,
     pub created_unix_s: i64,
 }

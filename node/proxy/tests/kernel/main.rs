@@ -15,7 +15,7 @@ use std::{
 
 use bed::{Bed, NODE, OUTSIDE};
 use fake::{FakeApi, Fault};
-use keelstone_proxy::{routes, ProxyConfig};
+use keelstone_proxy::{announce::FloatingAddress, routes, ProxyConfig};
 use serde_json::{json, Value};
 
 const A: &str = "10.88.1.2";
@@ -296,7 +296,23 @@ fn pods_of_other_nodes_are_reached_by_routes() {
     until(Ok(format!("out {A}")), || bed.ask("a", "10.88.2.1:8080"));
     // Out of the cluster nobody knows the addresses of pods.
     until(Ok(format!("out {NODE}")), || bed.ask("a", "192.168.99.1:8080"));
+    bed.host("out", "addr add 192.168.77.9/24 dev eth0");
+    node("other", "192.168.77.9", "10.88.2.0/24");
+    until(true, || bed.command("ip route show 10.88.2.0/24").unwrap().contains("via 192.168.77.9"));
     api.remove("nodes", "", "other");
     until(true, || bed.ask("a", "10.88.2.1:8080").is_err());
     drop(routes);
+}
+
+/// As that of a bond does at a failover, with `fail_over_mac=active`.
+#[test]
+fn a_floating_address_follows_a_change_of_the_hardware_address() {
+    let Some(bed) = Bed::new("h") else { return };
+    let open = |host| bed.inside(host, || FloatingAddress::open("192.168.77.100".parse().unwrap(), &[]).unwrap());
+    let (holder, neighbour) = (open("node"), open("out"));
+    bed.inside("node", || holder.announce().unwrap());
+    bed.host("node", "link set out address 02:00:00:00:00:07");
+    bed.inside("node", || holder.announce().unwrap());
+    until(Some([2, 0, 0, 0, 0, 7]), || neighbour.rival());
+    assert_eq!(holder.rival(), None);
 }
