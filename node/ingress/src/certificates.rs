@@ -5,7 +5,6 @@
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use k8s_openapi::api::core::v1::Secret;
-use keelstone_client::Object;
 use rustls::{crypto::ring, ServerConfig};
 use rustls_pki_types::{pem::PemObject, CertificateDer, PrivateKeyDer};
 
@@ -16,8 +15,8 @@ const NOBODY: &str = "ingress.invalid";
 
 pub struct Certificates {
     by_host: BTreeMap<String, Arc<ServerConfig>>,
-    /// By name and version of their Secrets.
-    by_secret: BTreeMap<(String, String), Option<Arc<ServerConfig>>>,
+    /// By the keys of Secrets, each with the state that it was read from. A resourceVersion may repeat after a rollback.
+    by_secret: BTreeMap<String, (Arc<Secret>, Option<Arc<ServerConfig>>)>,
     fallback: Arc<ServerConfig>,
 }
 
@@ -42,21 +41,20 @@ impl Certificates {
                 tracing::debug!(%host, secret = %key, "the certificate of a host is not there");
                 continue;
             };
-            let version = (key.clone(), secret.resource_version().to_owned());
-            let known = new.by_secret.get(&version).or_else(|| self.by_secret.get(&version)).cloned();
+            let known = new.by_secret.get(key).or_else(|| self.by_secret.get(key));
+            let known = known.filter(|(read, _)| Arc::ptr_eq(read, &secret)).map(|(_, config)| config.clone());
             let config = known.unwrap_or_else(|| {
                 let read = read(&secret);
                 read.inspect_err(|error| tracing::warn!(secret = %key, %error, "a certificate cannot be used")).ok()
             });
             new.by_host.extend(config.clone().map(|config| (host.clone(), config)));
-            new.by_secret.insert(version, config);
+            new.by_secret.insert(key.clone(), (secret, config));
         }
         new
     }
 
-    pub fn of(&self, host: Option<&str>) -> Arc<ServerConfig> {
-        let host = host.unwrap_or_default().to_lowercase();
-        named(&self.by_host, &host).unwrap_or(&self.fallback).clone()
+    pub fn of(&self, host: &str) -> Arc<ServerConfig> {
+        named(&self.by_host, host).unwrap_or(&self.fallback).clone()
     }
 
     /// `host` as an Ingress names it.

@@ -128,6 +128,7 @@ async fn idle(mut requests: watch::Receiver<usize>) {
 /// Answers a TLS handshake with the certificate of the host that the client names.
 async fn secure(state: &State, io: BoxedIo) -> io::Result<BoxedIo> {
     let handshake = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), io).await?;
-    let config = state.certificates().of(handshake.client_hello().server_name());
+    let host = handshake.client_hello().server_name().unwrap_or_default().to_lowercase();
+    let config = state.certificates().of(state.routes().certificate_name(&host));
     Ok(Box::new(handshake.into_stream(config).await?))
 }

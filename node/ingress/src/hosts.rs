@@ -16,7 +16,7 @@ pub const SHARE: &str = "keelstone.io/share-hosts-with";
 #[derive(Debug, PartialEq, Eq)]
 pub struct Owner {
     pub namespace: String,
-    /// The Ingress's place among all, the oldest first.
+    /// The place of the Ingress's stage among all, the earliest first.
     pub rank: usize,
     shared_with: BTreeSet<String>,
 }
@@ -42,7 +42,7 @@ impl Owners {
         self.0.get(host).or_else(|| self.0.get(&wildcard(host)?)).map(|owner| &**owner)
     }
 
-    /// Lets an Ingress use a host, which is its own if it is the first. Older Ingresses must come first.
+    /// Lets an Ingress use a host, which is its own if it is the first. Earlier stages must come first.
     ///
     /// # Errors
     /// The namespace that the host belongs to.

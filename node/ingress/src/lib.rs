@@ -24,6 +24,7 @@ mod refusal;
 pub mod routes;
 mod run;
 mod secrets;
+mod stages;
 mod state;
 mod status;
 mod tunnel;

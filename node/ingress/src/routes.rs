@@ -13,6 +13,7 @@ use keelstone_proxy::warnings::Warning;
 use crate::{
     constants::{NAMESPACE_SECRETS_MAX, SECRETS_MAX},
     hosts::{wildcard, Owner, Owners, SHARE},
+    stages::{self, Stage},
 };
 
 /// The controller that classes of Ingresses name to be served here.
@@ -76,24 +77,24 @@ pub struct Routes {
     certificates: BTreeMap<String, String>,
     /// The Ingress that names each host's certificate.
     certified_by: BTreeMap<String, Arc<Owner>>,
-    /// Hosts that are served without TLS although they have a certificate.
-    without_tls: BTreeSet<String>,
+    /// Hosts that are served without TLS although they have a certificate, each with the namespaces that ask for it.
+    without_tls: BTreeMap<String, BTreeSet<String>>,
     /// By the keys of Ingresses.
     warnings: BTreeMap<String, Warning>,
 }
 
 impl Routes {
-    /// If two Ingresses say different things, the older one counts. A host belongs to the namespace of its oldest Ingress.
+    /// If two Ingresses say different things of a host, the one that has had it longer counts, and the host belongs to its
+    /// namespace.
     pub fn plan(ingresses: &[Arc<Ingress>], classes: &[Arc<IngressClass>]) -> Self {
-        let mut served = served(ingresses, classes);
-        served.sort_by_key(|ingress| (ingress.metadata.creation_timestamp.as_ref().map(|time| time.0), ingress.key()));
+        let stages = stages::in_order(&served(ingresses, classes));
         let mut routes = Self::default();
         let mut defaults = Vec::new();
-        for (rank, ingress) in served.iter().enumerate() {
-            if let Some(spec) = &ingress.spec {
-                let owner = Owner::new(ingress, rank);
-                routes.add_rules(ingress, spec, &owner, &mut defaults);
-                routes.add_certificates(ingress, spec, &owner);
+        for (rank, stage) in stages.iter().enumerate() {
+            if let Some(spec) = &stage.ingress.spec {
+                let owner = Owner::new(stage.ingress, rank);
+                routes.add_rules(stage, spec, &owner, &mut defaults);
+                routes.add_certificates(stage, spec, &owner);
             }
         }
         for (host, target) in defaults {
@@ -103,25 +104,26 @@ impl Routes {
             // The sort is stable: of two rules for one path the older one stays first.
             rules.sort_by_key(|rule| (std::cmp::Reverse(rule.path.len()), !rule.is_exact));
         }
-        routes.bound_secrets(&served);
+        routes.bound_secrets(&stages);
         routes
     }
 
     fn add_rules(
         &mut self,
-        ingress: &Ingress,
+        stage: &Stage,
         spec: &IngressSpec,
         owner: &Arc<Owner>,
         defaults: &mut Vec<(String, Target)>,
     ) {
+        let ingress = stage.ingress;
         let default = spec.default_backend.as_ref().and_then(|backend| target(ingress, backend));
         let rules = spec.rules.as_deref().unwrap_or_default();
-        if rules.is_empty() {
+        if rules.is_empty() && stage.has("") {
             self.defaults.extend(default.clone());
         }
         for rule in rules {
             let host = rule.host.as_deref().unwrap_or_default().to_lowercase();
-            if !self.claim(&host, ingress, owner) {
+            if !stage.has(&host) || !self.claim(&host, ingress, owner) {
                 continue;
             }
             let of_host = self.hosts.entry(host.clone()).or_default();
@@ -135,14 +137,15 @@ impl Routes {
         }
     }
 
-    fn add_certificates(&mut self, ingress: &Ingress, spec: &IngressSpec, owner: &Arc<Owner>) {
-        let mut named = BTreeSet::new();
+    fn add_certificates(&mut self, stage: &Stage, spec: &IngressSpec, owner: &Arc<Owner>) {
+        let (ingress, mut named) = (stage.ingress, BTreeSet::new());
         for tls in spec.tls.iter().flatten() {
             let Some(secret) = tls.secret_name.as_deref().filter(|name| !name.is_empty()) else { continue };
             let hosts: Vec<String> = tls.hosts.iter().flatten().map(|host| host.to_lowercase()).collect();
             for host in if hosts.is_empty() { vec![String::new()] } else { hosts } {
                 // Namespaces often have copies of one wildcard certificate for hosts of their own: it claims none.
                 let may_use = match host.starts_with("*.") {
+                    _ if !stage.has(&host) => false,
                     true => self.owners.of(&host).is_none_or(|other| other.allows(&owner.namespace)),
                     false => self.claim(&host, ingress, owner),
                 };
@@ -158,10 +161,10 @@ impl Routes {
         }
         let of_rules = spec.rules.iter().flatten().filter_map(|rule| Some(rule.host.as_ref()?.to_lowercase()));
         let beneath: Vec<String> = of_rules.filter(|host| wildcard(host).is_some_and(|w| named.contains(&w))).collect();
-        for host in named.into_iter().chain(beneath) {
+        for host in named.into_iter().chain(beneath).filter(|host| stage.has(host)) {
             let decides = self.owners.of(&host).or_else(|| self.certified_by.get(&host).map(|by| &**by));
             if decides.is_some_and(|other| other.allows(&owner.namespace)) {
-                self.without_tls.insert(host);
+                self.without_tls.entry(host).or_default().insert(owner.namespace.clone());
             }
         }
     }
@@ -171,7 +174,7 @@ impl Routes {
         let Err(namespace) = self.owners.claim(host, owner) else { return true };
         self.warn(ingress, "HostAlreadyClaimed", || {
             format!(
-                "The host {host} is not served for this Ingress: it belongs to an older Ingress of the namespace {namespace}. \
+                "The host {host} is not served for this Ingress: an Ingress of the namespace {namespace} had it first. \
                  Use another host, or have that Ingress annotated with {SHARE}: {}",
                 owner.namespace
             )
@@ -185,7 +188,7 @@ impl Routes {
 
     /// Keeps the certificates of at most [`SECRETS_MAX`] Secrets, and [`NAMESPACE_SECRETS_MAX`] of a namespace. Namespaces
     /// take turns, so that none crowds out the others.
-    fn bound_secrets(&mut self, by_rank: &[&Ingress]) {
+    fn bound_secrets(&mut self, by_rank: &[Stage]) {
         let mut named: Vec<(&Owner, &String)> =
             self.certified_by.values().map(|by| &**by).zip(self.certificates.values()).collect();
         named.sort_by_key(|(by, _)| by.rank);
@@ -201,7 +204,7 @@ impl Routes {
         let secrets: BTreeSet<&String> = beyond.iter().map(|(.., secret)| secret).collect();
         self.certificates.retain(|_, secret| !secrets.contains(secret));
         for (_, rank, secret) in &beyond {
-            self.warn(by_rank[*rank], "TooManyCertificates", || {
+            self.warn(by_rank[*rank].ingress, "TooManyCertificates", || {
                 format!(
                     "The certificate {secret} is not used: Ingresses name more than {NAMESPACE_SECRETS_MAX} Secrets in this \
                      namespace, or {SECRETS_MAX} in all. Put several hosts into one certificate."
@@ -216,9 +219,15 @@ impl Routes {
         let owner = self.owners.of(host);
         let may_serve = |target: &Target| owner.is_none_or(|owner| owner.allows(split_key(&target.service).0));
         let wildcard = wildcard(host);
-        let mut lists =
-            [Some(host), wildcard.as_deref(), Some("")].into_iter().flatten().filter_map(|h| self.hosts.get(h));
-        let rules = lists.find(|rules| rules.is_empty() || rules.iter().any(|rule| may_serve(&rule.target)));
+        let names = [Some(host), wildcard.as_deref(), Some("")].into_iter().flatten();
+        // A rule without paths hides less specific ones, but not those of another namespace's host.
+        let may_hide =
+            |name: &str| owner.zip(self.owners.of(name)).is_none_or(|(owner, by)| owner.allows(&by.namespace));
+        let rules = names.filter_map(|name| self.hosts.get_key_value(name)).find_map(|(name, rules)| {
+            let counts =
+                if rules.is_empty() { may_hide(name) } else { rules.iter().any(|rule| may_serve(&rule.target)) };
+            counts.then_some(rules)
+        });
         let matching = rules.into_iter().flatten().filter(|rule| rule.matches(path)).map(|rule| &rule.target);
         matching.chain(&self.defaults).find(|target| may_serve(target))
     }
@@ -238,10 +247,29 @@ impl Routes {
         let wildcard = wildcard(host);
         let mut names = [Some(host), wildcard.as_deref()].into_iter().flatten();
         let (name, _) = names.find_map(|name| self.certificates.get_key_value(name))?;
-        // A younger Ingress of another namespace must not send a host's clients to a certificate of its choice.
-        let by = &self.certified_by[name];
-        let is_imposed = self.owners.of(host).is_some_and(|owner| owner.rank < by.rank && !owner.allows(&by.namespace));
-        (!is_imposed && !self.without_tls.contains(name) && !self.without_tls.contains(host)).then_some(name.as_str())
+        let (owner, by) = (self.owners.of(host), &self.certified_by[name]);
+        let mut without_tls = [name.as_str(), host].into_iter().filter_map(|name| self.without_tls.get(name)).flatten();
+        let is_exempt = without_tls.any(|asking| by.allows(asking) || owner.is_none_or(|owner| owner.allows(asking)));
+        (!is_exempt && !self.is_imposed(host, by)).then_some(name.as_str())
+    }
+
+    /// The name by which to look up a host's certificate with [`named`]: the host, or the empty name if the host keeps the
+    /// certificate for all hosts against another namespace's wildcard.
+    pub fn certificate_name<'a>(&self, host: &'a str) -> &'a str {
+        let by = |name: &str| self.certified_by.get(name).filter(|_| self.certificates.contains_key(name));
+        match (by(host), wildcard(host).and_then(|wildcard| by(&wildcard)), by("")) {
+            (None, Some(wild), Some(all))
+                if self.is_imposed(host, wild) && (all.rank < wild.rank || !self.is_imposed(host, all)) =>
+            {
+                ""
+            }
+            _ => host,
+        }
+    }
+
+    /// Whether a certificate comes from a namespace that may not use the host, and later than the host's owner.
+    fn is_imposed(&self, host: &str, by: &Owner) -> bool {
+        self.owners.of(host).is_some_and(|owner| owner.rank < by.rank && !owner.allows(&by.namespace))
     }
 }
 

@@ -1,7 +1,7 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use keelstone_machinery::{field::Causes, validation, ResourceInfo, SubresourceInfo};
-use keelstone_registry::Column;
+use keelstone_machinery::{field::Causes, meta, validation, ResourceInfo, SubresourceInfo};
+use keelstone_registry::{Column, WriteContext};
 use serde_json::{json, Value};
 
 use crate::address;
@@ -39,12 +39,15 @@ const WRONG_PARTS: [&str; 5] = ["//", "/./", "/../", "%2f", "%2F"];
 const WRONG_ENDS: [&str; 2] = ["/..", "/."];
 /// The older way to name the class.
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
+/// When updates have added hosts: `HOST=SECONDS,...`, in seconds since 1970. Clients cannot change it.
+const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 
 /// Ingress, networking.k8s.io/v1.
 pub static INGRESSES: Kind = Kind {
     has_status: true,
     revised: Some("spec"),
     prepare: |_, object| set(object, "status", json!({"loadBalancer": {}})),
+    prepare_update: note_added_hosts,
     check,
     check_update: |new, old, causes| {
         if !check::same(at(new, "status"), at(old, "status")) {
@@ -72,6 +75,41 @@ pub static INGRESSES: Kind = Kind {
         ]
     })
 };
+
+/// A host belongs to the Ingress that had it first. The age of an Ingress does not tell that: an old one could be changed to
+/// take another namespace's host. All hosts count as added when the class changes.
+fn note_added_hosts(context: &WriteContext, new: &mut Value, old: &Value) {
+    let noted = meta::annotation(old, ADDED_HOSTS).unwrap_or_default().split(',');
+    let noted: BTreeMap<&str, &str> = noted.filter_map(|entry| entry.split_once('=')).collect();
+    let (had, now) =
+        (if class(new) == class(old) { all_hosts(old) } else { BTreeSet::new() }, context.now_unix_s.to_string());
+    let entry = |host: &str| {
+        let since = if had.contains(host) { *noted.get(host)? } else { now.as_str() };
+        Some(format!("{host}={since}"))
+    };
+    let text = all_hosts(new).into_iter().filter_map(entry).collect::<Vec<_>>().join(",");
+    if meta::annotation(new, ADDED_HOSTS).unwrap_or_default() != text {
+        meta::set_annotation(new, ADDED_HOSTS, Some(text.as_str()).filter(|text| !text.is_empty()));
+    }
+}
+
+fn class(ingress: &Value) -> &str {
+    let named = Some(text(ingress, "spec.ingressClassName")).filter(|class| !class.is_empty());
+    named.or_else(|| meta::annotation(ingress, CLASS_ANNOTATION)).unwrap_or_default()
+}
+
+/// The hosts of rules and certificates. The empty one stands for all names.
+fn all_hosts(ingress: &Value) -> BTreeSet<&str> {
+    let mut all: BTreeSet<&str> = items(ingress, "spec.rules").iter().map(|rule| text(rule, "host")).collect();
+    if all.is_empty() {
+        all.insert("");
+    }
+    for tls in items(ingress, "spec.tls") {
+        let hosts = items(tls, "hosts");
+        all.extend(hosts.iter().filter_map(Value::as_str).chain(hosts.is_empty().then_some("")));
+    }
+    all
+}
 
 fn hosts(rules: &[Value]) -> String {
     let named = rules.iter().map(|rule| text(rule, "host")).filter(|host| !host.is_empty());
@@ -223,6 +261,26 @@ mod tests {
 
     fn backend() -> Value {
         json!({"service": {"name": "web", "port": {"number": 80}}})
+    }
+
+    #[test]
+    fn hosts_that_an_update_adds_are_noted_whatever_the_client_says() {
+        let update = |old: &Value, now_unix_s: i64, spec: Value| {
+            let mut new = json!({"metadata": {"annotations": {ADDED_HOSTS: "b=0"}}, "spec": spec});
+            note_added_hosts(
+                &WriteContext { now_unix_s, user: Value::Null, subresource: String::new() },
+                &mut new,
+                old,
+            );
+            new
+        };
+        let created = json!({"spec": {"rules": [{"host": "a"}]}});
+        let unchanged = update(&created, 1, created["spec"].clone());
+        let with_rule = update(&unchanged, 2, json!({"rules": [{"host": "a"}, {"host": "b"}]}));
+        let with_tls = update(&with_rule, 3, json!({"rules": [{"host": "b"}], "tls": [{}, {"hosts": ["a", "*.c"]}]}));
+        let other_class = update(&with_tls, 4, json!({"rules": [{"host": "a"}], "ingressClassName": "other"}));
+        let noted = [&unchanged, &with_rule, &with_tls, &other_class].map(|of| meta::annotation(of, ADDED_HOSTS));
+        assert_eq!(noted, [None, Some("b=2"), Some("=3,*.c=3,b=2"), Some("a=4")]);
     }
 
     #[test]

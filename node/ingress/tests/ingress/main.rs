@@ -4,6 +4,7 @@
 mod bed;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
+mod owners;
 #[path = "../../../../store/client/tests/common/ports.rs"]
 mod ports;
 mod routes;

@@ -1,8 +1,8 @@
 //! `routes.txt` has cases (`== TITLE`) of Ingresses, and below each request where it goes.
 //!
-//! An Ingress is its name (after `NAMESPACE/`, before `@` and its age), then `host=`, `class=`, `default=SERVICE:PORT`, `tls=HOST`,
-//! `share=NAMESPACES`, `redirect=false` and paths: `/prefix=SERVICE:PORT`, or with `exact:` before them. Below `secure HOST` stands
-//! the Secret to whose certificate its clients are sent.
+//! An Ingress is its name (after `NAMESPACE/`, before `@` and its age), then `host=`, `bare=HOST` (a rule without paths), `class=`,
+//! `default=SERVICE:PORT`, `tls=HOST`, `added=HOST@AGE` (by an update), `share=NAMESPACES`, `redirect=false` and paths:
+//! `/prefix=SERVICE:PORT`, or with `exact:` before them. Below `secure HOST` stands the Secret to whose certificate its clients are sent.
 
 use std::{fmt::Write, sync::Arc};
 
@@ -10,13 +10,16 @@ use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 use keelstone_ingress::routes::{host_name, Routes, CONTROLLER, DEFAULT_CLASS};
 use serde_json::{json, Value};
 
+/// 2026-01-01T00:00:00Z
+const NEW_YEAR_UNIX_S: i64 = 1_767_225_600;
+
 fn backend(text: &str) -> Value {
     let (service, port) = text.split_once(':').unwrap();
     let port = port.parse::<u16>().map_or_else(|_| json!({"name": port}), |number| json!({"number": number}));
     json!({"service": {"name": service, "port": port}})
 }
 
-fn ingress(text: &str) -> Arc<Ingress> {
+pub fn ingress(text: &str) -> Arc<Ingress> {
     let mut words = text.split(' ');
     let name = words.next().unwrap();
     let (name, age) = name.split_once('@').unwrap_or((name, "1"));
@@ -29,6 +32,13 @@ fn ingress(text: &str) -> Arc<Ingress> {
         match key {
             "host" => host = value.into(),
             "class" => spec["ingressClassName"] = value.into(),
+            "tls" if value.is_empty() => spec["tls"] = json!([{"secretName": name}]),
+            "added" => {
+                let (host, age) = value.split_once('@').unwrap();
+                let unix_s = NEW_YEAR_UNIX_S + age.parse::<i64>().unwrap();
+                metadata["annotations"]["keelstone.io/hosts-added"] = format!("{host}={unix_s}").into();
+            }
+            "bare" => spec["rules"] = json!([{"host": value}]),
             "tls" => spec["tls"] = json!([{"hosts": [value], "secretName": name}]),
             "share" => metadata["annotations"]["keelstone.io/share-hosts-with"] = value.into(),
             "redirect" => metadata["annotations"]["ingress.kubernetes.io/ssl-redirect"] = value.into(),
@@ -46,7 +56,7 @@ fn ingress(text: &str) -> Arc<Ingress> {
     serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap()
 }
 
-fn class(name: &str, controller: &str, is_default: bool) -> Arc<IngressClass> {
+pub fn class(name: &str, controller: &str, is_default: bool) -> Arc<IngressClass> {
     let metadata = json!({"name": name, "annotations": {DEFAULT_CLASS: is_default.to_string()}});
     serde_json::from_value(json!({"metadata": metadata, "spec": {"controller": controller}})).unwrap()
 }
