@@ -49,7 +49,12 @@ impl Lineage {
     /// All that `folder` knows: of its own cluster, of the clusters before it, of earlier restores from it, and of the backups
     /// that a master keeps in the same place. Blocks.
     pub fn read(folder: &Folder) -> Self {
-        let is_aside = |dir: &Path| dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with(ASIDE));
+        // A user's own directories may have such a name too.
+        let is_aside = |dir: &Path| {
+            let id = dir.file_name().and_then(|name| name.to_str()?.strip_prefix(ASIDE));
+            let said = || read_progress(&folder.at(dir.to_owned())).ok().flatten();
+            id.is_some_and(|id| said().is_some_and(|said| format!("{:x}", said.cluster_id) == id))
+        };
         let top = folder.dir().parent().filter(|_| is_aside(folder.dir())).unwrap_or(folder.dir());
         let aside = folder.disk().list(top).unwrap_or_default().into_iter().filter(|dir| is_aside(dir));
         let mut lineage = Self::of_one(folder);
@@ -102,7 +107,29 @@ impl Lineage {
 
 #[cfg(test)]
 mod tests {
+    use keelstone_env::Env;
+
     use super::*;
+    use crate::archive::{progress::write_progress, Progress};
+
+    #[test]
+    fn a_directory_knows_the_backups_that_a_master_has_set_aside() {
+        let dir = tempfile::tempdir().unwrap();
+        let backup_of = |name: &str, cluster_id, revision| {
+            let folder = Folder::new(&Env::os(), dir.path().join(name));
+            folder.create().unwrap();
+            write_progress(&folder, &Progress { cluster_id, revision, ..Progress::default() }).unwrap();
+            folder
+        };
+        let top = backup_of("backup", 0xa, 10);
+        Lineage::new([0xb], 20).note(&top).unwrap();
+        let aside = Folder::new(&Env::os(), top.set_aside_other_cluster(0xc).unwrap().unwrap());
+        backup_of("backup", 0xc, 30);
+        let unrelated = backup_of("backup/cluster-d", 7, 40);
+        assert_eq!(Lineage::read(&top), Lineage::new([0xc, 0xa, 0xb], 30));
+        assert_eq!(Lineage::read(&aside), Lineage::new([0xa, 0xb, 0xc], 30));
+        assert_eq!(Lineage::read(&unrelated), Lineage::new([7], 40));
+    }
 
     #[test]
     fn at_the_limit_the_first_cluster_and_the_newest_stay() {

@@ -23,9 +23,7 @@ use super::{
     Source, SourceError, WatchPart,
 };
 use crate::{
-    constants::{
-        FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LAG_MAX, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES,
-    },
+    constants::{FLUSH_INTERVAL, FRAME_BYTES, FULLS_KEPT, FULL_INTERVAL, LEASE_INTERVAL, RETRY_PAUSE, SEGMENT_BYTES},
     etcd::EtcdFile,
     throttle, write_in_steps, BackupError,
 };
@@ -151,7 +149,7 @@ impl Recorder {
     async fn session(&self) -> Result<std::convert::Infallible, Broken> {
         let cluster_id = self.check_cluster().await?;
         let mut log = self.resume().await?;
-        self.wait_for_store(&log).await?;
+        self.wait_for_store(log.through).await?;
         let fulls = self.blocking(Folder::fulls).await?;
         if fulls.is_empty() {
             log = self.begin_chain().await?;
@@ -222,25 +220,18 @@ impl Recorder {
     }
 
     /// Waits until the store has caught up with its cluster, so that no frame claims an old revision for the present time.
-    /// A member without a quorum is backed up after [`LAG_MAX`], unless it is behind its own backup: after a power cut it
-    /// does not know that the end of its log is committed until there is a leader.
-    async fn wait_for_store(&self, log: &Log) -> Result<(), Broken> {
-        let (deadline, through) = (self.env.now() + LAG_MAX, log.through);
-        loop {
-            let is_current = self.source.is_current().await;
-            let (_, revision) = self.source.status().await?;
-            if revision >= through && (is_current || self.env.now() >= deadline) {
-                return Ok(());
-            }
-            if is_current {
-                return Err(SourceError(format!(
-                    "the store is at revision {revision}, its backup at {through}: a member that lags catches up, but a \
-                     store whose disks were rolled back needs a new backup directory"
-                ))
-                .into());
-            }
+    /// Until then it may even be behind its own backup: after a power cut it does not know that the end of its log is committed.
+    async fn wait_for_store(&self, through: i64) -> Result<(), Broken> {
+        while !self.source.is_current().await {
             tokio::time::sleep(self.options.flush_interval).await;
         }
+        let (_, revision) = self.source.status().await?;
+        if revision >= through {
+            return Ok(());
+        }
+        let advice =
+            "a member that lags catches up, but a store whose disks were rolled back needs a new backup directory";
+        Err(SourceError(format!("the store is at revision {revision}, its backup at {through}: {advice}")).into())
     }
 
     /// A member that has joined a restored cluster learns of its predecessors only after a while. `noted` is what the
@@ -310,11 +301,14 @@ impl Recorder {
         self.write(log, cluster_id, through).await
     }
 
-    /// Notes that the backup is complete up to `revision` now. A member that is cut off notes nothing, and leaves a gap.
+    /// Notes that the backup is complete up to `revision` now. A member that is cut off waits instead, and leaves a gap.
     async fn mark(&self, log: &mut Log, cluster_id: u64, revision: i64) -> Result<(), Broken> {
         self.flush(log, cluster_id).await?;
-        if revision < log.through || !self.source.is_current().await {
+        if revision < log.through {
             return Ok(());
+        }
+        if !self.source.is_current().await {
+            return self.wait_for_store(log.through).await;
         }
         // It may have caught up just now.
         if revision > log.through || self.source.status().await?.1 <= revision {
