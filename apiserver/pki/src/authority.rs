@@ -1,10 +1,8 @@
+mod succession;
+
 use std::sync::Arc;
 
-use rustls::{
-    crypto::ring::sign::any_supported_type,
-    sign::{Signer, SigningKey},
-    SignatureScheme,
-};
+use rustls::{crypto::ring::sign::any_supported_type, sign::SigningKey, SignatureScheme};
 use rustls_pki_types::{pem::PemObject, PrivateKeyDer};
 use time::OffsetDateTime;
 use yasna::{
@@ -12,7 +10,12 @@ use yasna::{
     DERWriter, DERWriterSeq, Tag,
 };
 
-use crate::{certificate::to_pem, certificates, constants::Meaning, Certificate, Request, USAGES};
+use crate::{
+    certificate::{labeled, to_pem},
+    certificates,
+    constants::Meaning,
+    Certificate, P256Key, Request, USAGES,
+};
 
 /// Times from this year on are written in another form (RFC 5280, 4.1.2.5).
 const LONG_TIMES_FROM_YEAR: i32 = 2050;
@@ -49,6 +52,8 @@ pub enum AuthorityError {
 pub struct Authority {
     certificate: Certificate,
     key: Arc<dyn SigningKey>,
+    /// The same key, if it can sign without the operating system's entropy.
+    deterministic: Option<P256Key>,
 }
 
 /// The terms that are granted to a request, beside the contents that it asks for.
@@ -69,12 +74,13 @@ impl Authority {
     pub fn new(certificate: &str, key: &str) -> Result<Self, AuthorityError> {
         let first = certificates(certificate.as_bytes()).into_iter().next();
         let certificate = first.and_then(Result::ok).ok_or(AuthorityError::Certificate)?;
+        let deterministic = P256Key::from_pem(key);
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| AuthorityError::Key)?;
         let key = any_supported_type(&key).map_err(|_| AuthorityError::Key)?;
         if key.public_key().is_some_and(|public| public.as_ref() != certificate.key.as_der()) {
             return Err(AuthorityError::Mismatch);
         }
-        Ok(Self { certificate, key })
+        Ok(Self { certificate, key, deterministic })
     }
 
     /// The end of its own certificate, after which nothing that it signs is worth anything.
@@ -87,10 +93,21 @@ impl Authority {
     /// # Errors
     /// A usage or time that cannot be written; a key that does not sign.
     pub fn sign(&self, request: &Request, terms: &Terms<'_>) -> Result<String, AuthorityError> {
+        Ok(to_pem(&self.signed(|writer, scheme| self.write_text(writer, request, terms, scheme))?))
+    }
+
+    /// The text that `write` gives, with its signature, in DER.
+    fn signed(
+        &self,
+        write: impl FnOnce(DERWriter<'_>, SignatureScheme) -> Result<(), AuthorityError>,
+    ) -> Result<Vec<u8>, AuthorityError> {
         let schemes = SIGNATURES.map(|(scheme, _, _)| scheme);
         let signer = self.key.choose_scheme(&schemes).ok_or(AuthorityError::Key)?;
-        let text = yasna::try_construct_der(|writer| self.write_text(writer, request, terms, &*signer))?;
-        let signature = signer.sign(&text).map_err(|_| AuthorityError::Key)?;
+        let text = yasna::try_construct_der(|writer| write(writer, signer.scheme()))?;
+        let signature = match &self.deterministic {
+            Some(key) => key.signature(&text),
+            None => signer.sign(&text).map_err(|_| AuthorityError::Key)?,
+        };
         let der = yasna::construct_der(|writer| {
             writer.write_sequence(|writer| {
                 writer.next().write_der(&text);
@@ -98,7 +115,19 @@ impl Authority {
                 writer.next().write_bitvec_bytes(&signature, signature.len() * 8);
             });
         });
-        Ok(to_pem(&der))
+        Ok(der)
+    }
+
+    /// Names the key that signs, if the CA's certificate gives it a name.
+    fn write_key_id(&self, writer: &mut DERWriterSeq<'_>) {
+        if !self.certificate.key_id.is_empty() {
+            write_extension(writer, AUTHORITY_KEY, false, |writer| {
+                writer.write_sequence(|writer| {
+                    let id = |writer: DERWriter<'_>| writer.write_bytes(&self.certificate.key_id);
+                    writer.next().write_tagged_implicit(Tag::context(0), id);
+                });
+            });
+        }
     }
 
     /// Writes the part of a certificate that is signed (`TBSCertificate`).
@@ -107,7 +136,7 @@ impl Authority {
         writer: DERWriter<'_>,
         request: &Request,
         terms: &Terms<'_>,
-        signer: &dyn Signer,
+        scheme: SignatureScheme,
     ) -> Result<(), AuthorityError> {
         let (mut bits, mut purposes) = (Vec::new(), Vec::new());
         for usage in terms.usages {
@@ -122,7 +151,7 @@ impl Authority {
             // Version 3.
             writer.next().write_tagged(Tag::context(0), |writer| writer.write_u8(2));
             writer.next().write_bigint_bytes(&terms.serial.to_be_bytes(), true);
-            write_algorithm(writer.next(), signer.scheme());
+            write_algorithm(writer.next(), scheme);
             writer.next().write_der(&self.certificate.subject);
             writer.next().write_sequence(|writer| {
                 write_time(writer.next(), terms.not_before_unix_s)?;
@@ -143,14 +172,7 @@ impl Authority {
                         });
                     }
                     write_extension(writer, BASIC_CONSTRAINTS, true, |writer| writer.write_sequence(|_| ()));
-                    if !self.certificate.key_id.is_empty() {
-                        write_extension(writer, AUTHORITY_KEY, false, |writer| {
-                            writer.write_sequence(|writer| {
-                                let id = |writer: DERWriter<'_>| writer.write_bytes(&self.certificate.key_id);
-                                writer.next().write_tagged_implicit(Tag::context(0), id);
-                            });
-                        });
-                    }
+                    self.write_key_id(writer);
                     if !request.alt_names.is_empty() {
                         write_extension(writer, ALT_NAMES, false, |writer| request.alt_names.write(writer));
                     }
@@ -159,6 +181,13 @@ impl Authority {
             Ok(())
         })
     }
+}
+
+/// The public key of a private key, both in PEM. `None` for a key with which no [`Authority`] could sign.
+pub fn public_key_pem(private: &str) -> Option<String> {
+    let key = any_supported_type(&PrivateKeyDer::from_pem_slice(private.as_bytes()).ok()?).ok()?;
+    let public = labeled("PUBLIC KEY", &key.public_key()?);
+    Some(public)
 }
 
 fn oid(numbers: &[u64]) -> ObjectIdentifier {

@@ -7,14 +7,16 @@ mod certificate;
 mod constants;
 mod key;
 mod new_key;
+mod p256_key;
 mod request;
 mod sec1;
 
 pub use alt_names::AltNames;
-pub use authority::{Authority, AuthorityError, Terms};
+pub use authority::{public_key_pem, Authority, AuthorityError, Terms};
 pub use certificate::{certificates, Certificate, CertificateError};
 pub use constants::USAGES;
 pub use key::{KeyKind, PublicKey};
 pub use new_key::NewKey;
+pub use p256_key::P256Key;
 pub use request::{Request, RequestError};
 pub use sec1::to_sec1;

@@ -4,7 +4,7 @@ use std::{io::Write, sync::LazyLock};
 
 use keelstone_apiserver::{constants::GIT_VERSION, BuildInfo};
 
-use crate::Failure;
+use crate::failure::Failure;
 
 /// What follows the program's name in `keelstone version` and `--version`.
 pub static TEXT: LazyLock<String> = LazyLock::new(|| describe(&build()));

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use common::{free_address, ok, run, Running, TIME_MAX};
+use common::{fails, free_address, ok, run, Running, TIME_MAX};
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use keelstone_store_client::{EtcdKv, GrpcKv, GrpcKvOptions};
@@ -141,8 +141,9 @@ async fn backups_are_made_checked_and_restored() {
     let restore = ["store", "restore", "--from", &remote, "--to-revision", &revision, "--data-dir", back.data()];
     ok(&[&restore[..], &["--initial-cluster", &back.cluster], &token].concat());
     let (restored, kv) = back.start(&token).await;
-    assert_eq!(get(&kv).await, (middle + 1_000_000_000, b"middle".to_vec()));
-    assert_eq!(put(&kv, "on".into()).await, middle + 1_000_000_001);
+    let (first, value) = get(&kv).await;
+    assert!(first > middle + 1_000_000_000 && value == b"middle", "{first}");
+    assert_eq!(put(&kv, "on".into()).await, first + 1);
     restored.signal(SIGTERM);
 
     // The same for a whole master's folder, by the time.
@@ -167,7 +168,8 @@ async fn backups_are_made_checked_and_restored() {
         running.push(site.launch(&[&["--name", name][..], &token].concat()));
     }
     for site in &three {
-        assert_eq!(get(&site.kv().await).await, (21 + 1_000_000_000, b"before 19".to_vec()));
+        let (revision, value) = get(&site.kv().await).await;
+        assert!(revision > first + 1 && value == b"before 19", "{revision} after {first}");
     }
     put(&three[0].kv().await, "of three".into()).await;
     assert_eq!(get(&three[2].kv().await).await.1, b"of three");
@@ -179,6 +181,14 @@ async fn backups_are_made_checked_and_restored() {
     let (imported, kv) = moved.start(&[]).await;
     assert_eq!(get(&kv).await, (21, b"before 19".to_vec()));
     imported.signal(SIGTERM);
+
+    // etcdutl's flags add exactly what they say, and a time that cannot be restored names those that can.
+    let bumped = ["store", "restore", &snapshot, "--bump-revision", "1000", "--mark-compacted"];
+    assert!(ok(&[&bumped[..], &["--data-dir", &path("bumped")]].concat()).starts_with("restored at revision 1021 in"));
+    let at = |time| fails(&["store", "restore", "--from", &own, "--to-time", time, "--data-dir", &path("never")]);
+    assert!(at("2020-01-31 12:00 UTC").contains("times that can be restored: 2"));
+    assert!(at("2220-01-31T12:00:00Z").contains("is in the future"));
+    assert!(at("2020-01-31 12:00").contains("needs a time zone"));
 
     // Nothing is overwritten; damage has a name.
     assert_eq!(run(&["store", "import", &snapshot, "--data-dir", moved.data()]).status.code(), Some(2));

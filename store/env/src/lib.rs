@@ -48,7 +48,7 @@ pub use offload::Offload;
 #[cfg(not(madsim))]
 pub use one_task::{one_task, Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_MAX};
 #[cfg(not(madsim))]
-pub use os::{lower_thread_priority, process_stats, ProcessStats};
+pub use os::{lower_thread_priority, private, process_stats, ProcessStats};
 pub use random::Random;
 pub use revocation::Revocations;
 pub use tls::{ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted};

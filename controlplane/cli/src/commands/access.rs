@@ -16,7 +16,7 @@ use keelstone_access::{
 use keelstone_apiserver::{ApiServerConfig, HttpsProxy, TokenWebhookConfig};
 
 use super::{duration, read};
-use crate::Failure;
+use crate::failure::Failure;
 
 const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
 /// These are always on. Configurations for kube-apiserver often name them all the same.

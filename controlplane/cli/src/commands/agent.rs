@@ -20,12 +20,13 @@ use keelstone_agent::{
 use keelstone_client::ClusterPin;
 use keelstone_controllers::load_balancer::plan::ANNOUNCES;
 use keelstone_env::{Env, ServerTls};
+use keelstone_lifecycle::{kubeconfig::Credentials, Role};
 
 use super::{
     asked_to_stop, credentials,
     node_services::{self, NodeServices, Parts},
 };
-use crate::{host::Role, kubeconfig::Credentials, skew, Failure};
+use crate::{failure::Failure, skew};
 
 /// Where log collectors look for the logs of pods, and for links to them.
 const POD_LOGS: &str = "/var/log/pods";
@@ -186,11 +187,12 @@ pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
     }
     let env = Env::os();
     let renew_errors = Arc::default();
-    crate::cluster::worker::start(&env, &arguments.kubeconfig, Arc::clone(&renew_errors))?;
+    keelstone_lifecycle::worker::start(&env, &arguments.kubeconfig, Arc::clone(&renew_errors))?;
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =
         ClusterPin::in_file(&env, pin.clone()).map_err(|e| Failure::Usage(format!("{}: {e}", pin.display())))?;
-    let credentials = Credentials { cluster, ..credentials(&arguments.kubeconfig)? };
+    let mut credentials = credentials(&arguments.kubeconfig)?;
+    credentials.cluster = cluster;
     let parts = arguments.services.parts(&arguments.runtime);
     let config = config(&arguments, &credentials, &parts)?;
     let (folder, masters, tls) = (&arguments.root_dir, &credentials.masters, Some(credentials.tls()));

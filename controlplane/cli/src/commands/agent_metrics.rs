@@ -3,9 +3,8 @@
 use std::sync::atomic::AtomicU64;
 
 use keelstone_env::Env;
+use keelstone_lifecycle::kubeconfig::Credentials;
 use keelstone_metrics::Scrape;
-
-use crate::kubeconfig::Credentials;
 
 /// An agent has one certificate, as a client and as a server.
 pub fn collect(scrape: &mut Scrape, credentials: &Credentials, renew_errors: &AtomicU64) {

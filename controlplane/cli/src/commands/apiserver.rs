@@ -3,13 +3,14 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use clap::Args;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, RunningApiServer};
 use keelstone_env::{ClientTls, Env, TlsFiles};
+use keelstone_lifecycle::pki::Pki;
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
 use super::{
     access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, encryption, perturbation, read,
-    tokens::TokenArguments, PkiFolder,
+    tokens::TokenArguments,
 };
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct ApiserverArguments {
@@ -66,9 +67,9 @@ pub struct CommonArguments {
 }
 
 pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
-    let pki = PkiFolder(&arguments.pki_dir);
+    let pki = super::pki(&arguments.pki_dir);
     let mut config = arguments.common.config(&arguments.name, &pki)?;
-    let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
+    let (host, _) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
     config.listen = Some(arguments.listen.clone());
     pki.secure(&mut config)?;
@@ -82,7 +83,7 @@ pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>)
 
 impl CommonArguments {
     /// Without an address and certificates.
-    pub fn config(&self, name: &str, pki: &PkiFolder<'_>) -> Result<ApiServerConfig, Failure> {
+    pub fn config(&self, name: &str, pki: &Pki) -> Result<ApiServerConfig, Failure> {
         let mut config = self.tokens.config(name, pki)?;
         config.build = crate::version::build();
         config.set_service_ranges(&self.service_cluster_ip_range).map_err(Failure::Usage)?;
@@ -95,7 +96,7 @@ impl CommonArguments {
         Ok(config)
     }
 
-    pub async fn start(&self, config: ApiServerConfig, pki: &PkiFolder<'_>) -> Result<RunningApiServer, Failure> {
+    pub async fn start(&self, config: ApiServerConfig, pki: &Pki) -> Result<RunningApiServer, Failure> {
         let env = Env::os();
         let token_keys = self.tokens.follow(&env, pki)?;
         let address = |url: &String| {

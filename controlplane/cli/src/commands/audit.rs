@@ -6,7 +6,7 @@ use clap::Args;
 use keelstone_apiserver::audit::{AuditConfig, AuditWebhookConfig, Batches, Files, Format, Mode, Policy};
 
 use super::{duration, read};
-use crate::Failure;
+use crate::failure::Failure;
 
 const MEGABYTE: u64 = 1024 * 1024;
 

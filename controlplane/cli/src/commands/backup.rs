@@ -15,13 +15,14 @@ use keelstone_master::Master;
 use keelstone_offsite::{
     constants::{TRIAL_INTERVAL, UPLOAD_INTERVAL},
     Authorities, CredentialSource, Key, Offsite, OffsiteOptions, Remote, S3Bucket, S3Options, S3Url, Scratch,
+    TrialCheck,
 };
 use nix::sys::statvfs::statvfs;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{duration, read};
-use crate::{config, Failure};
+use crate::{config, failure::Failure};
 
 /// How long a master that stops waits for its last upload.
 const LAST_UPLOAD_TIME_MAX: Duration = Duration::from_secs(3);
@@ -53,7 +54,7 @@ pub struct BucketArguments {
     s3: S3Arguments,
     /// The key that the backup in the bucket is encrypted with.
     #[arg(long, value_name = "FILE", default_value = "/etc/keelstone/pki/recovery.key")]
-    backup_key_file: PathBuf,
+    pub backup_key_file: PathBuf,
 }
 
 /// A master's flags for the copy of its backup in a bucket.
@@ -117,6 +118,11 @@ impl S3Arguments {
             .ok_or(Failure::Usage(hint.into()))
     }
 
+    /// The backups at a URL as it was typed.
+    pub async fn remote_at(&self, url: &str, key: Key) -> Result<Remote, Failure> {
+        self.remote(&parse_url(url)?, key).await
+    }
+
     async fn remote(&self, url: &S3Url, key: Key) -> Result<Remote, Failure> {
         let env = Env::os();
         let given =
@@ -138,8 +144,9 @@ impl BucketArguments {
         self.s3.or_configured()?.remote(&parse_url(url)?, read_key(&self.backup_key_file)?).await
     }
 
+    /// Makes the backup directory `into`, with `keys/` and all that a restore to `target` needs. Tells its progress on stderr.
     pub async fn download(&self, url: &str, target: Target, into: &Path) -> Result<(), Failure> {
-        download(url, &self.s3.or_configured()?, &read_key(&self.backup_key_file)?, target, into).await
+        Ok(self.remote(url).await?.download(target, into, &|line| eprintln!("{line}")).await?)
     }
 }
 
@@ -157,12 +164,6 @@ fn read_key(path: &Path) -> Result<Key, Failure> {
         Failure::Usage(format!("{said}; a backup in a bucket needs its key: --backup-key-file names it"))
     })?;
     Key::parse(&text).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
-}
-
-/// Makes the backup folder `into`, with `keys/` and all that a restore to `target` needs. Tells its progress on stderr.
-pub async fn download(url: &str, s3: &S3Arguments, key: &Key, target: Target, into: &Path) -> Result<(), Failure> {
-    let remote = s3.remote(&parse_url(url)?, key.clone()).await?;
-    Ok(remote.download(target, into, &|line| eprintln!("{line}")).await?)
 }
 
 /// The place of a trial restore, in the folder `dir`.
@@ -213,6 +214,11 @@ impl OffsiteArguments {
 }
 
 impl Prepared<'_> {
+    /// The same backup, whose trial restores must also pass `check`.
+    pub fn with_trial_check(self, check: Arc<dyn TrialCheck>) -> Self {
+        Self { remote: self.remote.with_trial_check(check), ..self }
+    }
+
     pub fn start(self, name: &str, master: &Master) -> Result<Uploading, Failure> {
         let options = OffsiteOptions {
             name: name.to_owned(),
@@ -247,7 +253,10 @@ impl Uploading {
 
 /// Threads that give way to the master's, for as long as the process lives.
 fn background_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
-    let runtime =
-        crate::runtime().worker_threads(1).thread_name("backup").on_thread_start(lower_thread_priority).build()?;
+    let runtime = crate::runtime::builder()
+        .worker_threads(1)
+        .thread_name("backup")
+        .on_thread_start(lower_thread_priority)
+        .build()?;
     Ok(Box::leak(Box::new(runtime)))
 }

@@ -3,10 +3,7 @@ use std::path::PathBuf;
 use clap::Args;
 use keelstone_env::Env;
 
-use crate::{
-    balancer::{self, BalancerConfig},
-    Failure,
-};
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct BalancerArguments {
@@ -23,6 +20,5 @@ pub struct BalancerArguments {
 
 pub async fn run(arguments: BalancerArguments) -> Result<(), Failure> {
     let ca = super::read(&arguments.ca_file)?;
-    let config = BalancerConfig { listen: arguments.listen, masters: arguments.masters, ca };
-    Ok(balancer::run(Env::os(), config).await?)
+    Ok(keelstone_balancer::run(Env::os(), &arguments.listen, arguments.masters, ca).await?)
 }

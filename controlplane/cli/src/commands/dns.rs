@@ -8,7 +8,7 @@ use keelstone_dns::{DnsConfig, Resolvers};
 use keelstone_env::Env;
 
 use super::{asked_to_stop, credentials};
-use crate::Failure;
+use crate::failure::Failure;
 
 /// The tenth address of the usual range of Services.
 const CLUSTER_DNS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 96, 0, 10));

@@ -10,14 +10,14 @@ use keelstone_agent::{
 };
 use keelstone_client::Client;
 use keelstone_env::{Env, TlsFiles};
-use keelstone_pki::{Authority, Request};
-
-use super::{asked_to_stop, credentials, PkiFolder};
-use crate::{
+use keelstone_lifecycle::{
     kubeconfig::Credentials,
     pki::{self, subjects},
-    Failure,
 };
+use keelstone_pki::{Authority, Request};
+
+use super::{asked_to_stop, credentials};
+use crate::failure::Failure;
 
 /// The second byte of the first nodes' pods; 250 nodes have it in common.
 const FIRST_PODS: u32 = 100;
@@ -68,8 +68,8 @@ pub struct HollowNodes {
 pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
     let (env, credentials) = (Env::os(), credentials(&arguments.kubeconfig)?);
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
-    let authority = match arguments.pki_dir.as_deref().map(PkiFolder) {
-        Some(pki) => Some(Authority::new(&pki.text("ca.crt")?, &pki.text("ca.key")?)?),
+    let authority = match arguments.pki_dir.as_deref().map(super::pki) {
+        Some(pki) => Some(Authority::new(&pki.read("ca.crt")?, &pki.read("ca.key")?)?),
         None => None,
     };
     for number in 0..arguments.nodes {
@@ -86,9 +86,13 @@ pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
 }
 
 fn as_node(credentials: &Credentials, authority: &Authority, name: &str) -> Result<Credentials, Failure> {
-    let ((key, request), now_s) = (subjects::node(name).new_request()?, Env::os().unix_time_s());
-    let certificate = pki::sign(authority, &Request::from_pem(request.as_bytes())?, now_s, now_s + pki::VALID_S)?;
-    Ok(Credentials { certificate, key, files: TlsFiles::default(), ..credentials.clone() })
+    let env = Env::os();
+    let ((key, request), now_s) = (subjects::node(name).new_request(env.random())?, env.unix_time_s());
+    let certificate =
+        pki::sign(authority, &Request::from_pem(request.as_bytes())?, env.random(), now_s, now_s + pki::VALID_S)?;
+    let mut own = credentials.clone();
+    (own.certificate, own.key, own.files) = (certificate, key, TlsFiles::default());
+    Ok(own)
 }
 
 impl Default for HollowNodes {

@@ -5,7 +5,7 @@ use keelstone_env::Env;
 use keelstone_ingress::IngressConfig;
 
 use super::{asked_to_stop, credentials};
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct IngressArguments {

@@ -15,7 +15,7 @@ use keelstone_scheduler::{Profile, SchedulerConfig};
 use super::{
     asked_to_stop, credentials, leading_status, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments,
 };
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct LeadingArguments {

@@ -6,7 +6,7 @@ use keelstone_metrics::Scrape;
 use keelstone_proxy::http::{answer, Answer, Server};
 use keelstone_runtime::Parts;
 
-use crate::Failure;
+use crate::failure::Failure;
 
 /// Serves until the server is dropped; an empty address serves nothing.
 pub async fn serve(env: &Env, address: &str, part: &str, parts: &Parts) -> Result<Option<Server>, Failure> {

@@ -26,12 +26,12 @@ mod tokens;
 use std::{future::Future, path::Path, time::Duration};
 
 use keelstone_access::admission::AdmissionConfig;
-use keelstone_apiserver::{perturb::Plan, ApiServerConfig, Encryption};
-use keelstone_controllers::AuthorityFiles;
-use keelstone_env::{ClientTls, ServerTls, TlsFiles};
+use keelstone_apiserver::{perturb::Plan, Encryption};
+use keelstone_env::Env;
+use keelstone_lifecycle::{kubeconfig::Credentials, pki::Pki};
 use keelstone_store_server::{flags::parse_duration, RunningStore};
 
-use crate::{kubeconfig::Credentials, Failure};
+use crate::failure::Failure;
 
 /// Reads a time as Go writes it.
 pub fn duration(text: &str) -> Result<Duration, String> {
@@ -74,65 +74,17 @@ pub fn encryption(path: Option<&Path>) -> Result<Encryption, Failure> {
 
 /// Reads a kubeconfig that a flag names.
 pub fn credentials(path: &Path) -> Result<Credentials, Failure> {
-    Credentials::read(path).map_err(|said| Failure::Usage(format!("{}: {said}", path.display())))
+    let read = match path.is_file() {
+        true => Credentials::read(&Env::os(), path),
+        // A pipe, as in `--kubeconfig <(...)`, can be read only once.
+        false => Credentials::parse(&Env::os(), &read(path)?, path.parent().unwrap_or(path)),
+    };
+    read.map_err(|said| Failure::Usage(format!("{}: {said}", path.display())))
 }
 
-/// A folder of certificates as `keelstone up` lays it out.
-pub struct PkiFolder<'a>(pub &'a Path);
-
-impl PkiFolder<'_> {
-    pub fn text(&self, name: &str) -> Result<String, Failure> {
-        read(&self.0.join(name))
-    }
-
-    /// An authority, if its key is there.
-    pub fn authority(&self, name: &str) -> Result<Option<AuthorityFiles>, Failure> {
-        let key = format!("{name}.key");
-        if !self.0.join(&key).exists() {
-            return Ok(None);
-        }
-        Ok(Some(AuthorityFiles { certificate: self.text(&format!("{name}.crt"))?, key: self.text(&key)? }))
-    }
-
-    /// Gives an API server its certificates and their files. The one for aggregated API servers is optional.
-    pub fn secure(&self, api: &mut ApiServerConfig) -> Result<(), Failure> {
-        api.tls = Some(self.server(&api.name, "ca", false)?);
-        api.tls_files = Some(self.files(&api.name, "ca"));
-        api.node_client = Some(self.client("kubelet-client", "ca")?);
-        api.node_client_files = Some(self.files("kubelet-client", "ca"));
-        if self.0.join("front-proxy-client.crt").exists() {
-            api.front_proxy = Some(self.client("front-proxy-client", "front-proxy-ca")?);
-            api.front_proxy_files = Some(self.files("front-proxy-client", "front-proxy-ca"));
-        }
-        Ok(())
-    }
-
-    /// The files of a server's or a client's side.
-    pub fn files(&self, name: &str, ca: &str) -> TlsFiles {
-        let path = |name: &str, ending: &str| Some(self.0.join(format!("{name}.{ending}")));
-        TlsFiles { certificate: path(name, "crt"), key: path(name, "key"), ca: path(ca, "crt") }
-    }
-
-    /// A server's side; clients may show a certificate of `ca`.
-    pub fn server(&self, name: &str, ca: &str, client_certificate_required: bool) -> Result<ServerTls, Failure> {
-        Ok(ServerTls {
-            certificate: self.text(&format!("{name}.crt"))?,
-            key: self.text(&format!("{name}.key"))?,
-            client_ca: Some(self.text(&format!("{ca}.crt"))?),
-            client_certificate_required,
-            alpn: vec!["h2".into(), "http/1.1".into()],
-            only_version: None,
-        })
-    }
-
-    /// A client's side, towards servers with a certificate of `ca`.
-    pub fn client(&self, name: &str, ca: &str) -> Result<ClientTls, Failure> {
-        Ok(ClientTls {
-            ca: self.text(&format!("{ca}.crt"))?,
-            identity: Some((self.text(&format!("{name}.crt"))?, self.text(&format!("{name}.key"))?)),
-            alpn: vec!["h2".into(), "http/1.1".into()],
-        })
-    }
+/// A directory of keys on this machine.
+pub fn pki(dir: &Path) -> Pki {
+    Pki::at(&Env::os(), dir)
 }
 
 /// How long a stop may take; then the process ends without it, as after a kill.

@@ -2,7 +2,7 @@ use clap::Args;
 use ipnet::IpNet;
 use keelstone_controllers::node_ipam::PodRange;
 
-use crate::Failure;
+use crate::failure::Failure;
 
 /// The flags by which nodes get the ranges of their pods.
 #[derive(Args)]

@@ -16,13 +16,14 @@ use keelstone_agent::{NetworkGate, PolicyCondition};
 use keelstone_client::{Client, Object};
 use keelstone_dns::{DnsConfig, Resolvers};
 use keelstone_env::{contained, Env};
+use keelstone_lifecycle::kubeconfig::Credentials;
 use keelstone_proxy::{
     policy::{self, Cause, Gate, StartingPod},
     IpNet, ProxyConfig,
 };
 
 use super::{agent::AgentArguments, kept_sockets::KeptSockets};
-use crate::{kubeconfig::Credentials, Failure};
+use crate::failure::Failure;
 
 /// The tenth address of the usual range of Services.
 const CLUSTER_DNS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 96, 0, 10));
@@ -191,7 +192,10 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
     let served: Vec<SocketAddr> = served.map(|address| SocketAddr::new(address, keelstone_dns::PORT)).collect();
     let sockets = Arc::new(KeptSockets::inherit(&served)?);
     let given = services.services_kubeconfig.as_deref().map(super::credentials).transpose()?;
-    let given = given.map(|given| Credentials { cluster: nodes_own.cluster.clone(), ..given });
+    let given = given.map(|mut given| {
+        given.cluster = nodes_own.cluster.clone();
+        given
+    });
     let credentials = given.as_ref().unwrap_or(nodes_own);
     if parts.dns {
         let client = credentials.client(env)?.named("keelstone-dns");

@@ -7,7 +7,7 @@ use keelstone_env::Env;
 use keelstone_proxy::{policy, IpNet, NodePorts, PodTraffic, ProxyConfig};
 
 use super::{asked_to_stop, credentials};
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct ProxyArguments {

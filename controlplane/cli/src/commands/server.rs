@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
@@ -6,9 +6,11 @@ use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
-use keelstone_master::{ClientFiles, Election, Master, MasterConfig, MasterError};
+use keelstone_lifecycle::{master::MasterKeys, pki::Pki, recovery::Trial, Role};
+use keelstone_local as up;
+use keelstone_master::{Election, Master, MasterConfig, MasterError};
 use keelstone_status::Installation;
-use keelstone_store_server::{flags::election_timing, PeerTls, StoreConfig, StoreServer, Timing};
+use keelstone_store_server::{flags::election_timing, StoreConfig, StoreServer, Timing};
 
 use super::{
     access::AccessArguments,
@@ -23,9 +25,8 @@ use super::{
     store::{initial_members, log_dir, open_state},
     store_ended,
     tokens::TokenArguments,
-    PkiFolder,
 };
-use crate::{host::Role, skew, status::monitor, up, Failure};
+use crate::{failure::Failure, skew, status::monitor};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
@@ -53,7 +54,7 @@ pub struct ServerArguments {
     advertise_address: Option<String>,
     /// An unused IP address of the masters' network, at which one master at a time also serves the API
     /// (docs/guides/api-address.md); the same on all masters.
-    #[arg(long, value_name = "ADDRESS", value_parser = crate::virtual_ip::parse)]
+    #[arg(long, value_name = "ADDRESS", value_parser = keelstone_virtual_ip::parse)]
     virtual_ip: Option<std::net::IpAddr>,
     /// The listen address for etcd clients, as host:port.
     #[arg(long, default_value = "127.0.0.1:2379")]
@@ -144,34 +145,37 @@ pub struct ServerArguments {
 }
 
 pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
-    let joined = crate::cluster::master::MasterKeys::open(&arguments.pki_dir)?;
+    let joined = MasterKeys::open(&Env::os(), &arguments.pki_dir)?;
     if let Some(keys) = &joined {
         keys.write_files(Env::os().unix_time_s())?;
         // Masters have come and gone since the unit was written.
         arguments.masters = keys.masters();
     }
-    let config = config(&arguments)?;
+    let pki = super::pki(&arguments.pki_dir);
+    let mut config = config(&arguments, &pki)?;
+    let mut files = pki.secure_master(&mut config)?;
+    files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
     let offsite = arguments.offsite.prepare(config.store.backup.as_ref(), &arguments.pki_dir).await?;
+    let offsite = match &joined {
+        Some(keys) => {
+            offsite.map(|offsite| offsite.with_trial_check(Arc::new(Trial::new(&Env::os(), vec![keys.seal.clone()]))))
+        }
+        None => offsite,
+    };
     // The first is its own.
     let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
     let machine = skew::Machine { role: Role::Master, folder: &arguments.data_dir, masters: others, tls };
     machine.check_start(&arguments.skew).await?;
     let (env, faults) = up::fault::follow(Env::os(), arguments.faults_of.as_deref(), &arguments.name)?;
-    let token_keys = arguments.tokens.follow(&env, &PkiFolder(&arguments.pki_dir))?;
-    let open = |address| crate::virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
-    let mut virtual_ip = arguments.virtual_ip.map(open).transpose()?;
+    let token_keys = arguments.tokens.follow(&env, &pki)?;
+    let open = |address| keelstone_virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
+    let mut virtual_ip = arguments.virtual_ip.map(open).transpose().map_err(Failure::Usage)?;
     let api_env = virtual_ip.as_ref().map_or_else(|| env.clone(), |address| address.listening());
     let options = RocksOptions { cache_bytes: ENGINE_CACHE_BYTES, ..RocksOptions::default() };
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let (masters, advertised) = (config.masters.clone(), config.api.advertise_host.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
-    let (pki, mut files) = (PkiFolder(&arguments.pki_dir), ClientFiles::default());
-    files.scheduler = Some(pki.files("scheduler", "ca"));
-    files.controllers = Some(pki.files("controller-manager", "ca"));
-    files.controller_keys.root_ca = Some(pki.0.join("ca.crt"));
-    files.controller_keys.authority = Some((pki.0.join("ca.crt"), pki.0.join("ca.key")));
-    files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
     let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
     master.api().follow_token_keys(token_keys);
     master.api().show_flags(flags);
@@ -234,18 +238,17 @@ fn monitor_settings(arguments: &ServerArguments, host: &str, master: &Master, ha
 /// The member's tasks get threads of their own, for as long as the process lives. Behind the thousands of tasks of an
 /// overloaded API server, Raft would miss its heartbeats, and the overload would become a loss of the quorum.
 fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
-    let runtime = crate::runtime().thread_name("store").build()?;
+    let runtime = crate::runtime::builder().thread_name("store").build()?;
     Ok(Box::leak(Box::new(runtime)))
 }
 
-fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
-    let pki = PkiFolder(&arguments.pki_dir);
-    let mut api = arguments.tokens.config(&arguments.name, &pki)?;
-    let (host, _) = crate::probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
+/// Without the certificates.
+fn config(arguments: &ServerArguments, pki: &Pki) -> Result<MasterConfig, Failure> {
+    let mut api = arguments.tokens.config(&arguments.name, pki)?;
+    let (host, _) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
     api.build = crate::version::build();
     api.listen = Some(arguments.listen.clone());
-    pki.secure(&mut api)?;
     api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     api.node_port_range = arguments.service_node_port_range;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
@@ -261,11 +264,11 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
     masters.extend(arguments.masters.iter().filter(|m| **m != arguments.listen).cloned());
     let account_key = Some(AccountKey(api.service_account_key.clone()));
     Ok(MasterConfig {
-        store: store_config(arguments, &pki)?,
+        store: store_config(arguments)?,
         api,
         masters,
-        scheduler_tls: Some(pki.client("scheduler", "ca")?),
-        controllers_tls: Some(pki.client("controller-manager", "ca")?),
+        scheduler_tls: None,
+        controllers_tls: None,
         election: Election {
             lease_s: arguments.leader_elect_lease_s,
             renew_deadline: Duration::from_secs(arguments.leader_elect_renew_deadline_s),
@@ -278,8 +281,6 @@ fn config(arguments: &ServerArguments) -> Result<MasterConfig, Failure> {
                 grace_period: Duration::from_secs(arguments.node_monitor_grace_period_s),
                 ..NodeLifecycleConfig::default()
             },
-            root_ca: pki.text("ca.crt")?,
-            authority: pki.authority("ca")?,
             load_balancer: arguments.load_balancer.config(),
             account_key,
             pod_ranges: arguments.node_ipam.ranges()?,
@@ -292,28 +293,19 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn store_config(arguments: &ServerArguments, pki: &PkiFolder<'_>) -> Result<StoreConfig, Failure> {
+fn store_config(arguments: &ServerArguments) -> Result<StoreConfig, Failure> {
     let members = initial_members(&arguments.initial_cluster)?;
     if !members.iter().any(|m| m.name == arguments.name) {
         return Err(Failure::Usage(format!("--initial-cluster does not name {}", arguments.name)));
     }
     let mut store = StoreConfig::new(&arguments.name, members, log_dir(&Env::os(), &arguments.data_dir));
     store.witnesses = witnesses(&arguments.masters, &store.listen_peer);
-    store.member_record = Some(arguments.pki_dir.join(format!("{}.member", arguments.name)));
-    store.non_member_names = vec!["store-client".into()];
     store.bootstrap = arguments.initial_cluster_state == "new";
     store.listen_client.clone_from(&arguments.listen_store_client);
     store.timing = election_timing(arguments.heartbeat_interval, arguments.election_timeout).map_err(Failure::Usage)?;
     store.history_retention = arguments.history_retention;
     let keep = arguments.backup_keep.max(1);
     store.backup = arguments.backup_dir.as_ref().map(|dir| RecorderOptions { keep, ..RecorderOptions::new(dir) });
-    // The store has an authority of its own: a certificate of the API does not open it.
-    let own = format!("{}-store", arguments.name);
-    store.client_tls = Some(pki.server(&own, "store-ca", true)?);
-    store.peer_tls =
-        Some(PeerTls { server: pki.server(&own, "store-ca", true)?, client: pki.client(&own, "store-ca")? });
-    store.client_tls_files = Some(pki.files(&own, "store-ca"));
-    store.peer_tls_files = Some(pki.files(&own, "store-ca"));
     Ok(store)
 }
 

@@ -6,6 +6,7 @@ use std::{
 use clap::{Arg, Args, Command, Parser, Subcommand};
 use keelstone_engine::Engine;
 use keelstone_engine_rocks::{RocksEngine, RocksOptions};
+use keelstone_env::private;
 use keelstone_env::Env;
 use keelstone_store_server::{
     flags::table::{Flag, Kind, GROUPS},
@@ -13,7 +14,7 @@ use keelstone_store_server::{
 };
 
 use super::store_tools::{self, StoreTool};
-use crate::{private, Failure};
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct StoreArguments {
@@ -98,6 +99,6 @@ pub async fn open_state(
 }
 
 fn engine_dir(data_dir: &Path) -> Result<PathBuf, Failure> {
-    private::folder(data_dir).map_err(|e| Failure::Usage(format!("{}: {e}", data_dir.display())))?;
+    private::directory(data_dir).map_err(|e| Failure::Usage(format!("{}: {e}", data_dir.display())))?;
     Ok(data_dir.join("engine"))
 }

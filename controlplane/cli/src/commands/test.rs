@@ -16,7 +16,7 @@ use keelstone_operator_test::{
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::read;
-use crate::{envtest, Failure};
+use crate::{envtest, failure::Failure};
 
 const JOBS_MAX: i64 = 256;
 const PLANS_MAX: i64 = 100_000;

@@ -6,10 +6,11 @@ use clap::{builder::NonEmptyStringValueParser, ArgAction, Args};
 use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::ApiServerConfig;
 use keelstone_env::{follow_files, unusable_file, Env};
+use keelstone_lifecycle::pki::Pki;
 use tokio::sync::watch;
 
-use super::{read, PkiFolder};
-use crate::Failure;
+use super::read;
+use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct TokenArguments {
@@ -36,17 +37,17 @@ pub struct TokenArguments {
 }
 
 impl TokenArguments {
-    pub fn signing_key_file(&self, pki: &PkiFolder<'_>) -> PathBuf {
-        self.service_account_signing_key_file.clone().unwrap_or_else(|| pki.0.join("sa.key"))
+    pub fn signing_key_file(&self, pki: &Pki) -> PathBuf {
+        self.service_account_signing_key_file.clone().unwrap_or_else(|| pki.path("sa.key"))
     }
 
     /// sa.pub belongs to sa.key: whoever has moved to another key by the flag has given up both.
-    fn public_keys_file(&self, pki: &PkiFolder<'_>) -> Option<PathBuf> {
-        self.service_account_signing_key_file.is_none().then(|| pki.0.join("sa.pub"))
+    fn public_keys_file(&self, pki: &Pki) -> Option<PathBuf> {
+        self.service_account_signing_key_file.is_none().then(|| pki.path("sa.pub"))
     }
 
     /// The keys in the files, now and after each change.
-    pub fn follow(&self, env: &Env, pki: &PkiFolder<'_>) -> Result<watch::Receiver<Arc<TokenKeys>>, Failure> {
+    pub fn follow(&self, env: &Env, pki: &Pki) -> Result<watch::Receiver<Arc<TokenKeys>>, Failure> {
         let (signing, named) = (self.signing_key_file(pki), self.service_account_key_file.clone());
         let public = self.public_keys_file(pki);
         let paths = [&signing].into_iter().chain(&public).chain(&named).cloned().collect();
@@ -61,7 +62,7 @@ impl TokenArguments {
     }
 
     /// The defaults of an API server, with these flags. [`Self::follow`] checks the keys.
-    pub fn config(&self, name: &str, pki: &PkiFolder<'_>) -> Result<ApiServerConfig, Failure> {
+    pub fn config(&self, name: &str, pki: &Pki) -> Result<ApiServerConfig, Failure> {
         let mut config = ApiServerConfig::new(name, &read(&self.signing_key_file(pki))?);
         // These serve from the server's first request until it follows the files.
         let public = self.public_keys_file(pki).filter(|file| file.exists());

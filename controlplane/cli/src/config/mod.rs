@@ -18,7 +18,7 @@ use std::{
 use clap::{Args, CommandFactory};
 
 use self::settings::{Setting, Settings};
-use crate::Failure;
+use crate::failure::Failure;
 
 /// The file that units name. It alone may be missing.
 pub const DEFAULT_PATH: &str = "/etc/keelstone/config.yaml";
@@ -80,7 +80,7 @@ impl Flags {
 
     /// The values of all flags of `command` by their long names, with their defaults. Lists are joined by commas.
     pub fn values(&self, command: &str) -> BTreeMap<String, String> {
-        let Some(definition) = crate::Arguments::command().find_subcommand(command).cloned() else {
+        let Some(definition) = crate::arguments::Arguments::command().find_subcommand(command).cloned() else {
             return BTreeMap::new();
         };
         let matches = definition.clone().no_binary_name(true).try_get_matches_from(&self.words).unwrap_or_default();

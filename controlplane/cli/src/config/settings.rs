@@ -9,7 +9,7 @@ use super::{
     yaml::{self, Entry, Value},
     COMMANDS,
 };
-use crate::Arguments;
+use crate::arguments::Arguments;
 
 /// Flags whose value is a list of pairs, each with the sign between a pair's two sides.
 pub(super) const PAIRS: [(&str, char); 5] = [

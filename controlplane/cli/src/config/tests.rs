@@ -58,7 +58,8 @@ agent:
     );
     assert_eq!(flags("ingress", file), "");
     let words = expand("server", "--config FILE", file).0.words;
-    assert!(crate::Arguments::try_parse_from([vec!["keelstone".into(), "server".into()], words].concat()).is_ok());
+    assert!(crate::arguments::Arguments::try_parse_from([vec!["keelstone".into(), "server".into()], words].concat())
+        .is_ok());
 }
 
 #[test]

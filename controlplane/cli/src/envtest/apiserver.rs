@@ -10,8 +10,9 @@ use keelstone_env::ServerTls;
 
 use super::{cluster, APISERVER};
 use crate::{
-    commands::{apiserver::CommonArguments, asked_to_stop, perturbation, read, PkiFolder},
-    version, Failure,
+    commands::{apiserver::CommonArguments, asked_to_stop, perturbation, read},
+    failure::Failure,
+    version,
 };
 
 const NODES_MAX: i64 = 1_000;
@@ -76,8 +77,8 @@ pub async fn run() -> Result<(), Failure> {
             .iter()
             .for_each(|value| tracing::warn!("{flag}={value} has no effect: Keelstone has Kubernetes' defaults"));
     }
-    let folder = PkiFolder(&flags.cert_dir);
-    let file = |given: &Option<PathBuf>, name| given.as_deref().map_or_else(|| folder.text(name), read);
+    let folder = crate::commands::pki(&flags.cert_dir);
+    let file = |given: &Option<PathBuf>, name| given.as_deref().map_or_else(|| read(&folder.path(name)), read);
     let mut config = flags.common.config("envtest", &folder)?;
     config.listen = Some(SocketAddr::new(flags.bind_address, flags.secure_port).to_string());
     config.advertise_host = flags.advertise_address.unwrap_or(flags.bind_address).to_string();

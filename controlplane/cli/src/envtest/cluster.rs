@@ -11,7 +11,7 @@ use keelstone_env::Env;
 use keelstone_runtime::{run_part, Parts};
 use keelstone_scheduler::SchedulerConfig;
 
-use crate::{commands::hollow::HollowNodes, Failure};
+use crate::{commands::hollow::HollowNodes, failure::Failure};
 
 /// The parts run until the process ends; the nodes for as long as their agents are kept.
 pub async fn start(

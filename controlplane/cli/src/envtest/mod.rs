@@ -13,7 +13,7 @@ pub use apiserver::run as run_apiserver;
 use clap::Args;
 pub use cluster::start as start_cluster;
 
-use crate::Failure;
+use crate::failure::Failure;
 
 pub const APISERVER: &str = "kube-apiserver";
 

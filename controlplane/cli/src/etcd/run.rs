@@ -16,7 +16,7 @@ use tracing_subscriber::{fmt::writer::BoxMakeWriter, EnvFilter};
 use super::{notify, wal_dir, zap::ZapLines};
 use crate::{
     commands::{asked_to_stop, read, stop_within, store::open_state, store_ended},
-    Failure,
+    failure::Failure,
 };
 
 /// etcd's exit code for a command line that cannot be read, and for everything else that fails.
@@ -54,7 +54,7 @@ pub fn run(arguments: &[String]) -> u8 {
         eprintln!("etcd: the log cannot be written: {error}");
         return EXIT_FAILED;
     }
-    match crate::serve(serve(settings)) {
+    match crate::runtime::serve(serve(settings)) {
         Ok(()) => 0,
         Err(Failure::Usage(error) | Failure::Failed(error)) => {
             tracing::error!(error = %error, "failed to start etcd");

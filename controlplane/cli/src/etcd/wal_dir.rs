@@ -2,7 +2,9 @@
 
 use std::{fs, io, os::unix::fs::symlink, path::Path};
 
-use crate::{private, Failure};
+use keelstone_env::private;
+
+use crate::failure::Failure;
 
 /// Makes `<data_dir>/wal` a link to `wal_dir`, or sees that it is one.
 ///
@@ -13,8 +15,8 @@ pub fn link(data_dir: &Path, wal_dir: &Path, has_data: bool) -> Result<(), Failu
         let (data_dir, wal_dir) = (data_dir.display(), wal_dir.display());
         Err(Failure::Failed(format!("--wal-dir={wal_dir}: {why} (the data folder is {data_dir})")))
     };
-    private::folder(data_dir)?;
-    private::folder(wal_dir)?;
+    private::directory(data_dir)?;
+    private::directory(wal_dir)?;
     let (place, wal_dir) = (data_dir.join("wal"), wal_dir.canonicalize()?);
     let has_log = holds_log(&wal_dir)?;
     match fs::read_link(&place) {

@@ -4,7 +4,6 @@
 pub mod containerd;
 pub mod network;
 pub mod pods;
-mod role;
 pub mod service;
 
 use std::{fs, io, path::Path, time::Duration};
@@ -18,26 +17,16 @@ use keelstone_agent::{
     Runtime, RuntimeError,
 };
 use keelstone_env::Env;
+pub use keelstone_lifecycle::layout::{AGENT_UNIT, BACKUP_DIR, CONFIG_DIR, DATA_DIR, DOWNLOAD_DIR, SERVER_UNIT};
 use nix::fcntl::{Flock, FlockArg};
 
-pub use self::role::Role;
 use self::service::Service;
-use crate::Failure;
+use crate::failure::Failure;
 
-/// The keys and the flags of an installation.
-pub const CONFIG_DIR: &str = "/etc/keelstone";
-/// The data of an installation.
-pub const DATA_DIR: &str = "/var/lib/keelstone";
-/// The continuous backup of a master that `init` or `join` has installed.
-pub const BACKUP_DIR: &str = "/var/lib/keelstone/backup";
-/// A backup from S3, while `restore` runs.
-pub const DOWNLOAD_DIR: &str = "/var/lib/keelstone/download";
 pub const UNIT_DIR: &str = "/etc/systemd/system";
 /// The package's units, which run what the files of flags say. Those in [`UNIT_DIR`] replace them.
 const PACKAGED_UNIT_DIR: &str = "/lib/systemd/system";
 
-pub const SERVER_UNIT: &str = "keelstone-server.service";
-pub const AGENT_UNIT: &str = "keelstone-agent.service";
 pub const INGRESS_UNIT: &str = "keelstone-ingress.service";
 pub const KUBEADM_UNIT: &str = "keelstone-kubeadm.service";
 pub const PODS_UNIT: &str = "keelstone-pods.service";

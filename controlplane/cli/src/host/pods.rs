@@ -13,7 +13,7 @@ use nix::{
 };
 
 use super::{installed, names_in, require_root, service::Service, AGENT_UNIT};
-use crate::Failure;
+use crate::failure::Failure;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 /// Between SIGTERM and SIGKILL: the default of `terminationGracePeriodSeconds`.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use clap::{CommandFactory, Parser};
 
 use crate::{
+    arguments::Arguments,
     config::{self, Flags},
-    Arguments,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,13 +16,18 @@ use std::{
 
 use clap::Args;
 use keelstone_apiserver::Encryption;
+use keelstone_env::private;
+use keelstone_lifecycle::{
+    layout::ENCRYPTION,
+    pki::Pki,
+    plan::{Imported, Machine},
+};
 
 use self::{decrypt::Keys, kubeadm::ControlPlane};
 use crate::{
     commands::{credentials, read},
-    machines::{self, Imported, Machine, ENCRYPTION, SNAPSHOT},
-    pki::Pki,
-    private, Failure,
+    failure::Failure,
+    machines::{self, SNAPSHOT},
 };
 
 /// The folder that the paths in kubeadm's static pods begin with.
@@ -39,7 +44,7 @@ pub struct ImportArguments {
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
     /// A master as name=address; kubeadm's masters may stay the masters.
-    #[arg(long = "master", required = true, value_parser = machines::machine)]
+    #[arg(long = "master", required = true, value_parser = Machine::parse)]
     masters: Vec<Machine>,
     /// Leaves out the objects that cannot be imported, where the command would otherwise name them and fail.
     #[arg(long)]
@@ -88,7 +93,8 @@ fn keep_keys(dir: &Path, keys: &[(&str, String)]) -> Result<(), Failure> {
     if fs::read_to_string(folder.join("ca.crt")).is_ok_and(|there| !keys.contains(&("ca.crt", there))) {
         return Err(Failure::Usage(format!("{} holds another authority: choose another --dir", folder.display())));
     }
-    private::folder(dir)?;
-    let pki = Pki::create(&folder)?;
+    private::directory(dir)?;
+    private::directory(&folder)?;
+    let pki = Pki::create(&keelstone_env::Env::os(), &folder)?;
     Ok(keys.iter().try_for_each(|(name, text)| pki.write(name, text))?)
 }

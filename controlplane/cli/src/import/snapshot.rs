@@ -16,7 +16,7 @@ use super::{
     decrypt::Keys,
     object::{self, ROOT},
 };
-use crate::{commands::store::open_engine, host::unless_missing, Failure};
+use crate::{commands::store::open_engine, failure::Failure, host::unless_missing};
 
 /// Objects between two lines of progress.
 const PROGRESS_OBJECTS: usize = 10_000;

@@ -1,19 +1,21 @@
 //! Pure: the text of what a machine is given.
 
-use base64::{engine::general_purpose::STANDARD, Engine};
 use ipnet::IpNet;
 use keelstone_access::authz::removed;
+use keelstone_lifecycle::{
+    layout::ENCRYPTION,
+    plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT},
+    Role,
+};
 use serde_json::{json, Map, Value};
 
-use super::plan::{Machine, Plan, Worker, API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT};
-use crate::host::{Role, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT};
+use crate::host::{AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, POD_NETWORK_NAME, SERVER_UNIT};
 
 /// The units as the package has them, without the flags of a machine.
 const SERVER: &str = include_str!("../../units/keelstone-server.service");
 const AGENT: &str = include_str!("../../units/keelstone-agent.service");
 const INGRESS: &str = include_str!("../../units/keelstone-ingress.service");
 pub const PODS: &str = include_str!("../../units/keelstone-pods.service");
-pub const ENCRYPTION: &str = "encryption.yaml";
 /// The objects of an imported cluster, from which its first masters begin.
 pub const SNAPSHOT: &str = "snapshot.db";
 pub const REMOVED_WORKERS: &str = "removed-workers.json";
@@ -52,15 +54,6 @@ pub fn master_keys(plan: &Plan, name: &str) -> Vec<String> {
     files.extend(["store-ca.crt", "front-proxy-ca.crt", "sa.key"].map(str::to_owned));
     files.extend(plan.encrypted.then(|| ENCRYPTION.to_owned()));
     files
-}
-
-/// The masters' `--encryption-provider-config`. With `identity` they also read a backup that has Secrets in clear text.
-pub fn encryption(key: &[u8]) -> String {
-    format!(
-        "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  \
-         providers:\n  - aesgcm:\n      keys:\n      - {{name: key1, secret: \"{}\"}}\n  - identity: {{}}\n",
-        STANDARD.encode(key)
-    )
 }
 
 /// The ConfigMap by which masters refuse the keys of removed workers.
@@ -273,13 +266,12 @@ fn install(what: &str, check: &str, place: &str, units: &[&str], wait: &str) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{plan, steps::next_steps},
-        *,
-    };
+    use keelstone_lifecycle::{encryption, plan};
+
+    use super::{super::steps::next_steps, *};
 
     fn machine(text: &str) -> Machine {
-        super::super::machine(text).unwrap()
+        Machine::parse(text).unwrap()
     }
 
     fn check(golden: &str, texts: &[String]) {
@@ -313,7 +305,7 @@ mod tests {
             pod_network(worker.pod_cidr),
             install_worker(&plan, &worker.machine),
             next_steps("cluster", &change, true),
-            encryption(&[0; 32]),
+            encryption::with_key(&[0; 32]),
         ];
         check("files", &texts);
     }

@@ -1,12 +1,9 @@
 //! `keelstone machines`: a cluster of several machines. It makes the certificates, and for each machine a folder with all
 //! that the machine needs and a script that installs it.
 //!
-//! [`plan`] decides on names and addresses, [`check`] refuses what cannot work, [`files`] has the text of each file and
-//! [`steps`] that of the next commands; all are pure.
+//! [`files`] has the text of each file and [`steps`] that of the next commands; both are pure.
 
-mod check;
 pub mod files;
-pub mod plan;
 mod steps;
 
 use std::{
@@ -17,23 +14,25 @@ use std::{
 };
 
 use clap::Args;
+use keelstone_env::private;
 use keelstone_env::Env;
-use keelstone_proxy::IpNet;
-
-use self::plan::{Change, Plan, PlanRequest};
-pub use self::{
-    check::SERVICE_RANGE,
-    files::{ENCRYPTION, SNAPSHOT},
-    plan::{Imported, Machine},
-};
-use crate::{
-    host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
+use keelstone_lifecycle::{
     kubeconfig::Kubeconfig,
     pki::{
         subjects::{self, ingress_file, services_file},
         Pki, PkiError,
     },
-    private, Failure,
+};
+use keelstone_lifecycle::{
+    layout::ENCRYPTION,
+    plan::{self, Change, Imported, Machine, Plan, PlanRequest},
+};
+use keelstone_proxy::IpNet;
+
+pub use self::files::SNAPSHOT;
+use crate::{
+    failure::Failure,
+    host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
 };
 
 /// The file in a cluster's folder that lists its machines.
@@ -45,10 +44,10 @@ pub struct MachinesArguments {
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
     /// A master as name=address. A later call may add masters, or move one to another machine with an empty disk.
-    #[arg(long = "master", value_parser = machine)]
+    #[arg(long = "master", value_parser = Machine::parse)]
     masters: Vec<Machine>,
     /// A worker as name=address. Later calls may add workers.
-    #[arg(long = "worker", value_parser = machine)]
+    #[arg(long = "worker", value_parser = Machine::parse)]
     workers: Vec<Machine>,
     /// A master whose disk is lost. Install it again, and it takes its old place.
     #[arg(long = "replace", value_name = "NAME")]
@@ -85,12 +84,6 @@ impl NetworkFlags {
         let Self { endpoint, cluster_cidr, load_balancer_range, ingress } = self;
         PlanRequest { endpoint, cluster_cidr, load_balancer_range, ingress, ..PlanRequest::default() }
     }
-}
-
-pub fn machine(text: &str) -> Result<Machine, String> {
-    let (name, address) = text.split_once('=').ok_or("it is name=address")?;
-    let address = address.parse().map_err(|_| format!("{address} is no address"))?;
-    Ok(Machine { name: name.to_owned(), address })
 }
 
 pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
@@ -139,16 +132,14 @@ pub fn plan_import(
 
 /// An EncryptionConfiguration with a new key for Secrets.
 pub fn new_encryption() -> String {
-    let mut key = [0; 32];
-    Env::os().random().fill(&mut key);
-    files::encryption(&key)
+    keelstone_lifecycle::encryption::generate(Env::os().random())
 }
 
 /// Writes the certificates and the machines' folders, then the plan, and prints the next steps.
 pub fn write_cluster(dir: &Path, change: &Change, is_new: bool) -> Result<(), Failure> {
     let (plan, leaving) = (&change.plan, &change.leaving);
-    private::folder(dir)?;
-    let pki = Pki::open(&dir.join("pki"))?;
+    [dir, &dir.join("pki")].into_iter().try_for_each(private::directory)?;
+    let pki = Pki::open(&Env::os(), &dir.join("pki"))?;
     if is_new && !pki.path(ENCRYPTION).exists() {
         pki.write(ENCRYPTION, &new_encryption())?;
     }
@@ -257,7 +248,7 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
     let write = || {
-        private::folder(path.parent().unwrap_or(path))?;
+        private::directory(path.parent().unwrap_or(path))?;
         fs::write(path, text)?;
         fs::set_permissions(path, fs::Permissions::from_mode(mode))
     };

@@ -1,9 +1,8 @@
 //! Pure: the commands that the user types after a call, in an order that keeps the quorum.
 
-use super::{
-    files::{store_member, REMOVED_WORKERS},
-    plan::{Change, Leaving, Machine, Plan},
-};
+use keelstone_lifecycle::plan::{Change, Leaving, Machine, Plan};
+
+use super::files::{store_member, REMOVED_WORKERS};
 use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
 
 pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {

@@ -7,8 +7,9 @@ use std::{fs, io::Write, path::Path};
 
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;
+use keelstone_env::private;
 
-use crate::{commands::store, private, Arguments, Failure};
+use crate::{arguments::Arguments, commands::store, failure::Failure};
 
 pub fn completion(shell: Shell) -> Result<(), Failure> {
     // The generator would panic at a closed pipe.

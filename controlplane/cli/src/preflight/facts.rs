@@ -8,6 +8,8 @@ use std::{
 };
 
 use keelstone_env::{ClientTls, Env};
+use keelstone_lifecycle::kubeconfig::Credentials;
+use keelstone_probe as probe;
 use keelstone_programs::run;
 use time::{format_description::well_known::Rfc3339, OffsetDateTime};
 
@@ -16,11 +18,7 @@ use super::{
     judge::{self, Facts, Listener, RuntimeFacts, CNI_PLUGIN_DIRS},
     Options,
 };
-use crate::{
-    host::{self, network, service::Service},
-    kubeconfig::Credentials,
-    probe,
-};
+use crate::host::{self, network, service::Service};
 
 /// How long each master has to answer.
 const MASTER_TIME_MAX: Duration = Duration::from_secs(5);
@@ -66,7 +64,9 @@ async fn silent_masters(agent: &Service, options: &Options) -> Vec<String> {
     let given = options.kubeconfig.clone().filter(|given| given.exists());
     let file = given.unwrap_or_else(|| agent.value("kubeconfig").into());
     // The agent says better what is wrong with the file.
-    let Ok(Credentials { masters, ca, certificate, key, .. }) = Credentials::read(&file) else { return Vec::new() };
+    let Ok(Credentials { masters, ca, certificate, key, .. }) = crate::commands::credentials(&file) else {
+        return Vec::new();
+    };
     let env = Env::os();
     let Ok(tls) = env.tls().client(&ClientTls { ca, identity: Some((certificate, key)), alpn: Vec::new() }) else {
         return Vec::new();

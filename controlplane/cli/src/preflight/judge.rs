@@ -179,7 +179,7 @@ pub fn listeners(service: &Service) -> Vec<Listener> {
     addresses.extend(members.split(',').filter_map(|member| member.strip_prefix(&own)?.parse::<SocketAddr>().ok()));
     // Masters of `init` and `join` serve joins, and their units have this flag.
     if service.command == "server" && !service.value("config").is_empty() {
-        addresses.push((Ipv4Addr::UNSPECIFIED, crate::cluster::JOIN_PORT).into());
+        addresses.push((Ipv4Addr::UNSPECIFIED, keelstone_lifecycle::JOIN_PORT).into());
     }
     let mut all: Vec<Listener> = addresses.into_iter().map(|address| Listener { address, has_udp: false }).collect();
     if has_proxy(service) {
@@ -315,7 +315,7 @@ impl Judge<'_> {
 
     fn virtual_ip(&mut self) {
         let Self { service, facts, .. } = *self;
-        let Ok(address) = crate::virtual_ip::parse(&service.value("virtual-ip")) else { return };
+        let Ok(address) = keelstone_virtual_ip::parse(&service.value("virtual-ip")) else { return };
         // The holder has it without a network.
         let mut networks = facts.addresses.iter().filter(|net| net.prefix_len() < net.max_prefix_len());
         let next = "choose an unused address of the masters' network";

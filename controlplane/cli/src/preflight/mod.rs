@@ -16,12 +16,13 @@ use std::{
 };
 
 use clap::Args;
+use keelstone_env::private;
 
 pub use self::judge::Check;
 use self::judge::{Finding, Mend, Severity};
 use crate::{
+    failure::Failure,
     host::{self, service::Service},
-    private, Failure,
 };
 
 #[derive(Args)]
@@ -129,7 +130,7 @@ fn apply(mend: &Mend, options: &Options) -> Result<(), Failure> {
         (Mend::PodNetwork(folder), Some(file)) => put(&folder.join(host::POD_NETWORK), &crate::commands::read(file)?),
         (Mend::PodNetwork(_), None) => Ok(()),
         (Mend::CgroupDriver(driver), _) if options.fix => {
-            private::folder(Path::new(host::CONFIG_DIR))?;
+            private::directory(Path::new(host::CONFIG_DIR))?;
             let text = format!("{}=\"--cgroup-driver {driver}\"\n", judge::RUNTIME_FLAGS);
             put(&Path::new(host::CONFIG_DIR).join("runtime.flags"), &text)
         }

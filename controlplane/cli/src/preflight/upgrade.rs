@@ -8,6 +8,8 @@ use std::{
 use k8s_openapi::api::core::v1::Node;
 use keelstone_client::{Client, ListOptions, Object, TcpOptions};
 use keelstone_env::{ClientTls, Env};
+use keelstone_lifecycle::{kubeconfig::Credentials, master::MasterKeys, pki::Pki, Role};
+use keelstone_probe as probe;
 use keelstone_store_server::MemberAdmin;
 use tokio::time::timeout;
 
@@ -16,16 +18,13 @@ use super::{
     Options,
 };
 use crate::{
-    cluster::master::MasterKeys,
-    commands::{credentials, PkiFolder},
-    host::{service::Service, Role},
-    kubeconfig::Credentials,
-    probe,
+    commands::credentials,
+    failure::Failure,
+    host::service::Service,
     skew::{
         rules::{workers_left_behind, Release},
         Machine,
     },
-    Failure,
 };
 
 /// How long each master has to answer.
@@ -37,10 +36,10 @@ pub async fn findings(service: &Service, options: &Options) -> Result<Vec<Findin
     let pki = PathBuf::from(service.value("pki-dir"));
     let (role, folder, masters, tls) = match service.command.as_str() {
         "server" => {
-            let joined = MasterKeys::open(&pki).ok().flatten();
+            let joined = MasterKeys::open(&Env::os(), &pki).ok().flatten();
             let all = joined.map_or_else(|| service.values("masters"), |keys| keys.masters()).join(",");
             let others = all.split(',').filter(|master| !master.is_empty() && *master != service.value("listen"));
-            let tls = PkiFolder(&pki).client("scheduler", "ca").ok();
+            let tls = crate::commands::pki(&pki).client("scheduler", "ca").ok();
             (Role::Master, service.value("data-dir"), others.map(str::to_owned).collect(), tls)
         }
         "agent" => {
@@ -59,7 +58,7 @@ pub async fn findings(service: &Service, options: &Options) -> Result<Vec<Findin
         let answering = start.masters.iter().filter(|(_, runs)| runs.is_some()).map(|(at, _)| at.clone());
         let workers = workers(answering.collect(), service.value("listen"), tls).await.unwrap_or_default();
         breaches.extend(workers_left_behind(start.own, &workers));
-        let lost = voters(service, &PkiFolder(&pki)).await.and_then(|others| quorum_at_stake(&others));
+        let lost = voters(service, &crate::commands::pki(&pki)).await.and_then(|others| quorum_at_stake(&others));
         findings.extend(lost.map(|text| Finding { severity: Severity::Warning, check: Check::Quorum, text }));
     }
     let is_accepted = start.is_restart() || service.has("ignore-version-skew");
@@ -72,7 +71,8 @@ pub async fn findings(service: &Service, options: &Options) -> Result<Vec<Findin
 async fn workers(mut masters: Vec<String>, own: String, tls: Option<ClientTls>) -> Option<Vec<(String, Release)>> {
     let env = Env::os();
     // The client would wait for a master to come.
-    let answers = probe::get_all(tls.as_ref(), std::slice::from_ref(&own), "/version", ANSWER_TIME_MAX).await;
+    let answers =
+        probe::get_all(&Env::os(), tls.as_ref(), std::slice::from_ref(&own), "/version", ANSWER_TIME_MAX).await;
     masters.extend(answers.iter().any(Option::is_some).then_some(own));
     let options = TcpOptions::new(Some(masters).filter(|masters| !masters.is_empty())?).tls(tls?);
     let nodes = Client::tcp(&env, options).ok()?.resource::<Node>();
@@ -86,7 +86,7 @@ async fn workers(mut masters: Vec<String>, own: String, tls: Option<ClientTls>) 
 }
 
 /// The other voters of the store, each with whether it is ready. `None` unless this master votes in a quorum now.
-async fn voters(server: &Service, pki: &PkiFolder<'_>) -> Option<Vec<(String, bool)>> {
+async fn voters(server: &Service, pki: &Pki) -> Option<Vec<(String, bool)>> {
     let own = server.value("name");
     let tls = pki.client(&format!("{own}-store"), "store-ca").ok()?;
     let admin = MemberAdmin::new(&Env::os(), &[server.value("listen-store-client")], Some(&tls), None).ok()?;
@@ -95,7 +95,7 @@ async fn voters(server: &Service, pki: &PkiFolder<'_>) -> Option<Vec<(String, bo
     this.first()?;
     let urls = others.iter().map(|member| member.client_ur_ls.first().map_or("", String::as_str));
     let addresses: Vec<String> = urls.map(|url| url.trim_start_matches("https://").to_owned()).collect();
-    let answers = probe::get_all(Some(&tls), &addresses, "/readyz", ANSWER_TIME_MAX).await;
+    let answers = probe::get_all(&Env::os(), Some(&tls), &addresses, "/readyz", ANSWER_TIME_MAX).await;
     Some(others.into_iter().zip(answers).map(|(member, answer)| (member.name, answer.is_some())).collect())
 }
 

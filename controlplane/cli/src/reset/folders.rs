@@ -10,7 +10,7 @@ use keelstone_programs::run;
 use nix::mount::{mount, umount2, MntFlags, MsFlags};
 use serde::Deserialize;
 
-use crate::{host, Failure};
+use crate::{failure::Failure, host};
 
 /// A folder that is or holds one of these is not Keelstone's alone, whatever a flag says.
 const SHARED: [&str; 12] =

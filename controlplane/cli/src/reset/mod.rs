@@ -15,10 +15,11 @@ use std::{
 
 use clap::Args;
 use keelstone_agent::{containerd, Runtime};
+use keelstone_lifecycle::layout::{REPLACED_DIR, RESTORE_DIR};
 
 use crate::{
+    failure::Failure,
     host::{self, pods, service::Service, AGENT_UNIT, INGRESS_UNIT, KUBEADM_UNIT, PODS_UNIT, SERVER_UNIT},
-    Failure,
 };
 
 /// In the order in which they are stopped.
@@ -50,7 +51,8 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     let mut doomed: Vec<PathBuf> = master.iter().map(|master| master.value("data-dir").into()).collect();
     let mut precious: Vec<(&str, PathBuf)> = doomed.iter().map(|data| ("the master's data", data.clone())).collect();
     precious.push(("the master's backup", host::BACKUP_DIR.into()));
-    doomed.extend([host::BACKUP_DIR, host::DOWNLOAD_DIR].map(PathBuf::from));
+    precious.push(("the data and backups of earlier masters", REPLACED_DIR.into()));
+    doomed.extend([host::BACKUP_DIR, host::DOWNLOAD_DIR, RESTORE_DIR, REPLACED_DIR].map(PathBuf::from));
     if let Some(agent) = &worker {
         precious.push(("local persistent volumes", Path::new(&agent.value("root-dir")).join("claims")));
         doomed.extend([agent.value("kubelet-dir"), agent.value("root-dir")].map(PathBuf::from));

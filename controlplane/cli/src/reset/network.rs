@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use super::iptables;
 use crate::{
+    failure::Failure,
     host::{
         self,
         network::{listed, routes, text, INTERFACES, TABLES},
         service::Service,
     },
-    Failure,
 };
 
 pub fn remove_routes() -> Result<(), Failure> {
@@ -39,7 +39,7 @@ fn remove_tables(names: &[&str]) -> Result<(), Failure> {
 
 /// Removes the virtual IP that a killed master has left.
 pub fn remove_virtual_ip(master: &Service) {
-    let Ok(address) = crate::virtual_ip::parse(&master.value("virtual-ip")) else { return };
+    let Ok(address) = keelstone_virtual_ip::parse(&master.value("virtual-ip")) else { return };
     for interface in listed("ip", &["-json", "address", "show", "to", &address.to_string()], "") {
         if interface["addr_info"].as_array().is_some_and(|all| all.iter().any(is_announced)) {
             // It may have ended just now.

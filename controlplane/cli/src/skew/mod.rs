@@ -8,13 +8,12 @@ use std::{fs, path::Path, time::Duration};
 
 use clap::Args;
 use keelstone_env::{ClientTls, Env};
+use keelstone_lifecycle::Role;
+use keelstone_probe as probe;
 use serde_json::Value;
 
 use self::rules::{Release, Start};
-use crate::{
-    host::{unless_missing, Role},
-    probe, Failure,
-};
+use crate::{failure::Failure, host::unless_missing};
 
 /// The file in a master's --data-dir and in an agent's --root-dir that names the release which ran there last.
 const NOTE: &str = "release";
@@ -54,7 +53,8 @@ impl Machine<'_> {
 
     /// Asks all masters at once for their releases.
     pub async fn ask(&self, limit: Duration) -> Result<Start, Failure> {
-        let answers = probe::get_all(self.tls.as_ref(), self.masters, "/version", limit).await;
+        let answers =
+            probe::get_all(&keelstone_env::Env::os(), self.tls.as_ref(), self.masters, "/version", limit).await;
         let release = |answer: Option<String>| {
             Release::in_kubernetes_version(serde_json::from_str::<Value>(&answer?).ok()?["gitVersion"].as_str()?)
         };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::host::Role;
+use keelstone_lifecycle::Role;
 
 /// The masters of a cluster are at most this many minor releases apart.
 const MASTER_SKEW_MAX: u32 = 1;

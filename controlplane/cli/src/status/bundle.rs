@@ -13,6 +13,7 @@ use clap::Args;
 use flate2::{write::GzEncoder, Compression};
 use keelstone_client::TcpTransport;
 use keelstone_env::Env;
+use keelstone_local as up;
 use regex::Regex;
 use tokio::time::Instant;
 
@@ -21,9 +22,10 @@ use super::{
     servers::Servers,
 };
 use crate::{
+    failure::Failure,
     host::{self, AGENT_UNIT, CONFIG_DIR, INGRESS_UNIT, KUBEADM_UNIT, SERVER_UNIT},
     kubeconfig::KubeconfigArguments,
-    up, version, Failure,
+    version,
 };
 
 /// Of a longer log, the end is taken.

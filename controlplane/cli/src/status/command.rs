@@ -7,12 +7,13 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
+use keelstone_local as up;
 use keelstone_status::{ClusterStatus, Health};
 use serde_json::{json, Value};
 use tokio::time::{sleep, Instant};
 
 use super::servers::Servers;
-use crate::{kubeconfig::KubeconfigArguments, up, Failure};
+use crate::{failure::Failure, kubeconfig::KubeconfigArguments};
 
 /// The status must come within two seconds; the nodes are left out if they take longer.
 const TIME_MAX: Duration = Duration::from_millis(1_800);
@@ -48,7 +49,7 @@ enum Output {
 pub async fn run(arguments: StatusArguments) -> Result<u8, Failure> {
     let StatusArguments { cluster, output, watch, dir } = arguments;
     if let Some(dir) = dir {
-        return up::status(&dir).map(|()| 0);
+        return Ok(up::status(&dir).map(|()| 0)?);
     }
     let has_flags = cluster.kubeconfig.is_some() || cluster.context.is_some() || output.is_some() || watch;
     if !has_flags && up::has_cluster(Path::new(up::DEFAULT_DIR)) {

@@ -12,7 +12,7 @@ use serde_json::{json, Value};
 use tempfile::NamedTempFile;
 
 use super::servers::Servers;
-use crate::{commands::asked_to_stop, kubeconfig::KubeconfigArguments, Failure};
+use crate::{commands::asked_to_stop, failure::Failure, kubeconfig::KubeconfigArguments};
 
 #[derive(Args)]
 pub struct DashboardArguments {
@@ -51,7 +51,7 @@ fn open(url: &str) -> std::io::Result<NamedTempFile> {
     let browser = std::env::var("BROWSER").unwrap_or("xdg-open".into());
     let mut command = tokio::process::Command::new(&browser);
     command.arg(page.path()).stdin(Stdio::null()).stdout(Stdio::null());
-    crate::private::with_usual_umask(|| command.spawn())
+    keelstone_env::private::with_usual_umask(|| command.spawn())
         .map_err(|error| std::io::Error::other(format!("{browser}: {error}")))?;
     Ok(page)
 }

@@ -13,6 +13,7 @@ use keelstone_access::User;
 use keelstone_apiserver::ControlPlane;
 use keelstone_client::{Client, EventRecorder, EventType, InProcess, ObjectRef};
 use keelstone_env::Env;
+use keelstone_local::fault::FollowedFaults;
 use keelstone_master::Master;
 use keelstone_metrics::Scrape;
 use keelstone_offsite::Offsite;
@@ -26,7 +27,6 @@ use tokio::{
 };
 
 use super::report::Reporter;
-use crate::up::fault::FollowedFaults;
 
 /// A master that takes longer to answer counts as down.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(800);

@@ -17,8 +17,8 @@ use serde_json::Value;
 use tokio::time::{timeout_at, Instant};
 
 use crate::{
+    failure::Failure,
     kubeconfig::{KubeconfigArguments, UserConfig},
-    Failure,
 };
 
 pub const STATUS_PATH: &str = "/statusz/cluster";

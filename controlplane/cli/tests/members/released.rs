@@ -1,7 +1,18 @@
 //! The data that a released program stored opens whole. `released/record` makes the archives.
 
-use std::{fs, net::SocketAddr, path::Path, process::Command};
+use std::{fs, net::SocketAddr, os::unix::fs::MetadataExt, path::Path, process::Command, sync::Arc};
 
+use keelstone_backup::archive::Target;
+use keelstone_engine::MemEngine;
+use keelstone_env::Env;
+use keelstone_lifecycle::{
+    master::MasterKeys,
+    pki::{Pki, DAY_S},
+    recovery::Trial,
+    Identity,
+};
+use keelstone_offsite::TrialCheck;
+use keelstone_store_server::Restore;
 use serde_json::{json, Value};
 use tempfile::TempDir;
 
@@ -20,6 +31,35 @@ fn every_object_of_the_first_release_is_read_and_its_cluster_goes_on() {
 #[test]
 fn every_object_of_the_second_release_is_read_and_its_cluster_goes_on() {
     opens_whole_and_goes_on("e72fb531", 26);
+}
+
+#[test]
+fn every_object_of_0_2_0_is_read_and_its_cluster_goes_on() {
+    opens_whole_and_goes_on("270713b7", 26);
+}
+
+/// `make e2e-recovery` starts and restores this cluster on real machines.
+#[tokio::test]
+async fn the_keys_and_the_backup_of_a_cluster_of_init_open() {
+    let (env, dir) = (Env::os(), extracted("270713b7-init"));
+    let keys = MasterKeys::open(&env, &dir.path().join("m1/etc/keelstone/pki")).unwrap().unwrap();
+    assert_eq!(Vec::from_iter(keys.record.machine_names()), ["m1", "w1"]);
+    let written = fs::metadata(keys.pki.path("m1.crt")).unwrap().mtime();
+    let certificate = keys.pki.read("m1.crt").unwrap();
+    keys.write_files(written).unwrap();
+    assert_eq!(keys.pki.read("m1.crt").unwrap(), certificate, "an upgrade renews nothing");
+    keys.write_files(written + 300 * DAY_S).unwrap();
+    assert_ne!(keys.pki.read("m1.crt").unwrap(), certificate, "the release's CA signs a renewal");
+    let worker = Identity::read(&Pki::at(&env, &dir.path().join("w1/etc/keelstone/node-pki"))).unwrap().unwrap();
+    assert_eq!(keys.record.find("w1"), Some((worker.machine, worker.role)));
+
+    let backup = dir.path().join("m1/var/lib/keelstone/backup");
+    let restore = Restore::plan(&env, &backup, Target::Latest).await.unwrap();
+    let contents = restore.contents(&env, Arc::new(MemEngine::volatile())).await.unwrap();
+    assert!(contents.get(b"/registry/secrets/default/word").await.unwrap().is_some());
+    let trial = Trial::new(&env, vec![keys.seal.clone()]);
+    trial.check(&contents, &backup.join("keys")).await.unwrap();
+    assert!(trial.check(&contents, &backup.join("none")).await.unwrap_err().contains("lacks the cluster's record"));
 }
 
 /// `kinds`: how many kinds of objects the release has stored.
@@ -54,11 +94,16 @@ fn opens_whole_and_goes_on(commit: &str, kinds: usize) {
     assert_eq!(sets["items"].as_array().unwrap().len(), 2, "an upgrade starts no rollout");
 }
 
-/// The folder of a release, with ports that are free here.
-fn unpacked(commit: &str) -> TempDir {
+fn extracted(name: &str) -> TempDir {
     let dir = TempDir::new().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/members/released/{commit}.tar.gz"));
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/members/released/{name}.tar.gz"));
     assert!(Command::new("tar").arg("-xf").arg(archive).current_dir(&dir).status().unwrap().success());
+    dir
+}
+
+/// The directory of a release, with ports that are free here.
+fn unpacked(commit: &str) -> TempDir {
+    let dir = extracted(commit);
     let file = dir.path().join("cluster.json");
     let mut spec: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     let of_master = ["api_port", "store_client_port", "store_peer_port"].map(|port| format!("/masters/0/{port}"));

@@ -46,7 +46,8 @@ fn masters_are_restored_from_a_snapshot_and_start_with_the_flags_that_they_had()
     assert!(cluster.creates(1, "after"));
 
     let status = |dir: &str| String::from_utf8(run(&["store", "backup", "--status", "--dir", dir]).stdout).unwrap();
-    eventually("the restored cluster is backed up", || status(&path("backup")).contains("revision 1000000"));
+    let revision = |status: String| status.split([' ', ',']).find_map(|word| word.parse::<i64>().ok());
+    eventually("the restored cluster is backed up", || revision(status(&path("backup"))) > Some(1_000_000_000));
     let aside = fs::read_dir(path("backup")).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir());
     ok(&["store", "verify", aside.expect("the old backup is kept").to_str().unwrap()]);
 }

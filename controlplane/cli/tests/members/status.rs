@@ -2,12 +2,12 @@
 
 use std::{fs, process::Command};
 
-use serde_json::Value;
+use serde_json::{json, Value};
 use tempfile::TempDir;
 
 use crate::{
-    common::{eventually, ok, run, KEELSTONE},
-    masters::{Cluster, CONFIG_MAPS},
+    common::{eventually, ok, run, Running, KEELSTONE},
+    masters::{words, Cluster, CONFIG_MAPS},
 };
 
 const NAMES: [&str; 3] = ["m1", "m2", "m3"];
@@ -99,4 +99,66 @@ fn the_bundle_has_what_is_left_and_no_key(cluster: &Cluster, left: &str, lost: &
         assert!(names.contains(name), "{name} in {names}");
     }
     assert!(all.contains("the key is [redacted]") && !all.contains("PRIVATE KEY") && !all.contains("key-data"));
+}
+
+/// Waits until the status has exactly these problems, each as its reason and its master. Returns the exit code.
+fn wait_for_problems(cluster: &Cluster, expected: &[&str]) -> i32 {
+    let (kubeconfig, mut code) = (cluster.path("kubeconfig").display().to_string(), 0);
+    eventually(&format!("the problems are {expected:?}"), || {
+        let now = status(&kubeconfig);
+        let name = |problem: &Value| ["reason", "master"].map(|field| problem[field].as_str().unwrap()).join(" ");
+        let problems: Option<Vec<String>> = now.1["problems"].as_array().map(|all| all.iter().map(name).collect());
+        // Shown if the test fails.
+        println!("{problems:?}");
+        code = now.0;
+        problems.is_some_and(|problems| problems == expected)
+    });
+    code
+}
+
+#[test]
+fn a_master_with_other_settings_and_nodes_with_one_range_are_named() {
+    let cluster = Cluster::up_in(TempDir::new().unwrap());
+    let arguments = cluster.arguments("m3");
+    cluster.kill(&["m3"]);
+    let odd = Running::start(&[words(&arguments), vec!["--service-account-issuer=https://other.example"]].concat());
+    assert_eq!(wait_for_problems(&cluster, &["SettingsDiffer m3"]), 3);
+    drop(odd);
+    let _usual = Running::start(&words(&arguments));
+    assert_eq!(wait_for_problems(&cluster, &[]), 0);
+
+    for name in ["w1", "w2"] {
+        let conditions = json!([{"type": "DiskPressure", "status": "True"}]);
+        let node = json!({"metadata": {"name": name}, "spec": {"podCIDR": "10.88.2.0/24"}, "status": {"conditions": conditions}});
+        assert!(cluster.ask(0, "POST", "/api/v1/nodes", &node.to_string()).contains(" 201 "));
+    }
+    wait_for_problems(&cluster, &["PodRangesOverlap ", "NodesUnderPressure ", "NodesNotReady "]);
+}
+
+#[test]
+fn an_only_master_that_cannot_decrypt_is_not_healthy() {
+    let cluster = Cluster::of_one();
+    let (arguments, file) = (cluster.arguments("m1"), cluster.path("other-keys.yaml"));
+    let start_with_key = |name: &str| {
+        let key = json!({"name": name, "secret": name.repeat(32)});
+        let rule = json!({"resources": ["configmaps"], "providers": [{"aesgcm": {"keys": [key]}}]});
+        let keys =
+            json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [rule]});
+        fs::write(&file, keys.to_string()).unwrap();
+        Running::start(&[words(&arguments), vec!["--encryption-provider-config", file.to_str().unwrap()]].concat())
+    };
+    cluster.kill(&["m1"]);
+    let first = start_with_key("a");
+    wait_for_problems(&cluster, &[]);
+    assert!(cluster.creates(0, "one") && cluster.creates(0, "two"));
+    drop(first);
+    let second = start_with_key("b");
+    let kubeconfig = cluster.path("kubeconfig").display().to_string();
+    eventually("the status names the key", || {
+        let (code, status) = status(&kubeconfig);
+        code == 3 && status["problems"][0]["advice"].to_string().contains("Add the missing key")
+    });
+    drop(second);
+    let _first = start_with_key("a");
+    wait_for_problems(&cluster, &[]);
 }

@@ -3,6 +3,7 @@
 
 mod disk;
 mod net;
+pub mod private;
 mod process;
 mod tls;
 

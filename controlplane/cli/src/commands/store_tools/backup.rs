@@ -9,7 +9,7 @@ use keelstone_env::Env;
 use tokio::sync::watch;
 
 use super::client::ClientFlags;
-use crate::{commands::asked_to_stop, Failure};
+use crate::{commands::asked_to_stop, failure::Failure};
 
 #[derive(Args)]
 pub struct BackupArguments {

@@ -4,15 +4,18 @@ use clap::Args;
 use keelstone_backup::archive::{GrpcSource, GrpcSourceOptions};
 use keelstone_env::{ClientTls, Env};
 use keelstone_etcd_api::pb::{self, auth_client::AuthClient};
+use keelstone_lifecycle::layout::SERVER_UNIT;
 use keelstone_store_client::{GrpcKv, GrpcKvOptions, User};
 
-use crate::{commands::read, Failure};
+use crate::{commands::read, failure::Failure, host};
+
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
 /// How to reach a running store; flags as etcdctl's, before or behind a subcommand.
 #[derive(Args)]
 pub struct ClientFlags {
     /// The members' client endpoints, host:port,... (with or without http:// or https://).
-    #[arg(global = true, long, value_delimiter = ',', default_value = "127.0.0.1:2379", env = "ETCDCTL_ENDPOINTS")]
+    #[arg(global = true, long, value_delimiter = ',', default_value = DEFAULT_ENDPOINT, env = "ETCDCTL_ENDPOINTS")]
     endpoints: Vec<String>,
     /// The CA certificate that verifies the members; enables TLS.
     #[arg(global = true, long, env = "ETCDCTL_CACERT")]
@@ -36,6 +39,24 @@ pub struct Connection {
 }
 
 impl ClientFlags {
+    /// These flags; if none is given and this machine is a master, those that reach its member. Only for commands that read:
+    /// one that changes a store must not get to a cluster by default.
+    pub fn or_of_this_master(self) -> Self {
+        let is_default = self.endpoints == [DEFAULT_ENDPOINT] && self.cacert.is_none() && self.cert.is_none();
+        // A user who cannot read the unit cannot read the keys either.
+        match is_default.then(|| host::installed(SERVER_UNIT).ok().flatten()).flatten() {
+            Some(server) => self.of_master(&server),
+            None => self,
+        }
+    }
+
+    fn of_master(self, server: &host::service::Service) -> Self {
+        let (pki, name) = (PathBuf::from(server.value("pki-dir")), server.value("name"));
+        let [cacert, cert, key] = ["store-ca.crt".to_owned(), format!("{name}-store.crt"), format!("{name}-store.key")]
+            .map(|file| Some(pki.join(file)));
+        Self { endpoints: vec![server.value("listen-store-client")], cacert, cert, key, ..self }
+    }
+
     pub async fn source(&self, env: &Env) -> Result<GrpcSource, Failure> {
         let Connection { endpoints, tls, token } = self.connection(env).await?;
         GrpcSource::new(env, GrpcSourceOptions { endpoints, tls, token })
@@ -82,5 +103,21 @@ impl ClientFlags {
         let channel = keelstone_env::channel(env, endpoint, options)?;
         let request = pb::AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
         Ok(AuthClient::new(channel).authenticate(request).await?.into_inner().token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_is_reached_at_its_own_address_with_its_own_certificate() {
+        let server =
+            host::service::Service::new("server", "--name m1 --pki-dir /pki --listen-store-client 10.0.0.1:2379");
+        let none = ClientFlags { endpoints: Vec::new(), cacert: None, cert: None, key: None, user: None };
+        let flags = none.of_master(&server);
+        assert_eq!(flags.endpoints, ["10.0.0.1:2379"]);
+        let files = ["/pki/store-ca.crt", "/pki/m1-store.crt", "/pki/m1-store.key"].map(|file| Some(file.into()));
+        assert_eq!([flags.cacert, flags.cert, flags.key], files);
     }
 }

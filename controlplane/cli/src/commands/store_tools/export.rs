@@ -8,7 +8,7 @@ use keelstone_backup::{
 use keelstone_env::Env;
 use keelstone_mvcc::{Mvcc, MvccOptions};
 
-use crate::{commands::store::open_engine, Failure};
+use crate::{commands::store::open_engine, failure::Failure};
 
 #[derive(Args)]
 pub struct ExportArguments {

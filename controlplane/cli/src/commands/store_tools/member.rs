@@ -5,7 +5,7 @@ use keelstone_env::Env;
 use keelstone_store_server::{has_log, AddedMember, MemberAdmin};
 
 use super::client::ClientFlags;
-use crate::{commands::store::log_dir, Failure};
+use crate::{commands::store::log_dir, failure::Failure};
 
 #[derive(Args)]
 pub struct MemberArguments {

@@ -13,7 +13,7 @@ mod verify;
 
 use clap::Subcommand;
 
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Subcommand)]
 pub enum StoreTool {

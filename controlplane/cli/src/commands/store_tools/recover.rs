@@ -6,7 +6,7 @@ use keelstone_store_server::{plan_recovery, recover, Recovery};
 
 use crate::{
     commands::store::{log_dir, open_engine},
-    Failure,
+    failure::Failure,
 };
 
 #[derive(Args)]

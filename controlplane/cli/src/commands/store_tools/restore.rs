@@ -5,22 +5,18 @@ use std::{
 
 use clap::{ArgGroup, Args};
 use keelstone_backup::{
-    archive::{self, Folder, Plan, Target},
-    constants::EPOCH_REVISIONS,
-    etcd::{import, Epoch, EtcdFile, ImportPlace},
-    BackupError,
+    archive::{parse_time, Target},
+    etcd::Epoch,
 };
 use keelstone_env::Env;
-use keelstone_mvcc::{Applied, Mvcc};
-use keelstone_store_server::{flags::table, restore_member, StoreConfig};
-use time::{format_description::well_known::Rfc3339, OffsetDateTime};
+use keelstone_store_server::{flags::table, Restore, StoreConfig};
 
 use crate::{
     commands::{
         backup::{is_url, BucketArguments},
         store::{initial_members, open_engine},
     },
-    Failure,
+    failure::Failure,
 };
 
 #[derive(Args)]
@@ -55,7 +51,16 @@ pub struct RestoreArguments {
     /// Accepts a file without a checksum, such as a copied database.
     #[arg(long)]
     skip_hash_check: bool,
-    /// How much to add to the restored revision, so that no client sees a revision twice.
+    /// The old members' peer addresses, host:port,...: the new members call them, and stop them for good.
+    #[arg(long, value_name = "ADDRESSES", value_delimiter = ',', value_parser = peer_address)]
+    old_peers: Vec<String>,
+    /// A revision that the old cluster or an earlier restore has had; the new cluster starts far above it.
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["bump_revision", "keep_revisions"])]
+    above_revision: Option<i64>,
+    /// Restores although this machine's clock is behind the backup's.
+    #[arg(long)]
+    ignore_clock: bool,
+    /// Adds exactly this to the restored revision [default: the cluster starts at the time in microseconds].
     #[arg(long)]
     bump_revision: Option<i64>,
     /// Marks all earlier revisions as compacted, so that old watches end instead of missing changes.
@@ -74,7 +79,7 @@ pub struct Moment {
     /// The revision to restore [default: the newest one of the backup].
     #[arg(long, conflicts_with = "to_time")]
     to_revision: Option<i64>,
-    /// The time to restore, as 2026-01-31T12:00:00Z.
+    /// The time to restore, as 2026-01-31T12:00:00Z or "2026-01-31 13:00 +01:00".
     #[arg(long)]
     to_time: Option<String>,
 }
@@ -85,9 +90,7 @@ impl Moment {
             return Ok(Target::Revision(revision));
         }
         let Some(text) = &self.to_time else { return Ok(Target::Latest) };
-        let time = OffsetDateTime::parse(text, &Rfc3339).map_err(|e| Failure::Usage(format!("--to-time: {e}")))?;
-        let unix_ms = time.unix_timestamp_nanos() / 1_000_000;
-        u64::try_from(unix_ms).map(Target::Time).map_err(|_| Failure::Usage("--to-time: before 1970".into()))
+        parse_time(text).map(Target::Time).map_err(|why| Failure::Usage(format!("--to-time: {why}")))
     }
 }
 
@@ -102,8 +105,13 @@ impl fmt::Display for Moment {
     }
 }
 
-/// No client meets a revision twice.
-const NEW_EPOCH: Epoch = Epoch { bump_revisions: EPOCH_REVISIONS, mark_compacted: true };
+fn peer_address(text: &str) -> Result<String, String> {
+    let address = text.split_once("://").map_or(text, |(_, address)| address);
+    match address.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(address.to_owned()),
+        _ => Err("an address is host:port".into()),
+    }
+}
 
 /// The treatment of revisions if no flag chooses one.
 #[derive(Clone, Copy)]
@@ -112,18 +120,30 @@ pub enum Revisions {
     Kept,
 }
 
-/// The source of a restore.
-enum Source {
-    File { path: PathBuf, skip_hash_check: bool },
-    Moment { folder: Folder, plan: Plan },
-}
-
 impl RestoreArguments {
-    fn epoch(&self, revisions: Revisions) -> Epoch {
+    /// `None` leaves the revisions to [`Restore`].
+    fn epoch(&self, revisions: Revisions) -> Option<Epoch> {
         match (revisions, self.bump_revision, self.mark_compacted) {
-            _ if self.keep_revisions => Epoch::default(),
-            (Revisions::NewEpoch, None, _) => NEW_EPOCH,
-            (_, bump, mark_compacted) => Epoch { bump_revisions: bump.unwrap_or(0), mark_compacted },
+            _ if self.keep_revisions => Some(Epoch::default()),
+            _ if self.above_revision.is_some() => None,
+            (Revisions::NewEpoch, None, _) => None,
+            (_, bump, mark_compacted) => Some(Epoch { bump_revisions: bump.unwrap_or(0), mark_compacted }),
+        }
+    }
+
+    /// `dir` is the backup directory, if the source is one.
+    async fn plan(&self, env: &Env, dir: &Path, revisions: Revisions) -> Result<Restore, Failure> {
+        let restore = match &self.file {
+            Some(path) => Restore::of_file(env, path, self.skip_hash_check).await?,
+            None => Restore::plan(env, dir, self.moment.target()?).await?,
+        };
+        let restore = restore.above(self.above_revision.unwrap_or(0)).old_peers(self.old_peers.iter().cloned());
+        match (self.epoch(revisions), restore.check_clock()) {
+            (Some(epoch), _) => Ok(restore.with_epoch(epoch)),
+            (None, Err(wrong)) if !self.ignore_clock => {
+                Err(Failure::Failed(format!("{wrong}; if the backup's clock was the wrong one, pass --ignore-clock")))
+            }
+            (None, _) => Ok(restore),
         }
     }
 
@@ -165,40 +185,23 @@ pub async fn run(arguments: RestoreArguments, revisions: Revisions) -> Result<()
         arguments.bucket.download(url, target, &download).await?;
     }
     let restored = async {
-        let source = match arguments.file.clone() {
-            Some(path) => Source::File { path, skip_hash_check: arguments.skip_hash_check },
-            None => planned(&env, if url.is_some() { &download } else { &from }, target).await?,
-        };
-        if let Source::Moment { plan, .. } = &source {
-            println!(
-                "from the full backup of revision {} and {} log segments",
-                plan.full.revision,
-                plan.segments.len()
-            );
+        let restore = arguments.plan(&env, if url.is_some() { &download } else { &from }, revisions).await?;
+        if let Some(plan) = restore.files() {
+            let (full, segments) = (plan.full.revision, plan.segments.len());
+            println!("from the full backup of revision {full} and {segments} log segments");
         }
-        create(&env, data_dir, &config, source, arguments.epoch(revisions)).await
+        let revision = create(&env, data_dir, &config, &restore).await?;
+        println!("restored at revision {revision} in {}", data_dir.display());
+        if arguments.epoch(revisions).is_none() && revision < restore.start_revision() {
+            println!("with its first leader the cluster goes on to about revision {}", restore.start_revision());
+        }
+        Ok(())
     };
     let restored = restored.await;
     if url.is_some() {
         remove(&env, &download)?;
     }
-    println!("restored at revision {} in {}", restored?, data_dir.display());
-    Ok(())
-}
-
-/// Does what `keelstone store restore --from FOLDER --for-server` does, in silence. Returns the new revision.
-pub async fn for_server(
-    from: &Path,
-    target: Target,
-    data_dir: &Path,
-    name: &str,
-    initial_cluster: &str,
-    token: &str,
-) -> Result<i64, Failure> {
-    let env = Env::os();
-    let mut config = StoreConfig::new(name, initial_members(initial_cluster)?, part_of(&env, data_dir)?.join("store"));
-    token.clone_into(&mut config.cluster_token);
-    create(&env, data_dir, &config, planned(&env, from, target).await?, NEW_EPOCH).await
+    restored
 }
 
 /// Where the new folder `data_dir` is made; it gets its name once it is whole.
@@ -223,25 +226,13 @@ fn remove(env: &Env, dir: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn planned(env: &Env, dir: &Path, target: Target) -> Result<Source, Failure> {
-    let folder = Folder::new(env, dir);
-    Ok(env.offload(move || archive::plan(&folder, target).map(|plan| Source::Moment { folder, plan })).await?)
-}
-
 /// Makes `data_dir`, and returns its revision. The folder of `config` lies in [`part_of`] it.
-async fn create(
-    env: &Env,
-    data_dir: &Path,
-    config: &StoreConfig,
-    source: Source,
-    epoch: Epoch,
-) -> Result<i64, Failure> {
+async fn create(env: &Env, data_dir: &Path, config: &StoreConfig, restore: &Restore) -> Result<i64, Failure> {
     let part = part_of(env, data_dir)?;
     remove(env, &part)?;
     let engine = open_engine(&part)?;
-    let fill = move |mvcc: &Mvcc, applied: Applied| source.fill(mvcc, ImportPlace { applied, epoch });
-    let revision = match restore_member(env, config, engine, fill).await {
-        Ok(revision) => revision,
+    let revision = match restore.run(env, config, engine).await {
+        Ok(restored) => restored.revision,
         Err(error) => {
             remove(env, &part)?;
             return Err(error.into());
@@ -252,16 +243,4 @@ async fn create(
         env.disk().sync_dir(parent)?;
     }
     Ok(revision)
-}
-
-impl Source {
-    fn fill(&self, mvcc: &Mvcc, place: ImportPlace) -> Result<i64, BackupError> {
-        match self {
-            Self::File { path, skip_hash_check } => {
-                let file = EtcdFile::open(&**Env::os().disk(), path, *skip_hash_check)?;
-                import(&file, mvcc, place)
-            }
-            Self::Moment { folder, plan } => archive::restore(folder, plan, mvcc, place),
-        }
-    }
 }

@@ -5,11 +5,11 @@ use keelstone_backup::etcd::{save, status, EtcdFile, SnapshotStatus};
 use keelstone_env::Env;
 
 use super::{client::ClientFlags, restore};
-use crate::Failure;
+use crate::failure::Failure;
 
 #[derive(Subcommand)]
 pub enum SnapshotCommand {
-    /// Saves a snapshot of a running store in a file.
+    /// Saves a snapshot of a running store in a file. On a master it needs no flags.
     Save(SaveArguments),
     /// Checks a snapshot file and prints its status.
     Status(StatusArguments),
@@ -47,7 +47,7 @@ pub async fn run(command: SnapshotCommand) -> Result<(), Failure> {
     let env = Env::os();
     match command {
         SnapshotCommand::Save(arguments) => {
-            let source = arguments.client.source(&env).await?;
+            let source = arguments.client.or_of_this_master().source(&env).await?;
             let status = save(&env, &source, &arguments.file).await?;
             println!("snapshot of revision {} saved at {}", status.revision, arguments.file.display());
         }

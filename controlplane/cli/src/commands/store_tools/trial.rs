@@ -1,14 +1,15 @@
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
 use keelstone_env::Env;
+use keelstone_lifecycle::{record::store::Seal, recovery::Trial};
 use keelstone_offsite::Digest;
 use keelstone_store_client::EtcdKv;
 
 use super::client::ClientFlags;
 use crate::{
     commands::backup::{scratch, BucketArguments},
-    Failure,
+    failure::Failure,
 };
 
 #[derive(Args)]
@@ -18,6 +19,9 @@ pub struct TrialArguments {
     /// Only restores, where no member of the store can be reached.
     #[arg(long)]
     no_compare: bool,
+    /// The key that opens the cluster's record in the backup, if --backup-key-file is another one.
+    #[arg(long, value_name = "FILE", default_value = "/etc/keelstone/pki/recovery.key")]
+    recovery_key_file: PathBuf,
     #[command(flatten)]
     bucket: BucketArguments,
     #[command(flatten)]
@@ -26,7 +30,9 @@ pub struct TrialArguments {
 
 pub async fn run(arguments: TrialArguments) -> Result<(), Failure> {
     let env = Env::os();
-    let remote = arguments.bucket.remote(&arguments.url).await?;
+    let keys = [&arguments.bucket.backup_key_file, &arguments.recovery_key_file].map(std::fs::read_to_string);
+    let seals = keys.into_iter().filter_map(|key| Seal::new(key.ok()?).ok()).collect();
+    let remote = arguments.bucket.remote(&arguments.url).await?.with_trial_check(Arc::new(Trial::new(&env, seals)));
     let store = if arguments.no_compare { None } else { Some(arguments.client.kv(&env).await?) };
     let silent = |error| Failure::Failed(format!("the store: {error}; name it with --endpoints, or use --no-compare"));
     let cluster_id = match &store {

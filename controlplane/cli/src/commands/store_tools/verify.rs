@@ -14,7 +14,7 @@ use crate::{
         backup::{is_url, BucketArguments},
         store::open_engine,
     },
-    Failure,
+    failure::Failure,
 };
 
 #[derive(Args)]

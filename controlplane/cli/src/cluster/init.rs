@@ -1,0 +1,42 @@
+use std::{net::IpAddr, time::Duration};
+
+use clap::Args;
+use keelstone_lifecycle::{
+    layout::{ADMIN_KUBECONFIG, CONFIG_DIR, RECOVERY_KEY},
+    operations,
+    pki::DAY_S,
+};
+
+use super::{token::print_join_lines, MachineFlags};
+use crate::{commands::duration, failure::Failure, host, machines::NetworkFlags};
+
+const LIFETIME_S: std::ops::RangeInclusive<i64> = 15..=365 * DAY_S;
+
+#[derive(Args)]
+pub struct InitArguments {
+    #[command(flatten)]
+    machine: MachineFlags,
+    /// A free address of the masters' network, which one of them holds for the API (docs/guides/api-address.md).
+    #[arg(long, value_parser = keelstone_virtual_ip::parse)]
+    virtual_ip: Option<IpAddr>,
+    #[command(flatten)]
+    network: NetworkFlags,
+    /// How long certificates last, up to a year. Machines renew theirs after two thirds of that time.
+    #[arg(long, default_value = "8760h", value_parser = lifetime_s)]
+    certificate_lifetime: i64,
+}
+
+fn lifetime_s(text: &str) -> Result<i64, String> {
+    let seconds = duration(text).map(|lifetime: Duration| i64::try_from(lifetime.as_secs()).unwrap_or(i64::MAX))?;
+    LIFETIME_S.contains(&seconds).then_some(seconds).ok_or_else(|| "not between 15s and 8760h".to_owned())
+}
+
+pub async fn run(arguments: InitArguments) -> Result<(), Failure> {
+    let _lock = host::lock()?;
+    let (machine, wanted) = arguments.machine.parts()?;
+    let (network, lifetime_s) = (arguments.network.request(), arguments.certificate_lifetime);
+    let keys = operations::init(&machine, &wanted, network, arguments.virtual_ip, lifetime_s).await?;
+    println!("\n{} runs: kubectl --kubeconfig {CONFIG_DIR}/{ADMIN_KUBECONFIG} get nodes", keys.machine.name);
+    println!("Copy {} to a safe place: no backup can be restored without it.", keys.pki.path(RECOVERY_KEY).display());
+    print_join_lines(&keys).await
+}

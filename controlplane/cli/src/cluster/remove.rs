@@ -1,0 +1,36 @@
+use clap::Args;
+use keelstone_lifecycle::{operations, record::Revoked, Role};
+
+use super::{master_keys, Systemd};
+use crate::failure::Failure;
+
+#[derive(Args)]
+pub struct RemoveArguments {
+    /// The name of a master, a worker or a node of kubeadm.
+    name: String,
+    /// Removes a worker that still has pods. Only for a machine that is off: its pods start elsewhere at once.
+    #[arg(long)]
+    force: bool,
+}
+
+pub async fn run(arguments: RemoveArguments) -> Result<(), Failure> {
+    master_keys()?;
+    let name = &arguments.name;
+    let removed = operations::remove(&Systemd::default(), name, arguments.force).await?;
+    match removed.revoked {
+        Revoked::All => println!("{name} is removed, and its certificates are revoked."),
+        _ => println!(
+            "{name} is removed. After a restore or a clock jump it may have certificates that the cluster does not know and \
+             cannot revoke: if the machine may be in other hands, run `keelstone certs rotate`."
+        ),
+    }
+    match (removed.role, removed.is_kubelet) {
+        (_, true) => println!("If the machine still exists, run `kubeadm reset` and `keelstone reset` on it."),
+        (Role::Worker, _) => println!("It can join again with its local volumes. `keelstone reset` on it destroys them."),
+        (Role::Master, _) => println!(
+            "It can join again, and `keelstone reset` uninstalls it. A master has the keys of the CAs: if its disk may be in \
+             other hands, run `keelstone certs rotate`."
+        ),
+    }
+    Ok(())
+}

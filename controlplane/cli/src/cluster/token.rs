@@ -1,0 +1,45 @@
+use std::time::Duration;
+
+use clap::Args;
+use keelstone_lifecycle::{
+    master::MasterKeys,
+    operations::{default_ttl, join_line, revoke_tokens},
+    Role,
+};
+
+use super::master_keys;
+use crate::{commands::duration, failure::Failure};
+
+#[derive(Args)]
+pub struct TokenArguments {
+    /// A token for masters, not for workers.
+    #[arg(long)]
+    master: bool,
+    /// How long machines can join with the token [default: 24h for workers, 2h for masters].
+    #[arg(long, value_parser = duration)]
+    ttl: Option<Duration>,
+    /// Revokes all tokens, and makes none.
+    #[arg(long, conflicts_with_all = ["master", "ttl"])]
+    revoke_all: bool,
+}
+
+pub async fn run(arguments: TokenArguments) -> Result<(), Failure> {
+    let keys = master_keys()?;
+    if arguments.revoke_all {
+        revoke_tokens(&keys).await?;
+        println!("no token is valid any more");
+        return Ok(());
+    }
+    let role = if arguments.master { Role::Master } else { Role::Worker };
+    println!("{}", join_line(&keys, role, arguments.ttl.unwrap_or(default_ttl(role))).await?);
+    Ok(())
+}
+
+/// Prints a line for each role.
+pub(super) async fn print_join_lines(keys: &MasterKeys) -> Result<(), Failure> {
+    for (role, ttl) in [Role::Master, Role::Worker].map(|role| (role, default_ttl(role))) {
+        let line = join_line(keys, role, ttl).await?;
+        println!("\nOn each further {role}, within {} hours:\n\n  {line}", ttl.as_secs() / 3_600);
+    }
+    Ok(())
+}

@@ -1,0 +1,262 @@
+//! A person's kubeconfig, read as kubectl reads it: several files, other clusters, tokens, plug-ins and impersonation.
+
+use std::{
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use clap::Args;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use keelstone_env::Env;
+use keelstone_lifecycle::{kubeconfig::pem, layout::ADMIN_KUBECONFIG};
+use keelstone_machinery::percent;
+use serde_json::{json, Value};
+
+use crate::host::CONFIG_DIR;
+
+#[derive(Args, Clone, Default)]
+pub struct KubeconfigArguments {
+    /// The kubeconfig [default: $KUBECONFIG, else the first of ~/.kube/config, /etc/keelstone/admin.kubeconfig and
+    /// run/kubeconfig that exists].
+    #[arg(long)]
+    pub kubeconfig: Option<PathBuf>,
+    /// The context in it [default: its current one].
+    #[arg(long)]
+    pub context: Option<String>,
+}
+
+/// One context of a kubeconfig.
+#[derive(Debug)]
+pub struct UserConfig {
+    /// As `host:port`: the context's own server, then the other masters of its cluster.
+    pub servers: Vec<String>,
+    /// `None`: the machine's authorities.
+    pub ca: Option<String>,
+    user: Entry,
+}
+
+/// What a user shows to a server.
+#[derive(Debug, Default)]
+pub struct Login {
+    /// A certificate and its key.
+    pub identity: Option<(String, String)>,
+    /// The token, and whom the user impersonates.
+    pub headers: HeaderMap,
+}
+
+/// A cluster, a context or a user, with the folder that its paths count from.
+#[derive(Clone, Debug, Default)]
+struct Entry {
+    fields: Value,
+    folder: PathBuf,
+}
+
+/// The files of `$KUBECONFIG`. The first one that has a name decides.
+struct Files(Vec<Entry>);
+
+impl KubeconfigArguments {
+    /// The error names the files.
+    pub fn read(&self) -> Result<UserConfig, String> {
+        let paths = self.paths();
+        if paths.is_empty() {
+            return Err("there is no kubeconfig: pass --kubeconfig, or set KUBECONFIG".into());
+        }
+        let read = |path: &PathBuf| {
+            let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            let fields = serde_yaml_ng::from_str(text.trim_start_matches('\u{feff}'));
+            let fields = fields.map_err(|error| format!("{} is not a kubeconfig: {error}", path.display()))?;
+            Ok(Entry { fields, folder: path.parent().unwrap_or(path).to_owned() })
+        };
+        let files = Files(paths.iter().map(read).collect::<Result<_, String>>()?);
+        let names: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+        files.context(self.context.as_deref()).map_err(|why| format!("{}: {why}", names.join(":")))
+    }
+
+    fn paths(&self) -> Vec<PathBuf> {
+        if let Some(path) = &self.kubeconfig {
+            return vec![path.clone()];
+        }
+        if let Some(list) = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+            let (there, missing): (Vec<_>, Vec<_>) = std::env::split_paths(&list).partition(|path| path.exists());
+            return if there.is_empty() { missing } else { there };
+        }
+        let home = std::env::var_os("HOME").map(|home| Path::new(&home).join(".kube/config"));
+        let usual = home.into_iter().chain([Path::new(CONFIG_DIR).join(ADMIN_KUBECONFIG), "run/kubeconfig".into()]);
+        usual.filter(|path| path.exists()).take(1).collect()
+    }
+}
+
+impl Files {
+    /// `kind` is `cluster`, `context` or `user`.
+    fn all<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = (&'a Value, Entry)> {
+        self.0.iter().flat_map(move |file| {
+            let items = file.fields[format!("{kind}s")].as_array().into_iter().flatten();
+            items.map(move |item| (&item["name"], Entry { fields: item[kind].clone(), folder: file.folder.clone() }))
+        })
+    }
+
+    fn named(&self, kind: &str, name: &Value) -> Result<Entry, String> {
+        let found = self.all(kind).find(|(other, _)| *other == name);
+        found.map(|(_, entry)| entry).ok_or_else(|| format!("there is no {kind} {name}"))
+    }
+
+    fn context(&self, name: Option<&str>) -> Result<UserConfig, String> {
+        let name = name.or_else(|| self.0.iter().find_map(|file| file.text("current-context")));
+        let context =
+            self.named("context", &name.ok_or("no context is the current one: pass --context")?.into())?.fields;
+        let (cluster, user) = (self.named("cluster", &context["cluster"])?, self.named("user", &context["user"])?);
+        let is_set = |field: &&str| cluster.text(field).is_some() || cluster.fields[field] == true;
+        if let Some(field) = ["insecure-skip-tls-verify", "proxy-url", "tls-server-name"].into_iter().find(is_set) {
+            return Err(format!("{field} is not supported: name a master's own address and the cluster's authority"));
+        }
+        let (mut servers, ca) = (vec![cluster.server()?], cluster.pem("certificate-authority")?);
+        // Unrelated clusters may share an authority and a login plug-in, but not an authority and a client certificate.
+        if ca.is_some() && user.pem("client-certificate")?.is_some() {
+            let of_user = self.all("context").filter(|(_, other)| other.fields["user"] == context["user"]);
+            for other in of_user.filter_map(|(_, other)| self.named("cluster", &other.fields["cluster"]).ok()) {
+                let is_same = other.pem("certificate-authority").as_ref() == Ok(&ca);
+                servers.extend(other.server().ok().filter(|server| is_same && !servers.contains(server)));
+            }
+        }
+        Ok(UserConfig { servers, ca, user })
+    }
+}
+
+impl Entry {
+    fn text(&self, field: &str) -> Option<&str> {
+        self.fields[field].as_str().filter(|text| !text.is_empty())
+    }
+
+    fn pem(&self, field: &str) -> Result<Option<String>, String> {
+        let is_given = self.text(field).or(self.text(&format!("{field}-data"))).is_some();
+        is_given.then(|| pem(&Env::os(), &self.fields, field, &self.folder).map(|(text, _)| text)).transpose()
+    }
+
+    fn server(&self) -> Result<String, String> {
+        let url = self.text("server").unwrap_or_default();
+        let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme_str() == Some("https") && uri.path() == "/");
+        let address = uri.and_then(|uri| Some(format!("{}:{}", uri.host()?, uri.port_u16().unwrap_or(443))));
+        address.ok_or_else(|| format!("the server {url:?} is not https://HOST:PORT"))
+    }
+}
+
+impl UserConfig {
+    /// Reads the user's files and runs the user's plug-in, which may ask questions on the terminal.
+    pub fn login(&self) -> Result<Login, String> {
+        let user = &self.user;
+        let plugin = if user.fields["exec"].is_object() { self.run_plugin()? } else { Entry::default() };
+        let of_plugin = plugin.text("clientCertificateData").zip(plugin.text("clientKeyData"));
+        let identity = user.pem("client-certificate")?.zip(user.pem("client-key")?);
+        let identity = identity.or(of_plugin.map(|(certificate, key)| (certificate.to_owned(), key.to_owned())));
+        let read = |file| std::fs::read_to_string(user.folder.join(file)).map_err(|e| format!("tokenFile {file}: {e}"));
+        let from_file = user.text("tokenFile").map(read).transpose()?;
+        let token = from_file.as_deref().or(user.text("token")).or(plugin.text("token"));
+        let mut headers =
+            Vec::from_iter(token.map(|token| ("authorization".to_owned(), format!("Bearer {}", token.trim()))));
+        let mut impersonate = |what: &str, given: &Value| {
+            let values = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice).iter();
+            let values = values.filter_map(Value::as_str).filter(|value| !value.is_empty());
+            headers.extend(values.map(|value| (format!("impersonate-{what}"), value.to_owned())));
+        };
+        for (what, field) in [("user", "as"), ("uid", "as-uid"), ("group", "as-groups")] {
+            impersonate(what, &user.fields[field]);
+        }
+        for (key, values) in user.fields["as-user-extra"].as_object().into_iter().flatten() {
+            impersonate(&format!("extra-{}", percent::encode(key)), values);
+        }
+        let header = |(name, value): (String, String)| {
+            let header = HeaderName::try_from(&name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
+            header.ok_or_else(|| format!("the kubeconfig's user has characters that the header {name} cannot carry"))
+        };
+        Ok(Login { identity, headers: headers.into_iter().map(header).collect::<Result<_, _>>()? })
+    }
+
+    /// Returns the `status` of the plug-in's ExecCredential.
+    fn run_plugin(&self) -> Result<Entry, String> {
+        let exec = &self.user.fields["exec"];
+        let name = exec["command"].as_str().unwrap_or_default();
+        let mut command = Command::new(if name.contains('/') { self.user.folder.join(name) } else { name.into() });
+        let list = |field: &str| exec[field].as_array().into_iter().flatten();
+        let is_interactive = exec["interactiveMode"] != "Never" && std::io::IsTerminal::is_terminal(&std::io::stdin());
+        let request = json!({"apiVersion": exec["apiVersion"], "kind": "ExecCredential", "spec": {"interactive": is_interactive}});
+        command
+            .args(list("args").filter_map(Value::as_str))
+            .envs(list("env").filter_map(|variable| variable["name"].as_str().zip(variable["value"].as_str())))
+            .env("KUBERNETES_EXEC_INFO", request.to_string())
+            .stdin(if is_interactive { Stdio::inherit() } else { Stdio::null() })
+            .stderr(Stdio::inherit());
+        let output = command.output().map_err(|error| format!("the login plug-in {name}: {error}"))?;
+        let answer = serde_json::from_slice::<Value>(&output.stdout).ok().filter(|_| output.status.success());
+        let answer =
+            answer.ok_or_else(|| format!("the login plug-in {name} gave no credential ({})", output.status))?;
+        Ok(Entry { fields: answer["status"].clone(), ..Entry::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// "Q0E=" is `CA`.
+    const CLUSTERS: &str = "
+clusters:
+- {name: vip, cluster: {server: 'https://vip/', certificate-authority-data: Q0E=}}
+- {name: m1, cluster: {server: 'https://[fd00::1]:6443', certificate-authority-data: Q0E=}}
+- {name: foreign, cluster: {server: 'https://foreign:6443', certificate-authority-data: QUM=}}
+- {name: unsafe, cluster: {server: 'https://unsafe', insecure-skip-tls-verify: true}}
+- {name: prefixed, cluster: {server: 'https://proxy/k8s/c-1'}}
+contexts:
+- {name: vip, context: {cluster: vip, user: u}}
+- {name: foreign, context: {cluster: foreign, user: u}}
+- {name: m1, context: {cluster: m1, user: u}}
+- {name: unsafe, context: {cluster: unsafe, user: u}}
+- {name: prefixed, context: {cluster: prefixed, user: u}}
+current-context: foreign";
+
+    fn read(user: &str, context: Option<&str>) -> Result<UserConfig, String> {
+        let first = format!("{{current-context: vip, users: [{{name: u, user: {{{user}}}}}]}}");
+        let entry = |text: &str| Entry { fields: serde_yaml_ng::from_str(text).unwrap(), folder: "/".into() };
+        Files(vec![entry(&first), entry(CLUSTERS)]).context(context)
+    }
+
+    fn headers(user: &str) -> Vec<String> {
+        let login = read(user, None).unwrap().login().unwrap();
+        login.headers.iter().map(|(name, value)| format!("{name}: {}", value.to_str().unwrap())).collect()
+    }
+
+    #[test]
+    fn credentials_go_only_to_the_masters_of_their_own_cluster() {
+        let certificate = "client-certificate-data: Q0E=, client-key-data: Q0E=";
+        assert_eq!(read(certificate, None).unwrap().servers, ["vip:443", "[fd00::1]:6443"]);
+        assert_eq!(read(certificate, Some("foreign")).unwrap().servers, ["foreign:6443"]);
+        assert_eq!(read("token: t", None).unwrap().servers, ["vip:443"]);
+    }
+
+    #[test]
+    fn a_user_who_impersonates_keeps_doing_so() {
+        let expected =
+            ["authorization: Bearer t", "impersonate-user: ann", "impersonate-group: a", "impersonate-group: b"];
+        assert_eq!(headers("token: t, as: ann, as-groups: [a, b]"), expected);
+        assert_eq!(headers("as-user-extra: {a/b: [c]}"), ["impersonate-extra-a%2fb: c"]);
+    }
+
+    #[test]
+    fn a_plug_in_gets_its_arguments_and_variables() {
+        let script = r#"echo "{\"status\": {\"token\": \"$0$MORE\"}}""#;
+        let exec = format!("exec: {{command: sh, args: [-c, '{script}', a], env: [{{name: MORE, value: b}}]}}");
+        assert_eq!(headers(&exec), ["authorization: Bearer ab"]);
+        let failed = read("exec: {command: 'false'}", None).unwrap().login().unwrap_err();
+        assert_eq!(failed, "the login plug-in false gave no credential (exit status: 1)");
+    }
+
+    #[test]
+    fn what_is_not_supported_is_refused_and_not_ignored() {
+        for (context, said) in [
+            ("unsafe", "insecure-skip-tls-verify is not"),
+            ("prefixed", "is not https://HOST"),
+            ("x", "no context \"x\""),
+        ] {
+            assert!(read("token: t", Some(context)).unwrap_err().contains(said), "{context}");
+        }
+    }
+}

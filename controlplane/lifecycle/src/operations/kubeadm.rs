@@ -1,0 +1,26 @@
+use tokio::time::sleep;
+
+use crate::{kubeadm::objects, master::MasterKeys, record::Record, Error, FOLLOW_TIME};
+
+/// Lets `kubeadm join` add nodes.
+pub async fn enable_kubeadm(keys: &MasterKeys) -> Result<Record, Error> {
+    let allow = |record: &mut Record| {
+        record.kubelets.get_or_insert_default();
+        Ok(())
+    };
+    let record = keys.store()?.update(allow).await?.record;
+    objects::create(&keys.api()?, &record).await?;
+    Ok(record)
+}
+
+pub async fn disable_kubeadm(keys: &MasterKeys) -> Result<(), Error> {
+    let forbid = |record: &mut Record| {
+        record.check_no_kubelets("the cluster has nodes of kubeadm")?;
+        record.kubelets = None;
+        Ok(())
+    };
+    keys.store()?.update(forbid).await?;
+    objects::delete_rights(&keys.api()?).await?;
+    sleep(FOLLOW_TIME).await;
+    Ok(())
+}

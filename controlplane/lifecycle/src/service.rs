@@ -1,0 +1,155 @@
+//! A master's join service: it admits machines, and keeps workers' certificates and lists of masters current.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::Node;
+use keelstone_client::{Client, ListOptions, Object};
+use keelstone_env::{BoxedIo, Env, Listener, TlsAcceptor};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::{
+    sync::{watch, Semaphore},
+    time::{sleep, timeout},
+};
+
+use crate::{
+    pki::Authority,
+    protocol::{self, Call, Sync, Update, View, Welcome, CALL_BYTES_MAX, CONNECT_TIME_MAX, HOLD_TIME_MAX},
+    record::{store::RecordStore, Caller, Record},
+    refuse, Error, Identity, Role, RETRY_PAUSE,
+};
+
+/// More than the record has room for workers. Further connections wait to be accepted.
+const CONNECTIONS_MAX: usize = 2_048;
+
+pub struct JoinService {
+    pub env: Env,
+    /// An administrator's.
+    pub client: Client,
+    pub store: Arc<RecordStore>,
+    /// The newest record that this master has seen.
+    pub records: watch::Receiver<Record>,
+}
+
+impl JoinService {
+    pub async fn serve(self, listener: Box<dyn Listener>, tls: Arc<dyn TlsAcceptor>) {
+        let (service, seats) = (Arc::new(self), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+        while let Ok(seat) = Arc::clone(&seats).acquire_owned().await {
+            let Ok((io, peer)) = listener.accept().await else {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            };
+            let (own, tls) = (Arc::clone(&service), Arc::clone(&tls));
+            service.env.spawn(async move {
+                if let Err(error) = own.connection(io, &peer, &*tls).await {
+                    tracing::debug!(peer, %error, "a call of the join service has failed");
+                }
+                drop(seat);
+            });
+        }
+    }
+
+    async fn connection(&self, io: BoxedIo, peer: &str, tls: &dyn TlsAcceptor) -> io::Result<()> {
+        let source = peer.parse::<SocketAddr>().map_err(io::Error::other)?.ip().to_canonical();
+        let mut io = timeout(CONNECT_TIME_MAX, tls.accept(io)).await??.io;
+        let answer = match timeout(CONNECT_TIME_MAX, protocol::receive::<Call>(&mut io, CALL_BYTES_MAX)).await? {
+            // By then the caller has given up.
+            Ok(call) => timeout(call.time_max(), self.answer(call, source)).await?,
+            Err(error) => {
+                refuse(format!("the master does not understand the call ({error}): is it of an older release?"))
+            }
+        };
+        timeout(CONNECT_TIME_MAX, protocol::send(&mut io, &answer)).await?
+    }
+
+    async fn answer(&self, call: Call, source: IpAddr) -> Result<Value, Error> {
+        match call {
+            Call::Authorities => json(self.records.borrow().keys.bundle(Authority::Api)),
+            Call::Check { who, token } => {
+                json(self.check(&who, token.as_deref(), source).await?.0.settings_for(&who.machine.name))
+            }
+            Call::Join { who, token } => json(self.join(&who, token.as_deref(), source).await?),
+            Call::Sync(sync) => json(self.sync(sync, source).await?),
+        }
+    }
+
+    /// Returns the record as it would be with this machine, and the pod CIDRs of the Nodes if they matter for it.
+    async fn check(
+        &self,
+        who: &Identity,
+        token: Option<&str>,
+        source: IpAddr,
+    ) -> Result<(Record, BTreeMap<String, IpNet>), Error> {
+        let (mut record, now, mut nodes) = (self.store.read().await?, self.env.unix_time_s(), BTreeMap::new());
+        if who.role == Role::Worker && !record.knows(who) {
+            // A caller without a token must not make the master list all Nodes.
+            record.clone().admit(who, &Caller { token, source, now, nodes: &nodes })?;
+            let range =
+                |node: &Node| Some((node.name().to_owned(), node.spec.as_ref()?.pod_cidr.as_ref()?.parse().ok()?));
+            nodes = self
+                .client
+                .resource::<Node>()
+                .list_all(&ListOptions::default())
+                .await?
+                .items
+                .iter()
+                .filter_map(range)
+                .collect();
+        }
+        record.admit(who, &Caller { token, source, now, nodes: &nodes })?;
+        Ok((record, nodes))
+    }
+
+    async fn join(&self, who: &Identity, token: Option<&str>, source: IpAddr) -> Result<Welcome, Error> {
+        let (_, nodes) = self.check(who, token, source).await?;
+        let caller = Caller { token, source, now: self.env.unix_time_s(), nodes: &nodes };
+        let record = self.store.update(|record| record.admit(who, &caller)).await?.record;
+        tracing::info!(name = who.machine.name, address = %who.machine.address, role = %who.role, %source, "a machine joins");
+        let settings = record.settings_for(&who.machine.name);
+        Ok(Welcome {
+            settings,
+            keys: record.gives_keys(who, &caller).then(|| (record, self.store.seal().text.clone())),
+        })
+    }
+
+    async fn sync(&self, sync: Sync, source: IpAddr) -> Result<Update, Error> {
+        let Sync { who, step, digest, requests } = sync;
+        let (name, now) = (&who.machine.name, self.env.unix_time_s());
+        let change = |record: &mut Record| {
+            record.admit(&who, &Caller { token: None, source, now, nodes: &BTreeMap::new() })?;
+            if who.role != Role::Worker {
+                return refuse("masters sign their own certificates");
+            }
+            record.report(name, step, None);
+            Ok((record.replace_secret(&who), record.sign(&who.machine, &requests, self.env.random(), now)?))
+        };
+        let updated = self.store.update(change).await?;
+        let (has_next_secret, certificates) = updated.result;
+        let listed = Some(updated.record.listed(name).map(|issued| issued.serial.clone()).collect());
+        let (serial, mut view) = (updated.record.serial, View::of(&updated.record, name));
+        if requests.is_empty() && !has_next_secret && view.digest() == digest {
+            let hold = HOLD_TIME_MAX.min(view.settings.renewal_period());
+            view = self.news(&who, serial, &view, hold).await.unwrap_or(view);
+        }
+        Ok(Update { view, certificates, now_unix_s: self.env.unix_time_s(), listed, has_next_secret })
+    }
+
+    /// The worker's view once it differs from `known`, which is that of the record with this `serial`.
+    async fn news(&self, who: &Identity, serial: u64, known: &View, hold: Duration) -> Option<View> {
+        let (mut records, name) = (self.records.clone(), &who.machine.name);
+        let differs = |record: &Record| record.serial > serial && record.knows(who) && View::of(record, name) != *known;
+        let record = timeout(hold, records.wait_for(differs)).await.ok()?.ok()?;
+        Some(View::of(&record, name))
+    }
+}
+
+fn json(answer: impl Serialize) -> Result<Value, Error> {
+    serde_json::to_value(answer).map_err(|error| Error::Unavailable(error.to_string()))
+}

@@ -1,0 +1,178 @@
+//! A worker's part: it asks the masters for news, renews its certificates and writes its kubeconfigs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    sync::{
+        atomic::{AtomicU64, Ordering::Relaxed},
+        Arc,
+    },
+};
+
+use keelstone_env::Env;
+use tokio::time::sleep;
+
+use crate::{
+    kubeconfig, new_secret,
+    pki::{subjects, Pki, Subject},
+    plan::API_PORT,
+    protocol::{self, Call, Sync, Update, View},
+    record::Issued,
+    Error, Identity, Role, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
+};
+
+/// The file of the worker's [`View`].
+const VIEW: &str = "cluster.json";
+
+/// The keys of a worker of the record.
+pub(crate) struct WorkerKeys {
+    pki: Pki,
+    who: Identity,
+}
+
+/// If the worker of this kubeconfig is one of the record, starts the task that keeps its files current. It counts
+/// in `renew_errors` the attempts that fail while a certificate is due.
+pub fn start(env: &Env, kubeconfig: &Path, renew_errors: Arc<AtomicU64>) -> Result<(), Error> {
+    let pki = Pki::at(env, &kubeconfig.with_file_name(Role::Worker.pki_name()));
+    let Some(who) = Identity::read(&pki)? else { return Ok(()) };
+    let keys = WorkerKeys { pki, who };
+    let view = keys.read_view()?;
+    env.spawn(keys.follow(view, renew_errors));
+    Ok(())
+}
+
+impl WorkerKeys {
+    pub(crate) fn new(pki: Pki, who: Identity) -> Self {
+        Self { pki, who }
+    }
+
+    async fn follow(mut self, mut view: View, renew_errors: Arc<AtomicU64>) {
+        let (mut step, mut turn, mut failures) = (0, 0, 0);
+        loop {
+            let hosts = hosts(&view);
+            match self.round(&hosts[turn % hosts.len()].1.to_string(), &view, step).await {
+                Ok(newer) => {
+                    if newer.step != step {
+                        sleep(FOLLOW_TIME).await;
+                        tracing::info!(step = newer.step, "this worker uses the cluster's current keys");
+                    }
+                    (step, view, failures) = (newer.step, newer, 0);
+                }
+                Err(error) => {
+                    (turn, failures) = (turn + 1, failures + 1);
+                    let is_due = self.due(&view, self.pki.env().unix_time_s(), None).next().is_some();
+                    renew_errors.fetch_add(is_due.into(), Relaxed);
+                    if failures % FAILURES_PER_WARNING == 0 {
+                        tracing::warn!(%error, "this worker cannot check its certificates; it keeps trying");
+                    }
+                    sleep(RETRY_PAUSE).await;
+                    // A repeated `keelstone join` may have found masters that this task does not know.
+                    view = self.read_view().unwrap_or(view);
+                }
+            }
+        }
+    }
+
+    /// Reports `step`. The call that reports the step to a new CA also replaces the secret, so no rotation ends before that.
+    async fn round(&mut self, host: &str, view: &View, step: u64) -> Result<View, Error> {
+        if self.who.secret_signer.as_ref() != Some(&view.signer) {
+            let new = || self.who.secret_signer.is_some().then(|| new_secret(self.pki.env().random()));
+            let next_secret = self.who.next_secret.clone().or_else(new);
+            self.save(Identity { next_secret, secret_signer: Some(view.signer.clone()), ..self.who.clone() })?;
+        }
+        // The first call returns at once: certificates may have expired while the machine was off.
+        let digest = if step == 0 { String::new() } else { view.digest() };
+        let update = self.sync(host, &view.authorities, step, digest).await?;
+        if let Some(secret) = self.who.next_secret.clone().filter(|_| update.has_next_secret) {
+            self.save(Identity { secret, next_secret: None, ..self.who.clone() })?;
+        }
+        Ok(update.view)
+    }
+
+    fn save(&mut self, who: Identity) -> Result<(), Error> {
+        who.write(&self.pki)?;
+        self.who = who;
+        Ok(())
+    }
+
+    /// The subjects whose certificates are missing, have to be renewed or are not `listed` in the record.
+    fn due<'a>(
+        &'a self,
+        view: &'a View,
+        now_unix_s: i64,
+        listed: Option<&'a BTreeSet<String>>,
+    ) -> impl Iterator<Item = Subject> + 'a {
+        view.settings.subjects(&self.who.machine, Role::Worker).into_iter().filter(move |subject| {
+            let known = self.pki.read(&pem(&subject.file)).ok().and_then(|text| Issued::of(&text));
+            let known = known.filter(|issued| listed.is_none_or(|listed| listed.contains(&issued.serial)));
+            known.is_none_or(|issued| issued.is_due(&view.signer, now_unix_s))
+        })
+    }
+
+    /// Asks one master for its view, once that differs from `digest` or after a while. Returns when the files fit that
+    /// view and no certificate is due.
+    pub(crate) async fn sync(&self, host: &str, authorities: &str, step: u64, digest: String) -> Result<Update, Error> {
+        let env = self.pki.env();
+        let ask = |digest, requests| Call::Sync(Sync { who: self.who.clone(), step, digest, requests });
+        let first: Update = protocol::call(env, host, Some(authorities), &ask(digest, BTreeMap::new())).await?;
+        let view = &first.view;
+        self.write_view(view)?;
+        let (mut keys, mut requests) = (BTreeMap::new(), BTreeMap::new());
+        for subject in self.due(view, first.now_unix_s, first.listed.as_ref()) {
+            let (key, request) = subject.new_request(env.random())?;
+            // Before the request, so that a full disk wastes no certificate.
+            self.pki.write("next.key", &key)?;
+            keys.insert(subject.file.clone(), key);
+            requests.insert(subject.file, request);
+        }
+        if !requests.is_empty() {
+            let signed: Update =
+                protocol::call(env, host, Some(&view.authorities), &ask(String::new(), requests)).await?;
+            self.pki.remove("next.key")?;
+            for (file, key) in keys {
+                let chain = signed.certificates.get(&file);
+                let chain = chain.ok_or_else(|| Error::Unavailable(format!("{host} has not signed {file}")))?;
+                // One file, so that no crash parts a key from its certificate.
+                self.pki.write(&pem(&file), &format!("{chain}{key}"))?;
+                tracing::debug!(file, "got a certificate");
+            }
+        }
+        self.write_kubeconfigs(view)?;
+        Ok(first)
+    }
+
+    fn read_view(&self) -> Result<View, Error> {
+        let parsed = serde_json::from_str(&self.pki.read(VIEW)?);
+        parsed.map_err(|error| Error::Refused(format!("{}: {error}", self.pki.path(VIEW).display())))
+    }
+
+    fn write_view(&self, view: &View) -> Result<(), Error> {
+        self.pki.write("ca.crt", &view.authorities)?;
+        self.pki.write_or_remove("ca.crl", &view.crls)?;
+        Ok(self.pki.write(VIEW, &serde_json::to_string_pretty(view).unwrap_or_default())?)
+    }
+
+    fn write_kubeconfigs(&self, view: &View) -> Result<(), Error> {
+        let name = &self.who.machine.name;
+        let mut users = vec![("node", name.clone()), ("services", subjects::services_file(name))];
+        users.extend(view.settings.plan.serves_ingresses(name).then(|| ("ingress", subjects::ingress_file(name))));
+        let context = |(name, address)| (name, SocketAddr::new(address, API_PORT).to_string());
+        let contexts: Vec<_> = hosts(view).into_iter().map(context).collect();
+        for (user, file) in users {
+            let text = kubeconfig::with_files(&contexts, &self.pki.path("ca.crt"), user, &self.pki.path(&pem(&file)));
+            self.pki.parent().write(&format!("{user}.kubeconfig"), &text)?;
+        }
+        Ok(())
+    }
+}
+
+fn pem(file: &str) -> String {
+    format!("{file}.pem")
+}
+
+/// The masters by name, and last the virtual IP, which also leads to masters that a restore has made.
+fn hosts(view: &View) -> Vec<(String, IpAddr)> {
+    let masters = view.settings.plan.masters.iter().map(|master| (master.name.clone(), master.address));
+    masters.chain(view.settings.virtual_ip.map(|address| ("virtual.ip".to_owned(), address))).collect()
+}

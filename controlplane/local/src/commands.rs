@@ -1,0 +1,281 @@
+use std::{
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use clap::Args;
+use keelstone_agent::containerd;
+use keelstone_apiserver::perturb;
+use keelstone_env::{private, Env};
+use keelstone_lifecycle::{pki::Pki, plan::MASTERS_MAX};
+use nix::{sys::signal::Signal, unistd::geteuid};
+
+use super::{
+    cluster::{containerd_name, ingress_name, Cluster},
+    fault,
+    network::{self, Network},
+    process::Processes,
+    spec::{ClusterRequest, ClusterSpec, Timings, WORKERS_MAX},
+};
+use crate::Error;
+
+pub const DEFAULT_DIR: &str = "run";
+
+#[derive(Args)]
+pub struct ClusterArguments {
+    /// The directory of the cluster's data, keys, logs and kubeconfig.
+    #[arg(long, default_value = DEFAULT_DIR)]
+    dir: PathBuf,
+}
+
+#[derive(Args)]
+pub struct UpArguments {
+    #[command(flatten)]
+    cluster: ClusterArguments,
+    /// The number of masters; three survive the loss of one.
+    #[arg(long, default_value_t = 3)]
+    masters: usize,
+    /// The number of workers.
+    #[arg(long, default_value_t = 3)]
+    workers: usize,
+    /// The port of the API servers' load balancer; 0: any free one.
+    #[arg(long, default_value_t = 6443)]
+    port: u16,
+    /// How pods run: cri (containers), process (host processes), hollow (not at all, for scale tests) or auto (cri, after
+    /// a check that the machine has what it needs).
+    #[arg(long, default_value = "auto")]
+    runtime: String,
+    /// Makes a new cluster dual-stack: nodes, pods and Services get IPv4 and IPv6 addresses (needs root and cri).
+    #[arg(long)]
+    dual_stack: bool,
+    /// The workers that serve Ingresses from now on, as w1,w2; none, if the flag has no value [default: all].
+    #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
+    ingress_workers: Option<Vec<String>>,
+    /// Uses Kubernetes' default timings (a node is NotReady after 50 s, its pods are evicted 300 s later) instead of
+    /// short ones.
+    #[arg(long)]
+    default_timings: bool,
+    /// A plan of faults that the masters started now inject into some users' API requests
+    /// (docs/guides/perturbation.md).
+    #[arg(long)]
+    perturbation: Option<PathBuf>,
+}
+
+#[derive(Args)]
+pub struct KillArguments {
+    #[command(flatten)]
+    cluster: ClusterArguments,
+    /// The processes, as `status` lists them: m1, w2, w2-containerd.
+    names: Vec<String>,
+    /// Pauses the processes (SIGSTOP) instead of killing them.
+    #[arg(long)]
+    stop: bool,
+    /// Resumes them after --stop (SIGCONT).
+    #[arg(long = "continue")]
+    go_on: bool,
+    /// Also kills every container and the Ingress controller of these workers.
+    #[arg(long)]
+    containers: bool,
+    /// Also disconnects these workers from the network, as when a whole machine is lost. `up` reconnects them.
+    #[arg(long)]
+    unplug: bool,
+}
+
+fn absolute(dir: &Path) -> Result<PathBuf, Error> {
+    std::fs::create_dir_all(dir).map_err(|e| Error::Usage(format!("{}: {e}", dir.display())))?;
+    Ok(dir.canonicalize()?)
+}
+
+pub fn has_cluster(dir: &Path) -> bool {
+    matches!(ClusterSpec::load(dir), Ok(Some(_)))
+}
+
+pub(super) fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Error> {
+    let none = || Error::Usage(format!("there is no cluster in {}; `keelstone up` makes one", dir.display()));
+    let dir = dir.canonicalize().map_err(|_| none())?;
+    let spec = ClusterSpec::load(&dir)?.ok_or_else(none)?;
+    let processes = Processes::new(&dir)?;
+    Ok((dir, spec, processes))
+}
+
+pub async fn up(arguments: UpArguments) -> Result<(), Error> {
+    let begun = Instant::now();
+    let dir = absolute(&arguments.cluster.dir)?;
+    // A perturbation that cannot be read is reported here, not in a master's log.
+    if let Some(file) = &arguments.perturbation {
+        let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
+        let plan = text.and_then(|text| perturb::Plan::parse(&text).map_err(|wrong| wrong.to_string()));
+        plan.map_err(|why| Error::Usage(format!("{}: {why}", file.display())))?;
+    }
+    let mut spec = match ClusterSpec::load(&dir)? {
+        Some(spec) => {
+            println!(
+                "the cluster in {} exists: {} masters, {} workers",
+                dir.display(),
+                spec.masters.len(),
+                spec.workers.len()
+            );
+            spec
+        }
+        None => {
+            let spec = plan(&arguments, &dir)?;
+            spec.save(&dir)?;
+            spec
+        }
+    };
+    if arguments.dual_stack && !spec.network.as_ref().is_some_and(|network| network.dual_stack) {
+        return Err(Error::Usage(format!(
+            "the cluster in {} has no IPv6: --dual-stack needs root and a new --dir",
+            dir.display()
+        )));
+    }
+    if let Some(chosen) = arguments.ingress_workers {
+        if let Some(name) = chosen.iter().find(|name| spec.workers.iter().all(|worker| worker.name != **name)) {
+            return Err(Error::Usage(format!("--ingress-workers: the cluster has no worker {name}")));
+        }
+        spec.ingress_workers = Some(chosen);
+        spec.save(&dir)?;
+    }
+    private::directory(&dir.join("pki"))?;
+    let cluster = Cluster {
+        pki: Pki::open(&Env::os(), &dir.join("pki"))?,
+        processes: Processes::new(&dir)?,
+        program: std::env::current_exe()?,
+        perturbation: arguments.perturbation.map(|file| file.canonicalize()).transpose()?,
+        spec,
+        dir,
+    };
+    cluster.make_certificates()?;
+    cluster.write_kubeconfigs()?;
+    cluster.start_all()?;
+    if fault::keep(&cluster.dir)? {
+        println!("The cluster may not become ready under these faults; `keelstone fault heal` ends them.");
+        return Ok(());
+    }
+    cluster.wait_ready().await?;
+    cluster.say_what_next(begun);
+    Ok(())
+}
+
+fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
+    if !(1..=MASTERS_MAX).contains(&arguments.masters) || arguments.workers > WORKERS_MAX {
+        return Err(Error::Usage(format!("1 to {MASTERS_MAX} masters and at most {WORKERS_MAX} workers")));
+    }
+    let runtime = match arguments.runtime.as_str() {
+        "auto" => match containerd::usable() {
+            Ok(()) => "cri".to_owned(),
+            Err(why) => {
+                return Err(Error::Usage(format!(
+                    "containerd cannot run here ({why}). With --runtime process (make up RUNTIME=process) pods run as \
+                     processes of this machine, and can read and change all that you can, the cluster's keys too"
+                )))
+            }
+        },
+        "cri" | "process" | "hollow" => arguments.runtime.clone(),
+        other => return Err(Error::Usage(format!("--runtime {other}: it is auto, cri, process or hollow"))),
+    };
+    if arguments.dual_stack && runtime != "cri" {
+        return Err(Error::Usage("--dual-stack needs the runtime cri".into()));
+    }
+    if runtime == "hollow" {
+        println!("the hollow runtime only pretends to run containers");
+    }
+    let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
+    let (masters, workers, port) = (arguments.masters, arguments.workers, arguments.port);
+    let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
+    let planned = |request: &ClusterRequest| {
+        ClusterSpec::plan(request).map_err(|e| {
+            Error::Usage(format!("port {port} cannot be used ({e}); --port chooses another, 0 any free one"))
+        })
+    };
+    if request.runtime != "hollow" && geteuid().is_root() {
+        request.network = Network::free(dir).map_err(no_network).ok();
+        let mut spec = planned(&request)?;
+        spec.network.iter_mut().for_each(|network| network.dual_stack = arguments.dual_stack);
+        let Some(network) = &spec.network else { return Ok(spec) };
+        match network::make(dir, network, &spec).map(drop) {
+            Ok(()) => return Ok(spec),
+            Err(error) => no_network(error),
+        }
+        network::remove(dir, &spec);
+        request.network = None;
+    }
+    planned(&request)
+}
+
+fn no_network(why: std::io::Error) {
+    println!("the cluster gets no network of its own ({why}): masters and nodes are on loopback addresses, which pods do not reach");
+}
+
+pub fn down(arguments: &ClusterArguments) -> Result<(), Error> {
+    let (dir, spec, processes) = existing(&arguments.dir)?;
+    if let Err(why) = fault::remove_all(&dir) {
+        eprintln!("keelstone: the injected faults stay: {why}");
+    }
+    let names = processes.names();
+    let (containerds, others): (Vec<String>, Vec<String>) =
+        names.into_iter().partition(|name| spec.workers.iter().any(|w| containerd_name(&w.name) == *name));
+    // Nobody has to be told where Ingresses are served instead.
+    for worker in &spec.workers {
+        processes.signal(&ingress_name(&worker.name), Signal::SIGKILL);
+    }
+    // Agents first, so that nothing is started again; then containers; then the rest.
+    let workers: Vec<String> = spec.workers.iter().map(|w| w.name.clone()).collect();
+    processes.stop(&workers);
+    for worker in &spec.workers {
+        containerd::end_containers(&dir, &spec.runtime, &worker.name, &worker.pod_cidr);
+    }
+    processes.stop(&containerds);
+    processes.stop(&others);
+    for worker in &spec.workers {
+        containerd::clean(&dir, &worker.name);
+    }
+    if spec.network.is_some() {
+        network::remove(&dir, &spec);
+    }
+    println!("stopped; the data stays in {}", dir.display());
+    Ok(())
+}
+
+pub fn status(dir: &Path) -> Result<(), Error> {
+    let (_, _, processes) = existing(dir)?;
+    for name in processes.names() {
+        match processes.running(&name) {
+            Some(process) => println!("{name}\trunning\tpid {}", process.pid),
+            None => println!("{name}\tgone"),
+        }
+    }
+    Ok(())
+}
+
+pub fn kill(arguments: &KillArguments) -> Result<(), Error> {
+    let (dir, spec, processes) = existing(&arguments.cluster.dir)?;
+    let signal = match (arguments.stop, arguments.go_on) {
+        (true, false) => Signal::SIGSTOP,
+        (false, true) => Signal::SIGCONT,
+        (false, false) => Signal::SIGKILL,
+        (true, true) => return Err(Error::Usage("--stop or --continue, not both".into())),
+    };
+    for name in &arguments.names {
+        if !processes.signal(name, signal) {
+            return Err(Error::Usage(format!(
+                "{name} does not run; `keelstone status --dir {}` lists the processes",
+                dir.display()
+            )));
+        }
+        println!("{signal} to {name}");
+        if let Some(worker) = spec.workers.iter().find(|w| arguments.containers && w.name == *name) {
+            processes.signal(&containerd_name(name), signal);
+            processes.signal(&ingress_name(name), signal);
+            containerd::end_containers(&dir, &spec.runtime, &worker.name, &worker.pod_cidr);
+        }
+        if arguments.unplug && spec.network.is_some() && spec.workers.iter().any(|w| w.name == *name) {
+            network::unplug(&dir, name)?;
+        }
+    }
+    if signal == Signal::SIGKILL {
+        // The next `up` needs their files and ports.
+        processes.wait_gone(&arguments.names);
+    }
+    Ok(())
+}

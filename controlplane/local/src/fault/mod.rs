@@ -1,0 +1,15 @@
+//! `keelstone fault`: faults by hand on a cluster of `up` (docs/decisions/0028-faults-by-hand.md).
+//!
+//! `faults.json` lists the faults. The packet filters are made from that list, and the masters follow it.
+
+mod command;
+mod kernel;
+mod list;
+mod master;
+mod rules;
+
+pub(crate) use command::{keep, remove_all};
+pub use command::{run, FaultArguments};
+pub use kernel::delay_packets;
+pub(crate) use master::MASTER_FLAG;
+pub use master::{follow, FollowedFaults};

@@ -1,0 +1,116 @@
+//! Waiting until a cluster serves, and what is said then.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use keelstone_env::{ClientTls, Env, TlsConnector};
+use serde_json::Value;
+
+use super::{cluster::Cluster, spec::Timings};
+use crate::Error;
+
+const READY_WAIT: Duration = Duration::from_secs(120);
+const PROBE_LIMIT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
+/// Pods are refused until a controller has made this.
+const DEFAULT_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
+
+impl Cluster {
+    fn admin(&self, env: &Env) -> Result<Arc<dyn TlsConnector>, Error> {
+        let identity = Some((self.pki.read("admin.crt")?, self.pki.read("admin.key")?));
+        let tls = ClientTls { ca: self.pki.read("ca.crt")?, identity, alpn: vec!["http/1.1".into()] };
+        Ok(env.tls().client(&tls)?)
+    }
+
+    /// Every master ready, every worker's node Ready, the balancer answering, and the namespace `default` taking pods.
+    pub async fn wait_ready(&self) -> Result<(), Error> {
+        let env = Env::os();
+        let tls = self.admin(&env)?;
+        let deadline = Instant::now() + READY_WAIT;
+        loop {
+            let missing = self.missing(&env, &*tls).await;
+            if missing.is_empty() {
+                return Ok(());
+            }
+            if let Some(dead) = self.dead() {
+                let log = self.processes.log(&dead);
+                return Err(Error::Failed(format!("{dead} has ended; its log is {}", log.display())));
+            }
+            if Instant::now() > deadline {
+                let said = missing.join("; ");
+                return Err(Error::Failed(format!(
+                    "not ready after {READY_WAIT:?}: {said}; logs in {}",
+                    self.path("logs")
+                )));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    fn dead(&self) -> Option<String> {
+        let masters = self.spec.masters.iter().map(|m| m.name.clone());
+        let workers = self.spec.workers.iter().map(|w| w.name.clone());
+        masters.chain(workers).chain(["balancer".to_owned()]).find(|name| self.processes.running(name).is_none())
+    }
+
+    async fn missing(&self, env: &Env, tls: &dyn TlsConnector) -> Vec<String> {
+        let mut missing = Vec::new();
+        for (master, address) in self.spec.masters.iter().zip(self.spec.api_addresses()) {
+            match keelstone_probe::get(env, tls, &address, "/readyz", PROBE_LIMIT).await {
+                Ok((200, _)) => {
+                    if !matches!(
+                        keelstone_probe::get(env, tls, &address, DEFAULT_ACCOUNT, PROBE_LIMIT).await,
+                        Ok((200, _))
+                    ) {
+                        missing.push(format!("{} does not show the ServiceAccount default/default", master.name));
+                    }
+                }
+                Ok((code, _)) => missing.push(format!("{} answers /readyz with {code}", master.name)),
+                Err(error) => missing.push(format!("{}: {error}", master.name)),
+            }
+        }
+        if !missing.is_empty() {
+            return missing;
+        }
+        let nodes = keelstone_probe::get(env, tls, &self.spec.balancer_address(), "/api/v1/nodes", PROBE_LIMIT).await;
+        let ready = match nodes {
+            Ok((200, body)) => ready_nodes(&body),
+            Ok((code, _)) => return vec![format!("the list of nodes is answered with {code}")],
+            Err(error) => return vec![format!("the balancer: {error}")],
+        };
+        let workers = self.spec.workers.iter().filter(|w| !ready.contains(&w.name));
+        workers.map(|w| format!("node {} is not Ready", w.name)).collect()
+    }
+
+    pub fn say_what_next(&self, begun: Instant) {
+        let timings = &self.spec.timings;
+        println!(
+            "\n{} masters and {} workers ({}) are ready after {:.1} s.",
+            self.spec.masters.len(),
+            self.spec.workers.len(),
+            self.spec.runtime,
+            begun.elapsed().as_secs_f64()
+        );
+        if *timings != Timings::DEFAULT {
+            println!(
+                "Periods are short here: a silent node is NotReady after {} s (Kubernetes: 50 s), its pods are evicted {} s later (300 s).",
+                timings.node_monitor_grace_period_s, timings.eviction_toleration_s
+            );
+        }
+        println!("\nNow type:\n  export KUBECONFIG={}\n  kubectl get nodes", self.kubeconfig_path().display());
+        println!("  {} dashboard", self.program.display());
+    }
+}
+
+/// Names of the nodes whose Ready condition is True.
+fn ready_nodes(list: &str) -> Vec<String> {
+    let list: Value = serde_json::from_str(list).unwrap_or_default();
+    let items = list["items"].as_array().cloned().unwrap_or_default();
+    let ready = |node: &&Value| {
+        let conditions = node["status"]["conditions"].as_array().cloned().unwrap_or_default();
+        conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True")
+    };
+    items.iter().filter(ready).filter_map(|n| Some(n["metadata"]["name"].as_str()?.to_owned())).collect()
+}
