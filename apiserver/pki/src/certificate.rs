@@ -47,7 +47,11 @@ pub fn certificates(text: &[u8]) -> Vec<Result<Certificate, CertificateError>> {
 }
 
 pub(crate) fn to_pem(der: &[u8]) -> String {
-    pem::encode_config(&Pem::new(LABEL, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
+    labeled(LABEL, der)
+}
+
+pub(crate) fn labeled(label: &str, der: &[u8]) -> String {
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }
 
 impl Certificate {
