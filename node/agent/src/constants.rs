@@ -266,3 +266,6 @@ pub const CRI_CONNECT_S_MAX: u64 = SOCKET_CONNECT_S_MAX;
 pub const SANDBOX_BACKOFF_S: i64 = SANDBOX_BACKOFF_S_MIN as i64;
 #[deprecated(since = "0.2.0", note = "the agent no longer reads this")]
 pub const IMAGE_PULL_S_MAX: u64 = 600;
+
+/// A pod is read from the API if the informer has not shown the agent's own write to it for this long.
+pub const OWN_WRITE_CONFIRM_S: u64 = 10;

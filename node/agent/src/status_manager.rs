@@ -1,10 +1,14 @@
 //! The status manager: reports a pod's status to the API whenever it changes, and in the end deletes the object.
 
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{atomic::Ordering, Arc},
+    time::Duration,
+};
 
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
-use keelstone_client::{ClientError, DeleteOptions, EventType, Object, Patch};
+use keelstone_client::{parse_version, ClientError, DeleteOptions, EventType, Object, Patch};
 use keelstone_env::fault::{self, Point};
 use serde_json::json;
 
@@ -75,6 +79,12 @@ impl Worker {
         let mut written = self.write_status(&pod, &uid).await;
         if !is_static(&pod) && written.as_ref().is_err_and(ClientError::is_conflict) {
             written = match api.get(pod.name()).await {
+                // A restore has undone what the status was made from, such as the pod's deletion.
+                Ok(stored) if stored.uid() == uid && is_earlier(&stored, &pod) => {
+                    self.shared.keep(Arc::new(stored));
+                    self.wake.notify_one();
+                    Ok(false)
+                }
                 Ok(stored) if stored.uid() == uid => {
                     // The spec stays the one that the worker knows, and so does the generation that it has observed.
                     let mut newer = Pod { status: stored.status, ..(*pod).clone() };
@@ -136,17 +146,20 @@ impl Worker {
     }
 
     /// Deletes the object of a terminated pod, after reporting its last status.
-    pub(crate) async fn finish(&self, pod: &Pod) -> SyncOutcome {
+    pub(crate) async fn finish(&self) -> SyncOutcome {
         let reported = self.report_status().await;
         if !reported || !matches!(self.discard().await, SyncOutcome::Gone) {
             return SyncOutcome::WaitFor(RETRY);
         }
-        let options =
-            DeleteOptions { grace_period_s: Some(0), uid: Some(self.uid.clone()), ..DeleteOptions::default() };
+        // Only as it is known: a restore may have undone the deletion.
+        let Some(pod) = self.shared.pod(&self.uid).filter(|pod| pod.is_terminating()) else { return SyncOutcome::Gone };
+        let options = DeleteOptions { grace_period_s: Some(0), ..DeleteOptions::unchanged(&*pod) };
         let api = self.shared.client.namespaced::<Pod>(pod.namespace());
         match api.delete(pod.name(), &options).await {
             Ok(_) => SyncOutcome::Gone,
-            Err(error) if error.is_not_found() || error.is_conflict() => SyncOutcome::Gone,
+            Err(error) if error.is_not_found() => SyncOutcome::Gone,
+            // The informer brings the change, and wakes the worker.
+            Err(error) if error.is_conflict() => SyncOutcome::WaitFor(RETRY),
             Err(ClientError::Status(said)) => {
                 tracing::info!(pod = %pod.key(), %said, "the API server did not delete an ended pod");
                 SyncOutcome::WaitFor(RETRY)
@@ -165,6 +178,7 @@ impl Worker {
 
     /// Removes the pod's files from the node.
     pub(crate) async fn discard(&self) -> SyncOutcome {
+        self.is_discarded.store(true, Ordering::Relaxed);
         if !self.free_claims().await {
             return SyncOutcome::WaitFor(UNMOUNTED);
         }
@@ -185,6 +199,12 @@ impl Worker {
             }
         }
     }
+}
+
+/// Whether the API's current state of a pod lies before the state that the agent knows.
+fn is_earlier(stored: &Pod, known: &Pod) -> bool {
+    parse_version(stored.resource_version()) < parse_version(known.resource_version())
+        || (known.is_terminating() && !stored.is_terminating())
 }
 
 /// A status as a merge patch: what is absent is removed.

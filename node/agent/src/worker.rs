@@ -64,6 +64,8 @@ pub struct Worker {
     remembers: AtomicBool,
     /// A resize has had its event `ResizeStarted`, and not yet `ResizeCompleted`.
     pub(crate) is_resizing: AtomicBool,
+    /// The removal of the pod's files has begun, so this worker cannot run the pod again.
+    pub(crate) is_discarded: AtomicBool,
     /// The resources that were allocated to the pod, as they are recorded on disk.
     pub(crate) kept: Mutex<Option<Allocation>>,
     /// The pod as it was last seen in the API: what is left when it is gone from there.
@@ -103,6 +105,7 @@ impl Worker {
             reporting: tokio::sync::Mutex::default(),
             remembers: AtomicBool::new(false),
             is_resizing: AtomicBool::new(false),
+            is_discarded: AtomicBool::new(false),
             kept: Mutex::new(None),
             last: Mutex::new(None),
         }
@@ -118,6 +121,14 @@ impl Worker {
         }
         self.shared.probes.forget(&self.uid);
         self.shared.forget_worker(&self.uid);
+        if self.is_wanted() {
+            self.shared.wake(std::slice::from_ref(&self.uid));
+        }
+    }
+
+    /// Whether the API has the pod, and not for deletion. A restore can bring a deleted pod back with the same uid.
+    fn is_wanted(&self) -> bool {
+        self.shared.pod(&self.uid).is_some_and(|pod| !pod.is_terminating())
     }
 
     /// `namespace/name` of the pod, after its first sync.
@@ -147,11 +158,14 @@ impl Worker {
     async fn sync(&self) -> SyncOutcome {
         fault::pause(Point::AgentSync).await;
         lock(&self.memory).starting = None;
+        if self.is_discarded.load(Ordering::Relaxed) && self.is_wanted() {
+            return self.discard().await;
+        }
         let Some(snapshot) = self.snapshot().await else { return self.discard().await };
         let plan = plan(&snapshot.pod, &snapshot.sandboxes, &self.memory(), self.shared.now_unix_s());
         if plan.actions.contains(&Action::Finish) {
             return match snapshot.in_api {
-                true => self.finish(&snapshot.pod).await,
+                true => self.finish().await,
                 false => self.discard().await,
             };
         }

@@ -31,6 +31,8 @@ mod outage;
 mod policies;
 #[path = "agent/reasons.rs"]
 mod reasons;
+#[path = "agent/restore.rs"]
+mod restore;
 #[path = "agent/server.rs"]
 mod server;
 #[path = "agent/shutdown.rs"]

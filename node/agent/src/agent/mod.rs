@@ -1,5 +1,6 @@
 //! The state that the parts of an agent share, and the workers of its pods.
 
+mod own_writes;
 mod pod_source;
 mod relist;
 mod startup;
@@ -10,7 +11,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
-use keelstone_client::{parse_version, Client, EventRecorder, Object};
+use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 use keelstone_metrics::Scrape;
 use tokio::{sync::Notify, time::Instant};
@@ -67,6 +68,8 @@ pub struct Shared {
     observe: Notify,
     /// Notified when the Lease is renewed after a gap.
     pub(crate) heartbeat_resumed: Notify,
+    /// Notified when the agent keeps a pod that the informer may not have yet.
+    written: Notify,
     admitting: Mutex<()>,
     /// When the runtime last answered a poll; at first when the agent began.
     answered: Mutex<Instant>,
@@ -157,19 +160,6 @@ impl Shared {
         // A deferred resize may fit now.
         for worker in others.iter().filter(|worker| lock(&worker.memory).resize_refused.is_some()) {
             worker.wake.notify_one();
-        }
-    }
-
-    /// Keeps the response to a status write, unless the informer has brought something newer meanwhile.
-    pub(crate) fn keep_reported(&self, pod: Arc<Pod>) {
-        if self.state().is_mirror(&pod) {
-            return self.mirror_changed(&pod);
-        }
-        let mut state = self.state();
-        if let Some(known) = state.pods.get_mut(pod.uid()) {
-            if parse_version(known.resource_version()) < parse_version(pod.resource_version()) {
-                *known = pod;
-            }
         }
     }
 

@@ -1,10 +1,6 @@
 //! Follows the pods that are bound to this node: by the API, and by checkpoints until that answers.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_client::{parse_version, Informer, InformerOptions, Object, Store, StoreEvent};
@@ -34,20 +30,21 @@ impl Shared {
         }
         let (listed, relisted) = (informer.store(), Notify::new());
         unlisted::keep_from_checkpoints(&self, listed).await;
-        tokio::join!(self.follow_changes(listed, &relisted), unlisted::drop_forever(&self, listed, &relisted));
+        tokio::join!(
+            self.follow_changes(listed, &relisted),
+            unlisted::drop_forever(&self, listed, &relisted),
+            self.confirm_writes_forever(listed),
+        );
     }
 
     async fn follow_changes(self: &Arc<Self>, listed: &Store<Pod>, relisted: &Notify) {
         let mut changes = listed.subscribe();
         loop {
             match changes.next().await {
-                StoreEvent::Added(pod) | StoreEvent::Updated { new: pod, .. } => {
-                    let is_mirror = self.state().is_mirror(&pod);
-                    match is_mirror {
-                        true => self.mirror_changed(&pod),
-                        false => self.pod_changed(pod),
-                    }
-                }
+                // The event may be older than the list of a resync.
+                StoreEvent::Added(pod) => listed.get(&pod.key()).into_iter().for_each(|pod| self.take(pod)),
+                StoreEvent::Updated { old, new } if self.is_ahead_of(&old, &new) => {}
+                StoreEvent::Updated { new, .. } => self.take(new),
                 StoreEvent::Deleted(pod) => match self.pod(pod.uid()) {
                     None => self.mirror_gone(&pod),
                     // A deletion from the watch has a version of its own; one that a relist implies has not.
@@ -62,6 +59,23 @@ impl Shared {
                     relisted.notify_one();
                 }
             }
+        }
+    }
+
+    /// Whether the agent already has a later state than this change brings, from a write of its own. A change that does not
+    /// raise the resourceVersion comes from a restore, and always counts.
+    fn is_ahead_of(&self, old: &Pod, new: &Pod) -> bool {
+        let version = |pod: &Pod| parse_version(pod.resource_version());
+        let known = self.known(new).filter(|known| known.uid() == new.uid());
+        version(old) < version(new) && known.is_some_and(|known| version(new) < version(&known))
+    }
+
+    /// Takes the API's state of a pod or mirror pod, and acts on it.
+    pub(super) fn take(self: &Arc<Self>, pod: Arc<Pod>) {
+        let is_mirror = self.state().is_mirror(&pod);
+        match is_mirror {
+            true => self.mirror_changed(&pod),
+            false => self.pod_changed(pod),
         }
     }
 
@@ -86,19 +100,9 @@ impl Shared {
             let mut state = self.state();
             let (mirrors, pods) = listed.into_iter().partition::<Vec<_>, _>(|pod| state.is_mirror(pod));
             state.mirrors = mirrors.into_iter().map(|mirror| (mirror.key(), mirror)).collect();
-            let (statics, told): (BTreeMap<_, _>, BTreeMap<_, _>) =
-                std::mem::take(&mut state.pods).into_iter().partition(|(_, pod)| is_static(pod));
-            state.pods = statics;
             let names: BTreeSet<String> = pods.iter().map(|pod| pod.key()).collect();
-            state.pods.extend(told.clone().into_iter().filter(|(_, pod)| !names.contains(&pod.key())));
-            for pod in pods {
-                // The version of a checkpoint says nothing: the store may have been restored since.
-                let newer = told.get(pod.uid()).filter(|old| {
-                    state.pods_known && parse_version(old.resource_version()) > parse_version(pod.resource_version())
-                });
-                let pod = newer.cloned().unwrap_or(pod);
-                state.pods.insert(pod.uid().to_owned(), pod);
-            }
+            state.pods.retain(|_, pod| is_static(pod) || !names.contains(&pod.key()));
+            state.pods.extend(pods.into_iter().map(|pod| (pod.uid().to_owned(), pod)));
             state.pods_known = true;
         }
         self.wake_all();
@@ -118,13 +122,7 @@ impl Shared {
             for old in &gone {
                 state.pods.remove(old);
             }
-            let newer = state
-                .pods
-                .get(&uid)
-                .is_some_and(|known| parse_version(known.resource_version()) > parse_version(pod.resource_version()));
-            if !newer {
-                state.pods.insert(uid.clone(), pod);
-            }
+            state.pods.insert(uid.clone(), pod);
             gone
         };
         self.wake(&replaced);

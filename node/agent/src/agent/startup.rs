@@ -69,7 +69,8 @@ impl Agent {
     ) -> std::io::Result<Self> {
         let following = env.with_tls_files(options.tls_files.as_ref());
         let tls = config.server_tls.as_ref().map(|tls| following.tls().server(tls)).transpose()?;
-        let listener = env.net().bind(&format!("{}:{}", config.address, config.port)).await?;
+        let address = format!("{}:{}", config.address, config.port);
+        let listener = env.net().bind(&address).await.map_err(|error| cannot_listen(&address, &error))?;
         config.port = listener.port();
         let port = config.port;
         let logs = match runtime.has_files() {
@@ -112,6 +113,7 @@ impl Agent {
             state: Mutex::default(),
             observe: Notify::new(),
             heartbeat_resumed: Notify::new(),
+            written: Notify::new(),
             admitting: Mutex::default(),
             answered: Mutex::new(env.now()),
             polls_begun: 0.into(),
@@ -172,4 +174,15 @@ impl Drop for Agent {
             task.abort();
         }
     }
+}
+
+fn cannot_listen(address: &str, error: &std::io::Error) -> std::io::Error {
+    let advice = match error.kind() {
+        std::io::ErrorKind::AddrNotAvailable => {
+            ". This machine does not have that address. If it has a new one, repeat `keelstone join ... --address NEW` \
+             here, or change the agent's --address; the node keeps its volumes"
+        }
+        _ => "",
+    };
+    std::io::Error::new(error.kind(), format!("the agent cannot listen on {address}: {error}{advice}"))
 }

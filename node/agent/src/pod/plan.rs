@@ -139,13 +139,26 @@ impl Planner<'_> {
         .collect()
     }
 
+    /// Stops containers that the spec lacks: ephemeral ones from after the moment that the cluster was restored to.
+    fn stop_unknown(&self, sandbox: &SandboxState) -> Vec<Action> {
+        let unknown = sandbox.containers.iter().filter(|c| c.is_running() && !has_container(self.view.pod, &c.name));
+        unknown
+            .map(|c| Action::StopContainer {
+                id: c.id.clone(),
+                name: c.name.clone(),
+                grace_s: 0,
+                why: format!("Container {} is no longer in the pod's spec", c.name),
+            })
+            .collect()
+    }
+
     fn run(&self) -> Plan {
         let Some(sandbox) = self.view.sandbox() else { return self.without_sandbox() };
         let past = self.stop_past(sandbox);
         if !past.is_empty() {
             return Plan { actions: past, wake_after: None };
         }
-        let mut plan = Plan::default();
+        let mut plan = Plan { actions: self.stop_unknown(sandbox), wake_after: None };
         self.remove_sandboxes(sandbox, &mut plan);
         // Ephemeral containers wait for nobody: they may be there to see why the pod does not start.
         for container in ephemerals(self.view.pod) {
@@ -311,6 +324,13 @@ impl Planner<'_> {
             plan.actions.extend(old.map(|c| Action::RemoveContainer { id: c.id.clone() }));
         }
     }
+}
+
+fn has_container(pod: &Pod, name: &str) -> bool {
+    pod.spec.as_ref().is_some_and(|spec| {
+        spec.containers.iter().chain(spec.init_containers.iter().flatten()).any(|c| c.name == name)
+            || spec.ephemeral_containers.iter().flatten().any(|c| c.name == name)
+    })
 }
 
 fn seconds(count: i64) -> Duration {

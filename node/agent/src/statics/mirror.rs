@@ -35,7 +35,7 @@ impl Shared {
         }
         let node = self.client.resource::<Node>().get(&self.config.node_name).await?;
         let created = Arc::new(api.create(&mirror_of(pod, &node)).await?);
-        self.mirror_changed(&created);
+        self.keep_reported(created.clone());
         Ok(created)
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::Pod;
-use keelstone_client::{parse_version, Object};
+use keelstone_client::Object;
 
 use super::is_static;
 use crate::agent::Shared;
@@ -52,12 +52,6 @@ impl Shared {
     /// Notes the mirror. Its status is the static pod's status as the API was told it.
     pub fn mirror_changed(&self, mirror: &Arc<Pod>) {
         let mut state = self.state();
-        let known = state.mirrors.get(&mirror.key());
-        let is_newer =
-            |known: &Arc<Pod>| parse_version(known.resource_version()) > parse_version(mirror.resource_version());
-        if known.is_some_and(is_newer) {
-            return;
-        }
         state.mirrors.insert(mirror.key(), mirror.clone());
         let pod = state.pods.values_mut().find(|p| is_static(p) && p.key() == mirror.key());
         if let Some(pod) = pod {

@@ -31,6 +31,7 @@ pub struct Found {
     pub read_only: bool,
     pub group: Option<i64>,
     pub growth: Option<Growth>,
+    pub claim: Option<Box<PersistentVolumeClaim>>,
 }
 
 /// The source of the volume.
@@ -67,7 +68,8 @@ pub async fn foreign(client: &Client, objects: &Objects, pod: &Pod, volume: &Vol
         None => source(bound, &spec)?,
     };
     let group = found.annotation(GROUP).and_then(|group| group.parse::<u32>().ok()).map(i64::from);
-    Ok(Found { source: Some(source), read_only, group, growth: Growth::of(&found, &claim) })
+    let growth = Growth::of(&found, &claim);
+    Ok(Found { source: Some(source), read_only, group, growth, claim: Some(Box::new(claim)) })
 }
 
 /// The claim that a volume stands for, if it does.
@@ -78,7 +80,7 @@ pub fn claim_name(pod: &Pod, volume: &Volume) -> Option<String> {
 
 /// Whether a container of the pod was ever started. Only such a pod keeps a deleted claim for certain: the controller
 /// may have let the claim go before it saw the pod.
-fn has_started(pod: &Pod) -> bool {
+pub fn has_started(pod: &Pod) -> bool {
     let lists = pod.status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
     lists.flatten().flatten().any(|container| container.container_id.is_some() || container.restart_count > 0)
 }

@@ -121,7 +121,12 @@ impl Growth {
     }
 }
 
-async fn show(client: &Client, claim: &PersistentVolumeClaim, status: Value) -> ClientResult<PersistentVolumeClaim> {
+/// Changes the status of a claim, unless the claim has changed.
+pub(super) async fn show(
+    client: &Client,
+    claim: &PersistentVolumeClaim,
+    status: Value,
+) -> ClientResult<PersistentVolumeClaim> {
     let claims = client.namespaced::<PersistentVolumeClaim>(claim.namespace());
     let change = json!({"metadata": {"resourceVersion": claim.resource_version()}, "status": status});
     claims.patch_status(claim.name(), &Patch::Merge(change), &PatchOptions::default()).await

@@ -22,6 +22,7 @@ mod content;
 mod device;
 mod empty_dir;
 pub mod files;
+mod first_use;
 mod folders;
 pub(crate) mod growth;
 mod host_path;
@@ -122,6 +123,8 @@ enum Make {
 #[derive(Default)]
 struct Folders {
     are_gone: AtomicBool,
+    /// The claims of all provisioned volumes record that their directories exist.
+    are_recorded: AtomicBool,
     /// A writer may wait long for its disk, so only threads that may block take this.
     writing: Mutex<()>,
     /// What the files from the API count for, by volume; and the mount points among them, by container.

@@ -26,6 +26,12 @@ pub fn folder(config: &AgentConfig) -> PathBuf {
     config.root_dir.join(FOLDER)
 }
 
+/// Whether the directory was provisioned for another claim than the one with this uid.
+pub fn is_of_other_claim(path: &Path, claim_uid: &str) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    is_claims(name) && name.strip_prefix(NAME_PREFIX) != Some(claim_uid)
+}
+
 /// `DELETE /volumes/<name>`: forgets the data of a claim that is gone. Idempotent.
 pub async fn remove(call: Call) -> Response<Body> {
     let name = call.part(1).to_owned();
@@ -84,6 +90,7 @@ mod tests {
     #[test]
     fn only_uids_are_names() {
         assert!(is_claims(NAME));
+        assert_eq!([&NAME[4..], "other"].map(|uid| is_of_other_claim(Path::new(NAME), uid)), [false, true]);
         for wrong in [
             "",
             "pvc-",

@@ -106,5 +106,6 @@ async fn refresh(shared: &Shared, pod: Arc<Pod>) {
         }
     }
     materials::complete_checkpoint(shared, &pod).await;
+    Box::pin(shared.volumes.complete_records(&pod)).await;
     Box::pin(shared.volumes.grow_local(&pod, &shared.events)).await;
 }

@@ -11,8 +11,8 @@ use keelstone_client::Object;
 
 use super::{
     claims::{self, Foreign, Found},
-    content, device, empty_dir, files, host_path, is_from_api, local, mounted_names, nfs, provisioned, volumes_of,
-    Folders, Make, Resolved, Root, Volumes, CSI_PLUGIN,
+    content, device, empty_dir, files, host_path, is_from_api, local, mounted_names, nfs, volumes_of, Folders, Make,
+    Resolved, Root, Volumes, CSI_PLUGIN,
 };
 use crate::{checkpoint::Part, csi::Wish, materials::MaterialError, objects::Age};
 
@@ -71,7 +71,12 @@ impl Volumes {
         folders: &Arc<Folders>,
         live: bool,
     ) -> Result<Resolved, MaterialError> {
-        let (resolved, wish) = self.resolve(pod, volume).await?;
+        let mut found = claims::foreign(&self.client, &self.objects, pod, volume).await?;
+        let claim = found.claim.take();
+        let (resolved, wish) = self.resolve(pod, volume, found).await?;
+        if let (Some(Make::Local { .. }), Some(claim)) = (&resolved.make, claim) {
+            self.create_once(pod, &volume.name, &claim, &resolved.root.path).await?;
+        }
         if let Some(wish) = wish {
             if self.has_files {
                 self.csi.mount(pod, &wish, &|| folders.are_gone.load(SeqCst)).await?;
@@ -84,9 +89,13 @@ impl Volumes {
     }
 
     /// Where a volume is on this node, and what its storage driver is to be asked for. Changes nothing.
-    async fn resolve(&self, pod: &Pod, volume: &Volume) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
-        let Found { source: foreign, read_only, group, .. } =
-            claims::foreign(&self.client, &self.objects, pod, volume).await?;
+    async fn resolve(
+        &self,
+        pod: &Pod,
+        volume: &Volume,
+        found: Found,
+    ) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
+        let Found { source: foreign, read_only, group, .. } = found;
         let path = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
         let own = Root { path, read_only, is_own: true, image: None, is_device: false, group };
         let (root, make) = match (foreign.or(volume.host_path.clone().map(Foreign::HostPath)), &volume.empty_dir) {
@@ -151,9 +160,7 @@ impl Volumes {
                 self.write(folders, move || Ok(empty_dir::make(&path, &pod, &source, node_bytes))).await?
             }
             Make::Local { read_only } => {
-                let claims = provisioned::folder(&self.config);
-                let make =
-                    move || local::make(&path, &claims).and_then(|()| local::give_once(&path, &owned, &pod, read_only));
+                let make = move || local::check(&path).and_then(|()| local::give_once(&path, &owned, &pod, read_only));
                 self.write(folders, move || Ok(make())).await?
             }
             Make::Disk { local: disk, read_only } => {
@@ -174,7 +181,10 @@ impl Volumes {
             if !needs_api(volume) || (is_from_api(volume) && !files::is_written(&self.files_dir(pod, volume))) {
                 continue;
             }
-            let request = Box::pin(async { self.resolve(pod, volume).await.map(|(resolved, _)| resolved) });
+            let request = Box::pin(async {
+                let found = claims::foreign(&self.client, &self.objects, pod, volume).await?;
+                self.resolve(pod, volume, found).await.map(|(resolved, _)| resolved)
+            });
             self.checkpoints.put_if_missing(pod.uid(), Part::Volume(&volume.name), request).await;
         }
     }

@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, Permissions},
     os::unix::fs::{MetadataExt, PermissionsExt},
+    path::PathBuf,
 };
 
 use keelstone_programs::run;
@@ -134,4 +135,51 @@ async fn a_device_is_not_formatted_for_a_reader_nor_over_partitions() {
     world.pod("writer", claim(&world, json!({"path": disk.device}), false));
     world.event(&format!("{failed} has partitions")).await;
     assert!(fs::read(&disk.device).unwrap()[512..].iter().all(|byte| *byte == 0));
+}
+
+/// As [`claim`], with the volume that the provisioner makes. Returns its directory too.
+fn provisioned(world: &World) -> (Value, PathBuf) {
+    let spec = claim(world, json!({}), false);
+    let claim = world.api.get("persistentvolumeclaims", "default", "data").unwrap();
+    let path = world.dir.path().join(format!("claims/pvc-{}", claim["metadata"]["uid"].as_str().unwrap()));
+    world.edit("persistentvolumes", "", "pv", |volume| volume["spec"]["local"]["path"] = json!(path));
+    (spec, path)
+}
+
+#[tokio::test]
+async fn a_provisioned_directory_is_created_for_the_first_pod_and_never_again() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let _agent = Process::start(&world).await;
+    let (spec, path) = provisioned(&world);
+    world.pod("a", spec.clone());
+    world.phase("a", "Running").await;
+    assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o777);
+    end(&world, "a").await;
+
+    fs::remove_dir(&path).unwrap();
+    world.pod("b", spec);
+    world.event("FailedMount: MountVolume.SetUp failed for volume \"data\" : the volume's directory").await;
+    assert!(!path.exists() && world.running("b").is_empty());
+    fs::create_dir(&path).unwrap();
+    world.phase("b", "Running").await;
+}
+
+/// As the claims of release 0.2.0.
+#[tokio::test]
+async fn a_claim_in_use_gets_the_record_of_its_directory_later() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let agent = Process::start(&world).await;
+    world.pod("a", provisioned(&world).0);
+    world.phase("a", "Running").await;
+    agent.kill();
+    world.edit("persistentvolumeclaims", "default", "data", |claim| claim["status"]["conditions"] = json!([]));
+    let _agent = Process::start(&world).await;
+    let status = || world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
+    world.until("it is recorded", || status()["conditions"][0]["type"] == "keelstone.io/DirectoryCreated").await;
 }
