@@ -16,6 +16,7 @@ const UPSTREAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upstream");
 /// The uid and creation time that the server gives every object; the Go program that wrote the answers uses the same.
 const UID: &str = "11111111-2222-3333-4444-555555555555";
 const CREATED: &str = "2010-01-01T00:00:00Z";
+const ADDED_HOSTS: &str = "keelstone.io/hosts-added";
 /// The time of a request in the answers.
 const NOW_UNIX_S: i64 = 1_797_724_800;
 
@@ -71,6 +72,10 @@ fn update(resource: &dyn Resource, way: &str, mut object: Value, old: &Value) ->
     let causes = strategy::check_change(resource, &context, &object, old);
     if !causes.is_empty() {
         return Err(refusal(&causes));
+    }
+    // Keelstone's own, on Ingresses.
+    if meta::annotation(&object, ADDED_HOSTS).is_some() {
+        meta::set_annotation(&mut object, ADDED_HOSTS, None);
     }
     resource.restore(&mut object);
     Ok(object)
