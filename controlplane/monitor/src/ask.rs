@@ -1,0 +1,140 @@
+//! Asks the API servers of a kubeconfig for the cluster's status. Any of them may be down, or of another cluster.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{stream::FuturesUnordered, StreamExt};
+use http::{header, Request, Response, StatusCode};
+use http_body_util::BodyExt;
+use keelstone_client::{Body, TcpTransport, Transport};
+use keelstone_status::{ClusterStatus, Health};
+use serde_json::Value;
+use tokio::time::{timeout_at, Instant};
+
+use crate::constants::{ANSWER_BYTES_MAX, ASK_TIME_MAX, BETTER_VIEW_TIME, VIEW_TIME_MAX};
+
+const STATUS_PATH: &str = "/statusz/cluster";
+/// From the cache, which needs no quorum; as a [`TABLE`], only the columns of `kubectl get`.
+pub const NODES_PATH: &str = "/api/v1/nodes?resourceVersion=0&includeObject=None";
+pub const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
+const NO_ANSWER_ADVICE: &str =
+    "Check the kubeconfig, and that a master runs: `systemctl status keelstone-server`, or `keelstone up`.";
+
+/// An API server, with the credentials for it.
+#[async_trait]
+pub trait Server: Send + Sync {
+    /// As `host:port`.
+    fn address(&self) -> &str;
+
+    /// The answer, with any status code.
+    async fn answer(&self, request: Request<Bytes>) -> Result<Response<Body>, String>;
+
+    async fn get(&self, path: &str, accept: &str) -> Result<Response<Body>, String> {
+        let request = Request::get(path).header(header::ACCEPT, accept).header(header::USER_AGENT, "keelstone");
+        self.answer(request.body(Bytes::new()).map_err(|error| error.to_string())?).await
+    }
+}
+
+#[async_trait]
+impl Server for TcpTransport {
+    fn address(&self) -> &str {
+        self.current_address()
+    }
+
+    async fn answer(&self, request: Request<Bytes>) -> Result<Response<Body>, String> {
+        self.send(request).await.map_err(|error| error.to_string())
+    }
+}
+
+/// The status as `keelstone status` shows it: [`best_view`], and the nodes' readiness if the user may list them.
+///
+/// # Errors
+/// If no server gives a status.
+pub async fn ask(servers: &[impl Server]) -> Result<ClusterStatus, String> {
+    let deadline = Instant::now() + ASK_TIME_MAX;
+    let (mut status, server) = best_view(servers).await?;
+    let nodes = read(server, NODES_PATH, TABLE, deadline).await.ok();
+    if let Some(table) = nodes.and_then(|body| serde_json::from_slice::<Value>(&body).ok()) {
+        let rows = table["rows"].as_array().into_iter().flatten().map(|row| &row["cells"]);
+        status.add_nodes(rows.filter_map(|cells| Some((cells[0].as_str()?, cells[1].as_str()?.starts_with("Ready")))));
+    }
+    Ok(status)
+}
+
+/// Asks all servers at once. Returns the best view and the server that has it.
+///
+/// # Errors
+/// If no server gives a status.
+pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), String> {
+    let end = Instant::now() + VIEW_TIME_MAX;
+    let mut answers = FuturesUnordered::new();
+    for server in servers {
+        answers.push(async move { (view_of(server, end).await, server) });
+    }
+    let mut silent: Vec<&str> = servers.iter().map(S::address).collect();
+    let (mut views, mut sources, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut deadline = end + BETTER_VIEW_TIME;
+    while let Ok(Some((answer, server))) = timeout_at(deadline, answers.next()).await {
+        silent.retain(|address| *address != server.address());
+        match answer {
+            Ok(view) => {
+                views.push(view);
+                sources.push(server);
+            }
+            Err(error) => errors.push(error),
+        }
+        if views.iter().any(|view| is_conclusive(view, &silent)) {
+            deadline = deadline.min(Instant::now() + BETTER_VIEW_TIME);
+        }
+    }
+    errors.sort();
+    errors.dedup();
+    let best = ClusterStatus::best_of(&views).map(|(index, status)| (status, sources[index]));
+    best.ok_or_else(|| format!("no master tells the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")))
+}
+
+/// A silent server that a healthy view does not know may belong to a second cluster, and is worth waiting for.
+fn is_conclusive(view: &ClusterStatus, silent: &[&str]) -> bool {
+    let reports = || view.masters.iter().filter_map(|master| master.report.as_ref());
+    view.health != Health::Healthy || silent.iter().all(|address| reports().any(|report| report.address == *address))
+}
+
+async fn view_of(server: &impl Server, deadline: Instant) -> Result<ClusterStatus, String> {
+    let body = read(server, STATUS_PATH, "application/json", deadline).await?;
+    serde_json::from_slice(&body).map_err(|error| format!("{STATUS_PATH}: {error}"))
+}
+
+/// The body of a successful answer.
+///
+/// # Errors
+/// What the server says instead, or that it does not answer by `deadline`.
+pub async fn read(server: &impl Server, path: &str, accept: &str, deadline: Instant) -> Result<Vec<u8>, String> {
+    let read = async {
+        let (head, body) = server.get(path, accept).await?.into_parts();
+        let body = read_body(body).await?;
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let said =
+            serde_json::from_slice::<Value>(&body).ok().and_then(|status| Some(status["message"].as_str()?.to_owned()));
+        let said = said.unwrap_or_else(|| String::from_utf8_lossy(&body).trim().to_owned());
+        Err(match head.status {
+            StatusCode::FORBIDDEN if path == STATUS_PATH => {
+                format!("{said} (the ClusterRole system:monitoring allows it)")
+            }
+            StatusCode::NOT_FOUND => format!("{} has no {path}: it is older, or not Keelstone", server.address()),
+            _ => said,
+        })
+    };
+    timeout_at(deadline, read).await.unwrap_or_else(|_| Err(format!("{} does not answer", server.address())))
+}
+
+async fn read_body(mut body: Body) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        bytes.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());
+        if bytes.len() > ANSWER_BYTES_MAX {
+            return Err(format!("the answer has more than {ANSWER_BYTES_MAX} bytes"));
+        }
+    }
+    Ok(bytes)
+}

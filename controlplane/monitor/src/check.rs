@@ -1,0 +1,103 @@
+//! A check that runs in the background, so that a report, which must not wait, has its latest outcome.
+
+use std::{future::Future, time::Duration};
+
+use tokio::{
+    sync::{watch, Notify},
+    time::{timeout, Instant},
+};
+
+use crate::constants::{CHECK_INTERVAL, CHECK_RETRY_INTERVAL, CHECK_TIME_MAX};
+
+#[derive(Default)]
+pub struct Check {
+    state: watch::Sender<State>,
+    wanted: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Of the last round that has finished.
+    error: Option<String>,
+    /// The start of the round in progress.
+    started: Option<Instant>,
+}
+
+impl Check {
+    pub async fn run<F: Future<Output = Result<(), String>>>(&self, round: impl Fn() -> F) {
+        loop {
+            self.mark_started();
+            let late = |_| Some(format!("no answer within {} s", CHECK_TIME_MAX.as_secs()));
+            let error = timeout(CHECK_TIME_MAX, round()).await.map_or_else(late, Result::err);
+            let pause = if error.is_some() { CHECK_RETRY_INTERVAL } else { CHECK_INTERVAL };
+            self.state.send_replace(State { error, started: None });
+            let _ = timeout(pause, self.wanted.notified()).await;
+        }
+    }
+
+    /// Starts a round, unless one is in progress.
+    pub fn request(&self) {
+        if self.mark_started() {
+            self.wanted.notify_one();
+        }
+    }
+
+    /// Returns false if a round was already in progress.
+    fn mark_started(&self) -> bool {
+        self.state.send_if_modified(|state| {
+            let is_new = state.started.is_none();
+            state.started.get_or_insert_with(Instant::now);
+            is_new
+        })
+    }
+
+    /// Waits until no round is in progress.
+    pub async fn finished(&self) {
+        // This cannot fail while the sender lives.
+        let _ = self.state.subscribe().wait_for(|state| state.started.is_none()).await;
+    }
+
+    /// The last error, and how long the round in progress has taken.
+    pub fn outcome(&self) -> (Option<String>, Duration) {
+        let state = self.state.borrow();
+        (state.error.clone(), state.started.map(|started| started.elapsed()).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_that_hangs_shows_at_once_then_fails_and_is_repeated() {
+        let (check, rounds, second) = (Check::default(), AtomicU32::new(0), Duration::from_secs(1));
+        let round = || async {
+            if rounds.fetch_add(1, Relaxed) == 1 {
+                std::future::pending::<()>().await;
+            }
+            Ok(())
+        };
+        let test = async {
+            sleep(second).await;
+            assert_eq!((check.outcome(), rounds.load(Relaxed)), ((None, Duration::ZERO), 1));
+            check.request();
+            sleep(second).await;
+            check.request();
+            assert_eq!((check.outcome(), rounds.load(Relaxed)), ((None, second), 2));
+            check.finished().await;
+            assert_eq!(check.outcome().0.as_deref(), Some("no answer within 6 s"));
+            sleep(second).await;
+            assert_eq!((check.outcome().0, rounds.load(Relaxed)), (None, 3));
+            sleep(CHECK_INTERVAL).await;
+            assert_eq!(rounds.load(Relaxed), 4);
+        };
+        tokio::select! {
+            () = check.run(round) => unreachable!(),
+            () = test => {}
+        }
+    }
+}
