@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Call, Event, History, Outcome, Violation};
 
-const INVARIANT: &str = "durability (1)";
+pub const INVARIANT: &str = "durability (1)";
 
 /// Compares acknowledged writes with `log`, all changes in the order of their revisions as read at the end.
 ///

@@ -14,7 +14,7 @@ use std::{
 
 use keelstone_env::fault::{Point, Sight};
 
-use crate::{faults::Kind, Options, Plan, Plant, Scenario};
+use crate::{faults::Kind, Plan, Plant, Scenario, Subject};
 
 /// The seeds to run, and the options to run them with.
 #[derive(Clone, Debug)]
@@ -90,8 +90,16 @@ impl Batch {
     ///
     /// # Errors
     /// If a process cannot be started, or the file of done seeds not be written.
-    #[allow(clippy::disallowed_methods, reason = "how long the runs take in the real world")]
     pub fn run(&self) -> io::Result<Batched> {
+        self.run_subject(Subject::Scenario(self.scenario, self.plant))
+    }
+
+    /// As [`Batch::run`], with `subject` in place of the scenario and the plant.
+    ///
+    /// # Errors
+    /// As [`Batch::run`].
+    #[allow(clippy::disallowed_methods, reason = "how long the runs take in the real world")]
+    pub fn run_subject(&self, subject: Subject) -> io::Result<Batched> {
         let mut result = Batched::default();
         let done = self.done_before()?;
         let started = Instant::now();
@@ -101,25 +109,20 @@ impl Batch {
                 break;
             }
             if running.len() >= self.jobs.max(1) {
-                self.end(running.remove(0), &mut result)?;
+                self.end(subject, running.remove(0), &mut result)?;
             }
             let copies = if (i as u64) < self.twice || is_one_of(self.twice_every, seed) { 2 } else { 1 };
-            let options = self.options(seed);
-            let children = (0..copies).map(|_| start(&options)).collect::<io::Result<Vec<_>>>()?;
+            let children = (0..copies).map(|_| start(subject, seed)).collect::<io::Result<Vec<_>>>()?;
             running.push(Running { seed, children });
         }
         for seed in running {
-            self.end(seed, &mut result)?;
+            self.end(subject, seed, &mut result)?;
         }
         result.wall_s = started.elapsed().as_secs_f64();
         Ok(result)
     }
 
-    fn options(&self, seed: u64) -> Options {
-        Options { plant: self.plant, ..Options::new(seed, self.scenario) }
-    }
-
-    fn end(&self, running: Running, result: &mut Batched) -> io::Result<()> {
+    fn end(&self, subject: Subject, running: Running, result: &mut Batched) -> io::Result<()> {
         let seed = running.seed;
         let outputs = running.children.into_iter().map(Child::wait_with_output).collect::<io::Result<Vec<_>>>()?;
         result.seeds += 1;
@@ -132,12 +135,11 @@ impl Batch {
         if let Some(failed) = outputs.iter().find(|output| !output.status.success()) {
             let error = String::from_utf8_lossy(&failed.stderr);
             eprint!("{error}");
-            let options = self.options(seed);
             // The seed runs again, so that a failure that cannot be repeated is known at once.
-            let again = start(&options)?.wait_with_output()?;
+            let again = start(subject, seed)?.wait_with_output()?;
             let same = field(&String::from_utf8_lossy(&again.stdout), "hash=") == hashes[0].as_deref();
             let told = if same { "it can be repeated" } else { "AND THE NEXT RUN OF IT DIFFERS" };
-            result.failures.push(format!("seed {seed} failed, {told}: {}", options.replay()));
+            result.failures.push(format!("seed {seed} failed, {told}: {}", subject.replay(seed)));
         } else if hashes.iter().any(|hash| hash.is_none() || *hash != hashes[0]) {
             result.failures.push(format!("seed {seed}: two runs of one seed differ: {hashes:?}"));
         } else {
@@ -183,14 +185,11 @@ pub(crate) fn run_case(plan: &Plan) -> io::Result<Output> {
     output
 }
 
-/// Runs what `options` say in a process of its own.
+/// Runs a seed in a process of its own.
 #[allow(clippy::disallowed_methods, reason = "one seed per process")]
-pub(crate) fn start(options: &Options) -> io::Result<Child> {
+pub(crate) fn start(subject: Subject, seed: u64) -> io::Result<Child> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(["--seed", &options.seed.to_string(), "--scenario", options.scenario.name(), "--counts"]);
-    if let Some(plant) = options.plant {
-        command.args(["--plant", plant.name()]);
-    }
+    command.args(subject.arguments(seed).split(' ')).arg("--counts");
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
 }
 

@@ -6,9 +6,10 @@ use std::{
     sync::{mpsc, Mutex},
 };
 
-use keelstone_env::bug::Bug;
+use keelstone_checkers::{converged, credentials, epochs, growth, restored, truthful};
+use keelstone_env::bug::{Bug, LifecycleBug};
 
-use crate::{batch, shrink, Options, Plan, Plant, Scenario};
+use crate::{batch, lifecycle, shrink_plan, Plan, Plant, Scenario, Subject};
 
 /// Samples begin at seeds so far apart, so that none of them shares a seed with another.
 const SAMPLE_SEEDS: u64 = 10_000;
@@ -33,8 +34,8 @@ type Silent = Mutex<BTreeMap<String, bool>>;
 
 /// The result of the search for one bug.
 #[derive(Debug)]
-pub struct Finding {
-    pub bug: Plant,
+pub struct Finding<B = Plant> {
+    pub bug: B,
     /// Seeds needed, per sample; `None`: not found.
     pub needed: Vec<Option<u64>>,
     /// The invariants that it broke, with how often.
@@ -43,7 +44,7 @@ pub struct Finding {
     pub smallest: Option<(usize, usize)>,
 }
 
-impl Finding {
+impl<B> Finding<B> {
     pub fn found(&self) -> bool {
         self.needed.iter().all(Option::is_some)
     }
@@ -57,10 +58,10 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl<B: Defect> fmt::Display for Finding<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hits = self.needed.iter().flatten().count();
-        write!(f, "{:<23} found {hits}/{}", self.bug.name(), self.needed.len())?;
+        write!(f, "{:<23} found {hits}/{}", self.bug.subject().plant().unwrap_or_default(), self.needed.len())?;
         if let (Some(median), Some(most)) = (self.percentile(50), self.percentile(95)) {
             write!(f, " | seeds: median {median}, p95 {most}")?;
         }
@@ -70,6 +71,47 @@ impl fmt::Display for Finding {
             write!(f, " | smallest case: {faults} faults, {operations} operations")?;
         }
         Ok(())
+    }
+}
+
+/// What a hunt can look for.
+pub trait Defect: Copy + Send {
+    /// The scenario in which it is looked for, with the defect planted.
+    fn subject(self) -> Subject;
+    /// The invariants that count as finding it.
+    fn invariants(self) -> &'static [&'static str];
+}
+
+impl Defect for Plant {
+    fn subject(self) -> Subject {
+        Subject::Scenario(scenario(self), Some(self))
+    }
+
+    fn invariants(self) -> &'static [&'static str] {
+        invariants(self)
+    }
+}
+
+impl Defect for LifecycleBug {
+    fn subject(self) -> Subject {
+        match Self::OF_YEARS.contains(&self) {
+            true => Subject::Years(Some(self)),
+            false => Subject::Lifecycle(Some(self)),
+        }
+    }
+
+    fn invariants(self) -> &'static [&'static str] {
+        match self {
+            Self::LatestCopy | Self::LateRestore => &[restored::INVARIANT],
+            Self::ForgottenKey | Self::IdleMigration => &[lifecycle::DECRYPTION],
+            Self::FixedEpoch | Self::SurvivingCluster => &[epochs::INVARIANT],
+            Self::IgnoredRelist => &[converged::INVARIANT],
+            Self::NoRenewal => &[lifecycle::RENEWAL],
+            Self::LastingBackups => &[growth::INVARIANT],
+            _ if Self::OF_CREDENTIALS.contains(&self) => &[credentials::INVARIANT],
+            _ if Self::OF_STATUS.contains(&self) => &[truthful::INVARIANT],
+            _ => &[],
+        }
     }
 }
 
@@ -153,9 +195,16 @@ impl Hunt {
     ///
     /// # Errors
     /// If a process cannot be started.
-    pub fn run(&self, mut each: impl FnMut(&Finding)) -> io::Result<Vec<Finding>> {
-        let bugs: Vec<Plant> =
-            Plant::hunted().filter(|bug| self.only.is_none_or(|only| only.name() == bug.name())).collect();
+    pub fn run(&self, each: impl FnMut(&Finding)) -> io::Result<Vec<Finding>> {
+        let bugs = Plant::hunted().filter(|bug| self.only.is_none_or(|only| only.name() == bug.name()));
+        self.run_for(bugs.collect(), each)
+    }
+
+    /// As [`Hunt::run`], for these bugs.
+    ///
+    /// # Errors
+    /// As [`Hunt::run`].
+    pub fn run_for<B: Defect>(&self, bugs: Vec<B>, mut each: impl FnMut(&Finding<B>)) -> io::Result<Vec<Finding<B>>> {
         let (waiting, silent) = (&Mutex::new(bugs.into_iter()), &Silent::default());
         let next = || waiting.lock().expect("no panic under this lock").next();
         std::thread::scope(|scope| {
@@ -172,27 +221,27 @@ impl Hunt {
                 });
             }
             drop(done);
-            results.into_iter().map(|result: io::Result<Finding>| result.inspect(&mut each)).collect()
+            results.into_iter().map(|result: io::Result<Finding<B>>| result.inspect(&mut each)).collect()
         })
     }
 
-    fn look_for(&self, bug: Plant, silent: &Silent) -> io::Result<Finding> {
+    fn look_for<B: Defect>(&self, bug: B, silent: &Silent) -> io::Result<Finding<B>> {
+        let subject = bug.subject();
         let mut finding = Finding { bug, needed: Vec::new(), invariants: BTreeMap::new(), smallest: None };
         for sample in 0..self.samples {
             let first = sample * SAMPLE_SEEDS + 1;
             let mut needed = None;
             for seed in first..first + self.seeds_max {
-                let options = Options { plant: Some(bug), ..Options::new(seed, scenario(bug)) };
-                let found = broken(&options)?.filter(|invariant| invariants(bug).contains(&invariant.as_str()));
+                let found = broken(subject, seed)?.filter(|invariant| bug.invariants().contains(&invariant.as_str()));
                 let Some(invariant) = found else { continue };
                 // A seed that fails without the bug says nothing of it.
-                if !is_silent(&options, silent)? {
+                if !is_silent(subject.plan(seed), silent)? {
                     continue;
                 }
                 *finding.invariants.entry(invariant).or_default() += 1;
                 needed = Some(seed - first + 1);
                 if finding.smallest.is_none() && self.shrink_trials > 0 {
-                    let shrunk = shrink(&options, self.shrink_trials)?;
+                    let shrunk = shrink_plan(subject.plan(seed), self.shrink_trials)?;
                     finding.smallest = shrunk.map(|s| (s.plan.faults.len(), s.plan.operations_min));
                 }
                 break;
@@ -204,8 +253,9 @@ impl Hunt {
 }
 
 /// Whether the same plan, with the settings and workloads that the bug needs, holds without the bug.
-fn is_silent(options: &Options, silent: &Silent) -> io::Result<bool> {
-    let plan = Plan { plant: None, ..Plan::draw(options) };
+fn is_silent(mut plan: Plan, silent: &Silent) -> io::Result<bool> {
+    plan.plant = None;
+    plan.knobs.lifecycle.iter_mut().for_each(|lifecycle| lifecycle.bug = None);
     let known = silent.lock().expect("no panic under this lock").get(&plan.to_string()).copied();
     if let Some(holds) = known {
         return Ok(holds);
@@ -216,8 +266,8 @@ fn is_silent(options: &Options, silent: &Silent) -> io::Result<bool> {
 }
 
 /// The invariant that a run breaks. One that did too little has found nothing.
-fn broken(options: &Options) -> io::Result<Option<String>> {
-    let output = batch::start(options)?.wait_with_output()?;
+fn broken(subject: Subject, seed: u64) -> io::Result<Option<String>> {
+    let output = batch::start(subject, seed)?.wait_with_output()?;
     Ok(batch::broken(&output).map(|(invariant, _)| invariant).filter(|name| name != "effort"))
 }
 
@@ -227,8 +277,7 @@ mod tests {
 
     #[test]
     fn a_process_that_ends_finds_no_bug() {
-        for bug in Plant::hunted() {
-            let counted = invariants(bug);
+        for counted in Plant::hunted().map(invariants).chain(LifecycleBug::ALL.iter().map(|bug| bug.invariants())) {
             assert!(!counted.is_empty() && !["a process ended", "liveness"].iter().any(|any| counted.contains(any)));
         }
     }

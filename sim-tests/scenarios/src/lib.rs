@@ -4,6 +4,9 @@
 //! A run has three parts: load under faults (safety), all faults repaired (heal), everything must come to
 //! rest and agree (liveness). One seed per OS process; the same seed and binary give the same event hash.
 
+// The operator's steps are deeply nested futures.
+#![recursion_limit = "256"]
+
 mod batch;
 mod bugs;
 mod clock;
@@ -11,8 +14,10 @@ pub mod constants;
 mod effort;
 mod faults;
 mod leaders;
+mod lifecycle;
 mod log;
 mod member;
+mod node_network;
 mod operator;
 mod options;
 mod plan;
@@ -24,13 +29,15 @@ mod shrink;
 mod simulation;
 mod stack;
 mod store;
+mod subject;
 mod subscriber;
 mod trace;
 
 pub use batch::{Batch, Batched};
-pub use bugs::{Finding, Hunt};
+pub use bugs::{Defect, Finding, Hunt};
 pub use options::{Options, Plant, Scenario};
 pub use plan::Plan;
 pub use report::Report;
 pub use run::{run, Ended};
-pub use shrink::{shrink, write_case, Shrunk};
+pub use shrink::{shrink, shrink_plan, write_case, Shrunk};
+pub use subject::Subject;

@@ -5,7 +5,8 @@ use std::{ops::RangeInclusive, path::PathBuf, process::ExitCode, time::Duration,
 use clap::{ArgGroup, Parser};
 // glibc's allocator gives memory back to the kernel and takes it again all the time: a seventh of a run.
 use keelstone_allocator as _;
-use keelstone_sim::{run, shrink, write_case, Batch, Hunt, Options, Plan, Plant, Scenario};
+use keelstone_env::bug::LifecycleBug;
+use keelstone_sim::{run, shrink_plan, write_case, Batch, Defect, Hunt, Options, Plan, Plant, Scenario, Subject};
 
 /// Deep futures of a debug build need more than a thread's usual stack.
 const STACK_BYTES: usize = 256 << 20;
@@ -44,17 +45,18 @@ struct Arguments {
     /// With --seeds: fail if no seed has reached some fault point, had some sight, or met some kind of fault.
     #[arg(long, requires = "seeds")]
     demand_all: bool,
-    #[arg(long, value_enum, default_value = "mixed")]
-    scenario: Scenario,
+    /// What runs (docs/contributing/simulation.md). With --bugs, `lifecycle` selects the defects of the life cycle.
+    #[arg(long, default_value = "mixed", value_parser = ["store", "stack", "operator", "mixed", "lifecycle", "years"])]
+    scenario: String,
     /// Put a defect in, which the checks must find.
-    #[arg(long, value_parser = Plant::parse)]
-    plant: Option<Plant>,
+    #[arg(long)]
+    plant: Option<String>,
     /// Put every known bug back, one at a time, and count the seeds that are needed to find it.
     #[arg(long, conflicts_with_all = ["seed", "seeds", "case", "plant"])]
     bugs: bool,
     /// With --bugs: only this one, by its id.
-    #[arg(long, requires = "bugs", value_parser = Plant::parse)]
-    only: Option<Plant>,
+    #[arg(long, requires = "bugs")]
+    only: Option<String>,
     /// With --bugs: look for each so often, each time with other seeds.
     #[arg(long, requires = "bugs", default_value_t = 5)]
     samples: u64,
@@ -96,31 +98,41 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    let subject = match Subject::parse(&arguments.scenario, arguments.plant.as_deref().or(arguments.only.as_deref())) {
+        Ok(subject) => subject,
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::from(2);
+        }
+    };
     if arguments.bugs {
-        return hunt(&arguments);
+        return match subject {
+            Subject::Lifecycle(Some(only)) | Subject::Years(Some(only)) => hunt(&arguments, vec![only]),
+            Subject::Scenario(_, Some(only)) => hunt(&arguments, vec![only]),
+            Subject::Scenario(_, None) => hunt(&arguments, Plant::hunted().collect()),
+            _ => hunt(&arguments, LifecycleBug::ALL.to_vec()),
+        };
     }
     if let Some(seeds) = &arguments.seeds {
-        return many(&arguments, seeds.clone());
+        return many(&arguments, subject, seeds.clone());
     }
-    let Arguments { scenario, plant, dump, trace, case, .. } = &arguments;
-    let mut options = Options::new(arguments.seed.unwrap_or(0), *scenario);
-    (options.plant, options.dump, options.trace) = (*plant, dump.clone(), trace.clone());
+    let Arguments { dump, trace, history, case, .. } = &arguments;
+    let mut options = Options::new(arguments.seed.unwrap_or(0), Scenario::Mixed);
+    (options.dump, options.trace, options.history) = (dump.clone(), trace.clone(), history.clone());
     options.case.clone_from(case);
-    options.history.clone_from(&arguments.history);
-    let plan = match Plan::of(&options) {
+    let plan = match if case.is_some() { Plan::of(&options) } else { Ok(subject.plan(options.seed)) } {
         Ok(plan) => plan,
         Err(error) => {
             eprintln!("the plan cannot be read: {error}");
             return ExitCode::from(2);
         }
     };
-    (options.seed, options.scenario) = (plan.seed, plan.scenario);
     match &arguments.shrink {
         _ if arguments.print_plan => {
             print!("{plan}");
             ExitCode::SUCCESS
         }
-        Some(path) => smaller(&arguments, &options, path),
+        Some(path) => smaller(&arguments, plan, path),
         None => one(&options, plan, arguments.counts),
     }
 }
@@ -128,7 +140,8 @@ fn main() -> ExitCode {
 fn one(options: &Options, plan: Plan, counts: bool) -> ExitCode {
     #[allow(clippy::disallowed_methods, reason = "how long the run took in the real world")]
     let started = Instant::now();
-    let (name, seed) = (plan.scenario.name(), plan.seed);
+    let (subject, seed) = (plan.subject(), plan.seed);
+    let name = subject.scenario(seed);
     let ended = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
         thread.spawn_scoped(scope, || run(options, plan)).map(|running| running.join())
@@ -136,7 +149,7 @@ fn one(options: &Options, plan: Plan, counts: bool) -> ExitCode {
     let story = match ended {
         Ok(Ok(Ok(ended))) => {
             let wall_s = started.elapsed().as_secs_f64();
-            let plant = options.plant.map(|p| format!(" plant={}", p.name())).unwrap_or_default();
+            let plant = subject.plant().map(|name| format!(" plant={name}")).unwrap_or_default();
             println!("seed={seed} scenario={name}{plant} | {} wall_s={wall_s:.1}", ended.report);
             if counts {
                 println!("{}", ended.report.counts());
@@ -149,13 +162,15 @@ fn one(options: &Options, plan: Plan, counts: bool) -> ExitCode {
         Ok(Ok(Err(error))) | Err(error) => format!("the run could not start: {error}"),
         Ok(Err(_)) => "violation: panic: the code under test panicked (see above)".to_owned(),
     };
-    eprintln!("seed {seed} ({name}, commit {}): {story}\nrun it again: {}", commit(), options.replay());
+    let replay = if options.case.is_some() { options.replay() } else { subject.replay(seed) };
+    eprintln!("seed {seed} ({name}, commit {}): {story}\nrun it again: {replay}", commit());
     ExitCode::FAILURE
 }
 
-fn hunt(arguments: &Arguments) -> ExitCode {
-    let Arguments { only, samples, seeds_max, shrink_trials, jobs, .. } = *arguments;
-    match (Hunt { only, samples, seeds_max, shrink_trials, jobs }).run(|finding| println!("{finding}")) {
+fn hunt(arguments: &Arguments, bugs: Vec<impl Defect>) -> ExitCode {
+    let Arguments { samples, seeds_max, shrink_trials, jobs, .. } = *arguments;
+    match (Hunt { only: None, samples, seeds_max, shrink_trials, jobs }).run_for(bugs, |finding| println!("{finding}"))
+    {
         Err(error) => {
             eprintln!("a process could not be started: {error}");
             ExitCode::from(2)
@@ -183,8 +198,8 @@ fn commit() -> String {
     }
 }
 
-fn smaller(arguments: &Arguments, options: &Options, path: &std::path::Path) -> ExitCode {
-    match shrink(options, arguments.shrink_trials) {
+fn smaller(arguments: &Arguments, plan: Plan, path: &std::path::Path) -> ExitCode {
+    match shrink_plan(plan, arguments.shrink_trials) {
         Err(error) => {
             eprintln!("a trial could not be run: {error}");
             ExitCode::from(2)
@@ -206,18 +221,18 @@ fn smaller(arguments: &Arguments, options: &Options, path: &std::path::Path) -> 
     }
 }
 
-fn many(arguments: &Arguments, seeds: RangeInclusive<u64>) -> ExitCode {
+fn many(arguments: &Arguments, subject: Subject, seeds: RangeInclusive<u64>) -> ExitCode {
     let batch = Batch {
         seeds,
-        scenario: arguments.scenario,
-        plant: arguments.plant,
+        scenario: Scenario::Mixed,
+        plant: None,
         twice: if arguments.twice { u64::MAX } else { arguments.twice_first },
         twice_every: arguments.twice_every,
         jobs: arguments.jobs,
         time_max: arguments.seconds_max.map(Duration::from_secs),
         done: arguments.done.clone(),
     };
-    match batch.run() {
+    match batch.run_subject(subject) {
         Err(error) => {
             eprintln!("a process could not be started: {error}");
             ExitCode::FAILURE

@@ -124,9 +124,7 @@ impl Options {
         if let Some(case) = &self.case {
             return format!("cargo run -p keelstone-sim -- --case {}", case.display());
         }
-        let plant = self.plant.map(|p| format!(" --plant {}", p.name())).unwrap_or_default();
-        let scenario = self.scenario.of(self.seed).name();
-        format!("cargo run -p keelstone-sim -- --seed {} --scenario {scenario}{plant}", self.seed)
+        crate::Subject::Scenario(self.scenario, self.plant).replay(self.seed)
     }
 }
 

@@ -7,7 +7,7 @@ use tracing_subscriber::{filter::Targets, layer::SubscriberExt, Layer};
 
 use crate::{
     leaders::{self, Leaders},
-    operator,
+    lifecycle, operator,
     points::Points,
     scratch::Scratch,
     simulation::Shared,
@@ -47,6 +47,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let points = Points::new(plan.seed, knobs.points_percent, knobs.overtake_percent, informers_lag, shared.clone());
     let _points = points.install();
     let _bug = plan.plant.and_then(Plant::bug).map(bug::plant);
+    let _lifecycle_bug = knobs.lifecycle.and_then(|lifecycle| lifecycle.bug).map(bug::LifecycleBug::plant);
     let leaders = Leaders::default();
     let _tracing = match &trace {
         None => {
@@ -67,11 +68,14 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     };
     let mut report = Report::default();
     let ended = match plan.scenario {
+        _ if knobs.lifecycle.is_some() => lifecycle::run(&plan, &shared, &mut report),
         Scenario::Store => store::run(&plan, &shared, &mut report),
         Scenario::Operator => operator::run(&plan, &shared, &mut report),
         Scenario::Stack | Scenario::Mixed => stack::run(&plan, &shared, &leaders, &mut report),
     };
-    let ended = if plan.is_case { ended } else { ended.and_then(|()| report.check_effort()) };
+    // The effort of a life cycle is its steps, which all have to end.
+    let ended =
+        if plan.is_case || knobs.lifecycle.is_some() { ended } else { ended.and_then(|()| report.check_effort()) };
     let (points, sights) = points.counts();
     report.points = points;
     report.seen = shared.seen();
@@ -79,7 +83,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     (report.hash, report.events) = hash.value();
     if let (Some(trace), Some(path)) = (trace, &trace_path) {
         let story = ended.as_ref().err().map(|violation| format!(": {}", violation.invariant)).unwrap_or_default();
-        trace.write(path, &format!("Keelstone, {} seed {}{story}", plan.scenario.name(), plan.seed))?;
+        trace.write(path, &format!("Keelstone, {} seed {}{story}", plan.subject().scenario(plan.seed), plan.seed))?;
     }
     if let Some(folder) = history_folder {
         keelstone_checkers::export::write(&report.history, &folder)?;

@@ -24,7 +24,15 @@ pub struct Shrunk {
 /// # Errors
 /// If a process cannot be started, or its case file not be written.
 pub fn shrink(options: &Options, trials_max: u64) -> io::Result<Option<Shrunk>> {
-    let plan = Plan { is_case: true, ..Plan::of(options)? };
+    shrink_plan(Plan::of(options)?, trials_max)
+}
+
+/// As [`shrink`], for a plan.
+///
+/// # Errors
+/// As [`shrink`].
+pub fn shrink_plan(plan: Plan, trials_max: u64) -> io::Result<Option<Shrunk>> {
+    let plan = Plan { is_case: true, ..plan };
     let mut shrinker = Shrinker { plan, invariant: String::new(), story: String::new(), trials: 0, trials_max };
     match shrinker.broken(&shrinker.plan.clone())? {
         None => return Ok(None),

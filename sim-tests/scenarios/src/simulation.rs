@@ -137,11 +137,16 @@ impl Shared {
 
 /// turmoil as every scenario wants it.
 pub fn build<'a>(seed: u64) -> Sim<'a> {
+    build_with(seed, TICK, SIMULATED_TIME_MAX)
+}
+
+/// The same with steps of another length, and another end.
+pub fn build_with<'a>(seed: u64, tick: Duration, time_max: Duration) -> Sim<'a> {
     turmoil::Builder::new()
         .rng_seed(seed)
         .epoch(SystemTime::UNIX_EPOCH + Duration::from_secs(EPOCH_UNIX_S))
-        .simulation_duration(SIMULATED_TIME_MAX)
-        .tick_duration(TICK)
+        .simulation_duration(time_max)
+        .tick_duration(tick)
         .min_message_latency(LATENCY_MIN)
         .max_message_latency(LATENCY_MAX)
         .ephemeral_ports(10_000..=65_000)
@@ -198,7 +203,7 @@ pub fn drive(
     }
 }
 
-fn grant_wishes(sim: &mut Sim<'_>, nemesis: &mut Nemesis, shared: &Shared, now: Duration) {
+pub fn grant_wishes(sim: &mut Sim<'_>, nemesis: &mut Nemesis, shared: &Shared, now: Duration) {
     let wishes = std::mem::take(&mut shared.state().wishes);
     for wish in wishes {
         match wish {

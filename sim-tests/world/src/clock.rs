@@ -31,6 +31,8 @@ struct State {
     /// Gains so many microseconds in a second.
     drift_ppm: i64,
     since: Duration,
+    /// While the host's timers skip ahead, turmoil's time does too, for the rest of one step.
+    held_at: Option<Duration>,
 }
 
 impl State {
@@ -59,6 +61,17 @@ impl SimClock {
         self.state().offset_us += by_us;
     }
 
+    /// By how many microseconds the clock is ahead of simulated time.
+    pub fn offset_us(&self) -> i64 {
+        self.state().offset_us_at(elapsed())
+    }
+
+    /// Stops the clock, or lets it show the right time again.
+    #[cfg(not(madsim))]
+    pub(crate) fn hold(&self, is_held: bool) {
+        self.state().held_at = is_held.then(elapsed);
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("no panic while the clock is locked")
     }
@@ -66,7 +79,7 @@ impl SimClock {
 
 impl WallClock for SimClock {
     fn since_unix_epoch(&self) -> Duration {
-        let now = elapsed();
+        let now = self.state().held_at.unwrap_or_else(elapsed);
         let offset_us = self.state().offset_us_at(now);
         let right = Duration::from_secs(EPOCH_UNIX_S) + now;
         let offset = Duration::from_micros(offset_us.unsigned_abs());

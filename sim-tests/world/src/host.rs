@@ -7,9 +7,11 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use keelstone_env::{Env, Offload, Random};
+use keelstone_env::{Env, Net, Offload, Random, Tls};
 
-use crate::{connections::Connections, net::SimNet, tls::SimTls, SeededRandom, SimClock, SimDisk};
+use crate::{
+    connections::Connections, net::SimNet, tls::SimTls, x509_tls::X509Tls, Lan, SeededRandom, SimClock, SimDisk,
+};
 
 /// The longest seeded delay of offloaded work on a healthy host, in microseconds.
 pub const OFFLOAD_DELAY_US_MAX: u64 = 1_500;
@@ -36,6 +38,8 @@ struct Work {
     delay_us_max: AtomicU64,
     frozen: AtomicBool,
     fast_timers_ms: AtomicU64,
+    /// What the timers have yet to skip.
+    skipped_s: AtomicU64,
 }
 
 impl Host {
@@ -48,6 +52,7 @@ impl Host {
             delay_us_max: AtomicU64::new(OFFLOAD_DELAY_US_MAX),
             frozen: AtomicBool::new(false),
             fast_timers_ms: AtomicU64::new(0),
+            skipped_s: AtomicU64::new(0),
         };
         Self {
             name: name.to_owned(),
@@ -80,11 +85,28 @@ impl Host {
         self.work.fast_timers_ms.store(gain_ms, Relaxed);
     }
 
+    /// Time passes in which the host does nothing: its wall clock moves at once, and its timers soon after. It takes
+    /// [`Host::keep_time`] to run.
+    pub fn skip(&self, seconds: u32) {
+        self.clock.jump(i64::from(seconds) * 1_000_000);
+        self.work.skipped_s.fetch_add(seconds.into(), Relaxed);
+    }
+
     /// Runs for ever on the host and moves its timers ahead while they are fast. `tick` is the simulation's
     /// step: an advance gains only what goes beyond it.
     pub async fn keep_time(&self, tick: Duration) {
+        // A new process has no timers that have missed anything.
+        self.work.skipped_s.store(0, Relaxed);
+        self.clock.hold(false);
         loop {
             tokio::time::sleep(FAST_TIMERS_INTERVAL).await;
+            let skipped_s = self.work.skipped_s.swap(0, Relaxed);
+            if skipped_s > 0 {
+                self.clock.hold(true);
+                tokio::time::advance(Duration::from_secs(skipped_s)).await;
+                tokio::time::sleep(2 * tick).await;
+                self.clock.hold(false);
+            }
             let gain_ms = self.work.fast_timers_ms.load(Relaxed);
             if gain_ms > 0 {
                 tokio::time::advance(tick + Duration::from_millis(gain_ms)).await;
@@ -94,12 +116,23 @@ impl Host {
 
     /// The world as a process on this host sees it.
     pub fn env(&self) -> Env {
+        self.env_with(Arc::new(SimNet(self.connections.clone())), Arc::new(SimTls))
+    }
+
+    /// The same on `lan`, with real certificates. The simulation runs the process on `runs_on`: this host, or another
+    /// one for a second process, which can then end alone.
+    pub fn env_on(&self, lan: &Lan, runs_on: &Self) -> Env {
+        let net = lan.net(&self.name, &runs_on.name, SimNet(runs_on.connections.clone()));
+        self.env_with(Arc::new(net), Arc::new(X509Tls(self.clock.clone())))
+    }
+
+    fn env_with(&self, net: Arc<dyn Net>, tls: Arc<dyn Tls>) -> Env {
         Env::from_parts(
             Arc::new(self.clock.clone()),
             Arc::new(Shared(self.random.clone())),
-            Arc::new(SimNet(self.connections.clone())),
+            net,
             Arc::new(self.disk.clone()),
-            Arc::new(SimTls),
+            tls,
             Arc::new(SimOffload { random: self.random.clone(), work: self.work.clone() }),
         )
     }

@@ -23,18 +23,24 @@ mod event_hash;
 #[cfg(not(madsim))]
 mod host;
 #[cfg(not(madsim))]
+mod lan;
+#[cfg(not(madsim))]
 mod net;
 mod random;
 mod tls;
+#[cfg(not(madsim))]
+mod x509_tls;
 
 pub use clock::{SimClock, EPOCH_UNIX_S};
 #[cfg(not(madsim))]
 pub use connections::Connections;
 #[cfg(not(madsim))]
 pub use determinism::Determinism;
-pub use disk::{Damage, DiskFaults, FolderCopy, PowerCut, SimDisk, Strikes};
+pub use disk::{Damage, DiskFaults, DiskImage, FolderCopy, PowerCut, SimDisk, Strikes};
 pub use event_hash::EventHash;
 #[cfg(not(madsim))]
 pub use host::{Host, OFFLOAD_DELAY_US_MAX};
+#[cfg(not(madsim))]
+pub use lan::{Lan, Presence};
 pub use random::SeededRandom;
 pub use tls::{simulated_certificate, SimTls};

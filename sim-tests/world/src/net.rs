@@ -7,7 +7,7 @@ use turmoil::net::{TcpListener, TcpStream};
 use crate::connections::Connections;
 
 /// The round trip of a connection that is refused.
-const REFUSAL_TIME: Duration = Duration::from_millis(2);
+pub(crate) const REFUSAL_TIME: Duration = Duration::from_millis(2);
 
 /// turmoil's TCP. Hosts are reached by name; binding takes the port and listens on the host's address.
 pub struct SimNet(pub Connections);

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 
 use async_trait::async_trait;
 use keelstone_env::{BoxedIo, ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream};
-use serde::{Deserialize, Serialize};
+use serde::{de::DeserializeOwned, Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const HELLO_BYTES_MAX: u32 = 64 << 10;
@@ -48,7 +48,7 @@ struct Acceptor(ServerTls);
 #[async_trait]
 impl TlsAcceptor for Acceptor {
     async fn accept(&self, mut io: BoxedIo) -> io::Result<TlsStream> {
-        let hello = receive(&mut io).await?;
+        let hello: Hello = receive(&mut io).await?;
         let alpn = self.0.alpn.iter().find(|p| hello.alpn.contains(p)).cloned();
         let subject = subject_of(&self.0.certificate)?;
         send(&mut io, &Hello { subject: Some(subject), alpn: alpn.iter().cloned().collect() }).await?;
@@ -67,7 +67,7 @@ impl TlsConnector for Connector {
     async fn connect(&self, mut io: BoxedIo, _server_name: &str) -> io::Result<TlsStream> {
         let subject = self.0.identity.as_ref().map(|(certificate, _)| subject_of(certificate)).transpose()?;
         send(&mut io, &Hello { subject, alpn: self.0.alpn.clone() }).await?;
-        let answer = receive(&mut io).await?;
+        let answer: Hello = receive(&mut io).await?;
         Ok(TlsStream { io, peer: answer.subject.map(identity), alpn: answer.alpn.into_iter().next() })
     }
 }
@@ -82,14 +82,14 @@ fn subject_of(certificate: &str) -> io::Result<Subject> {
     })
 }
 
-async fn send(io: &mut BoxedIo, hello: &Hello) -> io::Result<()> {
+pub(crate) async fn send(io: &mut BoxedIo, hello: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_vec(hello)?;
     io.write_u32(text.len() as u32).await?;
     io.write_all(&text).await?;
     io.flush().await
 }
 
-async fn receive(io: &mut BoxedIo) -> io::Result<Hello> {
+pub(crate) async fn receive<T: DeserializeOwned>(io: &mut BoxedIo) -> io::Result<T> {
     let length = io.read_u32().await?;
     if length > HELLO_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "the other side does not speak simulated TLS"));

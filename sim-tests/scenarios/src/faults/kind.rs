@@ -79,6 +79,25 @@ kinds! {
         NeedlessRecover "needless_recover",
         NeedlessRestore "needless_restore",
     }
+    /// Of the operator and the machines, in the scenarios of the life cycle.
+    Step {
+        Found "found",
+        Join "join",
+        Leave "leave",
+        RotateCertificates "rotate_certificates",
+        RotateKey "rotate_key",
+        ChangeNames "change_names",
+        RestoreDirectory "restore_directory",
+        RestoreBucket "restore_bucket",
+        RestoreAgain "restore_again",
+        ChangeAddress "change_address",
+        CloneDisk "clone_disk",
+        RollBack "roll_back",
+        WrongClock "wrong_clock",
+        WrongSetting "wrong_setting",
+        NoWrites "no_writes",
+        Months "months",
+    }
 }
 
 impl Kind {
@@ -92,9 +111,9 @@ impl Kind {
         self.lasts() || matches!(self, Self::Membership(_))
     }
 
-    /// Seeds draw it for their schedules; else it is only planted, or a scenario asks for it.
+    /// Mixed seeds draw it for their schedules; else it is only planted, or a scenario asks for it.
     pub fn is_drawn(self) -> bool {
-        !matches!(self, Self::Process(Process::LyingSync) | Self::Network(Network::Refuse))
+        !matches!(self, Self::Process(Process::LyingSync) | Self::Network(Network::Refuse) | Self::Step(_))
     }
 }
 

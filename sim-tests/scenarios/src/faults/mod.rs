@@ -25,6 +25,7 @@
 //!
 //! - membership ([`membership`], in some seeds): `replace_member`, `lose_disk`, `release`.
 //! - the acts of an operator ([`acts`], in the scenario `operator` alone, which carries them out).
+//! - the steps of a life cycle (in the scenarios `lifecycle` and `years` alone, which carry them out).
 //!
 //! When the load has ended and all is healed, a quorum alone is left whole for a while in many seeds, and has to serve
 //! ([`quorum`]).
@@ -52,9 +53,9 @@ use std::{
 
 pub use acts::draw as draw_with_acts;
 pub use disk::is_named as names_disk;
-pub use kind::{Act, Clock, Fault, Kind, Network, Process};
+pub use kind::{Act, Clock, Fault, Kind, Network, Process, Step};
 pub use quorum::Others;
-pub use schedule::{draw, Hosts};
+pub use schedule::{draw, lanes, Hosts};
 
 use keelstone_world::{Host, SeededRandom};
 use turmoil::Sim;
@@ -271,7 +272,7 @@ impl Nemesis {
             Kind::Disk(kind) => disk::inject(self, now, kind, fault),
             Kind::Clock(kind) => clock::inject(self, now, kind, fault),
             Kind::Membership(kind) => membership::inject(self, sim, now, kind, fault),
-            Kind::Act(_) => Effect::Nothing,
+            Kind::Act(_) | Kind::Step(_) => Effect::Nothing,
         };
         tracing::info!(at = ?now, %fault, "fault begins");
         match effect {

@@ -137,7 +137,7 @@ impl Draw<'_> {
             Kind::Process(Process::Freeze) => hosts.push(self.pick(&self.hosts.masters).clone()),
             Kind::Process(Process::MoveLeader) => (amount, for_ms) = (self.between(1, 8) as i64, 0),
             // These are drawn elsewhere.
-            Kind::Process(Process::Gone | Process::LyingSync) | Kind::Membership(_) | Kind::Act(_) => {
+            Kind::Process(Process::Gone | Process::LyingSync) | Kind::Membership(_) | Kind::Act(_) | Kind::Step(_) => {
                 hosts.clone_from(&self.hosts.masters)
             }
             Kind::Disk(Disk::Slow) => {

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use keelstone_env::Random;
+use keelstone_env::{bug::LifecycleBug, Random};
 use keelstone_raft::Limits;
 use keelstone_world::SeededRandom;
 
@@ -77,6 +77,18 @@ pub struct Knobs {
     pub lone_founder: u64,
     /// 1: after the faults the master of the acting scheduler goes away for a while.
     pub master_loss: u64,
+    /// Masters with which a cluster of the life cycle begins.
+    pub masters: u64,
+    /// 1: that cluster has a virtual IP.
+    pub virtual_ip: u64,
+    /// Set for the scenarios of the life cycle. The lines `scenario` and `plant` of a case decide it.
+    pub lifecycle: Option<Lifecycle>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lifecycle {
+    pub years: bool,
+    pub bug: Option<LifecycleBug>,
 }
 
 impl Knobs {
@@ -113,6 +125,9 @@ impl Knobs {
             as_masters: one_of(&[0, 1]),
             lone_founder: one_of(&[0, 0, 1]),
             master_loss: one_of(&[0, 0, 1]),
+            masters: one_of(&[1, USUAL_MEMBERS]),
+            virtual_ip: one_of(&[0, 1]),
+            lifecycle: None,
         }
     }
 
@@ -149,6 +164,9 @@ impl Knobs {
             as_masters: 0,
             lone_founder: 0,
             master_loss: 0,
+            masters: 1,
+            virtual_ip: 0,
+            lifecycle: None,
         }
     }
 
@@ -161,7 +179,7 @@ impl Knobs {
         }
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 30] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 32] {
         [
             ("flush_bytes", &mut self.flush_bytes),
             ("flush_ms", &mut self.flush_ms),
@@ -193,6 +211,8 @@ impl Knobs {
             ("as_masters", &mut self.as_masters),
             ("lone_founder", &mut self.lone_founder),
             ("master_loss", &mut self.master_loss),
+            ("masters", &mut self.masters),
+            ("virtual_ip", &mut self.virtual_ip),
         ]
     }
 

@@ -19,14 +19,14 @@ mod needs;
 
 use std::{fmt, io};
 
-pub use knobs::Knobs;
+pub use knobs::{Knobs, Lifecycle};
 
 use keelstone_world::SeededRandom;
 
 use crate::{
     constants::*,
     faults::{self, Clock, Fault, Kind, Process},
-    operator, stack, store, Options, Plant, Scenario,
+    operator, stack, store, Options, Plant, Scenario, Subject,
 };
 
 /// How often clients compact what members want to keep.
@@ -35,7 +35,7 @@ const RETAINED_COMPACT_MS: u64 = 250;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub seed: u64,
-    /// Never [`Scenario::Mixed`].
+    /// Never [`Scenario::Mixed`]. A plan of the life cycle has [`Scenario::Operator`]: see [`Plan::subject`].
     pub scenario: Scenario,
     pub plant: Option<Plant>,
     /// Client operations that the run does at least.
@@ -129,14 +129,10 @@ impl Plan {
             found.ok_or_else(|| format!("the line `{name} ...` is missing"))
         };
         let seed = value_of("seed")?.parse().map_err(|_| "the seed is not a number".to_owned())?;
-        let scenario = match value_of("scenario")? {
-            "store" => Scenario::Store,
-            "stack" => Scenario::Stack,
-            "operator" => Scenario::Operator,
-            other => return Err(format!("there is no scenario {other:?}")),
+        let mut plan = match value_of("scenario")? {
+            "mixed" => return Err("a case names one scenario".to_owned()),
+            scenario => Subject::parse(scenario, value_of("plant").ok())?.plan(seed),
         };
-        let plant = value_of("plant").ok().map(Plant::parse).transpose()?;
-        let mut plan = Self::draw(&Options { plant, ..Options::new(seed, scenario) });
         plan.is_case = true;
         if lines().any(|line| line.starts_with("fault ") || line == "faults none") {
             plan.faults.clear();
@@ -145,6 +141,15 @@ impl Plan {
             plan.take(line).ok_or_else(|| format!("the line {line:?} cannot be read"))?;
         }
         Ok(plan)
+    }
+
+    /// The scenario and its planted defect.
+    pub fn subject(&self) -> Subject {
+        match self.knobs.lifecycle {
+            None => Subject::Scenario(self.scenario, self.plant),
+            Some(Lifecycle { years: false, bug }) => Subject::Lifecycle(bug),
+            Some(Lifecycle { years: true, bug }) => Subject::Years(bug),
+        }
     }
 
     fn take(&mut self, line: &str) -> Option<()> {
@@ -184,9 +189,9 @@ fn plant_lost_write(faults: &mut Vec<Fault>, hosts: &faults::Hosts) {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "seed {}\nscenario {}", self.seed, self.scenario.name())?;
-        if let Some(plant) = self.plant {
-            writeln!(f, "plant {}", plant.name())?;
+        writeln!(f, "seed {}\nscenario {}", self.seed, self.subject().scenario(self.seed))?;
+        if let Some(plant) = self.subject().plant() {
+            writeln!(f, "plant {plant}")?;
         }
         writeln!(f, "operations {}\nload_ms {}", self.operations_min, self.load_ms_min)?;
         writeln!(f, "workloads {}", self.workloads.join(" "))?;
@@ -208,6 +213,10 @@ mod tests {
             for plant in [None, Some(Plant::LostWrite)] {
                 let options = Options { plant, ..Options::new(seed, Scenario::Mixed) };
                 let plan = Plan { is_case: true, ..Plan::draw(&options) };
+                assert_eq!(Plan::parse(&plan.to_string()).unwrap(), plan);
+            }
+            for (scenario, plant) in [("lifecycle", Some("fixed-epoch")), ("years", None)] {
+                let plan = Plan { is_case: true, ..Subject::parse(scenario, plant).unwrap().plan(seed) };
                 assert_eq!(Plan::parse(&plan.to_string()).unwrap(), plan);
             }
         }

@@ -47,7 +47,7 @@ use crate::{
 use node_services::NodeServices;
 use worker::Worker;
 use workloads::{configs, odd, sets};
-pub use workloads::{ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS};
+pub use workloads::{configs::judge, ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS};
 
 const CLIENT: &str = "client";
 const MASTERS: usize = 3;

@@ -1,7 +1,10 @@
 //! What an operator does to folders while no process uses them: `cp -r` and `rm -r`, each followed by a sync. The faults of
 //! the disk do not strike these.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use super::{moved, Change, Inode, SimDisk};
 
@@ -13,7 +16,39 @@ pub struct FolderCopy {
     files: Vec<(PathBuf, Vec<u8>)>,
 }
 
+/// A snapshot of a whole disk, as of a virtual machine: what was durable, with its birth times.
+#[derive(Clone)]
+pub struct DiskImage {
+    folders: BTreeMap<PathBuf, u64>,
+    names: BTreeMap<PathBuf, u64>,
+    inodes: BTreeMap<u64, Inode>,
+}
+
 impl SimDisk {
+    pub fn image(&self) -> DiskImage {
+        let state = self.state();
+        let durable = |id: &u64| {
+            let inode = state.inodes.get(id)?;
+            Some((*id, Inode { current: inode.durable.clone(), pending: Vec::new(), ..inode.clone() }))
+        };
+        let inodes = state.durable_names.values().filter_map(durable).collect();
+        DiskImage { folders: state.folders.clone(), names: state.durable_names.clone(), inodes }
+    }
+
+    /// Rolls the disk back to an image of its own, or makes it a clone of another disk.
+    pub fn put_image(&self, image: &DiskImage) {
+        self.replace();
+        let (mut state, DiskImage { folders, names, inodes }) = (self.state(), image.clone());
+        (state.folders, state.durable_names, state.names, state.inodes) = (folders, names.clone(), names, inodes);
+    }
+
+    /// The path and length of each file below `root`.
+    pub fn sizes(&self, root: &Path) -> Vec<(PathBuf, usize)> {
+        let state = self.state();
+        let files = state.names.iter().filter(|(path, _)| path.starts_with(root));
+        files.filter_map(|(path, id)| Some((path.clone(), state.inodes.get(id)?.current.len()))).collect()
+    }
+
     pub fn copy_folder(&self, root: &Path) -> FolderCopy {
         let state = self.state();
         let files = state.names.iter().filter(|(path, _)| path.starts_with(root));
@@ -54,6 +89,19 @@ mod tests {
     use keelstone_env::Disk;
 
     use super::*;
+
+    #[test]
+    fn an_image_has_what_was_durable_with_its_birth_times() {
+        let (disk, [kept, unsynced]) = (SimDisk::new(1, "h"), ["/kept", "/unsynced"].map(Path::new));
+        disk.write_atomically(kept, b"old").unwrap();
+        disk.open(unsynced, keelstone_env::OpenMode::CreateNew).unwrap();
+        let (image, born) = (disk.image(), disk.birth_time_ns(kept));
+        disk.write_atomically(kept, b"newer").unwrap();
+        for disk in [&disk, &SimDisk::new(1, "clone")] {
+            disk.put_image(&image);
+            assert_eq!((disk.sizes(Path::new("/")), disk.birth_time_ns(kept)), (vec![(kept.to_owned(), 3)], born));
+        }
+    }
 
     #[test]
     fn a_copy_has_the_content_and_another_birth_time_which_a_rename_and_a_crash_keep() {

@@ -19,7 +19,7 @@ use crate::SeededRandom;
 mod copy;
 mod faults;
 
-pub use copy::FolderCopy;
+pub use copy::{DiskImage, FolderCopy};
 pub use faults::{Damage, DiskFaults, PowerCut, Strikes};
 
 #[derive(Clone)]
@@ -49,7 +49,7 @@ struct State {
     lock_next: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Inode {
     current: Vec<u8>,
     durable: Vec<u8>,
@@ -259,6 +259,13 @@ impl State {
             self.move_folders(&to, &from);
         }
         self.names = self.durable_names.clone();
+        // A file whose removal is undone brings its folder back.
+        let folders: BTreeSet<PathBuf> = self.names.keys().map(|path| folder_of(path)).collect();
+        for folder in folders {
+            if !self.folders.contains_key(&folder) {
+                self.create_folder(&folder);
+            }
+        }
         for inode in self.inodes.values_mut() {
             inode.lose_unsynced(&self.random);
         }
@@ -281,8 +288,11 @@ impl State {
 
     /// A file or folder gets another name. The names in it are durable from then on, as after a sync.
     fn rename(&mut self, from: &Path, to: &Path) {
-        let inside: Vec<_> = self.folders.keys().filter(|folder| folder.starts_with(from)).cloned().collect();
-        inside.iter().for_each(|folder| self.sync_names(folder));
+        // So is the removal of what had the new name. A move to another folder is one change, made durable with that folder.
+        let left = (from.parent() != to.parent()).then(|| folder_of(from));
+        let changed = self.pending_names.iter().map(|change| change.folder.clone());
+        let inside = changed.filter(|folder| folder.starts_with(from) || folder.starts_with(to));
+        inside.chain(left).collect::<BTreeSet<_>>().iter().for_each(|folder| self.sync_names(folder));
         let files = self.names.iter().filter(|(path, _)| path.starts_with(from));
         let names = files.flat_map(|(path, id)| [(path.clone(), None), (moved(path, from, to), Some(*id))]).collect();
         self.move_folders(from, to);
@@ -382,8 +392,8 @@ impl Disk for SimDisk {
         if !state.names.contains_key(from) && !state.folders.contains_key(from) {
             return Err(ErrorKind::NotFound.into());
         }
-        if from.parent() != to.parent() {
-            return Err(io::Error::new(ErrorKind::Unsupported, "the simulated disk renames within one folder"));
+        if !state.folders.contains_key(&folder_of(to)) {
+            return Err(ErrorKind::NotFound.into());
         }
         state.access()?;
         state.boundary(|state| {
