@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_apiserver::Encryption;
-use keelstone_env::Random;
+use keelstone_env::{bug::LifecycleBug, Random};
 use serde_json::Value;
 
 use crate::{record::Record, Error};
@@ -61,6 +61,10 @@ impl Record {
     /// Notes the file with which a master has started. Returns whether it has become the current one. It does not if it is
     /// outdated: if it lacks a key that the cluster writes with, or writes with a key that the cluster has given up.
     pub(crate) fn note_encryption(&mut self, file: &str) -> bool {
+        if LifecycleBug::ForgottenKey.is_planted() {
+            file.clone_into(&mut self.encryption);
+            return true;
+        }
         let (own, current) = (Secrets::of(file), Secrets::of(&self.encryption));
         let earlier: BTreeSet<String> = self.earlier_encryption.iter().flat_map(|text| Secrets::of(text).all).collect();
         let is_given_up = |secret: &String| earlier.contains(secret) && !current.all.contains(secret);
@@ -75,6 +79,8 @@ impl Record {
         while self.earlier_encryption.iter().map(String::len).sum::<usize>() > EARLIER_BYTES_MAX {
             self.earlier_encryption.remove(0);
         }
+        // An administrator may have turned it on by a flag, in a cluster that began without.
+        self.settings.plan.encrypted |= is_current;
         is_current
     }
 
@@ -84,6 +90,7 @@ impl Record {
             let merged = Encryption::merge(&self.encryption, other);
             self.encryption = merged.map_err(|why| Error::Refused(format!("the EncryptionConfiguration: {why}")))?;
         }
+        self.settings.plan.encrypted |= !self.encryption.is_empty();
         Ok(())
     }
 }

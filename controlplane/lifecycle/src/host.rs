@@ -36,6 +36,12 @@ pub trait Host: Sync {
     /// Stops the role's services, if they are installed. They stay stopped after a reboot.
     fn stop(&self, role: Role) -> Result<(), Error>;
 
+    /// As [`Self::start`], but also if the services run.
+    fn restart(&self, role: Role) -> Result<(), Error> {
+        self.stop(role)?;
+        self.start(role)
+    }
+
     /// The role's running process. Each start has another number.
     fn process(&self, role: Role) -> Option<u32>;
 

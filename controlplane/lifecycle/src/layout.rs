@@ -25,6 +25,8 @@ pub const REPLACED_DIR: &str = "/var/lib/keelstone/replaced";
 pub const ADMIN_KUBECONFIG: &str = "admin.kubeconfig";
 /// A master's EncryptionConfiguration, among its keys.
 pub const ENCRYPTION: &str = "encryption.yaml";
+/// The CAs of an imported cluster's kubelets, among a master's keys, if they have their own. No machine's name has a dot.
+pub const KUBELET_CA: &str = "kubelets.ca.crt";
 /// The key that seals the record, among a master's keys.
 pub const RECOVERY_KEY: &str = "recovery.key";
 

@@ -3,7 +3,8 @@
 //!
 //! One [`record`] in the store says which machines belong to the cluster and which keys it has; its rules are pure. A task on
 //! each [`master`] and [`worker`] keeps the machine's files as the record wants them, and all other parts follow these files.
-//! Workers and new machines ask the masters' join service. The [`operations`] are what an administrator's commands do.
+//! Workers and new machines ask the masters' join service. The [`operations`] are what an administrator's commands do. A
+//! cluster can also be prepared [`offline`].
 //!
 //! Everything runs on [`keelstone_env::Env`], and reaches the rest of a machine through [`Host`], so the simulator runs the
 //! same code as the commands.
@@ -16,6 +17,7 @@ pub mod kubeadm;
 pub mod kubeconfig;
 pub mod layout;
 pub mod master;
+pub mod offline;
 pub mod operations;
 pub mod pki;
 pub mod plan;

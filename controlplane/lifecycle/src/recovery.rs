@@ -41,7 +41,8 @@ pub(crate) async fn record_for(
 
 /// Fails unless a master with this EncryptionConfiguration can decrypt every object.
 pub(crate) async fn check_readable(contents: &Contents, encryption: &str) -> Result<(), Error> {
-    let encryption = Encryption::parse(encryption).map_err(Error::Refused)?;
+    let encryption = (!encryption.is_empty()).then(|| Encryption::parse(encryption));
+    let encryption = encryption.transpose().map_err(Error::Refused)?.unwrap_or_default();
     let (mut after, mut named, mut count) = (None, Vec::new(), 0_u64);
     loop {
         let page = contents.page(b"/", after.as_deref()).await.map_err(Error::of)?;

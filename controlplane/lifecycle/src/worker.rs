@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use keelstone_env::Env;
+use keelstone_env::{bug::LifecycleBug, Env};
 use tokio::time::sleep;
 
 use crate::{
@@ -76,7 +76,7 @@ impl WorkerKeys {
 
     /// Reports `step`. The call that reports the step to a new CA also replaces the secret, so no rotation ends before that.
     async fn round(&mut self, host: &str, view: &View, step: u64) -> Result<View, Error> {
-        if self.who.secret_signer.as_ref() != Some(&view.signer) {
+        if self.who.secret_signer.as_ref() != Some(&view.signer) && !LifecycleBug::LastingSecret.is_planted() {
             let new = || self.who.secret_signer.is_some().then(|| new_secret(self.pki.env().random()));
             let next_secret = self.who.next_secret.clone().or_else(new);
             self.save(Identity { next_secret, secret_signer: Some(view.signer.clone()), ..self.who.clone() })?;
@@ -142,7 +142,14 @@ impl WorkerKeys {
         Ok(first)
     }
 
-    fn read_view(&self) -> Result<View, Error> {
+    /// Writes what a master would give: the view, and each certificate with its key.
+    pub(crate) fn write_all(&self, view: &View, certificates: &BTreeMap<String, String>) -> Result<(), Error> {
+        self.write_view(view)?;
+        certificates.iter().try_for_each(|(file, text)| self.pki.write(&pem(file), text))?;
+        self.write_kubeconfigs(view)
+    }
+
+    pub(crate) fn read_view(&self) -> Result<View, Error> {
         let parsed = serde_json::from_str(&self.pki.read(VIEW)?);
         parsed.map_err(|error| Error::Refused(format!("{}: {error}", self.pki.path(VIEW).display())))
     }

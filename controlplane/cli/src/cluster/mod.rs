@@ -17,7 +17,7 @@ use clap::Args;
 use keelstone_env::Env;
 use keelstone_lifecycle::{master::MasterKeys, operations::Wanted};
 
-use self::systemd::Systemd;
+pub use self::systemd::Systemd;
 use crate::{failure::Failure, host, preflight};
 
 /// The flags of every command that installs a machine.

@@ -1,6 +1,7 @@
 //! This machine, as the cluster's life cycle sees it: its units, its addresses and its checks.
 
 use std::{
+    collections::BTreeMap,
     fs,
     net::{IpAddr, SocketAddr, UdpSocket},
     os::unix::fs::PermissionsExt,
@@ -17,9 +18,7 @@ use crate::{
     commands::{read, store::open_engine},
     config,
     failure::Failure,
-    host::{
-        self, service::Service, AGENT_UNIT, BACKUP_DIR, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK, SERVER_UNIT,
-    },
+    host::{self, service::Service, INGRESS_UNIT, PODS_UNIT, POD_BRIDGE, POD_NETWORK},
     machines::files,
     preflight, skew,
 };
@@ -32,6 +31,8 @@ pub struct Systemd {
     pub images: Option<PathBuf>,
     /// Another machine of the cluster.
     pub peer: Option<SocketAddr>,
+    /// Units and a pod network by their names, which take the place of those that the settings give.
+    pub edited: BTreeMap<&'static str, String>,
     /// Where containerd looks for the pods' network, once the checks have found it.
     cni_dir: OnceLock<PathBuf>,
     /// The agent's flags, once it is installed.
@@ -40,8 +41,8 @@ pub struct Systemd {
 
 impl Default for Systemd {
     fn default() -> Self {
-        let (cni_dir, agent) = Default::default();
-        Self { env: Env::os(), ignore: Vec::new(), images: None, peer: None, cni_dir, agent }
+        let (edited, cni_dir, agent) = Default::default();
+        Self { env: Env::os(), ignore: Vec::new(), images: None, peer: None, edited, cni_dir, agent }
     }
 }
 
@@ -88,7 +89,8 @@ impl Host for Systemd {
     }
 
     async fn check(&self, settings: &Settings, who: &Identity, ca: Option<&str>) -> Result<(), Error> {
-        let services = units(settings, who)?.iter().map(|(_, text)| service(text)).collect::<Result<Vec<_>, _>>()?;
+        let units = self.files(settings, who)?.into_iter().filter(|(name, _)| ![PODS_UNIT, POD_NETWORK].contains(name));
+        let services = units.map(|(_, text)| service(&text)).collect::<Result<Vec<_>, _>>()?;
         if let Some(ca) = ca.filter(|_| !services[0].has("ignore-version-skew")) {
             check_skew(settings, who, ca, self.ignore.contains(&preflight::Check::Versions)).await?;
         }
@@ -105,13 +107,15 @@ impl Host for Systemd {
     }
 
     fn install(&self, settings: &Settings, who: &Identity) -> Result<(), Error> {
-        let mut units = units(settings, who)?;
-        if who.role == Role::Worker {
+        let mut units = self.files(settings, who)?;
+        if let Some((_, network)) = units.pop_if(|(name, _)| *name == POD_NETWORK) {
             let agent = service(&units[0].1)?;
             self.agent.get_or_init(|| agent);
-            units.push((PODS_UNIT, files::PODS.to_owned()));
             let range = settings.plan.worker(&who.machine.name).map_err(Error::Refused)?.pod_cidr;
-            self.cni_dir.get().map_or(Ok(()), |dir| write_pod_network(&dir.join(POD_NETWORK), range))?;
+            self.cni_dir.get().map_or(Ok(()), |dir| write_pod_network(&dir.join(POD_NETWORK), range, &network))?;
+            if settings.plan.ingress && !settings.plan.serves_ingresses(&who.machine.name) {
+                remove_ingress()?;
+            }
         }
         for (name, text) in units {
             let path = Path::new(host::UNIT_DIR).join(name);
@@ -131,6 +135,12 @@ impl Host for Systemd {
             }
         }
         Ok(())
+    }
+
+    /// Unlike a stop, it keeps the sockets that systemd holds for the agent.
+    fn restart(&self, role: Role) -> Result<(), Error> {
+        installed_units(role)
+            .try_for_each(|unit| systemctl(&["enable", unit]).and_then(|()| systemctl(&["restart", unit])))
     }
 
     fn stop(&self, role: Role) -> Result<(), Error> {
@@ -157,21 +167,20 @@ impl Host for Systemd {
     }
 }
 
-/// The units of a machine's role with their names; the role's own is the first.
-fn units(settings: &Settings, who: &Identity) -> Result<Vec<(&'static str, String)>, Error> {
-    let (plan, config) = (&settings.plan, ("--config", config::DEFAULT_PATH.to_owned()));
-    if who.role == Role::Master {
-        let mut more = vec![("--backup-dir", BACKUP_DIR.to_owned())];
-        more.extend(settings.virtual_ip.map(|address| ("--virtual-ip", address.to_string())));
-        more.push(config);
-        return Ok(vec![(SERVER_UNIT, files::server_unit(plan, &who.machine, &more))]);
+impl Systemd {
+    fn files(&self, settings: &Settings, who: &Identity) -> Result<Vec<(&'static str, String)>, Error> {
+        let files = files::of_machine(settings, &who.machine, who.role).map_err(Error::Refused)?;
+        Ok(files.into_iter().map(|(name, text)| (name, self.edited.get(name).cloned().unwrap_or(text))).collect())
     }
-    let worker = plan.worker(&who.machine.name).map_err(Error::Refused)?;
-    let mut units = vec![(AGENT_UNIT, files::agent_unit(plan, worker, std::slice::from_ref(&config)))];
-    if plan.serves_ingresses(&who.machine.name) {
-        units.push((INGRESS_UNIT, files::ingress_unit(&who.machine, &[config])));
+}
+
+/// For a worker that no longer serves Ingresses.
+fn remove_ingress() -> Result<(), Error> {
+    let files = [Path::new(host::UNIT_DIR).join(INGRESS_UNIT), Path::new(host::CONFIG_DIR).join("ingress.kubeconfig")];
+    if files[0].is_file() {
+        systemctl(&["disable", "--now", INGRESS_UNIT])?;
     }
-    Ok(units)
+    files.iter().map(fs::remove_file).try_for_each(host::unless_missing).map_err(Error::of)
 }
 
 fn installed_units(role: Role) -> impl Iterator<Item = &'static str> {
@@ -187,12 +196,12 @@ fn systemctl(arguments: &[&str]) -> Result<(), Error> {
     host::systemctl(arguments).map(drop).map_err(Error::of)
 }
 
-fn write_pod_network(file: &Path, range: ipnet::IpNet) -> Result<(), Error> {
+fn write_pod_network(file: &Path, range: ipnet::IpNet, text: &str) -> Result<(), Error> {
     if fs::read_to_string(file).is_ok_and(|known| !known.contains(&format!("\"{range}\""))) {
         // The CNI plug-in refuses a bridge that has the address of an earlier range. There may be none.
         let _ = keelstone_programs::ip(&["link", "delete", POD_BRIDGE]);
     }
-    Ok(preflight::put(file, &files::pod_network(range))?)
+    Ok(preflight::put(file, text)?)
 }
 
 /// The preflight checks cannot ask the masters yet, and the unit would refuse only after the machine is admitted.

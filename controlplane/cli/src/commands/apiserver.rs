@@ -1,9 +1,9 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use keelstone_apiserver::{ApiServer, ApiServerConfig, RunningApiServer};
+use keelstone_apiserver::{ApiServer, ApiServerConfig, KubeletTrust, RunningApiServer};
 use keelstone_env::{ClientTls, Env, TlsFiles};
-use keelstone_lifecycle::pki::Pki;
+use keelstone_lifecycle::{pki::Pki, Error};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
 use super::{
@@ -26,9 +26,35 @@ pub struct ApiserverArguments {
     listen: String,
     #[command(flatten)]
     common: CommonArguments,
+    #[command(flatten)]
+    kubelets: KubeletArguments,
     /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
+}
+
+/// How the API server verifies the nodes that it calls for logs, exec and port-forward.
+#[derive(Args)]
+pub struct KubeletArguments {
+    /// The CAs that verify the serving certificates of kubelets and agents [default: ca.crt in --pki-dir].
+    #[arg(long, value_name = "FILE")]
+    kubelet_certificate_authority: Option<PathBuf>,
+    /// Does not verify kubelets unless --kubelet-certificate-authority is given, as kube-apiserver does. For kubelets that
+    /// sign their own serving certificates.
+    #[arg(long)]
+    kubelet_insecure_tls: bool,
+}
+
+impl KubeletArguments {
+    pub fn apply(&self, server: &RunningApiServer) -> Result<(), Failure> {
+        let trust = match (&self.kubelet_certificate_authority, self.kubelet_insecure_tls) {
+            (Some(file), _) => KubeletTrust::CaFile(file.clone()),
+            (None, true) => KubeletTrust::Unverified,
+            (None, false) => return Ok(()),
+        };
+        let unusable = |error| Failure::Usage(format!("--kubelet-certificate-authority: {}", Error::of(error)));
+        server.verify_kubelets(trust).map_err(unusable)
+    }
 }
 
 /// The flags that the API server also has under the name `kube-apiserver`.
@@ -75,6 +101,7 @@ pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>)
     pki.secure(&mut config)?;
     config.perturbation = perturbation(arguments.perturbation.as_deref())?;
     let server = arguments.common.start(config, &pki).await?;
+    arguments.kubelets.apply(&server)?;
     server.show_flags(flags);
     asked_to_stop().await?;
     server.shutdown().await;

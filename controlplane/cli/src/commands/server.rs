@@ -9,12 +9,13 @@ use keelstone_env::Env;
 use keelstone_lifecycle::{master::MasterKeys, pki::Pki, recovery::Trial, Role};
 use keelstone_local as up;
 use keelstone_master::{Election, Master, MasterConfig, MasterError};
-use keelstone_status::Installation;
 use keelstone_store_server::{flags::election_timing, StoreConfig, StoreServer, Timing};
 
 use super::{
     access::AccessArguments,
-    admission, asked_to_stop,
+    admission,
+    apiserver::KubeletArguments,
+    asked_to_stop,
     audit::AuditArguments,
     duration, encryption,
     leading::scheduler_config,
@@ -49,6 +50,10 @@ pub struct ServerArguments {
     /// The API server's listen address, as host:port.
     #[arg(long, default_value = "127.0.0.1:6443")]
     listen: String,
+    /// Listens on this address in place of the host of --listen, which clients are still told: 0.0.0.0 or :: for all of the
+    /// machine's addresses, such as one that kube-vip adds.
+    #[arg(long, value_name = "ADDRESS")]
+    bind_address: Option<std::net::IpAddr>,
     /// The address at which clients reach this API server [default: that of --listen].
     #[arg(long)]
     advertise_address: Option<String>,
@@ -125,6 +130,8 @@ pub struct ServerArguments {
     access: AccessArguments,
     #[command(flatten)]
     tokens: TokenArguments,
+    #[command(flatten)]
+    kubelets: KubeletArguments,
     /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
@@ -168,15 +175,20 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     machine.check_start(&arguments.skew).await?;
     let (env, faults) = up::fault::follow(Env::os(), arguments.faults_of.as_deref(), &arguments.name)?;
     let token_keys = arguments.tokens.follow(&env, &pki)?;
-    let open = |address| keelstone_virtual_ip::VirtualIp::open(&env, address, &arguments.listen, &arguments.masters);
+    let bound = config.api.listen.clone().unwrap_or_default();
+    let open = |address| keelstone_virtual_ip::VirtualIp::open(&env, address, &bound, &arguments.masters);
     let mut virtual_ip = arguments.virtual_ip.map(open).transpose().map_err(Failure::Usage)?;
     let api_env = virtual_ip.as_ref().map_or_else(|| env.clone(), |address| address.listening());
     let options = RocksOptions { cache_bytes: ENGINE_CACHE_BYTES, ..RocksOptions::default() };
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
-    let (masters, advertised) = (config.masters.clone(), config.api.advertise_host.clone());
+    let masters = config.masters.clone();
+    let mut monitoring = monitor::options(&config, &arguments.data_dir, &arguments.pki_dir, faults);
+    monitoring.settings.extend(shared_flags(&arguments));
+    monitoring.token_keys = Some(token_keys.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
     let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
+    arguments.kubelets.apply(master.api())?;
     master.api().follow_token_keys(token_keys);
     master.api().show_flags(flags);
     if let Some(tls) = nodes {
@@ -190,14 +202,16 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
             pod_routes(&routes_env, client, own.iter().map(SocketAddr::ip).collect(), cluster_cidr);
         });
     }
-    let settings = monitor_settings(&arguments, &advertised, &master, joined.is_some());
     if let Some(keys) = joined {
         let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
-        keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
+        let record = keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
+        monitor::add_record(&mut monitoring, record);
     }
     let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
-    let offsite = uploading.as_ref().map(|uploading| uploading.offsite.clone());
-    let monitor = monitor::start(settings, &master, offsite, faults).await;
+    if let Some(uploading) = &uploading {
+        monitor::add_upload(&mut monitoring, uploading.offsite.clone());
+    }
+    let monitor = keelstone_monitor::start(&env, monitoring, &master).await;
     state.discard_damaged().await;
     skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
@@ -207,7 +221,7 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
         ended = store_ended(master.store()) => ended,
         Some(never) = async { Some(virtual_ip.as_mut()?.keep(&master).await) } => match never {},
     };
-    monitor.abort();
+    drop(monitor);
     stop_within(master.shutdown()).await;
     if let Some(address) = virtual_ip {
         address.release().await;
@@ -218,21 +232,11 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     ended
 }
 
-fn monitor_settings(arguments: &ServerArguments, host: &str, master: &Master, has_joined: bool) -> monitor::Settings {
-    let port = master.api().address().and_then(|address| address.rsplit(':').next()).unwrap_or_default();
-    let installation = match arguments.data_dir.parent().filter(|dir| up::has_cluster(dir)) {
-        _ if has_joined => Installation::Init,
-        Some(dir) => Installation::Up(dir.display().to_string()),
-        None => Installation::Other,
-    };
-    let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
-    monitor::Settings {
-        name: arguments.name.clone(),
-        address: if is_bare_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") },
-        installation,
-        data_dir: arguments.data_dir.clone(),
-        pki_dir: arguments.pki_dir.clone(),
-    }
+/// The flags that must be the same on all masters and are not in a [`MasterConfig`].
+fn shared_flags(arguments: &ServerArguments) -> [(String, String); 2] {
+    let pods: Vec<String> = arguments.node_ipam.cluster_cidr().iter().map(ToString::to_string).collect();
+    let virtual_ip = arguments.virtual_ip.map(|address| address.to_string()).unwrap_or_default();
+    [("cluster-cidr".into(), pods.join(",")), ("virtual-ip".into(), virtual_ip)]
 }
 
 /// The member's tasks get threads of their own, for as long as the process lives. Behind the thousands of tasks of an
@@ -245,10 +249,11 @@ fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
 /// Without the certificates.
 fn config(arguments: &ServerArguments, pki: &Pki) -> Result<MasterConfig, Failure> {
     let mut api = arguments.tokens.config(&arguments.name, pki)?;
-    let (host, _) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
+    let (host, port) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
     api.build = crate::version::build();
-    api.listen = Some(arguments.listen.clone());
+    let bound = arguments.bind_address.map(|address| SocketAddr::new(address, port).to_string());
+    api.listen = Some(bound.unwrap_or_else(|| arguments.listen.clone()));
     api.set_service_ranges(&arguments.service_cluster_ip_range).map_err(Failure::Usage)?;
     api.node_port_range = arguments.service_node_port_range;
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);

@@ -1,5 +1,8 @@
 //! Pure: the settings of a kubeadm cluster, from the flags in its static pods.
 
+use std::net::IpAddr;
+
+use keelstone_lifecycle::plan::Machine;
 use serde_json::Value;
 
 const API_SERVER: &str = "kube-apiserver";
@@ -7,10 +10,11 @@ const CONTROLLERS: &str = "kube-controller-manager";
 const SCHEDULER: &str = "kube-scheduler";
 
 /// The flags that `keelstone server` takes as they are.
-const CARRIED: [&str; 9] = [
+const CARRIED: [&str; 10] = [
     "allocate-node-cidrs",
     "api-audiences",
     "cluster-cidr",
+    "enable-bootstrap-token-auth",
     "node-cidr-mask-size-ipv4",
     "node-cidr-mask-size-ipv6",
     "service-account-issuer",
@@ -33,13 +37,13 @@ const IMPLIED: [&str; 38] = [
     "cluster-signing-key-file",
     "controllers=*,bootstrapsigner,tokencleaner",
     "enable-admission-plugins=NodeRestriction",
-    "enable-bootstrap-token-auth=true",
     "encryption-provider-config",
     "etcd-cafile",
     "etcd-certfile",
     "etcd-keyfile",
     "etcd-servers",
     "kubeconfig",
+    "kubelet-certificate-authority",
     "kubelet-client-certificate",
     "kubelet-client-key",
     "kubelet-preferred-address-types=InternalIP,ExternalIP,Hostname",
@@ -67,8 +71,12 @@ pub struct ControlPlane {
     pub keys: Vec<(&'static str, String)>,
     pub serving_certificate: String,
     pub encryption: Option<String>,
+    /// The file of the CAs that verify kubelets, unless that is the cluster's own.
+    pub kubelet_ca: Option<String>,
+    /// kube-apiserver has listened on all addresses of its machine.
+    listens_everywhere: bool,
     /// For the masters' units: flags with their values, which may be empty.
-    pub flags: Vec<(String, String)>,
+    flags: Vec<(String, String)>,
     /// The flags that the user has to decide on, each after the name of its program.
     pub other_flags: Vec<String>,
 }
@@ -87,9 +95,16 @@ impl ControlPlane {
             _ => Err(format!("{program} has no --{name}; a cluster with an external authority cannot be imported")),
         };
         let front_proxy = path(API_SERVER, "requestheader-client-ca-file")?;
+        let (ca, kubelet_ca) =
+            (path(API_SERVER, "client-ca-file")?, path(API_SERVER, "kubelet-certificate-authority").ok());
+        let is_everywhere = |flag: &Flag| flag.value.parse().is_ok_and(|address: IpAddr| address.is_unspecified());
         let mut plane = Self {
+            // Without that flag kubeadm's kubelets sign their own certificates.
+            flags: Vec::from_iter(kubelet_ca.is_none().then(|| ("--kubelet-insecure-tls".to_owned(), String::new()))),
+            kubelet_ca: kubelet_ca.filter(|file| *file != ca),
+            listens_everywhere: find(API_SERVER, "bind-address").is_none_or(is_everywhere),
             keys: vec![
-                ("ca.crt", path(API_SERVER, "client-ca-file")?),
+                ("ca.crt", ca),
                 ("ca.key", path(CONTROLLERS, "cluster-signing-key-file")?),
                 ("front-proxy-ca.key", format!("{}.key", front_proxy.trim_end_matches(".crt"))),
                 ("front-proxy-ca.crt", front_proxy),
@@ -97,7 +112,6 @@ impl ControlPlane {
             ],
             serving_certificate: path(API_SERVER, "tls-cert-file")?,
             encryption: path(API_SERVER, "encryption-provider-config").ok(),
-            flags: Vec::new(),
             other_flags: Vec::new(),
         };
         for Flag { program, name, value } in &all {
@@ -112,14 +126,21 @@ impl ControlPlane {
         }
         Ok(plane)
     }
+
+    /// The flags of these masters. They listen where kube-apiserver did: kube-vip and keepalived only add an address to a machine.
+    pub fn flags_for(&self, masters: &[Machine]) -> Vec<(String, String)> {
+        let everywhere = if masters.iter().any(|master| master.address.is_ipv6()) { "::" } else { "0.0.0.0" };
+        let bind = self.listens_everywhere.then(|| ("--bind-address".to_owned(), everywhere.to_owned()));
+        self.flags.iter().cloned().chain(bind).collect()
+    }
 }
 
 /// A flag as `keelstone server` takes it. A value that systemd would read as more than text is left to the user.
 fn carried(name: &str, value: &str) -> Option<(String, String)> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.,:/".contains(letter);
     let (name, value) = match (name, value) {
-        ("allocate-node-cidrs", "true") => (name, ""),
-        ("allocate-node-cidrs", _) | (_, "") => return None,
+        ("allocate-node-cidrs" | "enable-bootstrap-token-auth", "true") => (name, ""),
+        ("allocate-node-cidrs" | "enable-bootstrap-token-auth", _) | (_, "") => return None,
         ("node-cidr-mask-size", _) if value.parse::<u8>().ok()? > 32 => ("node-cidr-mask-size-ipv6", value),
         ("node-cidr-mask-size", _) => ("node-cidr-mask-size-ipv4", value),
         _ => (name, value),
@@ -148,15 +169,6 @@ fn flags(program: &'static str, manifest: &str) -> Result<Vec<Flag>, String> {
     Ok(flags)
 }
 
-/// The names and addresses under which clients know kube-apiserver, from its certificate.
-pub fn hosts(certificate: &str) -> Vec<String> {
-    let Some(Ok(certificate)) = keelstone_pki::certificates(certificate.as_bytes()).into_iter().next() else {
-        return Vec::new();
-    };
-    let names = certificate.alt_names;
-    names.domains.into_iter().chain(names.addresses.iter().map(ToString::to_string)).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,12 +189,34 @@ mod tests {
                            --allocate-node-cidrs, --node-cidr-mask-size=26";
         let plane = parse(api_server, controllers).unwrap();
         let flags: Vec<String> = plane.flags.iter().map(|(flag, value)| format!("{flag} {value}")).collect();
-        let carried =
-            ["--service-cluster-ip-range 10.0.0.0/12", "--allocate-node-cidrs ", "--node-cidr-mask-size-ipv4 26"];
+        let carried = [
+            "--kubelet-insecure-tls ",
+            "--service-cluster-ip-range 10.0.0.0/12",
+            "--allocate-node-cidrs ",
+            "--node-cidr-mask-size-ipv4 26",
+        ];
         assert_eq!(flags, carried);
         let others = ["--authorization-mode=RBAC", "--api-audiences=a $b", "--profiling=true"];
         assert_eq!(plane.other_flags, others.map(|flag| format!("kube-apiserver {flag}")));
         assert!(plane.keys.contains(&("front-proxy-ca.key", "/k/proxy.key".into())), "{:?}", plane.keys);
+    }
+
+    #[test]
+    fn masters_listen_and_trust_as_kube_apiserver_did() {
+        let flags = |api_server: &str, master: &str| {
+            let plane = parse(api_server, "--cluster-signing-key-file=/k/ca.key, --bind-address=127.0.0.1").unwrap();
+            let flags = plane.flags_for(&[Machine::parse(master).unwrap()]);
+            assert_eq!(plane.other_flags, [""; 0]);
+            let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}").trim_end().to_owned());
+            flags.chain(plane.kubelet_ca).collect::<Vec<_>>().join(", ")
+        };
+        let (v4, v6) = ("m1=10.0.0.11", "m1=fd00::11");
+        assert_eq!(
+            flags("--enable-bootstrap-token-auth=true", v4),
+            "--kubelet-insecure-tls, --enable-bootstrap-token-auth, --bind-address 0.0.0.0"
+        );
+        assert_eq!(flags("--bind-address=0.0.0.0, --kubelet-certificate-authority=/k/ca.crt", v6), "--bind-address ::");
+        assert_eq!(flags("--bind-address=10.0.0.11, --kubelet-certificate-authority=/k/own.crt", v4), "/k/own.crt");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `keelstone import`: makes the folder of a cluster from the etcd snapshot and the authorities of a kubeadm cluster.
+//! `keelstone import`: makes the directory of a cluster from the etcd snapshot and the CAs of a kubeadm cluster.
 //!
 //! [`kubeadm`] takes the settings from the static pods, [`decrypt`], [`object`] and [`definition`] read what
 //! kube-apiserver has stored; all are pure. [`snapshot`] writes the objects as masters store them.
@@ -15,11 +15,13 @@ use std::{
 };
 
 use clap::Args;
+use keelstone_access::authn::TokenKeys;
 use keelstone_apiserver::Encryption;
-use keelstone_env::private;
+use keelstone_env::{private, Env};
 use keelstone_lifecycle::{
+    encryption,
     layout::ENCRYPTION,
-    pki::Pki,
+    pki::{subjects, Pki},
     plan::{Imported, Machine},
 };
 
@@ -63,17 +65,21 @@ pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
     let copy_of =
         |path: &str| read(&Path::new(path).strip_prefix(KUBEADM_DIR).map_or(path.into(), |rest| from.join(rest)));
     let endpoint = credentials(&from.join("admin.conf"))?.masters.into_iter().next();
-    let hosts = kubeadm::hosts(&copy_of(&old.serving_certificate)?);
-    let change = machines::plan_import(&dir, masters, endpoint, Imported { flags: old.flags, hosts })?;
+    let mut imported = Imported::default();
+    imported.flags = old.flags_for(&masters);
+    imported.hosts = subjects::names_in(&copy_of(&old.serving_certificate)?);
+    imported.kubelet_ca = old.kubelet_ca.as_deref().map(copy_of).transpose()?;
+    let change = machines::plan_import(&dir, masters, endpoint, imported)?;
 
     let old_encryption = old.encryption.as_deref().map(copy_of).transpose()?;
-    let encryption = old_encryption.clone().unwrap_or_else(machines::new_encryption);
+    let encryption = old_encryption.clone().unwrap_or_else(|| encryption::generate(Env::os().random()));
     let refused = |why| Failure::Usage(format!("--encryption-provider-config of kube-apiserver: {why}"));
     let new_keys = Encryption::parse(&encryption).map_err(refused)?;
     let old_keys = old_encryption.as_deref().map(Keys::parse).transpose().map_err(refused)?.unwrap_or_default();
 
     let keys = old.keys.iter().map(|(name, path)| Ok((*name, copy_of(path)?)));
     let keys = keys.chain([Ok((ENCRYPTION, encryption))]).collect::<Result<Vec<_>, Failure>>()?;
+    check_keys(&keys)?;
     keep_keys(&dir, &keys)?;
     snapshot::convert(&snapshot, &dir.join(SNAPSHOT), &old_keys, &new_keys, skip_unreadable).await?;
     if !old.other_flags.is_empty() {
@@ -84,17 +90,28 @@ pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
         );
     }
     println!();
-    machines::write_cluster(&dir, &change, true)
+    machines::write_cluster(&dir, &change)
 }
 
-/// An import that was broken off may have left the same authority in the folder; another one is not overwritten.
+/// A key that a master cannot use would otherwise show only at its start, while the API is away.
+fn check_keys(keys: &[(&str, String)]) -> Result<(), Failure> {
+    let text = |name: &str| keys.iter().find(|(own, _)| *own == name).map_or("", |(_, text)| text);
+    let unusable = |name: &str, why: String| Failure::Usage(format!("kubeadm's {name} cannot be taken over: {why}"));
+    for ca in ["ca", "front-proxy-ca"] {
+        let (crt, key) = (format!("{ca}.crt"), format!("{ca}.key"));
+        keelstone_pki::Authority::new(text(&crt), text(&key)).map_err(|why| unusable(&key, why.to_string()))?;
+    }
+    TokenKeys::from_pem(text("sa.key")).map(drop).map_err(|why| unusable("sa.key", why.to_string()))
+}
+
+/// An import that was interrupted may have left the same CA in the directory; another one is not overwritten.
 fn keep_keys(dir: &Path, keys: &[(&str, String)]) -> Result<(), Failure> {
     let folder = dir.join("pki");
     if fs::read_to_string(folder.join("ca.crt")).is_ok_and(|there| !keys.contains(&("ca.crt", there))) {
-        return Err(Failure::Usage(format!("{} holds another authority: choose another --dir", folder.display())));
+        return Err(Failure::Usage(format!("{} holds another CA: choose another --dir", folder.display())));
     }
     private::directory(dir)?;
     private::directory(&folder)?;
-    let pki = Pki::create(&keelstone_env::Env::os(), &folder)?;
+    let pki = Pki::create(&Env::os(), &folder)?;
     Ok(keys.iter().try_for_each(|(name, text)| pki.write(name, text))?)
 }

@@ -1,45 +1,44 @@
-//! `keelstone machines`: a cluster of several machines. It makes the certificates, and for each machine a folder with all
-//! that the machine needs and a script that installs it.
+//! `keelstone machines`: prepares a cluster on one computer. Each machine gets a directory with all that it needs, and a script
+//! that installs it.
 //!
-//! [`files`] has the text of each file and [`steps`] that of the next commands; both are pure.
+//! [`keelstone_lifecycle::offline`] makes the keys. [`files`] has the text of each file and [`steps`] that of the next commands;
+//! both are pure. [`install`] is what the script runs.
 
 pub mod files;
+mod install;
 mod steps;
 
 use std::{
     fs,
-    net::IpAddr,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
-use clap::Args;
-use keelstone_env::private;
-use keelstone_env::Env;
+use clap::{Args, Subcommand};
+use keelstone_env::{private, Env};
 use keelstone_lifecycle::{
     kubeconfig::Kubeconfig,
+    offline::{Directory, Kit, KIT},
     pki::{
-        subjects::{self, ingress_file, services_file},
+        subjects::{ingress_file, services_file},
         Pki, PkiError,
     },
-};
-use keelstone_lifecycle::{
-    layout::ENCRYPTION,
     plan::{self, Change, Imported, Machine, Plan, PlanRequest},
+    Role,
 };
 use keelstone_proxy::IpNet;
 
 pub use self::files::SNAPSHOT;
 use crate::{
     failure::Failure,
-    host::{unless_missing, AGENT_UNIT, INGRESS_UNIT, PODS_UNIT, POD_NETWORK, SERVER_UNIT},
+    host::{unless_missing, INGRESS_UNIT},
 };
 
-/// The file in a cluster's folder that lists its machines.
-const PLAN: &str = "machines.json";
-
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub struct MachinesArguments {
+    #[command(subcommand)]
+    command: Option<MachinesCommand>,
     /// The directory for the cluster's keys and the machines' files. Keep it secret: it grants full access.
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
@@ -62,6 +61,13 @@ pub struct MachinesArguments {
     ingress_workers: Option<Vec<String>>,
 }
 
+#[derive(Subcommand)]
+enum MachinesCommand {
+    /// Installs the machine whose directory is the current one; started by its script `install`.
+    #[command(hide = true)]
+    Install(install::InstallArguments),
+}
+
 /// The addresses of a cluster.
 #[derive(Args)]
 pub struct NetworkFlags {
@@ -82,33 +88,30 @@ pub struct NetworkFlags {
 impl NetworkFlags {
     pub fn request(self) -> PlanRequest {
         let Self { endpoint, cluster_cidr, load_balancer_range, ingress } = self;
-        PlanRequest { endpoint, cluster_cidr, load_balancer_range, ingress, ..PlanRequest::default() }
+        let mut request = PlanRequest::default();
+        (request.endpoint, request.cluster_cidr) = (endpoint, cluster_cidr);
+        (request.load_balancer_range, request.ingress) = (load_balancer_range, ingress);
+        request
     }
 }
 
 pub fn run(arguments: MachinesArguments) -> Result<(), Failure> {
-    let dir = arguments.dir;
-    let file = dir.join(PLAN);
-    let known = match fs::read_to_string(&file) {
-        Ok(text) => Some(Plan::parse(&text).map_err(|why| Failure::Usage(format!("{}: {why}", file.display())))?),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-        Err(error) => return Err(Failure::Usage(format!("{}: {error}", file.display()))),
-    };
-    let request = PlanRequest {
-        masters: arguments.masters,
-        workers: arguments.workers,
-        replaced: arguments.replaced,
-        removed: arguments.removed,
-        ingress_workers: arguments.ingress_workers,
-        ..arguments.network.request()
-    };
-    match &known {
-        Some(plan) => check_keys(&dir, plan)?,
-        None => check_is_new(&dir, &request)?,
+    if let Some(MachinesCommand::Install(arguments)) = arguments.command {
+        return crate::runtime::run(install::run(arguments));
     }
-    let is_new = known.is_none();
-    let change = plan::join(known, request).map_err(Failure::Usage)?;
-    write_cluster(&dir, &change, is_new)
+    let (dir, mut request) = (arguments.dir, arguments.network.request());
+    (request.masters, request.workers) = (arguments.masters, arguments.workers);
+    (request.replaced, request.removed) = (arguments.replaced, arguments.removed);
+    request.ingress_workers = arguments.ingress_workers;
+    let known = directory(&dir).plan()?;
+    if known.is_none() {
+        check_is_new(&dir, &request)?;
+    }
+    write_cluster(&dir, &plan::join(known, request).map_err(Failure::Usage)?)
+}
+
+fn directory(dir: &Path) -> Directory {
+    Directory::at(&Env::os(), dir)
 }
 
 /// The plan of a new cluster that `keelstone import` fills.
@@ -118,48 +121,33 @@ pub fn plan_import(
     endpoint: Option<String>,
     imported: Imported,
 ) -> Result<Change, Failure> {
-    if dir.join(PLAN).exists() {
+    if directory(dir).has_cluster() {
         return Err(Failure::Usage(format!(
             "{} holds a cluster already: move it away, or choose another --dir",
             dir.display()
         )));
     }
-    // An import that was broken off may have left certificates for other addresses.
-    let moved = masters.iter().map(|master| master.name.clone()).collect();
-    let request = PlanRequest { masters, endpoint, imported: Some(imported), ..PlanRequest::default() };
-    Ok(Change { moved, ..plan::join(None, request).map_err(Failure::Usage)? })
+    let mut request = PlanRequest::default();
+    (request.masters, request.endpoint, request.imported) = (masters, endpoint, Some(imported));
+    let mut change = plan::join(None, request).map_err(Failure::Usage)?;
+    // An import that was interrupted may have left certificates for other addresses.
+    change.moved = change.plan.masters.iter().map(|master| master.name.clone()).collect();
+    Ok(change)
 }
 
-/// An EncryptionConfiguration with a new key for Secrets.
-pub fn new_encryption() -> String {
-    keelstone_lifecycle::encryption::generate(Env::os().random())
-}
-
-/// Writes the certificates and the machines' folders, then the plan, and prints the next steps.
-pub fn write_cluster(dir: &Path, change: &Change, is_new: bool) -> Result<(), Failure> {
-    let (plan, leaving) = (&change.plan, &change.leaving);
-    [dir, &dir.join("pki")].into_iter().try_for_each(private::directory)?;
-    let pki = Pki::open(&Env::os(), &dir.join("pki"))?;
-    if is_new && !pki.path(ENCRYPTION).exists() {
-        pki.write(ENCRYPTION, &new_encryption())?;
-    }
-    for name in change.moved.iter().chain(leaving.iter().map(|leaving| &leaving.machine().name)) {
-        pki.forget(name)?;
-    }
-    let mut hosts: Vec<String> = plan.endpoint_host().into_iter().collect();
-    hosts.extend(plan.imported.iter().flat_map(|imported| imported.hosts.clone()));
-    let workers = plan.workers();
-    subjects::all(&hosts, &named(&plan.masters), &named(&workers))
-        .iter()
-        .try_for_each(|subject| pki.ensure(subject))?;
-    write_all(dir, &pki, plan)?;
+/// Writes the certificates and the machines' directories, then the plan, and prints the next steps.
+pub fn write_cluster(dir: &Path, change: &Change) -> Result<(), Failure> {
+    let (plan, cluster) = (&change.plan, directory(dir));
+    let is_new = !cluster.has_cluster();
+    [dir, cluster.pki().dir()].into_iter().try_for_each(private::directory)?;
+    write_all(dir, cluster.pki(), plan, &cluster.issue(change)?)?;
     for master in plan.masters.iter().filter(|_| is_new && plan.imported.is_some()) {
         let own = dir.join(&master.name).join(SNAPSHOT);
         unless_missing(fs::remove_file(&own))?;
         fs::hard_link(dir.join(SNAPSHOT), own)?;
     }
-    fs::write(dir.join(PLAN), plan.to_json())?;
-    for leaving in leaving {
+    cluster.save(plan)?;
+    for leaving in &change.leaving {
         unless_missing(fs::remove_dir_all(dir.join(&leaving.machine().name)))?;
     }
     print!("{}", steps::next_steps(&dir.display().to_string(), change, is_new));
@@ -173,7 +161,7 @@ fn check_is_new(dir: &Path, request: &PlanRequest) -> Result<(), Failure> {
     let may_add = request.masters.len() == 1 && request.workers.is_empty() && !dir.exists();
     let beside = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let folders = fs::read_dir(beside).into_iter().flatten().flatten().map(|entry| entry.path());
-    let other = folders.filter(|folder| folder.join(PLAN).exists()).min();
+    let other = folders.filter(|folder| directory(folder).has_cluster()).min();
     let dir = dir.display();
     match other {
         Some(other) if changes || may_add => Err(Failure::Usage(format!(
@@ -187,23 +175,7 @@ fn check_is_new(dir: &Path, request: &PlanRequest) -> Result<(), Failure> {
     }
 }
 
-/// Keys that were made anew would lock the machines out of their own cluster.
-fn check_keys(dir: &Path, plan: &Plan) -> Result<(), Failure> {
-    let needed = ["ca.crt", "store-ca.crt", "sa.key"].into_iter().chain(plan.encrypted.then_some(ENCRYPTION));
-    match needed.map(|name| dir.join("pki").join(name)).find(|path| !path.exists()) {
-        Some(path) => Err(Failure::Usage(format!(
-            "{} is missing: take it from a backup, or from /etc/keelstone/pki on a master",
-            path.display()
-        ))),
-        None => Ok(()),
-    }
-}
-
-fn named(machines: &[Machine]) -> Vec<(&str, IpAddr)> {
-    machines.iter().map(|machine| (machine.name.as_str(), machine.address)).collect()
-}
-
-fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
+fn write_all(dir: &Path, pki: &Pki, plan: &Plan, kits: &[Kit]) -> Result<(), Failure> {
     let ca = pki.read("ca.crt")?;
     let kubeconfig = |user: &str, contexts: &[(String, String)]| -> Result<String, PkiError> {
         let (certificate, key) = (pki.read(&format!("{user}.crt"))?, pki.read(&format!("{user}.key"))?);
@@ -217,31 +189,29 @@ fn write_all(dir: &Path, pki: &Pki, plan: &Plan) -> Result<(), Failure> {
     write(&dir.join("kubeconfig"), &kubeconfig("admin", &administrator)?, 0o600)?;
     write(&pki.path("super-admin.kubeconfig"), &kubeconfig("super-admin", &administrator)?, 0o600)?;
     write(&dir.join(files::REMOVED_WORKERS), &files::removed_workers(plan), 0o644)?;
-    for master in &plan.masters {
-        let own = dir.join(&master.name);
-        for name in files::master_keys(plan, &master.name) {
-            write(&own.join("pki").join(&name), &pki.read(&name)?, 0o600)?;
-        }
-        write(&own.join(SERVER_UNIT), &files::server_unit(plan, master, &[]), 0o644)?;
-        write(&own.join("install"), &files::install_master(plan, master), 0o755)?;
-    }
-    for worker in &plan.nodes {
-        let name = &worker.machine.name;
+    for kit in kits {
+        let (name, role) = (&kit.machine().name, kit.role());
         let own = dir.join(name);
-        write(&own.join("node.kubeconfig"), &kubeconfig(name, &masters)?, 0o600)?;
-        write(&own.join("services.kubeconfig"), &kubeconfig(&services_file(name), &masters)?, 0o600)?;
-        write(&own.join(POD_NETWORK), &files::pod_network(worker.pod_cidr), 0o644)?;
-        write(&own.join(AGENT_UNIT), &files::agent_unit(plan, worker, &[]), 0o644)?;
-        write(&own.join(PODS_UNIT), files::PODS, 0o644)?;
-        if plan.serves_ingresses(name) {
-            write(&own.join("ingress.kubeconfig"), &kubeconfig(&ingress_file(name), &masters)?, 0o600)?;
-            write(&own.join(INGRESS_UNIT), &files::ingress_unit(&worker.machine, &[]), 0o644)?;
+        write(&own.join(KIT), &kit.to_json(), 0o600)?;
+        write(&own.join("install"), &files::install(name, role), 0o755)?;
+        for file in ["ingress.kubeconfig", INGRESS_UNIT] {
+            unless_missing(fs::remove_file(own.join(file)))?;
+        }
+        for (file, text) in files::of_machine(&kit.settings, kit.machine(), role).map_err(Failure::Usage)? {
+            write(&own.join(file), &text, 0o644)?;
+        }
+        // With these the units' commands also run without the script.
+        if role == Role::Master {
+            for file in files::master_keys(plan, name) {
+                write(&own.join("pki").join(&file), &pki.read(&file)?, 0o600)?;
+            }
         } else {
-            for file in ["ingress.kubeconfig", INGRESS_UNIT] {
-                unless_missing(fs::remove_file(own.join(file)))?;
+            let ingress = plan.serves_ingresses(name).then(|| ingress_file(name));
+            let users = [name.clone(), services_file(name)].into_iter().chain(ingress);
+            for (file, user) in files::KUBECONFIGS.into_iter().zip(users) {
+                write(&own.join(file), &kubeconfig(&user, &masters)?, 0o600)?;
             }
         }
-        write(&own.join("install"), &files::install_worker(plan, &worker.machine), 0o755)?;
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Pure: the commands that the user types after a call, in an order that keeps the quorum.
 
-use keelstone_lifecycle::plan::{Change, Leaving, Machine, Plan};
+use keelstone_lifecycle::plan::{Change, Leaving, Machine};
 
 use super::files::{store_member, REMOVED_WORKERS};
 use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
@@ -10,7 +10,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     let mut paragraphs = Vec::new();
     if is_new {
         paragraphs.push(format!(
-            "{dir} holds a new cluster. Keep a copy of {dir}/pki with your backups: no Secret can be read without it.\n"
+            "{dir} holds a new cluster. Keep a copy of {dir}/pki in a safe place: no backup can be restored without it.\n"
         ));
     }
     if let Some(endpoint) = plan.endpoint.as_ref().filter(|_| is_new && plan.imported.is_some()) {
@@ -22,7 +22,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
         let count = plan.masters.len();
         paragraphs.push(format!("{count} masters survive no more losses than {}: add or remove one.\n", count - 1));
     }
-    paragraphs.extend(leaving.iter().map(|leaving| leave(dir, plan, leaving)));
+    paragraphs.extend(leaving.iter().map(|leaving| leave(dir, change, leaving)));
     paragraphs.extend(returning.iter().map(|name| {
         format!(
             "{name} is the name of a removed worker. This command admits it, and the old machine's keys too; if somebody else\n\
@@ -31,7 +31,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
         )
     }));
     paragraphs.push(format!(
-        "Each machine has a folder in {dir}. Put the program `keelstone` into each, or install its package there, and install\n\
+        "Each machine has a directory in {dir}. Put the program `keelstone` into each, or install its package there, and install\n\
          one after the other:\n"
     ));
     let mut others = plan.machines();
@@ -47,7 +47,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
 }
 
 fn installs(dir: &str, machines: &[Machine]) -> String {
-    let install = |Machine { name, address }: &Machine| {
+    let install = |Machine { name, address, .. }: &Machine| {
         format!("  scp -r {dir}/{name} root@{address}: && ssh root@{address} {name}/install\n")
     };
     machines.iter().map(install).collect()
@@ -57,30 +57,28 @@ fn apply_removed(dir: &str) -> String {
     format!("kubectl --kubeconfig {dir}/kubeconfig apply -f {dir}/{REMOVED_WORKERS}")
 }
 
-fn leave(dir: &str, plan: &Plan, leaving: &Leaving) -> String {
-    let Machine { name, address } = leaving.machine();
+fn leave(dir: &str, Change { plan, arriving, .. }: &Change, leaving: &Leaving) -> String {
+    let Machine { name, address, .. } = leaving.machine();
+    let kubectl = format!("kubectl --kubeconfig {dir}/kubeconfig");
     let stop = |unit: &str| format!("ssh root@{address} systemctl disable --now {unit}");
     // A reset would also take away the machine's other role.
     let reset = plan.machines().iter().all(|other| other.address != *address);
     let reset = reset.then(|| format!("ssh root@{address} keelstone reset"));
-    let steps = match leaving {
-        Leaving::Master(_) => {
-            let store = store_member(plan.masters.iter(), &format!("{dir}/pki"));
-            vec![format!("{store} \\\n    remove {name}"), reset.unwrap_or_else(|| stop(SERVER_UNIT))]
-        }
-        Leaving::Worker(_) => {
-            let kubectl = format!("kubectl --kubeconfig {dir}/kubeconfig");
-            let mut steps = vec![format!("{kubectl} drain {name} --ignore-daemonsets --delete-emptydir-data")];
-            let ingress =
-                (plan.ingress && reset.is_none()).then(|| format!("{}    # if it has one", stop(INGRESS_UNIT)));
-            steps.push(reset.unwrap_or_else(|| stop(AGENT_UNIT)));
-            steps.extend(ingress);
-            steps.extend([apply_removed(dir), format!("{kubectl} delete node {name}")]);
-            steps
-        }
+    let master = plan.masters.iter().find(|master| !arriving.contains(master)).unwrap_or(&plan.masters[0]);
+    let remove = format!("ssh root@{} keelstone remove {name}", master.address);
+    let (steps, without_record) = if matches!(leaving, Leaving::Master(_)) {
+        let store = store_member(plan.masters.iter(), &format!("{dir}/pki"));
+        (vec![remove, reset.unwrap_or_else(|| stop(SERVER_UNIT))], vec![format!("{store} \\\n    remove {name}")])
+    } else {
+        let ingress = (plan.ingress && reset.is_none()).then(|| format!("{}    # if it has one", stop(INGRESS_UNIT)));
+        let drain = format!("{kubectl} drain {name} --ignore-daemonsets --delete-emptydir-data");
+        let steps = [drain, remove, reset.unwrap_or_else(|| stop(AGENT_UNIT))].into_iter().chain(ingress);
+        (steps.collect(), vec![apply_removed(dir), format!("{kubectl} delete node {name}")])
     };
     format!(
-        "{name} leaves the cluster (of a machine that is lost, nothing can be drained or stopped):\n\n  {}\n",
-        steps.join("\n  ")
+        "{name} leaves the cluster (of a machine that is lost, nothing can be drained or stopped):\n\n  {}\n\n\
+         If the masters were last installed by a script of release 0.2.0 or earlier, use this in place of `keelstone remove`:\n\n  {}\n",
+        steps.join("\n  "),
+        without_record.join("\n  ")
     )
 }

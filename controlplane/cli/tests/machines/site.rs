@@ -10,7 +10,7 @@ use std::{
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::common::{Running, KEELSTONE};
+use crate::common::{eventually, Running, KEELSTONE};
 
 /// Gives a machine its own files and installs it as a user would.
 const BOOT: &str = include_str!("boot");
@@ -82,10 +82,18 @@ impl Site {
     /// Restarts a unit of a machine that is installed.
     pub fn restart(&self, machine: &str, unit: &str) {
         let log = fs::File::options().append(true).open(self.dir.path().join(format!("{machine}.log"))).unwrap();
+        let mut command = self.installed(machine, "systemctl");
+        command.args(["restart", unit]).stdout(log.try_clone().unwrap()).stderr(log);
+        assert!(command.status().unwrap().success());
+    }
+
+    /// A program in /usr/local/bin of a machine, with that machine's files. Waits until the machine is installed.
+    pub fn installed(&self, machine: &str, program: &str) -> Command {
+        eventually("the machine is installed", || self.disk(machine).join("var/tmp/installed").exists());
         let mut command = Command::new("nsenter");
         command.args(["--mount", "--net", "--pid", "--target", &self.process(machine, "sleep").to_string()]);
-        command.args(["/usr/local/bin/systemctl", "restart", unit]).stdout(log.try_clone().unwrap()).stderr(log);
-        assert!(command.status().unwrap().success());
+        command.arg(format!("/usr/local/bin/{program}"));
+        command
     }
 
     /// Makes a machine, copies its folder and the binary to it, and installs.

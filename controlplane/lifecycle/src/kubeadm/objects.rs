@@ -158,6 +158,15 @@ pub(crate) async fn delete_rights(client: &Client) -> ClientResult<()> {
     Ok(())
 }
 
+/// Gives the `cluster-info` of an imported cluster, if it has one, the current CA.
+pub(crate) async fn replace_cluster_info(client: &Client, record: &Record) -> ClientResult<()> {
+    let change = Patch::Merge(json!({"data": {"kubeconfig": cluster_info(record)}}));
+    match client.namespaced::<ConfigMap>(PUBLIC).patch(CLUSTER_INFO, &change, &PatchOptions::default()).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(()),
+    }
+}
+
 pub(crate) fn cluster_info_informer(client: &Client) -> Informer<ConfigMap> {
     Informer::spawn(client.namespaced(PUBLIC), InformerOptions::fields(format!("metadata.name={CLUSTER_INFO}")))
 }

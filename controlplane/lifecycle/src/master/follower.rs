@@ -29,6 +29,8 @@ pub(super) struct Follower {
 
 impl Follower {
     pub async fn run(mut self) {
+        // A new master's first trial restore may come before its first round has ended.
+        self.back_up().await;
         let mut failures = 0;
         loop {
             let Err(error) = self.round().await else {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use keelstone_client::{Client, TcpOptions};
-use keelstone_env::{following_acceptor, Env, ServerTls, TlsFiles};
+use keelstone_env::{bug::LifecycleBug, following_acceptor, Env, ServerTls, TlsFiles};
 use keelstone_master::Master;
 use tokio::sync::watch;
 
@@ -18,7 +18,7 @@ use self::follower::Follower;
 use crate::{
     kubeadm::approver::Approver,
     kubeconfig::Kubeconfig,
-    layout::{BACKUP_KEYS, ENCRYPTION, RECOVERY_KEY},
+    layout::{BACKUP_KEYS, ENCRYPTION, KUBELET_CA, RECOVERY_KEY},
     pki::{self, Authority, Pki},
     plan::{Machine, API_PORT},
     record::{
@@ -51,7 +51,8 @@ impl MasterKeys {
 
     /// The keys of this machine's master.
     pub fn installed(env: &Env) -> Result<Self, Error> {
-        let missing = "run this command on a master that `keelstone init` or `keelstone join` has installed";
+        let missing = "run this command on a master. One that `keelstone machines` of 0.2.0 or earlier has installed needs its directory \
+                       from this release first (docs/guides/upgrade.md)";
         Self::open(env, &Role::Master.pki_dir())?.ok_or_else(|| Error::Usage(missing.into()))
     }
 
@@ -83,12 +84,17 @@ impl MasterKeys {
         // First, so that the start after a crash writes the rest.
         self.seal.write(pki, &self.record)?;
         for authority in Authority::ALL {
+            let has_all = || pki.read(&format!("{}.crt", authority.file())).is_ok_and(|old| old.contains(&keys.bundle(authority)));
+            if LifecycleBug::LastingCa.is_planted() && has_all() {
+                continue;
+            }
             pki.write(&format!("{}.crt", authority.file()), &keys.bundle(authority))?;
             pki.write_or_remove(&format!("{}.crl", authority.file()), &keys.crls(authority))?;
         }
         pki.write("ca.key", &keys.signer(Authority::Api).key)?;
         pki.write("sa.pub", &keys.token_public_keys())?;
         pki.write("sa.key", keys.token_key())?;
+        settings.plan.kubelet_ca().map_or(Ok(()), |ca| pki.write(KUBELET_CA, ca))?;
         let mut certificates = Vec::new();
         for subject in settings.subjects(&self.machine, Role::Master) {
             let (crt, key) = (format!("{}.crt", subject.file), format!("{}.key", subject.file));

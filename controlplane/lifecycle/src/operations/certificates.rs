@@ -1,9 +1,11 @@
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Node;
+use keelstone_client::{ListOptions, Object};
 use tokio::time::{sleep, Instant};
 
 use super::wait::PROGRESS_PERIOD;
-use crate::{master::MasterKeys, record::Record, refuse, Error, Host, FOLLOW_TIME};
+use crate::{kubeadm::objects, master::MasterKeys, record::Record, refuse, Error, Host, FOLLOW_TIME};
 
 /// Within this time after its certificates have changed, an agent gives all its pods new tokens.
 const TOKEN_RENEWAL_TIME: Duration = Duration::from_secs(25);
@@ -11,8 +13,16 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Replaces the CAs, the token key, and the certificates and secrets of all machines. `timeout` is for each step.
 pub async fn rotate(host: &dyn Host, revoke_tokens: bool, timeout: Duration) -> Result<(), Error> {
-    let env = host.env();
+    let (env, keys) = (host.env(), MasterKeys::installed(host.env())?);
+    let is_imported = keys.record.settings.plan.imported.is_some();
+    if is_imported && keys.record.rotation().is_none() {
+        check_no_nodes(&keys).await?;
+    }
     change_keys(host, |record| record.begin_rotation(env.random(), env.unix_time_s()), timeout).await?;
+    if is_imported {
+        let keys = MasterKeys::installed(env)?;
+        objects::replace_cluster_info(&keys.api()?, &keys.record).await?;
+    }
     if revoke_tokens {
         host.say("pods get new tokens");
         sleep(TOKEN_RENEWAL_TIME).await;
@@ -23,6 +33,18 @@ pub async fn rotate(host: &dyn Host, revoke_tokens: bool, timeout: Duration) -> 
         change_keys(host, revoke, timeout).await?;
     }
     Ok(())
+}
+
+/// The nodes of an imported cluster are kubelets that the record does not list.
+async fn check_no_nodes(keys: &MasterKeys) -> Result<(), Error> {
+    match &keys.api()?.resource::<Node>().list_all(&ListOptions::default()).await?.items[..] {
+        [] => Ok(()),
+        [first, ..] => refuse(format!(
+            "a kubelet cannot follow a rotation, and must join again after it: first drain and `kubectl delete` all nodes, such \
+             as {}",
+            first.name()
+        )),
+    }
 }
 
 /// Waits until all machines have taken every step that follows from the change.

@@ -17,7 +17,11 @@ use crate::{
     offline::{Kit, Start, KIT},
     pki::{subjects, Pki},
     protocol::{call, Call, Welcome},
-    record::{store::{Seal, RECORD}, tickets::Network, Record, Settings},
+    record::{
+        store::{Seal, RECORD},
+        tickets::Network,
+        Record, Settings,
+    },
     refuse,
     worker::WorkerKeys,
     Error, Host, Identity, Role, JOIN_PORT,
@@ -115,12 +119,10 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
         (_, Some((record, key)), None) => {
             Some(MasterKeys { pki: pki.clone(), machine: who.machine.clone(), seal: Seal::new(key)?, record })
         }
-        (_, None, None) => {
-            return refuse(format!(
-                "{name} has been a master and has lost its keys: call `keelstone machines --replace {name}` and copy its \
+        (_, None, None) => return refuse(format!(
+            "{name} has been a master and has lost its keys: call `keelstone machines --replace {name}` and copy its \
                  directory again, or run `keelstone remove {name}` on a master and let it join"
-            ))
-        }
+        )),
     };
     if let Some(keys) = master.as_ref().filter(|_| own.is_none() && !pki.has(RECORD)) {
         check_nothing_is_lost(&pki, &keys.record)?;
@@ -181,7 +183,8 @@ impl<'a> Masters<'a> {
     ) -> Result<(Identity, Option<(IpAddr, Settings)>), Error> {
         let newcomer = &self.newcomer;
         match own {
-            Some(own) if !is_new || own.machine == newcomer.machine => match self.check(&own, Some(&self.ticket)).await {
+            Some(own) if !is_new || own.machine == newcomer.machine => match self.check(&own, Some(&self.ticket)).await
+            {
                 Err(_) if own.secret != newcomer.secret => {}
                 answer => return Ok((own, answer?)),
             },

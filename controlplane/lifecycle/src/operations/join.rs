@@ -174,13 +174,18 @@ async fn master_keys(host: &dyn Host, who: &Identity, given: Option<(Record, Str
         );
     };
     let keys = MasterKeys::create(env, &Role::Master.pki_dir(), who, Seal::new(recovery_key)?, record)?;
-    let (name, url) = (&who.machine.name, peer_url(&who.machine));
+    add_member(host, &keys).await?;
+    Ok(keys)
+}
+
+/// Gives a master without data a place in the store.
+pub(super) async fn add_member(host: &dyn Host, keys: &MasterKeys) -> Result<(), Error> {
+    let (name, url) = (&keys.machine.name, peer_url(&keys.machine));
     let members = keys.members(name)?;
     let refused = |error| {
         Error::Unavailable(format!(
             "the store takes no member now ({error}): if a master is lost or its join was interrupted, `keelstone remove` it"
         ))
     };
-    retry(host, || async { members.join(name, &url).await.map_err(refused) }).await?;
-    Ok(keys)
+    retry(host, || async { members.join(name, &url).await.map_err(refused) }).await
 }

@@ -1,10 +1,13 @@
 use tokio::time::sleep;
 
-use crate::{kubeadm::objects, master::MasterKeys, record::Record, Error, FOLLOW_TIME};
+use crate::{kubeadm::objects, master::MasterKeys, record::Record, refuse, Error, FOLLOW_TIME};
 
 /// Lets `kubeadm join` add nodes.
 pub async fn enable_kubeadm(keys: &MasterKeys) -> Result<Record, Error> {
     let allow = |record: &mut Record| {
+        if record.settings.plan.imported.is_some() {
+            return refuse("this cluster came from kubeadm, and takes `kubeadm join` as it always has");
+        }
         record.kubelets.get_or_insert_default();
         Ok(())
     };

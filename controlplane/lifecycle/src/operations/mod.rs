@@ -3,6 +3,7 @@
 
 mod certificates;
 mod init;
+mod install;
 mod installation;
 mod join;
 mod kubeadm;
@@ -14,6 +15,7 @@ mod wait;
 pub use self::{
     certificates::{change_names, rotate},
     init::init,
+    install::{installed_kit, prepare_install, Installation},
     installation::Wanted,
     join::{join, JoinRequest},
     kubeadm::{disable_kubeadm, enable_kubeadm},

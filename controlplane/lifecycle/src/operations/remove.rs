@@ -47,12 +47,16 @@ pub async fn remove(host: &dyn Host, name: &str, force: bool) -> Result<Removed,
         }
     }
     host.say(&format!("revoking the certificates of {name}"));
+    for other in keys.record.masters_without_record().into_iter().filter(|other| *other != name) {
+        host.say(&format!("if {other} runs, it accepts them until it is installed again from `keelstone machines`"));
+    }
     keys.store()?.update(|record| record.remove(name, now)).await?;
     sleep(FOLLOW_TIME).await;
     if master.is_none() {
         // Its agent may have registered again before the revocation.
         delete_node(&keys, name).await?;
     }
+    let is_kubelet = is_kubelet || (master.is_none() && keys.record.settings.plan.imported.is_some());
     Ok(Removed { role: if master.is_some() { Role::Master } else { Role::Worker }, is_kubelet, revoked })
 }
 

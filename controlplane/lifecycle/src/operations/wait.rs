@@ -54,8 +54,8 @@ pub(super) async fn note_peer_address(members: &MemberAdmin, master: &Machine) -
     Ok(!member.is_learner)
 }
 
-/// Waits until the master's API server is ready and its member votes.
-pub(super) async fn for_master(host: &dyn Host, keys: &MasterKeys) -> Result<(), Error> {
+/// Waits until the master's API server is ready.
+pub(super) async fn for_api(host: &dyn Host, keys: &MasterKeys) -> Result<(), Error> {
     let (env, address) = (host.env(), keys.machine.at(API_PORT));
     // The master may replace its certificates meanwhile.
     let is_ready = || async {
@@ -70,7 +70,12 @@ pub(super) async fn for_master(host: &dyn Host, keys: &MasterKeys) -> Result<(),
             Err(error) => Err(error.to_string()),
         }
     };
-    until(host, Role::Master, "the API server is ready", is_ready).await?;
+    until(host, Role::Master, "the API server is ready", is_ready).await
+}
+
+/// Waits until the master's API server is ready and its member votes.
+pub(super) async fn for_master(host: &dyn Host, keys: &MasterKeys) -> Result<(), Error> {
+    for_api(host, keys).await?;
     let votes = || async {
         let members = keys.members("").map_err(|error| error.to_string())?;
         let votes = note_peer_address(&members, &keys.machine).await.map_err(|error| error.to_string())?;

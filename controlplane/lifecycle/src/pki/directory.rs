@@ -89,12 +89,6 @@ impl Pki {
         self.write(&crt, &certificate)
     }
 
-    /// Lets the next [`Self::ensure`] make new certificates for a machine.
-    pub fn forget(&self, machine: &str) -> Result<(), PkiError> {
-        self.remove(&format!("{machine}.crt"))?;
-        self.remove(&format!("{machine}-store.crt"))
-    }
-
     fn make_authority(&self, authority: Authority) -> Result<(), PkiError> {
         let (key, file, now) = (new_key(self.env.random()), authority.file(), self.env.unix_time_s());
         let params = authority_params(&format!("keelstone-{file}"), now - BACKDATED_S, now + VALID_S);

@@ -19,6 +19,8 @@ pub use self::directory::Pki;
 pub const DAY_S: i64 = 24 * 3_600;
 /// How long CAs last, and the certificates that nothing renews.
 pub const VALID_S: i64 = 3_650 * DAY_S;
+/// The longest that the certificates last which machines renew.
+pub const LIFETIME_S_MAX: i64 = 365 * DAY_S;
 /// Certificates begin a little in the past, for clocks that are behind.
 pub const BACKDATED_S: i64 = 3_600;
 

@@ -26,6 +26,13 @@ pub fn api_names(hosts: &[String]) -> Vec<String> {
     [hosts, &["localhost".to_owned(), "10.96.0.1".to_owned()], &in_cluster].concat()
 }
 
+/// The names and addresses in the first certificate of a PEM text.
+pub fn names_in(pem: &str) -> Vec<String> {
+    let first = keelstone_pki::certificates(pem.as_bytes()).into_iter().find_map(Result::ok);
+    let names = first.map(|certificate| certificate.alt_names).unwrap_or_default();
+    names.domains.into_iter().chain(names.addresses.iter().map(ToString::to_string)).collect()
+}
+
 /// A master's certificates as a server of the API and as a member of the store.
 pub fn master(name: &str, address: IpAddr, hosts: &[String]) -> Vec<Subject> {
     let alt_names = [api_names(hosts), vec![name.to_owned(), address.to_string()]].concat();

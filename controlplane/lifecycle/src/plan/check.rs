@@ -12,13 +12,14 @@ const NAME_LETTERS_MAX: usize = 63;
 /// The default of `--service-cluster-ip-range`, whose first address is in the masters' certificates.
 pub const SERVICE_RANGE: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(10, 96, 0, 0)), 16);
 /// The names of files that lie beside the machines' files.
-const RESERVED: [&str; 15] = [
+const RESERVED: [&str; 16] = [
     "pki",
     "kubeconfig",
     "ca",
     "store-ca",
     "front-proxy-ca",
     "sa",
+    "recovery",
     "admin",
     "super-admin",
     "kubelet-client",

@@ -28,6 +28,7 @@ pub const STORE_CLIENT_PORT: u16 = 2379;
 pub const STORE_PEER_PORT: u16 = 2380;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Machine {
     pub name: String,
     pub address: IpAddr,
@@ -51,6 +52,7 @@ impl Machine {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Worker {
     #[serde(flatten)]
     pub machine: Machine,
@@ -59,6 +61,7 @@ pub struct Worker {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Plan {
     version: u32,
     pub masters: Vec<Machine>,
@@ -94,11 +97,15 @@ pub struct Plan {
 
 /// The settings of a cluster that came from kubeadm. Its nodes keep their kubelets and their network plug-in.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Imported {
     /// The masters' flags, in place of those for the pods' network; a value may be empty.
     pub flags: Vec<(String, String)>,
     /// Further names in the masters' certificates.
     pub hosts: Vec<String>,
+    /// The certificates that verify kubelets, if these have CAs of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubelet_ca: Option<String>,
 }
 
 /// Ranges of addresses as people write them.
@@ -117,6 +124,7 @@ pub mod text {
 
 /// The machines and settings that one call asks for.
 #[derive(Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PlanRequest {
     pub masters: Vec<Machine>,
     pub workers: Vec<Machine>,
@@ -135,6 +143,7 @@ pub struct PlanRequest {
 
 /// The changes that a call makes.
 #[derive(Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Change {
     pub plan: Plan,
     /// Machines whose certificates no longer fit.
@@ -148,6 +157,7 @@ pub struct Change {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Leaving {
     Master(Machine),
     Worker(Machine),
@@ -187,6 +197,10 @@ impl Plan {
     /// The endpoint's name or address, for the masters' certificates.
     pub fn endpoint_host(&self) -> Option<String> {
         Some(self.endpoint.as_ref()?.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned())
+    }
+
+    pub fn kubelet_ca(&self) -> Option<&str> {
+        self.imported.as_ref()?.kubelet_ca.as_deref()
     }
 
     /// All masters, then all workers.

@@ -78,14 +78,19 @@ impl Record {
     pub(crate) fn begin_rotation(&mut self, random: &dyn Random, now: i64) -> Result<(), Error> {
         self.check_no_kubelets("a kubelet cannot follow a rotation, and must join again after it")?;
         self.drop_tokens();
+        self.tickets = None;
         self.keys.begin_rotation(random, now)
     }
 
     /// Takes a rotation further if it can, and forgets what has expired.
     pub(crate) fn advance(&mut self, random: &dyn Random, now: i64) -> Result<(), Error> {
         let signer = self.keys.signer(Authority::Api).name.clone();
-        if self.lagging().is_empty() {
+        // The kubelets of an imported cluster are not in the record: only the administrator knows when they can be spared.
+        if self.lagging().is_empty() && (self.settings.plan.imported.is_none() || self.rotation().is_some()) {
             self.keys.advance(random, now)?;
+        }
+        if self.rotation().is_some() {
+            self.tickets = None;
         }
         if self.keys.signer(Authority::Api).name != signer {
             // Their join lines have the hash of the old CA, and that CA's certificates are about to become invalid.

@@ -3,19 +3,20 @@
 //! A rotation has three steps: trust the next generation too, sign with it, and drop the previous one. Each step waits
 //! until all machines have taken the one before, so that nobody meets a certificate that it does not trust yet.
 
+mod existing;
+
 use std::collections::BTreeSet;
 
 use base64::{engine::general_purpose::STANDARD, Engine};
-use keelstone_env::Random;
-use keelstone_pki::{certificates, P256Key, Request};
-use rcgen::{CertificateRevocationListParams, Issuer, KeyIdMethod, RevokedCertParams};
+use keelstone_env::{bug::LifecycleBug, Random};
+use keelstone_pki::{certificates, Request};
 use serde::{Deserialize, Serialize};
 use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 
 use super::forget_expired;
 use crate::{
     hash,
-    pki::{self, time_of, Authority, Subject, BACKDATED_S, DAY_S, VALID_S},
+    pki::{self, Authority, PkiError, Subject, BACKDATED_S, DAY_S, LIFETIME_S_MAX, VALID_S},
     refuse, Error,
 };
 
@@ -44,15 +45,25 @@ impl Issued {
     pub fn of(pem: &str) -> Option<Self> {
         let first = certificates(pem.as_bytes()).into_iter().find_map(Result::ok)?;
         let (_, parsed) = X509Certificate::from_der(&first.der).ok()?;
-        let issuer = parsed.issuer().iter_common_name().next()?.as_str().ok()?.to_owned();
+        let issuer = parsed
+            .issuer()
+            .iter_common_name()
+            .next()
+            .and_then(|name| name.as_str().ok())
+            .unwrap_or_default()
+            .to_owned();
         let (not_before_unix_s, not_after_unix_s) = (first.not_before_unix_s, first.not_after_unix_s);
         Some(Self { issuer, serial: STANDARD.encode(parsed.raw_serial()), not_before_unix_s, not_after_unix_s })
     }
 
-    /// Whether another CA signs by now, or less than a third of the lifetime is left.
+    /// Whether another CA signs by now, less than a third of the lifetime is left, or it is one of the
+    /// long-lived ones that `keelstone machines` makes.
     pub(crate) fn is_due(&self, signer: &str, now: i64) -> bool {
+        let now = if LifecycleBug::NoRenewal.is_planted() { self.not_before_unix_s } else { now };
         let lifetime_s = self.not_after_unix_s - self.not_before_unix_s - BACKDATED_S;
-        self.issuer != signer || !(self.not_before_unix_s..self.not_after_unix_s - lifetime_s / 3).contains(&now)
+        self.issuer != signer
+            || lifetime_s > LIFETIME_S_MAX
+            || !(self.not_before_unix_s..self.not_after_unix_s - lifetime_s / 3).contains(&now)
     }
 }
 
@@ -128,7 +139,7 @@ impl Keys {
 
     /// The `--ca-hash` of `keelstone join`.
     pub fn ca_hash(&self) -> String {
-        ca_hashes(&self.signer(Authority::Api).certificate).into_iter().map(|(hash, _)| hash).collect()
+        ca_hashes(&self.signer(Authority::Api).certificate).into_iter().take(1).map(|(hash, _)| hash).collect()
     }
 
     /// Whether a certificate would be accepted, unless it is revoked.
@@ -158,8 +169,7 @@ impl Keys {
         else {
             return refuse(format!("the request is not one for {}", subject.common_name));
         };
-        let signer = self.signer(subject.authority);
-        let authority = keelstone_pki::Authority::new(&signer.certificate, &signer.key).map_err(pki::PkiError::from)?;
+        let authority = self.signer(subject.authority).authority()?;
         let mut chain = pki::sign(&authority, &request, random, now, now + lifetime_s)?;
         if subject.authority == Authority::Api && !subject.alt_names.is_empty() {
             chain.extend(self.cross_certificates.iter().map(String::as_str));
@@ -168,6 +178,7 @@ impl Keys {
     }
 
     pub fn revoke(&mut self, certificates: &[Issued], now: i64) -> Result<(), Error> {
+        let certificates = if LifecycleBug::UnrevokedMachine.is_planted() { &[] } else { certificates };
         let generations = std::iter::once(&mut self.current).chain(&mut self.other);
         for signer in generations.flat_map(|generation| &mut generation.signers) {
             signer.revoke(certificates, now)?;
@@ -219,9 +230,12 @@ impl Keys {
 
     fn cross_certificate(&self, next: &Generation) -> Result<String, Error> {
         let next = &next.signers[Authority::Api as usize];
-        let mut params = pki::authority_params(&next.name, self.not_before_unix_s, self.current.not_after_unix_s);
-        params.use_authority_key_identifier_extension = true;
-        Ok(params.signed_by(&next.private_key()?, &self.signer(Authority::Api).issuer()?)?.pem())
+        let Some(Ok(certificate)) = certificates(next.certificate.as_bytes()).into_iter().next() else {
+            return refuse(format!("the certificate of {} cannot be read", next.name));
+        };
+        // Unique, because the key is new.
+        let serial = u128::from_str_radix(&hash(certificate.key.as_der())[..32], 16).unwrap_or_default();
+        Ok(self.signer(Authority::Api).authority()?.cross_sign(&certificate, serial).map_err(PkiError::from)?)
     }
 }
 
@@ -240,12 +254,8 @@ impl Generation {
 }
 
 impl Signer {
-    fn private_key(&self) -> Result<P256Key, Error> {
-        P256Key::from_pem(&self.key).ok_or_else(|| Error::Refused(format!("the key of {} cannot be read", self.name)))
-    }
-
-    fn issuer(&self) -> Result<Issuer<'static, P256Key>, Error> {
-        Ok(Issuer::new(pki::authority_params(&self.name, 0, 0), self.private_key()?))
+    fn authority(&self) -> Result<keelstone_pki::Authority, PkiError> {
+        Ok(keelstone_pki::Authority::new(&self.certificate, &self.key)?)
     }
 
     fn revoke(&mut self, certificates: &[Issued], now: i64) -> Result<(), Error> {
@@ -255,21 +265,9 @@ impl Signer {
         }
         forget_expired(&mut self.revoked, REVOCATIONS_KEPT, now - DAY_S);
         self.revoked.extend(own);
-        let entry = |issued: &Issued| RevokedCertParams {
-            serial_number: STANDARD.decode(&issued.serial).unwrap_or_default().into(),
-            revocation_time: time_of(now),
-            reason_code: None,
-            invalidity_date: None,
-        };
-        let list = CertificateRevocationListParams {
-            this_update: time_of(now - BACKDATED_S),
-            next_update: time_of(now + VALID_S),
-            crl_number: now.unsigned_abs().into(),
-            issuing_distribution_point: None,
-            revoked_certs: self.revoked.iter().map(entry).collect(),
-            key_identifier_method: KeyIdMethod::Sha256,
-        };
-        self.crl = list.signed_by(&self.issuer()?)?.pem()?;
+        let serials =
+            Vec::from_iter(self.revoked.iter().map(|issued| STANDARD.decode(&issued.serial).unwrap_or_default()));
+        self.crl = self.authority()?.revocation_list(&serials, now - BACKDATED_S).map_err(PkiError::from)?;
         Ok(())
     }
 }

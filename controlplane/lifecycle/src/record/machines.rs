@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 
-use super::{Enrolment, Issued, Record};
+use super::{tickets::Ticket, Enrolment, Issued, Record};
 use crate::{
     hash,
     plan::{self, Machine, PlanRequest},
@@ -58,6 +58,9 @@ impl Record {
     /// Lets a machine in, unless it is in already, or gives a worker its new address.
     pub(crate) fn admit(&mut self, who: &Identity, caller: &Caller<'_>) -> Result<(), Error> {
         let name = &who.machine.name;
+        if let Some(ticket) = caller.token.filter(|token| Ticket::is_in(token)) {
+            return self.admit_by_ticket(who, ticket, caller);
+        }
         if self.knows(who) {
             return Ok(());
         }
@@ -100,7 +103,7 @@ impl Record {
     }
 
     /// A new worker keeps the pod CIDR of its Node if it can, and otherwise gets one that no Node has.
-    fn place_worker(&mut self, worker: &Machine, nodes: &BTreeMap<String, IpNet>) -> Result<(), Error> {
+    pub(super) fn place_worker(&mut self, worker: &Machine, nodes: &BTreeMap<String, IpNet>) -> Result<(), Error> {
         let (plan, mut taken_ranges) = (&self.settings.plan, self.kubelet_ranges());
         taken_ranges.extend(nodes.iter().filter(|(name, _)| **name != worker.name).map(|(_, range)| *range));
         let is_free = |range: &&IpNet| {
@@ -132,7 +135,7 @@ impl Record {
         self.machines.insert(who.machine.name.clone(), enrolment);
     }
 
-    fn change_plan(&mut self, request: PlanRequest) -> Result<(), Error> {
+    pub(super) fn change_plan(&mut self, request: PlanRequest) -> Result<(), Error> {
         let mut plan = plan::join(Some(self.settings.plan.clone()), request).map_err(Error::Refused)?.plan;
         // Certificates are revoked here, and no master founds a cluster: these lists would only grow.
         (plan.removed_workers, plan.joining) = Default::default();
@@ -140,16 +143,20 @@ impl Record {
         Ok(())
     }
 
-    fn revoke_listed(&mut self, name: &str, now: i64) -> Result<(), Error> {
+    pub(super) fn revoke_listed(&mut self, name: &str, now: i64) -> Result<(), Error> {
         let listed = self.machines.get_mut(name).map(|known| std::mem::take(&mut known.certificates));
         self.keys.revoke(&Vec::<Issued>::from_iter(listed.unwrap_or_default()), now)
     }
 
     /// Notes that the machine may have got certificates until now that the record does not list.
     fn doubt_list(&mut self, name: &str, now: i64) {
-        let until = Some(now + self.settings.certificate_lifetime_s);
+        self.note_unlisted(name, now + self.settings.certificate_lifetime_s);
+    }
+
+    /// Notes that the machine may have certificates that last until then and are not listed.
+    pub(crate) fn note_unlisted(&mut self, name: &str, until_unix_s: i64) {
         if let Some(known) = self.machines.get_mut(name) {
-            known.unlisted_until_unix_s = known.unlisted_until_unix_s.max(until);
+            known.unlisted_until_unix_s = known.unlisted_until_unix_s.max(Some(until_unix_s));
         }
     }
 

@@ -11,13 +11,14 @@ mod settings;
 pub mod store;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod tickets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_env::Random;
 use serde::{Deserialize, Serialize};
 
-use self::keys::Keys;
+use self::{keys::Keys, tickets::Tickets};
 pub(crate) use self::{
     certificates::{forget_expired, CERTIFICATES_MAX},
     machines::Caller,
@@ -66,6 +67,9 @@ pub struct Record {
     /// The nodes that kubeadm has added. `None`: the cluster takes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kubelets: Option<Kubelets>,
+    /// `None`: no directory of `keelstone machines` may change the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tickets: Option<Tickets>,
 }
 
 impl Record {
@@ -89,6 +93,7 @@ impl Record {
             machines: BTreeMap::new(),
             tokens: BTreeMap::new(),
             kubelets: None,
+            tickets: None,
         };
         record.check_names(&first.machine, Role::Master, None)?;
         record.enrol(first);

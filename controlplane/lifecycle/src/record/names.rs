@@ -37,7 +37,7 @@ impl Record {
     }
 
     /// Refuses a machine whose certificate would pass for the API's. Its call came from `source`.
-    pub(super) fn check_names(&self, machine: &Machine, role: Role, source: Option<IpAddr>) -> Result<(), Error> {
+    pub(crate) fn check_names(&self, machine: &Machine, role: Role, source: Option<IpAddr>) -> Result<(), Error> {
         let address = machine.address;
         if address != address.to_canonical() {
             return refuse(format!("{address} is an IPv4 address: pass it as --address {}", address.to_canonical()));
@@ -91,7 +91,7 @@ impl Record {
     }
 
     /// The worker or kubelet that has this name or address.
-    fn node_called(&self, host: &str) -> Option<&String> {
+    pub(super) fn node_called(&self, host: &str) -> Option<&String> {
         let workers =
             self.settings.plan.nodes.iter().map(|worker| (&worker.machine.name, vec![worker.machine.address]));
         let kubelets = self.all_kubelets().map(|(name, kubelet)| (name, kubelet.addresses.iter().copied().collect()));

@@ -34,7 +34,8 @@ impl Settings {
     /// The names that lead to any master from outside the cluster.
     pub fn hosts(&self) -> Vec<String> {
         let virtual_ip = self.virtual_ip.map(|address| address.to_string());
-        self.plan.endpoint_host().into_iter().chain(virtual_ip).chain(self.added_names.iter().cloned()).collect()
+        let more = self.plan.imported.iter().flat_map(|imported| &imported.hosts).chain(&self.added_names);
+        self.plan.endpoint_host().into_iter().chain(virtual_ip).chain(more.cloned()).collect()
     }
 
     /// The names that the certificates of all masters have.

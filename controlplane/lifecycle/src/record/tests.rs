@@ -73,14 +73,14 @@ fn certify(record: &mut Record, worker: &Identity) -> Result<(String, String), E
 }
 
 /// All machines take the present step, and the record goes on.
-fn take_step(record: &mut Record, at: i64) {
+pub(crate) fn take_step(record: &mut Record, at: i64) {
     for machine in record.settings.plan.machines() {
         record.report(&machine.name, record.keys.step, None);
     }
     record.advance(random(), at).unwrap();
 }
 
-fn rotate(record: &mut Record) {
+pub(crate) fn rotate(record: &mut Record) {
     record.keys.begin_rotation(random(), now()).unwrap();
     while record.keys.rotation().is_some() {
         take_step(record, now());
@@ -88,13 +88,13 @@ fn rotate(record: &mut Record) {
 }
 
 /// The folder of m1.
-struct Master {
-    keys: MasterKeys,
+pub(crate) struct Master {
+    pub keys: MasterKeys,
     _dir: TempDir,
 }
 
 impl Master {
-    fn new(record: &Record) -> Self {
+    pub fn new(record: &Record) -> Self {
         let dir = TempDir::new().unwrap();
         let (pki, seal) =
             (Pki::create(&ENV, &dir.path().join("pki")).unwrap(), Seal::new(new_secret(random())).unwrap());
@@ -104,7 +104,7 @@ impl Master {
     }
 
     /// Whether a client that trusts `ca` and this master accept each other.
-    async fn accepts(&self, ca: &str, identity: &(String, String)) -> bool {
+    pub async fn accepts(&self, ca: &str, identity: &(String, String)) -> bool {
         let env = Env::os();
         let base = ServerTls { client_certificate_required: true, ..ServerTls::default() };
         let server = following_acceptor(&env, &base, Some(&self.keys.pki.files("m1", "ca"))).unwrap();
@@ -231,6 +231,7 @@ async fn the_certificates_of_a_removed_machine_stay_refused_when_its_name_return
     take_step(&mut record, now());
     let during = certify(&mut record, &old).unwrap();
     record.remove("w1", now()).unwrap();
+    record.add_token("worker", Role::Worker, now() + 100).unwrap();
     let new = admit(&mut record, "w1=10.0.0.21");
     let (own, ca) = (certify(&mut record, &new).unwrap(), record.keys.bundle(Authority::Api));
     let master = Master::new(&record);

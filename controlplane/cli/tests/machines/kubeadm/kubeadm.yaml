@@ -7,6 +7,7 @@ bootstrapTokens: [token: abcdef.0123456789abcdef]
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: VERSION
+encryptionAlgorithm: ALGORITHM
 imageRepository: images.example.com
 networking: {podSubnet: 10.244.0.0/16, serviceSubnet: 10.112.0.0/12}
 etcd: {local: {dataDir: ETCD_DATA}}

@@ -2,12 +2,13 @@
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
+use base64::{engine::general_purpose::STANDARD, Engine};
 use serde_json::{json, Value};
 use tempfile::TempDir;
 
 use crate::{
     api,
-    common::{eventually, fails, ok},
+    common::{eventually, fails, ok, Running},
     site::Site,
     MACHINES,
 };
@@ -19,10 +20,14 @@ const NETWORK: &str = "ip link set lo up && ip link add eth0 up type veth && ip 
 #[test]
 #[ignore = "needs kubeadm, kubectl, Kubernetes' servers and etcd on PATH: make e2e-import"]
 fn a_kubeadm_cluster_moves_in_with_its_objects_and_credentials() {
+    ["RSA-2048", "ECDSA-P384"].into_iter().for_each(move_in);
+}
+
+fn move_in(algorithm: &str) {
     let (site, old) = (Site::new().expect("root"), TempDir::new().unwrap());
     let old = old.path();
     let mut master = Command::new("unshare");
-    master.args(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+    master.args(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]).env("ALGORITHM", algorithm);
     assert!(master.args(["timeout", "10m", "sh", "-c", NETWORK, MASTER]).env("OUT", old).status().unwrap().success());
 
     import(&site, old);
@@ -33,6 +38,8 @@ fn a_kubeadm_cluster_moves_in_with_its_objects_and_credentials() {
     check_objects(&site, old);
     check_credentials(&site, old);
     check_cluster_goes_on(&site, old);
+    check_nodes_reach_it(&site, old);
+    check_life_cycle(&site, old);
 }
 
 fn import(site: &Site, old: &Path) {
@@ -49,6 +56,13 @@ fn import(site: &Site, old: &Path) {
     let said = fails(&arguments);
     assert!(said.contains("/registry/secrets/shop/word: encrypted with the aescbc key one"), "{said}");
     fs::write(&keys, right).unwrap();
+
+    // Nor does one with a key that no master could sign tokens with.
+    let key = old.join("kubernetes/pki/sa.key");
+    let right = fs::read_to_string(&key).unwrap();
+    fs::write(&key, "no key").unwrap();
+    assert!(fails(&arguments).contains("kubeadm's sa.key cannot be taken over"));
+    fs::write(&key, right).unwrap();
 
     let said = ok(&arguments);
     println!("{said}");
@@ -157,4 +171,53 @@ fn check_cluster_goes_on(site: &Site, old: &Path) {
     assert!(refused.contains("self.size < 10"), "{refused}");
     api(site, "10.0.0.13", "/api/v1/nodes", Some(&json!({"metadata": {"name": "w2"}})));
     kubectl("wait node w2 --for jsonpath={.spec.podCIDR}=10.244.1.0/24 --timeout 2m").unwrap();
+}
+
+/// By an address that kube-vip adds, and with a bootstrap token. The masters call a kubelet that has signed its own certificate.
+fn check_nodes_reach_it(site: &Site, old: &Path) {
+    assert!(site.on("m2", "ip").args(["address", "add", "10.0.0.100/32", "dev", "eth0"]).status().unwrap().success());
+    let ca = old.join("kubernetes/pki/ca.crt");
+    let server = format!(
+        "--server=https://10.0.0.100:6443 --tls-server-name=api.example.com --certificate-authority={}",
+        ca.display()
+    );
+    let who =
+        kubectl(site, old, &format!("--kubeconfig=/dev/null {server} --token=abcdef.0123456789abcdef auth whoami"));
+    assert!(who.as_ref().is_ok_and(|who| who.contains("system:bootstrap:abcdef")), "{who:?}");
+
+    let files = format!("-keyout {0}/own.pem -out {0}/own.pem", old.display());
+    run(site, old, "openssl", &format!("req -x509 -newkey rsa:2048 -nodes -subj /CN=w3 {files}")).unwrap();
+    let serve = ["s_server", "-quiet", "-www", "-accept", "10.0.0.1:10250", "-cert", "own.pem"];
+    let _kubelet = Running::spawn(site.outside("openssl").current_dir(old).args(serve));
+    let status = json!({"addresses": [{"type": "InternalIP", "address": "10.0.0.1"}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}});
+    api(site, "10.0.0.11", "/api/v1/nodes", Some(&json!({"metadata": {"name": "w3"}, "status": status})));
+    eventually("the kubelet answers", || {
+        kubectl(site, old, "get --raw /api/v1/nodes/w3/proxy/pods").is_ok_and(|page| page.contains("s_server"))
+    });
+}
+
+fn check_life_cycle(site: &Site, old: &Path) {
+    let keelstone = |arguments: &str| {
+        let output = site.installed("m1", "keelstone").args(arguments.split(' ')).output().unwrap();
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    assert!(keelstone("token --master").starts_with("keelstone join 10.0.0.11 --master"));
+    let said = keelstone("remove m3");
+    assert!(said.contains("m3 is removed"), "{said}");
+    assert!(keelstone("certs rotate").contains("a kubelet cannot follow a rotation"));
+    kubectl(site, old, "delete nodes --all").unwrap();
+    let said = keelstone("certs rotate");
+    assert!(said.contains("All machines have new certificates"), "{said}");
+    assert!(kubectl(site, old, "get nodes").is_err(), "kubeadm's CA is no longer trusted");
+
+    // Go follows the cross certificate from kubeadm's CA, and `kubeadm join` finds the new one.
+    let (pki, ca) = (site.disk("m1").join("etc/keelstone/pki"), old.join("kubernetes/pki/ca.crt"));
+    let admin = format!("--client-certificate={0}/admin.crt --client-key={0}/admin.key", pki.display());
+    let client = format!(
+        "--kubeconfig=/dev/null --server=https://10.0.0.12:6443 --certificate-authority={} {admin}",
+        ca.display()
+    );
+    let info = kubectl(site, old, &format!("{client} get configmap cluster-info -n kube-public -o yaml")).unwrap();
+    assert!(info.contains(&STANDARD.encode(fs::read(pki.join("ca.crt")).unwrap())), "{info}");
+    assert!(site.disk("m1").join("var/lib/keelstone/backup/keys/record").exists());
 }
