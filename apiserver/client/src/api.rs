@@ -2,9 +2,13 @@ use std::{marker::PhantomData, sync::Arc};
 
 use bytes::Bytes;
 use futures::{stream::BoxStream, StreamExt};
-use http::Method;
+use http::{HeaderValue, Method};
 use http_body_util::BodyExt;
-use keelstone_machinery::{gvk::GroupVersionResource, meta};
+use keelstone_machinery::{
+    gvk::GroupVersionResource,
+    history_header::{History, HISTORY_HEADER},
+    meta,
+};
 use serde::{de::DeserializeOwned, Deserialize};
 use serde_json::{json, value::RawValue, Value};
 
@@ -195,15 +199,15 @@ impl<T: Object> Api<T> {
 
     /// Opens a watch. The stream ends when the server ends the watch, and after its first error.
     pub async fn watch(&self, options: &WatchOptions) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<T>>>> {
-        self.watch_as(options, false).await
+        Ok(self.watch_as(options, false).await?.0)
     }
 
-    /// `progress_notify` asks our API servers for a bookmark at once; others ignore it.
+    /// `progress_notify` asks our API servers for a bookmark at once; others ignore it, and report no [`History`].
     pub(crate) async fn watch_as<H: Holder<T>>(
         &self,
         options: &WatchOptions,
         progress_notify: bool,
-    ) -> ClientResult<BoxStream<'static, ClientResult<WatchEvent<H>>>> {
+    ) -> ClientResult<(BoxStream<'static, ClientResult<WatchEvent<H>>>, Option<History>)> {
         let query = Query::new()
             .optional("watch", Some("true"))
             .optional("labelSelector", options.label_selector.as_deref())
@@ -212,9 +216,11 @@ impl<T: Object> Api<T> {
             .optional("allowWatchBookmarks", options.bookmarks.then_some("true"))
             .optional("progressNotify", progress_notify.then_some("true"))
             .optional("timeoutSeconds", options.timeout_s);
-        let request = self.client.request(Method::GET, &query.onto(self.collection()), None)?;
+        let mut request = self.client.request(Method::GET, &query.onto(self.collection()), None)?;
+        request.headers_mut().insert(HISTORY_HEADER, HeaderValue::from_static("?"));
         let response = self.client.stream(request).await?;
-        Ok(watch::events::<T, H>(response.into_body(), self.client.clone()).boxed())
+        let history = response.headers().get(HISTORY_HEADER).and_then(|value| History::parse(value.to_str().ok()?));
+        Ok((watch::events::<T, H>(response.into_body(), self.client.clone()).boxed(), history))
     }
 
     /// Reads a subresource.

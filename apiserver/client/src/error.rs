@@ -66,6 +66,11 @@ impl ClientError {
         self.code() == 410
     }
 
+    /// The server has not reached the resourceVersion that was asked for.
+    pub(crate) fn is_version_too_large(&self) -> bool {
+        self.has_cause("ResourceVersionTooLarge")
+    }
+
     pub fn is_invalid(&self) -> bool {
         self.has_reason("Invalid")
     }

@@ -1,4 +1,10 @@
-use std::{sync::Arc, time::Duration};
+//! Lists and watches, so that a [`Store`] follows the API.
+//!
+//! A watch continues the store's state only if the cluster has not gone back since. A restore makes watches expire, but a
+//! rollback of all masters' disks leaves no trace in the revisions. It does restart every API server. So an informer lists again
+//! when it meets a server that has started since its state was last confirmed, and when a quorum has a lower revision than it has.
+
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use keelstone_env::{
@@ -6,7 +12,7 @@ use keelstone_env::{
     contained,
     fault::{self, Point, Sight},
 };
-use tokio::task::JoinHandle;
+use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{
     api::{Api, ObjectList},
@@ -80,6 +86,17 @@ enum Ended {
     Expired,
     /// A reader waits for a newer version, and no events come: get a bookmark by a short watch.
     Quiet,
+    /// The cluster may have lost writes that the store shows: list the newest state.
+    Unconfirmed,
+}
+
+/// The state that a list asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    /// The newest, which a quorum confirms. It is right even if it is older than the store's.
+    Newest,
+    /// Any that is not older than the store's.
+    NotOlder,
 }
 
 struct Reflector<T> {
@@ -100,26 +117,37 @@ impl<T: Object> Reflector<T> {
 
     async fn list_and_watch(&self) {
         let mut backoff = Backoff::default();
-        let mut list_needed = true;
+        let mut wanted = Some(Wanted::Newest);
+        // At this time the store's state was part of the cluster's history.
+        let mut confirmed = self.now();
         // A second 410 in a row without an event between is retried only after a backoff.
         let mut hurry = true;
         let mut short = false;
         loop {
-            if list_needed {
-                match self.list().await {
-                    Ok(()) => list_needed = false,
+            if let Some(state) = wanted {
+                let began = self.now();
+                match self.list(state).await {
+                    Ok(()) if state == Wanted::Newest => (wanted, confirmed) = (None, began),
+                    Ok(()) => wanted = None,
                     Err(error) => {
                         self.log("list", &error);
+                        if error.is_version_too_large() {
+                            wanted = Some(Wanted::Newest);
+                        }
                         backoff.pause(&self.api).await;
                         continue;
                     }
                 }
             }
-            let before = self.store.version();
+            let (before, began) = (self.store.version(), self.now());
             let was_short = std::mem::take(&mut short);
-            let ended = self.watch(was_short).await;
+            let ended = self.watch(was_short, confirmed).await;
             let progress = self.store.version() > before;
             hurry |= progress;
+            if progress {
+                // Not the time of the last event, which may have waited in a buffer.
+                confirmed = began;
+            }
             match ended {
                 Ok(Ended::Quiet) => {
                     self.store.clear_request();
@@ -128,14 +156,14 @@ impl<T: Object> Reflector<T> {
                 }
                 Ok(Ended::Resume) => {
                     // A watch that the API server cannot serve from its cache ends without a bookmark.
-                    list_needed = was_short && !progress;
+                    wanted = (was_short && !progress).then_some(Wanted::NotOlder);
                     backoff = Backoff::default();
                     if was_short && progress {
                         continue;
                     }
                 }
-                Ok(Ended::Expired) => {
-                    list_needed = true;
+                Ok(ended @ (Ended::Expired | Ended::Unconfirmed)) => {
+                    wanted = Some(if matches!(ended, Ended::Expired) { Wanted::NotOlder } else { Wanted::Newest });
                     if std::mem::take(&mut hurry) {
                         continue;
                     }
@@ -155,13 +183,21 @@ impl<T: Object> Reflector<T> {
         tracing::info!(resource = %self.api.gvr().group_resource(), verb, %error, "an informer's request failed and will be retried");
     }
 
-    /// Lists everything: the first time the newest state, later any state that is not older than what was seen.
-    async fn list(&self) -> ClientResult<()> {
-        let options = ListOptions {
+    fn now(&self) -> Instant {
+        self.api.client().env().now()
+    }
+
+    fn selection(&self) -> ListOptions {
+        ListOptions {
             label_selector: self.options.label_selector.clone(),
             field_selector: self.options.field_selector.clone(),
             ..ListOptions::default()
-        };
+        }
+    }
+
+    /// Replaces the store's contents with a complete list.
+    async fn list(&self, wanted: Wanted) -> ClientResult<()> {
+        let options = self.selection();
         fault::pause(Point::InformerList).await;
         let seen = self.store.version();
         if seen > 0 {
@@ -169,7 +205,7 @@ impl<T: Object> Reflector<T> {
         }
         let list = if bug::planted(Bug::ListRewinds) {
             self.pages(ListOptions { resource_version: Some("0".into()), ..options }).await?
-        } else if seen > 0 {
+        } else if wanted == Wanted::NotOlder {
             let options = ListOptions {
                 resource_version: Some(seen.to_string()),
                 version_match: Some(VersionMatch::NotOlderThan),
@@ -177,9 +213,13 @@ impl<T: Object> Reflector<T> {
             };
             self.pages(options).await?
         } else {
+            if let Some(shared) = self.api.client().shared.as_ref().filter(|_| seen > 0) {
+                shared.clear();
+            }
+            let may_be_stale = self.options.stale_start && seen == 0;
             let newest = ListOptions { limit: Some(LIST_PAGE_ITEMS), ..options.clone() };
             match self.pages(newest).await {
-                Err(error) if self.options.stale_start && matches!(error.code(), 500 | 503 | 504) => {
+                Err(error) if may_be_stale && matches!(error.code(), 500 | 503 | 504) => {
                     self.pages(ListOptions { resource_version: Some("0".into()), ..options }).await?
                 }
                 list => list?,
@@ -192,10 +232,15 @@ impl<T: Object> Reflector<T> {
         if let Some(odd) = list.unreadable.first().filter(|_| bug::planted(Bug::OddObjectStopsInformer)) {
             return Err(odd.clone().into());
         }
-        let unreadable = list.unreadable.into_iter().map(|object| object.key).collect();
-        if !self.store.replace_but(list.items, &unreadable, version) {
-            return Err(ClientError::Decode(format!("a list of version {version} after {seen} had been seen")));
+        if version < seen && !bug::planted(Bug::ListRewinds) {
+            if wanted == Wanted::NotOlder {
+                return Err(ClientError::Decode(format!("a list of version {version} after {seen} had been seen")));
+            }
+            let resource = self.api.gvr().group_resource();
+            tracing::warn!(%resource, seen, version, "the cluster has gone back to an earlier revision, and an informer follows it");
         }
+        let unreadable = list.unreadable.into_iter().map(|object| object.key).collect();
+        self.store.replace_but(list.items, &unreadable, version);
         Ok(())
     }
 
@@ -212,26 +257,35 @@ impl<T: Object> Reflector<T> {
         }
     }
 
-    async fn watch(&self, short: bool) -> ClientResult<Ended> {
+    async fn watch(&self, short: bool, confirmed: Instant) -> ClientResult<Ended> {
         let random = self.api.client().env().random();
         let timeout_s = match short {
             true => SHORT_WATCH_TIMEOUT_S,
             false => WATCH_TIMEOUT_S_MIN + random.below(WATCH_TIMEOUT_S_MIN),
         };
+        let from = self.store.version();
         let options = WatchOptions {
             label_selector: self.options.label_selector.clone(),
             field_selector: self.options.field_selector.clone(),
-            resource_version: Some(self.store.version().to_string()),
+            resource_version: Some(from.to_string()),
             bookmarks: true,
             timeout_s: Some(timeout_s),
         };
-        let mut events = match self.api.watch_as::<Arc<T>>(&options, short).await {
+        let (mut events, history) = match self.api.watch_as::<Arc<T>>(&options, short).await {
             Err(error) if error.is_gone() => return Ok(Ended::Expired),
-            events => events?,
+            opened => opened?,
         };
+        if history.is_some_and(|server| server.uptime < self.now() - confirmed) {
+            return Ok(Ended::Unconfirmed);
+        }
+        // Usually such a server only lags, so the watch does not wait for the check. But a snapshot of a running machine
+        // goes back without a restart.
+        let is_behind = history.is_some_and(|server| server.revision < from);
+        let mut gone_back = pin!(self.gone_back(from));
         loop {
             let event = tokio::select! {
                 biased;
+                () = &mut gone_back, if is_behind => return Ok(Ended::Unconfirmed),
                 event = events.next() => event,
                 () = self.quiet(), if !short => return Ok(Ended::Quiet),
             };
@@ -262,6 +316,18 @@ impl<T: Object> Reflector<T> {
                 }
                 Err(error) if error.is_gone() => return Ok(Ended::Expired),
                 Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Resolves if a quorum confirms a revision below `seen`.
+    async fn gone_back(&self, seen: u64) {
+        let (mut backoff, one) = (Backoff::default(), ListOptions { limit: Some(1), ..self.selection() });
+        loop {
+            match Box::pin(self.api.list(&one)).await {
+                Ok(newest) if parse_version(&newest.resource_version) < seen => return,
+                Ok(_) => return pending().await,
+                Err(_) => backoff.pause(&self.api).await,
             }
         }
     }

@@ -2,8 +2,8 @@
 //! masters, informers with indexed stores, leader election over leases, and event recording.
 //!
 //! Invariants: a mutating request whose outcome is unknown is never repeated here; a store never goes back to
-//! an older state, also across masters; a leader stops before another may start, unless the store fences its writes; no object, whatever it holds, keeps
-//! an informer from the others.
+//! an older state, also across masters, unless the cluster itself has gone back; a leader stops before another may start, unless the store
+//! fences its writes; no object, whatever it holds, keeps an informer from the others.
 
 mod api;
 mod client;

@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{
+        atomic::{AtomicU64, Ordering},
+        Mutex, PoisonError,
+    },
     time::Duration,
 };
 
@@ -17,11 +20,16 @@ pub struct RequestMeter {
     /// By method and status; without a status there was no answer.
     counts: Mutex<BTreeMap<(&'static str, Option<StatusCode>), u64>>,
     durations: Histograms<1>,
+    dropped_events: AtomicU64,
 }
 
 impl Default for RequestMeter {
     fn default() -> Self {
-        Self { counts: Mutex::default(), durations: Histograms::new(["verb"], &BUCKETS_S) }
+        Self {
+            counts: Mutex::default(),
+            durations: Histograms::new(["verb"], &BUCKETS_S),
+            dropped_events: AtomicU64::new(0),
+        }
     }
 }
 
@@ -32,6 +40,10 @@ impl RequestMeter {
         self.durations.observe([method], took);
     }
 
+    pub(crate) fn record_dropped_event(&self) {
+        self.dropped_events.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub fn collect(&self, scrape: &mut Scrape) {
         let requests = scrape.counter("rest_client_requests_total", "Requests to the API by their status code.");
         for ((method, status), count) in self.counts.lock().unwrap_or_else(PoisonError::into_inner).iter() {
@@ -40,5 +52,7 @@ impl RequestMeter {
         }
         let help = "The time until the head of the answer.";
         self.durations.add_to(scrape.histogram("rest_client_request_duration_seconds", help));
+        let help = "Events that were not written, because too many were waiting or the API did not answer.";
+        scrape.counter("keelstone_events_dropped_total", help).sample(&[], self.dropped_events.load(Ordering::Relaxed));
     }
 }

@@ -4,10 +4,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{
-    bug::{self, Bug},
-    contain,
-};
+use keelstone_env::{bug::LifecycleBug, contain};
 use tokio::{
     sync::{watch, Notify},
     time::timeout,
@@ -59,6 +56,7 @@ impl<T: Object> Index<T> {
 #[derive(Clone, Debug)]
 pub enum StoreEvent<T> {
     Added(Arc<T>),
+    /// After a restore or a rollback of the cluster, the resourceVersion of `new` may be lower than that of `old`, or the same.
     Updated {
         old: Arc<T>,
         new: Arc<T>,
@@ -215,7 +213,7 @@ impl<T: Object> Store<T> {
         from.take_while(|((found, _), _)| **found == *value).map(|(_, object)| object.clone()).collect()
     }
 
-    /// The newest version that this store reflects; 0 before the first list.
+    /// The version that this store reflects; 0 before the first list. It goes back only if the cluster's store does.
     pub fn version(&self) -> u64 {
         self.inner.sync.borrow().version
     }
@@ -318,27 +316,38 @@ impl<T: Object> Store<T> {
     /// Replaces the contents with a complete list at `version`; what is not in it is deleted. Refused (false)
     /// if the store has already seen a newer version.
     pub fn replace(&self, items: Vec<T>, version: u64) -> bool {
-        self.replace_but(items.into_iter().map(Arc::new).collect(), &BTreeSet::new(), version)
+        let is_current = version >= self.version();
+        if is_current {
+            self.replace_but(items.into_iter().map(Arc::new).collect(), &BTreeSet::new(), version);
+        }
+        is_current
     }
 
-    /// [`Store::replace`] with a list that could not be read whole: the objects with the keys `kept` stay as they are.
-    pub(crate) fn replace_but(&self, items: Vec<Arc<T>>, kept: &BTreeSet<String>, version: u64) -> bool {
-        if self.version() > version && !bug::planted(Bug::ListRewinds) {
-            return false;
-        }
+    /// Replaces the contents with a list at any version. The objects with the keys `kept`, which could not be read, stay as
+    /// they are. Every other object of the list wins whatever its own version is, because a restore brings older ones back.
+    pub(crate) fn replace_but(&self, mut items: Vec<Arc<T>>, kept: &BTreeSet<String>, version: u64) {
+        let mut gone: BTreeSet<String> = self.keys().into_iter().collect();
+        // Compared before the lock is taken, so that readers do not wait for it.
+        items.retain(|item| {
+            let key = item.key();
+            gone.remove(&key);
+            let is_ignored = |old: &Arc<T>| {
+                LifecycleBug::IgnoredRelist.is_planted()
+                    && parse_version(old.resource_version()) > parse_version(item.resource_version())
+            };
+            !self.get(&key).is_some_and(|old| is_same(&old, item) || is_ignored(&old))
+        });
         let mut objects = self.write();
-        let mut gone: BTreeSet<String> = objects.by_key.keys().map(|key| String::from(&**key)).collect();
-        for item in items {
-            gone.remove(&item.key());
-            objects.put(item);
-        }
+        items.into_iter().for_each(|item| objects.put(item));
         gone.difference(kept).for_each(|key| objects.remove(key, None));
         drop(objects);
+        if version < self.version() {
+            self.clear_request();
+        }
         self.inner.sync.send_modify(|sync| {
             sync.version = version;
             sync.synced = true;
         });
-        true
     }
 
     /// Adds or updates an object; ignored if the store has a newer one.
@@ -348,7 +357,18 @@ impl<T: Object> Store<T> {
 
     pub(crate) fn put(&self, object: Arc<T>) {
         let version = parse_version(object.resource_version());
-        self.write().put(object);
+        // A change beyond the store's version is news in any case: the object may be left from before a restore.
+        let is_replay = version <= self.version();
+        let mut objects = self.write();
+        let known = objects.by_key.get(object.key().as_str()).filter(|_| is_replay);
+        match known.map(|old| parse_version(old.resource_version())) {
+            Some(known) if known > version => {
+                tracing::debug!(key = object.key(), "an older version of an object was ignored")
+            }
+            Some(known) if known == version && version > 0 => drop(objects.insert(object)),
+            _ => objects.put(object),
+        }
+        drop(objects);
         self.advance(version);
     }
 
@@ -379,19 +399,28 @@ impl<T: Object> Store<T> {
     }
 }
 
+/// Whether two objects are one state. An equal resourceVersion does not prove that after a rollback of the store.
+fn is_same<T: Object>(old: &Arc<T>, new: &Arc<T>) -> bool {
+    let content = |object: &T| serde_json::to_value(object).ok();
+    Arc::ptr_eq(old, new) || (old.resource_version() == new.resource_version() && content(old) == content(new))
+}
+
 impl<T: Object> Objects<T> {
+    /// Adds or replaces an object, and tells the subscribers.
     fn put(&mut self, new: Arc<T>) {
+        match self.insert(new.clone()) {
+            None => self.publish(&StoreEvent::Added(new)),
+            Some(old) => self.publish(&StoreEvent::Updated { old, new }),
+        }
+    }
+
+    /// Returns the object that is replaced.
+    fn insert(&mut self, new: Arc<T>) -> Option<Arc<T>> {
         let key = new.key();
         let (key, old) = match self.by_key.get_key_value(key.as_str()) {
             Some((key, old)) => (key.clone(), Some(old.clone())),
             None => (key.into(), None),
         };
-        if let Some(old) = &old {
-            if parse_version(old.resource_version()) > parse_version(new.resource_version()) {
-                tracing::debug!(%key, "an older version of an object was ignored");
-                return;
-            }
-        }
         for state in self.indexes.values_mut() {
             let values = state.values(&new);
             let former = old.as_ref().map(|old| state.values(old)).filter(|former| *former != values);
@@ -402,12 +431,7 @@ impl<T: Object> Objects<T> {
                 state.entries.insert((value.into(), key.clone()), new.clone());
             }
         }
-        self.by_key.insert(key, new.clone());
-        match old {
-            None => self.publish(&StoreEvent::Added(new)),
-            Some(old) if old.resource_version() == new.resource_version() && !new.resource_version().is_empty() => {}
-            Some(old) => self.publish(&StoreEvent::Updated { old, new }),
-        }
+        self.by_key.insert(key, new)
     }
 
     /// Removes the object; `last` is its last state, if known better than by the store.

@@ -12,6 +12,7 @@ pub mod facts;
 pub mod fence;
 pub mod field;
 pub mod gvk;
+pub mod history_header;
 pub mod kept;
 pub mod lookup;
 pub mod meta;

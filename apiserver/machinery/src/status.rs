@@ -10,6 +10,9 @@ use crate::gvk::{GroupKind, GroupResource};
 
 pub type ApiResult<T> = Result<T, ApiStatus>;
 
+/// The reason with which an API server refuses to let a StorageVersionMigration succeed yet.
+pub const MIGRATION_INCOMPLETE: &str = "MigrationIncomplete";
+
 /// One cause within a Status' details.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {

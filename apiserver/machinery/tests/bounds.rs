@@ -132,3 +132,15 @@ fn errors_that_repeat_a_large_value_are_counted_and_not_all_listed() {
     assert_eq!((causes.list().len(), causes.len()), (2, 100));
     assert!(ApiStatus::invalid(&GroupKind::default(), "a", causes).message.ends_with("and 98 more]"));
 }
+
+/// Compared each with each, or copied for each item, these lists take minutes.
+#[test]
+fn long_lists_in_metadata_are_validated() {
+    let finalizers: Value = (0..100_000).map(|i| format!("a/{i}")).collect();
+    let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "u", "controller": true});
+    let object = json!({"metadata": {"resourceVersion": "1", "deletionTimestamp": "2026-01-01T00:00:00Z",
+        "finalizers": finalizers, "ownerReferences": vec![owner; 20_000]}});
+    let mut causes = Causes::new();
+    keelstone_machinery::validation::object_meta_update(&object, &object, &mut causes);
+    assert_eq!(causes.len(), 19_999);
+}

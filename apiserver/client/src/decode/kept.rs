@@ -25,6 +25,13 @@ struct Newest {
     sweep_at: usize,
 }
 
+impl SharedObjects {
+    /// Forgets all objects: after a rollback of the store, a uid and a resourceVersion may name another state.
+    pub(crate) fn clear(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).by_uid.clear();
+    }
+}
+
 /// Changes an object before a store keeps it.
 pub(crate) type Transform = Arc<dyn Fn(&mut dyn Any) + Send + Sync>;
 

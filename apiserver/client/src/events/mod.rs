@@ -160,6 +160,7 @@ impl EventRecorder {
         }
         let report = Report { object: object.clone(), kind, reason: reason.to_owned(), message, at, verdict, count };
         if self.queue.try_send(report).is_err() {
+            self.client.meter().record_dropped_event();
             tracing::debug!(reason, "an event was dropped: too many are waiting");
         }
     }
@@ -206,6 +207,7 @@ impl Writer {
                     return;
                 }
                 Err(error) if attempt == WRITE_TRIES_MAX => {
+                    self.client.meter().record_dropped_event();
                     tracing::debug!(reason = %report.reason, %error, "an event was given up");
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(WRITE_PAUSE_MS)).await,

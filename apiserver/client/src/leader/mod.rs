@@ -359,8 +359,10 @@ impl LeaderElector {
         is_predecessor || token.holder == self.config.identity || gone == Some(token.member)
     }
 
-    /// One try to renew the lease. `None`: another candidate has it by now.
+    /// One try to renew the lease. `None`: another candidate has it by now, or the cluster has gone back.
     async fn try_renew(&mut self, epoch: u64, barrier: u64) -> ClientResult<Option<Lease>> {
+        let version = |lease: &Lease| parse_version(lease.resource_version());
+        let last = self.observed.lease.as_ref().map_or(0, version);
         // The write is a compare-and-set, so the lease as last seen will do. A read takes seconds on a busy master.
         if let Some(seen) = self.observed.lease.clone() {
             if let Ok(Some(renewed)) = self.renew(seen, epoch, barrier).await {
@@ -368,6 +370,10 @@ impl LeaderElector {
             }
         }
         let Some(lease) = self.api().get_opt(&self.config.name).await? else { return Ok(None) };
+        if version(&lease) < last {
+            // A restore has undone writes of this term, so what its work remembers of them is wrong.
+            return Ok(None);
+        }
         self.renew(lease, epoch, barrier).await
     }
 

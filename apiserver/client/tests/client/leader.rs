@@ -176,3 +176,19 @@ impl keelstone_client::Transport for Link {
         self.api.send(request).await
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn dropped_events_are_counted() {
+    let api = FakeApi::new();
+    api.fail_all(Some(Fault::Refuse));
+    let client = api.client();
+    let recorder = EventRecorder::new(&client, "test", "");
+    for reason in 0..keelstone_client::constants::EVENT_QUEUE_MAX + 2 {
+        recorder.normal(&ConfigMap::default(), &reason.to_string(), "text");
+    }
+    // Two do not fit into the queue, and the first is given up after two seconds.
+    sleep(Duration::from_secs(3)).await;
+    let mut scrape = keelstone_metrics::Scrape::default();
+    client.meter().collect(&mut scrape);
+    assert!(scrape.finish().contains("\nkeelstone_events_dropped_total 3\n"));
+}

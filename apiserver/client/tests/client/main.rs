@@ -7,4 +7,5 @@ mod api;
 mod fenced;
 mod leader;
 mod odd;
+mod restores;
 mod tcp;

@@ -15,9 +15,19 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use keelstone_client::{Body, BoxError, Client, Transport, TransportError};
 use keelstone_env::Env;
-use keelstone_machinery::{gvk::GroupResource, meta, percent, selector::LabelSelector, ApiResult, ApiStatus};
+use keelstone_machinery::{
+    gvk::GroupResource,
+    history_header::{History, HISTORY_HEADER},
+    meta, percent,
+    selector::LabelSelector,
+    status::{Cause, Details},
+    ApiResult, ApiStatus,
+};
 use serde_json::{json, Value};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{sleep, Instant},
+};
 
 /// A fault that strikes requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +79,17 @@ struct State {
     writes: Vec<String>,
     lists: Vec<String>,
     bookmarks: Bookmarks,
+    /// When the server was last restarted; `None`: it has always run.
+    restarted: Option<Instant>,
+}
+
+/// The objects and their history at one moment.
+#[derive(Clone)]
+pub struct Snapshot {
+    objects: BTreeMap<String, BTreeMap<String, Value>>,
+    log: Vec<Change>,
+    revision: u64,
+    compacted: u64,
 }
 
 #[derive(Clone)]
@@ -127,6 +148,35 @@ impl FakeApi {
         let mut state = self.lock();
         state.compacted = state.revision;
         state.log.clear();
+    }
+
+    pub fn snapshot(&self) -> Snapshot {
+        let State { objects, log, revision, compacted, .. } = &*self.lock();
+        Snapshot { objects: objects.clone(), log: log.clone(), revision: *revision, compacted: *compacted }
+    }
+
+    /// Goes back to a snapshot, revision included, and ends all watches.
+    pub fn roll_back(&self, to: &Snapshot) {
+        let (mut state, to) = (self.lock(), to.clone());
+        (state.objects, state.log, state.revision, state.compacted) = (to.objects, to.log, to.revision, to.compacted);
+        drop(state);
+        self.break_watches();
+    }
+
+    /// Brings back the objects of a snapshot with their old versions, at a revision beyond all earlier ones.
+    pub fn restore(&self, from: &Snapshot) {
+        let revision = self.revision().max(from.revision) + 1_000;
+        self.roll_back(&Snapshot { revision, compacted: revision, log: Vec::new(), objects: from.objects.clone() });
+    }
+
+    pub fn restart(&self) {
+        self.lock().restarted = Some(Instant::now());
+        self.break_watches();
+    }
+
+    fn history(&self) -> History {
+        let state = self.lock();
+        History::new(state.restarted.map_or(Duration::from_secs(u32::MAX.into()), |at| at.elapsed()), state.revision)
     }
 
     pub fn revision(&self) -> u64 {
@@ -217,7 +267,7 @@ impl FakeApi {
         let lines = async_stream::stream! {
             let (mut end, mut timer, mut is_due) = (Box::pin(sleep(timeout)), Box::pin(sleep(first)), false);
             let mut seen = from;
-            loop {
+            while !ended.has_changed().unwrap_or(true) {
                 let Some(changes) = state.lock().unwrap().changes(&resource, &mut seen) else {
                     let status = ApiStatus::expired(format!("too old resource version: {seen}")).to_value();
                     yield Ok::<_, BoxError>(line("ERROR", &status));
@@ -286,7 +336,7 @@ impl State {
             return None;
         }
         let fresh = self.log.iter().filter(|c| c.revision > *seen && c.resource == resource).cloned().collect();
-        *seen = self.revision;
+        *seen = self.revision.max(*seen);
         Some(fresh)
     }
 
@@ -391,6 +441,12 @@ impl State {
     fn list(&mut self, target: &Target) -> ApiResult<Value> {
         let query: Vec<String> = target.query.iter().map(|(k, v)| format!("{k}={v}")).collect();
         self.lists.push(format!("{}?{}", target.resource, query.join("&")));
+        let wanted = target.query.get("resourceVersion").and_then(|version| version.parse().ok());
+        if wanted.is_some_and(|wanted: u64| wanted > self.revision) {
+            let causes = vec![Cause { reason: "ResourceVersionTooLarge".into(), ..Cause::default() }];
+            let details = Details { causes, ..Details::default() };
+            return Err(ApiStatus::timeout("Too large resource version", 1).with_details(details));
+        }
         let selection = Selection::new(target)?;
         let after = target.query.get("continue").cloned().unwrap_or_default();
         let limit = target.query.get("limit").and_then(|l| l.parse().ok()).unwrap_or(usize::MAX);
@@ -471,7 +527,8 @@ impl Transport for FakeApi {
         }
         let target = target(request.uri());
         let answered = if target.query.get("watch").is_some_and(|w| w == "true") {
-            self.watch(&target).map(Response::new)
+            let head = Response::builder().header(HISTORY_HEADER, self.history().to_string());
+            self.watch(&target).map(|body| head.body(body).unwrap())
         } else {
             let body = serde_json::from_slice(request.body()).unwrap_or(Value::Null);
             self.act(request.method(), &target, &body).map(|value| answer(200, &value))

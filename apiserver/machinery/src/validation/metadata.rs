@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::constants::ANNOTATIONS_BYTES_MAX;
@@ -81,7 +83,7 @@ fn annotations(object: &Value, path: &Path, causes: &mut Causes) {
 }
 
 fn owners(object: &Value, path: &Path, causes: &mut Causes) {
-    let mut controller: Option<String> = None;
+    let (mut controller, mut is_reported) = (None::<String>, false);
     for (index, owner) in meta::owner_references(object).iter().enumerate() {
         let at = path.index(index);
         let text = |key: &str| owner.get(key).and_then(Value::as_str).unwrap_or_default();
@@ -102,7 +104,10 @@ fn owners(object: &Value, path: &Path, causes: &mut Causes) {
                 let detail = format!(
                     "Only one reference can have Controller set to true. Found \"true\" in references for {first} and {this}"
                 );
-                causes.invalid(path, Value::Array(meta::owner_references(object).to_vec()), &detail);
+                // The whole list is shown once: a copy for each further controller would take quadratic time.
+                let shown = if is_reported { owner.clone() } else { meta::owner_references(object).to_vec().into() };
+                causes.invalid(path, shown, &detail);
+                is_reported = true;
             } else {
                 controller = Some(this);
             }
@@ -117,7 +122,7 @@ pub fn object_meta_update(new: &Value, old: &Value, causes: &mut Causes) {
         causes.immutable(&path.child(key), &new["metadata"][key], &old["metadata"][key]);
     }
     if meta::deletion_timestamp(old).is_some() {
-        let before = meta::finalizers(old);
+        let before: BTreeSet<&str> = meta::finalizers(old).into_iter().collect();
         let added: Vec<&str> = meta::finalizers(new).into_iter().filter(|f| !before.contains(f)).collect();
         if !added.is_empty() {
             let list: Vec<String> = added.iter().map(|f| format!("{f:?}")).collect();

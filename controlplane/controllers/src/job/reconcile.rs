@@ -154,7 +154,10 @@ impl Reconciler for JobController {
             return Ok(Action::Done);
         }
         let written = self.written.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied().unwrap_or(0);
-        let is_current = parse_version(job.resource_version()) >= written;
+        // A restore may have undone that write. Then the cache passes its version, and the Job never does.
+        let is_undone =
+            || self.jobs.version() >= written && self.jobs.get(key).is_some_and(|now| Arc::ptr_eq(&now, &job));
+        let is_current = parse_version(job.resource_version()) >= written || is_undone();
         if !self.pods.caught_up(key).await? || !is_current {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
