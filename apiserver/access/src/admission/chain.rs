@@ -8,8 +8,8 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{
-    account, claim_resize, default_class, devices, external_ips, in_use, limit_range, namespace, node, pod_defaults,
-    pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, AdmissionConfig, Notes,
+    account, claim_resize, default_class, devices, external_ips, in_use, ingress_proxy, limit_range, namespace, node,
+    pod_defaults, pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, AdmissionConfig, Notes,
 };
 use crate::{
     authz::{Authorizer, Rbac, Rights},
@@ -81,8 +81,8 @@ impl Request {
 
 /// The plugins that are on: NamespaceLifecycle, LimitRanger, ServiceAccount, DefaultTolerationSeconds, Priority,
 /// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection,
-/// PersistentVolumeClaimResize, PodSecurity, NodeRestriction (writes), the plugins for signers and for device claims, and
-/// the escalation checks of RBAC. DenyServiceExternalIPs is on if the configuration says so.
+/// PersistentVolumeClaimResize, PodSecurity, NodeRestriction (writes), the plugins for signers, for device claims and
+/// for ingress proxies, and the escalation checks of RBAC. DenyServiceExternalIPs is on if the configuration says so.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,
@@ -166,6 +166,7 @@ impl Admission {
         if self.config.deny_service_external_ips {
             external_ips::check(request, object, old)?;
         }
+        ingress_proxy::check(request, object, old)?;
         claim_resize::check(request, object, old, &self.lister)?;
         let pod_security = PodSecurity { config: &self.config.pod_security, lister: &self.lister, env: &self.env };
         pod_security.check(request, object, old, notes).await?;

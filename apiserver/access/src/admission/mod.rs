@@ -9,6 +9,7 @@ mod default_class;
 mod devices;
 mod external_ips;
 mod in_use;
+mod ingress_proxy;
 mod limit_range;
 pub mod matching;
 mod namespace;

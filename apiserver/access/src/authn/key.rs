@@ -3,8 +3,8 @@
 use base64::{engine::general_purpose::URL_SAFE_NO_PAD, Engine};
 use keelstone_pki::KeyKind;
 use p256::{
-    ecdsa::signature::{Signer, Verifier},
-    pkcs8::{DecodePrivateKey, EncodePublicKey},
+    ecdsa::signature::{rand_core::OsRng, RandomizedSigner, Signer, Verifier},
+    pkcs8::{DecodePrivateKey, EncodePublicKey, PrivateKeyInfo},
     SecretKey,
 };
 use ring::{
@@ -26,6 +26,9 @@ pub enum PrivateKey {
     Es256(p256::ecdsa::SigningKey),
     /// With nonces from the kernel.
     Es256Random(Box<EcdsaKeyPair>),
+    /// These two always take their nonces from the kernel.
+    Es384(Box<EcdsaKeyPair>),
+    Es512(Box<p521::ecdsa::SigningKey>),
     Rs256(Box<RsaKeyPair>),
 }
 
@@ -35,15 +38,35 @@ impl PrivateKey {
         let ec = |secret: SecretKey| Self::Es256(secret.into());
         let rsa = |pair| Self::Rs256(Box::new(pair));
         let read = match PrivateKeyDer::from_pem_slice(pem.as_bytes()) {
-            Ok(PrivateKeyDer::Sec1(key)) => SecretKey::from_sec1_der(key.secret_sec1_der()).ok().map(ec),
+            Ok(PrivateKeyDer::Sec1(key)) => {
+                let der = key.secret_sec1_der();
+                Self::on_large_curve(der).or_else(|| SecretKey::from_sec1_der(der).ok().map(ec))
+            }
             Ok(PrivateKeyDer::Pkcs1(key)) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok().map(rsa),
             Ok(PrivateKeyDer::Pkcs8(key)) => {
                 let der = key.secret_pkcs8_der();
-                SecretKey::from_pkcs8_der(der).ok().map(ec).or_else(|| RsaKeyPair::from_pkcs8(der).ok().map(rsa))
+                let large = || Self::on_large_curve(PrivateKeyInfo::try_from(der).ok()?.private_key);
+                let read = SecretKey::from_pkcs8_der(der).ok().map(ec).or_else(large);
+                read.or_else(|| RsaKeyPair::from_pkcs8(der).ok().map(rsa))
             }
             _ => None,
         };
-        read.ok_or_else(|| "a private key in PEM is needed, EC on P-256 or RSA of 2048 to 4096 bits".into())
+        read.ok_or_else(|| {
+            "a private key in PEM is needed, EC on P-256, P-384 or P-521, or RSA of 2048 to 4096 bits".into()
+        })
+    }
+
+    /// Reads an `ECPrivateKey` (RFC 5915) on P-384 or P-521. It ends with its public point, which also proves the curve.
+    fn on_large_curve(der: &[u8]) -> Option<Self> {
+        let (_, key) = x509_parser::der_parser::parse_der(der).ok()?;
+        let secret = key.as_sequence().ok()?.get(1)?.as_slice().ok()?;
+        let point = der.get(der.len().checked_sub(1 + 2 * secret.len())?..)?;
+        let p384 = &signature::ECDSA_P384_SHA384_FIXED_SIGNING;
+        if let Ok(pair) = EcdsaKeyPair::from_private_key_and_public_key(p384, secret, point, &SystemRandom::new()) {
+            return Some(Self::Es384(Box::new(pair)));
+        }
+        let key = p521::ecdsa::SigningKey::from_slice(secret).ok()?;
+        der.ends_with(p521_point(&key).as_bytes()).then(|| Self::Es512(Box::new(key)))
     }
 
     pub fn with_random_nonces(self) -> Self {
@@ -66,6 +89,8 @@ impl PrivateKey {
                 PublicKey::from_der(der.as_bytes())
             }
             Self::Es256Random(pair) => PublicKey::from_der(&public_key_to_spki(&alg_id::ECDSA_P256, pair.public_key())),
+            Self::Es384(pair) => PublicKey::from_der(&public_key_to_spki(&alg_id::ECDSA_P384, pair.public_key())),
+            Self::Es512(key) => PublicKey::from_der(&public_key_to_spki(&alg_id::ECDSA_P521, p521_point(key))),
             Self::Rs256(pair) => PublicKey::from_pkcs1(pair.public().as_ref()),
         }
     }
@@ -73,7 +98,8 @@ impl PrivateKey {
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         match self {
             Self::Es256(key) => Signer::<p256::ecdsa::Signature>::sign(key, message).to_bytes().to_vec(),
-            Self::Es256Random(pair) => {
+            Self::Es512(key) => key.sign_with_rng(&mut OsRng, message).to_bytes().to_vec(),
+            Self::Es256Random(pair) | Self::Es384(pair) => {
                 pair.sign(&SystemRandom::new(), message).expect("the kernel gives random bytes").as_ref().to_vec()
             }
             Self::Rs256(pair) => {
@@ -85,6 +111,10 @@ impl PrivateKey {
             }
         }
     }
+}
+
+fn p521_point(key: &p521::ecdsa::SigningKey) -> p521::EncodedPoint {
+    p521::ecdsa::VerifyingKey::from(key).to_encoded_point(false)
 }
 
 /// A key that verifies tokens, with the one algorithm that Kubernetes uses for its kind.

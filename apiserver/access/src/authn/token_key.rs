@@ -48,7 +48,8 @@ pub struct TokenKeys {
 }
 
 impl TokenKeys {
-    /// Reads a private key in PEM: EC on P-256, which signs with ES256, or RSA, which signs with RS256.
+    /// Reads a private key in PEM: EC on P-256, P-384 or P-521, which signs with ES256, ES384 or ES512, or RSA, which signs
+    /// with RS256.
     ///
     /// # Errors
     /// [`TokenError::Key`] if the text holds no such key.

@@ -53,6 +53,29 @@ fn a_token_with_a_random_nonce_is_of_the_same_key() {
     assert_eq!(plain.verify(&random.sign(&claims), ISSUER), Ok(claims));
 }
 
+/// Each file has one key in SEC 1, in PKCS #8 and as a public key, from `openssl ecparam -genkey`, `pkey` and `pkey -pubout`.
+#[test]
+fn keys_on_the_larger_curves_sign_in_both_forms() {
+    let claims =
+        TokenKeys::from_pem(RSA_KEY).unwrap().verify(recorded()[0]["token"].as_str().unwrap(), ISSUER).unwrap();
+    for (file, algorithm) in [
+        (include_str!("../token-keys/p384.pem"), Some("ES384")),
+        (include_str!("../token-keys/p521.pem"), Some("ES512")),
+        (include_str!("../token-keys/brainpool384.pem"), None),
+    ] {
+        let blocks: Vec<String> = pem::parse_many(file).unwrap().iter().map(pem::encode).collect();
+        for private in &blocks[..2] {
+            let keys = TokenKeys::from_pem(private).map(TokenKeys::with_random_nonces).ok();
+            assert_eq!(keys.as_ref().map(|keys| keys.jwks()["keys"][0]["alg"].clone()), algorithm.map(Value::from));
+            let Some(keys) = keys else { continue };
+            let (mut other, token) = (TokenKeys::from_pem(EC_KEY).unwrap(), keys.sign(&claims));
+            other.accept_also(&blocks[2]).unwrap();
+            assert_eq!(other.verify(&token, ISSUER).as_ref(), Ok(&claims));
+            assert_eq!(other.verify(&forged(&token), ISSUER), Err(TokenError::Signature));
+        }
+    }
+}
+
 #[test]
 fn a_file_without_a_usable_key_is_refused() {
     assert!(TokenKeys::from_pem(recorded()[0]["pem"].as_str().unwrap()).is_err(), "a public key signs nothing");
