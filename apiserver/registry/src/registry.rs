@@ -88,7 +88,7 @@ impl Registry {
     fn serve_from(&self, kind: CustomKind, storage_of: fn(&Cacher, StorageConfig) -> Arc<CachedStorage>) {
         let stored = SharedResource::from(kind.stored);
         let (resource, stored_version) = (stored.info().group_resource(), stored.info().gvk().api_version());
-        let mut config_of_stored = config(&stored);
+        let mut config_of_stored = config(&stored).with_storage_version(&stored_version);
         if !kind.differs {
             // Objects that were stored in another version have its name only.
             let (gvk, restored) = (stored.info().gvk(), stored.clone());

@@ -1,5 +1,8 @@
 use async_trait::async_trait;
-use keelstone_env::fault::{self, Point, Sight};
+use keelstone_env::{
+    bug::LifecycleBug,
+    fault::{self, Point, Sight},
+};
 use keelstone_machinery::{
     apply,
     field::{Causes, Path},
@@ -211,7 +214,11 @@ impl Step<'_> {
         }
         self.hook.validate(Operation::Update, Some(&new), Some(old)).await?;
         if same_but_for_times(&new, old) {
-            return Ok(Verdict::Keep);
+            if !current.is_stale() || LifecycleBug::IdleMigration.is_planted() {
+                return Ok(Verdict::Keep);
+            }
+            // Only the stored form is to change: this is how a migration moves an object to a new key or version.
+            new.clone_from(old);
         }
         Ok(Verdict::Write { ttl_s: store.resource.ttl_s(&new), object: new })
     }

@@ -49,7 +49,7 @@ pub struct ApiServerConfig {
     pub service_account_old_issuers: Vec<String>,
     /// Where discovery says that the public keys are; `None`: at this server's advertised address.
     pub service_account_jwks_uri: Option<String>,
-    /// The private key that signs service account tokens, EC on P-256 or RSA; the same on all masters.
+    /// The private key that signs service account tokens, EC or RSA; the same on all masters.
     pub service_account_key: String,
     /// Other keys whose tokens are accepted: each text has public keys, private keys or certificates.
     pub service_account_old_keys: Vec<String>,

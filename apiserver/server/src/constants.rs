@@ -219,3 +219,5 @@ pub const LOGGED_PATH_CHARS_MAX: usize = 512;
 
 /// How often a server that accepts connections only when it is ready checks for that.
 pub const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The objects that the last check of a storage migration reads at once; it reads more in further pages.
+pub(crate) const MIGRATION_CHECK_OBJECTS_MAX: usize = 500;

@@ -37,6 +37,8 @@ pub struct Context {
     /// Set if the client asks for an HTTP upgrade (WebSocket or SPDY).
     pub upgrade: Option<Upgrade>,
     pub user: User,
+    /// The user may read pods only in the [`crate::network_view`].
+    pub has_network_view: bool,
     /// The wall clock when the request came, seconds since 1970.
     pub now_unix_s: i64,
     /// Set if a plan of perturbation names the user.

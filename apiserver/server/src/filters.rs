@@ -3,7 +3,7 @@
 use std::{panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
 
 use futures::FutureExt;
-use http::{header, HeaderMap, Method, Request, Response};
+use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
 use hyper::upgrade::OnUpgrade;
 use keelstone_access::{
     authn::{impersonated_user, impersonation_checks, Authenticator},
@@ -15,6 +15,7 @@ use keelstone_machinery::{
     cluster_header::CLUSTER_HEADER,
     codec,
     fence::FENCE_HEADER,
+    history_header::{History, HISTORY_HEADER},
     status::{ApiResult, ApiStatus},
 };
 use keelstone_storage::{Fence, Phase, Spent};
@@ -34,7 +35,7 @@ use crate::{
     flow::{Class, Seat},
     handlers, health,
     metrics::Labels,
-    paths, perturb,
+    network_view, paths, perturb,
     query::Query,
     request_info::RequestInfo,
     request_log, respond,
@@ -56,6 +57,7 @@ pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>
     let expected = request.headers_mut().remove(CLUSTER_HEADER);
     let cluster = expected.map(|expected| Expectation::new(&state, expected));
     let fenced = fence::accept(&mut request);
+    let asks_for_history = request.headers_mut().remove(HISTORY_HEADER).is_some();
     let (audit_id, span) = request_log::identify(&state.env, request.headers_mut());
     let mut response = match cluster.as_ref().map_or(Ok(()), Expectation::check) {
         Ok(()) => {
@@ -71,6 +73,12 @@ pub async fn serve(state: Arc<State>, caller: Caller, mut request: Request<Body>
     }
     if let Some(fenced) = fenced {
         response.headers_mut().insert(FENCE_HEADER, fenced);
+    }
+    if asks_for_history && response.status().is_success() {
+        let history = History::new(state.env.now() - state.started, state.cacher.revision().unsigned_abs());
+        response.headers_mut().extend(
+            HeaderValue::try_from(history.to_string()).map(|value| (HeaderName::from_static(HISTORY_HEADER), value)),
+        );
     }
     response
 }
@@ -109,6 +117,7 @@ async fn serve_here(state: Arc<State>, caller: Caller, request: Request<Body>) -
         }),
         connection,
         user: User::default(),
+        has_network_view: false,
         now_unix_s: state.env.unix_time_s(),
         perturbed: None,
         trail: trail.clone(),
@@ -274,7 +283,10 @@ async fn authorize_and_handle(
     takes_seat: bool,
 ) -> ApiResult<Response<Body>> {
     let has_roles = state.is_bootstrapped() && state.required_caches.has_roles();
-    let decision = state.authorizer.authorize_fresh(attributes).await;
+    let mut decision = state.authorizer.authorize_fresh(attributes).await;
+    if let Some(narrower) = network_view::grant(state, attributes, &decision).await {
+        (decision, context.has_network_view) = (narrower, true);
+    }
     if let Some(trail) = &context.trail {
         trail.annotate("authorization.k8s.io/decision", if decision.allowed { "allow" } else { "forbid" });
         trail.annotate("authorization.k8s.io/reason", &decision.reason);
@@ -283,6 +295,8 @@ async fn authorize_and_handle(
         Err(refusal) if has_roles => return Err(refusal),
         // A balancer must learn that this server is not ready; the default roles allow that to everybody.
         Err(_) if context.info.is_read() && health::is_probe(&context.info.path) => {}
+        // Without a quorum a server cannot load its roles, and that is when an operator needs the status most.
+        Err(_) if !decision.denied && reads_status_by_default(&context) => {}
         Err(refusal) => {
             let text = format!("the API server has not loaded its roles yet: {}", refusal.message);
             return Err(ApiStatus::service_unavailable(text).with_retry_after(RETRY_AFTER_S));
@@ -331,6 +345,14 @@ async fn authorize_and_handle(
     let mut room = state.answers.room(class.level(), &attributes.user.name);
     room.grow(bytes)?;
     Ok(unread::holding(answer, room))
+}
+
+/// Whether the request is for the cluster's status, by a user whom the default bindings allow that.
+fn reads_status_by_default(context: &Context) -> bool {
+    let groups = ["keelstone:cluster-admins", "kubeadm:cluster-admins", "system:monitoring"];
+    context.info.is_read()
+        && context.info.path == paths::CLUSTER_STATUS
+        && groups.iter().any(|group| context.user.in_group(group))
 }
 
 /// # Errors

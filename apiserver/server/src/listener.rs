@@ -34,7 +34,7 @@ pub async fn run(
     tls: Option<Arc<dyn TlsAcceptor>>,
     mut stop: watch::Receiver<bool>,
 ) {
-    while state.config.accepts_only_when_ready && !state.is_stopping() && !health::is_ready(&state).await {
+    while state.config.accepts_only_when_ready && !state.is_stopping() && !health::failures(&state).await.is_empty() {
         tokio::time::sleep(READY_POLL_INTERVAL).await;
     }
     let connections = Connections::new();

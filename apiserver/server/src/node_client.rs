@@ -1,7 +1,10 @@
 //! How nodes' agents are reached.
 
+use std::{io, path::PathBuf, sync::Arc};
+
 use http::{header, Request, Response};
 use http_body_util::BodyExt;
+use keelstone_env::{following_connector, ClientTls, Env, TlsConnector, TlsFiles};
 use keelstone_machinery::{
     meta,
     status::{ApiResult, ApiStatus},
@@ -11,6 +14,7 @@ use serde_json::Value;
 use crate::{
     backend::Backend,
     body::{self, Body},
+    config::ApiServerConfig,
     constants::NODE_PORT_DEFAULT,
     state::State,
 };
@@ -18,13 +22,45 @@ use crate::{
 /// The kinds of a node's addresses, the most wanted first.
 const ADDRESS_TYPES: [&str; 3] = ["InternalIP", "Hostname", "ExternalIP"];
 
+/// How the serving certificates of kubelets are verified, if not with the cluster's CA.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KubeletTrust {
+    /// With the CAs in this file, which is read again when it changes: kube-apiserver's `--kubelet-certificate-authority`.
+    CaFile(PathBuf),
+    /// Not at all, as kube-apiserver without that flag. The kubelets of kubeadm sign their own certificates.
+    Unverified,
+}
+
+/// The TLS client for kubelets; `None` without a client certificate for them.
+///
+/// # Errors
+/// If a certificate, the key or a file cannot be used.
+pub fn connector(
+    env: &Env,
+    config: &ApiServerConfig,
+    trust: Option<KubeletTrust>,
+) -> io::Result<Option<Arc<dyn TlsConnector>>> {
+    let Some(tls) = &config.node_client else { return Ok(None) };
+    // Requests to nodes are HTTP/1.1, and a kubelet takes HTTP/2 if it is offered.
+    let (tls, files) = (ClientTls { alpn: vec!["http/1.1".into()], ..tls.clone() }, config.node_client_files.clone());
+    let connector = match trust {
+        None => following_connector(env, &tls, files.as_ref()),
+        Some(KubeletTrust::CaFile(ca)) => {
+            following_connector(env, &tls, Some(&TlsFiles { ca: Some(ca), ..files.unwrap_or_default() }))
+        }
+        Some(KubeletTrust::Unverified) => env.with_tls_files(files.as_ref()).tls().unverified_as(tls.identity.as_ref()),
+    };
+    connector.map(Some)
+}
+
 /// The agent of a node, as a backend.
 ///
 /// # Errors
 /// 500 if the node names no address, or this server has no certificate for agents.
 pub fn agent_of(state: &State, node: &Value) -> ApiResult<Backend> {
     let (host, port) = address_of(node)?;
-    let backend = Backend { host, port, tls: state.node_tls.clone(), server_name: None, common_name: None };
+    let backend = Backend { host, port, tls: state.node_tls.borrow().clone(), server_name: None, common_name: None };
     if backend.tls.is_none() {
         return Err(unreachable(node, &backend, "this API server has no client certificate for node agents"));
     }

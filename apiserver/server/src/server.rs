@@ -4,13 +4,14 @@ use std::{
     sync::{atomic::AtomicBool, Arc, OnceLock},
 };
 
+use futures::future::BoxFuture;
 use keelstone_access::{
     admission::Admission,
     authn::{Authenticator, AuthnConfig, StaticTokens, TokenKeys},
     authz::{Authorizer, Rbac},
     Lister, User,
 };
-use keelstone_env::{following_acceptor, following_connector, ClientTls, Env, Listener};
+use keelstone_env::{following_acceptor, Env, Listener};
 use keelstone_registry::{Registry, Resource};
 use keelstone_storage::Cacher;
 use keelstone_store_client::EtcdKv;
@@ -36,6 +37,7 @@ use crate::{
     local::LocalService,
     memory::Memory,
     metrics::Metrics,
+    node_client::{self, KubeletTrust},
     perturb::{Perturber, Report},
     required_caches::RequiredCaches,
     state::State,
@@ -161,14 +163,7 @@ fn build(
     let token_webhook = authentication::webhook(&env, &config, &client)?;
     let authorizer = Authorizer::new(lister::observed_by_nodes(&cacher), lister.clone());
     authorization::begin(&env, &config, &client, &authorizer)?;
-    let node_tls = match &config.node_client {
-        Some(tls) => {
-            // Requests to nodes are HTTP/1.1, and a kubelet takes HTTP/2 if it is offered.
-            let tls = ClientTls { alpn: vec!["http/1.1".into()], ..tls.clone() };
-            Some(following_connector(&env, &tls, config.node_client_files.as_ref()).map_err(StartError::Tls)?)
-        }
-        None => None,
-    };
+    let node_tls = node_client::connector(&env, &config, None).map_err(StartError::Tls)?;
     let audit = audit(&env, &config, &client)?;
     Ok(State {
         authenticator: Authenticator::new(authn, lister.clone())
@@ -190,6 +185,7 @@ fn build(
         last_failures: LastFailures::default(),
         health_results: health::Results::default(),
         tasks: health::Tasks::default(),
+        started: env.now(),
         started_unix_s: env.unix_time_s(),
         flags: OnceLock::new(),
         bodies: Memory::new(USER_BODY_BYTES_MAX, LEVEL_BODY_BYTES_MAX),
@@ -197,13 +193,14 @@ fn build(
         flow: Flow::new(env.clone(), config.reads_in_flight_max + config.writes_in_flight_max),
         perturber: config.perturbation.clone().map(|plan| Arc::new(Perturber::new(env.clone(), plan))),
         audit,
-        node_tls,
+        node_tls: watch::Sender::new(node_tls),
         usage: usage::Figures::default(),
         companions: OnceLock::new(),
         control_plane: OnceLock::new(),
         reporters: Default::default(),
         cluster_uid: OnceLock::new(),
         bootstrapped: AtomicBool::new(false),
+        write_keys: watch::Sender::default(),
         drain: Drain::default(),
         stop: watch::Sender::new(false),
         env,
@@ -286,9 +283,30 @@ impl RunningApiServer {
         });
     }
 
+    /// Verifies the serving certificates of kubelets in this way from now on, instead of with the CA of
+    /// [`ApiServerConfig::node_client`].
+    ///
+    /// # Errors
+    /// If the CA file cannot be used.
+    pub fn verify_kubelets(&self, trust: KubeletTrust) -> Result<(), StartError> {
+        let connector = node_client::connector(&self.state.env, &self.state.config, Some(trust));
+        self.state.node_tls.send_replace(connector.map_err(StartError::Tls)?);
+        Ok(())
+    }
+
     /// True if `/readyz` would say that the server is ready.
     pub async fn is_ready(&self) -> bool {
-        health::is_ready(&self.state).await
+        health::failures(&self.state).await.is_empty()
+    }
+
+    /// Returns a function that lists the failing checks of `/readyz`, each as `check: reason`. It leaves no trace in the audit
+    /// log or the metrics.
+    pub fn readiness(&self) -> impl Fn() -> BoxFuture<'static, Vec<String>> + Send + Sync + 'static {
+        let state = self.state.clone();
+        move || {
+            let state = state.clone();
+            Box::pin(async move { health::failures(&state).await })
+        }
     }
 
     /// The writes of the users that a plan of perturbation names; `None` without a plan.

@@ -14,9 +14,9 @@ use keelstone_access::{
 };
 use keelstone_env::{Env, TlsConnector};
 use keelstone_registry::Registry;
-use keelstone_storage::Cacher;
+use keelstone_storage::{Cacher, WriteKeys};
 use keelstone_store_client::EtcdKv;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use crate::{
     aggregation::Aggregation,
@@ -67,6 +67,7 @@ pub struct State {
     pub last_failures: LastFailures,
     pub health_results: health::Results,
     pub tasks: health::Tasks,
+    pub started: Instant,
     pub started_unix_s: i64,
     /// The program's flags, for `/flagz`.
     pub flags: OnceLock<BTreeMap<String, String>>,
@@ -78,7 +79,7 @@ pub struct State {
     pub perturber: Option<Arc<Perturber>>,
     pub audit: Option<Arc<Audit>>,
     /// The TLS client for kubelets; `None` without a client certificate for them.
-    pub node_tls: Option<Arc<dyn TlsConnector>>,
+    pub node_tls: watch::Sender<Option<Arc<dyn TlsConnector>>>,
     /// The resource usage of nodes and pods.
     pub usage: usage::Figures,
     /// The other components that run in this process.
@@ -90,6 +91,8 @@ pub struct State {
     pub cluster_uid: OnceLock<String>,
     /// True once the objects that must exist at the start have been seen to exist.
     pub bootstrapped: AtomicBool,
+    /// The live masters by name, with the keys that each writes with if it tells them; empty until they are known.
+    pub write_keys: watch::Sender<Vec<(String, Option<WriteKeys>)>>,
     pub drain: Drain,
     /// True once the server is to stop.
     pub stop: watch::Sender<bool>,

@@ -3,13 +3,14 @@ use std::sync::Arc;
 use keelstone_etcd_api::mvccpb::{self, KeyValue};
 use keelstone_machinery::{
     gvk::GroupResource,
-    percent,
+    meta, percent,
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
 
 use crate::{
-    change::Change, constants::ROOT, encryption::Keys, envelope, selection::Selectable, StoredObject, Unreadable,
+    change::Change, constants::ROOT, encryption::Keys, envelope, object::Stale, selection::Selectable, StoredObject,
+    Unreadable,
 };
 
 /// Applied to every object that is read: fills the defaults of fields that are newer than the object.
@@ -32,6 +33,8 @@ pub struct StorageConfig {
     pub(crate) indexed_field: Option<&'static str>,
     /// The keys with which its objects are encrypted in the store.
     pub(crate) keys: Option<Arc<Keys>>,
+    /// The apiVersion in which objects are written, if it can change.
+    storage_version: Option<String>,
 }
 
 impl StorageConfig {
@@ -46,6 +49,7 @@ impl StorageConfig {
             is_compressed: false,
             indexed_field: None,
             keys: None,
+            storage_version: None,
         }
     }
 
@@ -53,6 +57,12 @@ impl StorageConfig {
     #[must_use]
     pub fn with_version(self, version: &'static str) -> Self {
         Self { version, ..self }
+    }
+
+    /// For a resource whose storage version can change: an object with another apiVersion is stale.
+    #[must_use]
+    pub fn with_storage_version(self, api_version: &str) -> Self {
+        Self { storage_version: Some(api_version.to_owned()), ..self }
     }
 
     #[must_use]
@@ -104,7 +114,10 @@ impl StorageConfig {
         let key = full.strip_prefix(root).unwrap_or(&full);
         let opened = envelope::open(self.keys.as_deref(), &full, &kv.value);
         match opened {
-            Ok((value, is_stale)) => Ok(self.stored(key, kv.mod_revision, value).sealed_anew(is_stale)),
+            Ok((value, has_old_key)) => {
+                let version = self.storage_version.as_ref().is_some_and(|now| meta::api_version(&value) != now);
+                Ok(self.stored(key, kv.mod_revision, value).with_stale(Stale { key: has_old_key, version }))
+            }
             Err(error) => {
                 let (path, may_be_intact) = (self.path(key), error.may_be_intact());
                 let unreadable = Unreadable { key: key.to_owned(), path, error: error.to_string(), may_be_intact };

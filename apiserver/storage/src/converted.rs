@@ -54,7 +54,7 @@ impl ConvertedStorage {
             let converted = self.convert.convert(values, &self.version).await?;
             for (at, value) in some.iter().zip(converted) {
                 let (key, revision) = (objects[*at].key().to_owned(), objects[*at].revision());
-                objects[*at] = self.config.stored(&key, revision, value);
+                objects[*at] = self.config.stored(&key, revision, value).with_stale(objects[*at].stale());
             }
         }
         Ok(objects)

@@ -67,15 +67,25 @@ pub fn mark(stored: Bytes, random: &dyn Random) -> Bytes {
 /// [`decode`] of what [`seal`] has made, also with other keys that are still known. The second value tells whether it would
 /// be sealed otherwise now.
 pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value, bool), EnvelopeError> {
-    let sealed = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION_SEALED]));
-    let name = sealed.map(|sealed| key_name(sealed).ok_or(EnvelopeError::Damaged)).transpose()?.map(|(name, _)| name);
-    let is_stale = keys.is_some_and(|keys| !keys.are_current(name));
-    let object = match (sealed, keys) {
-        (None, _) => decode(bytes).inspect(|_| keys.into_iter().for_each(|keys| keys.note_clear_text(store_key)))?,
-        (Some(sealed), Some(keys)) => decode(&keys.open(store_key, sealed)?)?,
-        (Some(_), None) => return Err(EnvelopeError::Key(name.unwrap_or_default().to_owned())),
+    match unseal(keys, store_key, bytes)? {
+        Some((plain, is_current)) => Ok((decode(&plain)?, !is_current)),
+        None => {
+            let object = decode(bytes)?;
+            keys.into_iter().for_each(|keys| keys.note_clear_text(store_key));
+            Ok((object, keys.is_some_and(Keys::seals)))
+        }
+    }
+}
+
+/// The envelope within a sealed one, and whether it is sealed as it would be now; `None` for any other value.
+pub fn unseal(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<Option<(Vec<u8>, bool)>, EnvelopeError> {
+    let Some(sealed) = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION_SEALED])) else {
+        return Ok(None);
     };
-    Ok((object, is_stale))
+    match keys {
+        Some(keys) => keys.open_noting_key(store_key, sealed).map(Some),
+        None => Err(key_name(sealed).map_or(EnvelopeError::Damaged, |(name, _)| EnvelopeError::Key(name.to_owned()))),
+    }
 }
 
 /// The bytes to store, of an object without a resourceVersion.

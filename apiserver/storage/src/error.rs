@@ -55,18 +55,18 @@ impl StoreError {
         match self {
             Self::Refused(ApiError::RequestTooLarge) => ApiStatus::too_large("the object is too large for the store"),
             Self::Refused(ApiError::NoSpace) => {
-                ApiStatus::service_unavailable("the store's space quota is exceeded: nothing can be written")
+                ApiStatus::service_unavailable("the store has no space: its quota is exceeded, or a master's disk is full; `keelstone status` says which")
             }
             Self::Refused(error) => ApiStatus::internal(error.text()),
             Self::Fenced(_) => ApiStatus::new(409, FENCED_REASON, self.to_string()),
             Self::Foreign(text) => ApiStatus::internal(text.as_str()),
             Self::Unavailable(why) => ApiStatus::service_unavailable(format!(
-                "the store cannot be read or written: its quorum is lost or out of reach ({why})"
+                "the store cannot be read or written: its quorum is lost or out of reach, or the disks are full ({why})"
             )),
             Self::Unknown(why) => ApiStatus::timeout(
                 &format!(
-                    "the store's quorum is lost or out of reach and did not confirm the write, which may or may not \
-                     have been carried out ({why})"
+                    "the store's quorum is lost or out of reach, or the disks are full: it did not confirm the write, \
+                     which may or may not have been carried out ({why})"
                 ),
                 1,
             ),

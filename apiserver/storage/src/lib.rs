@@ -37,7 +37,7 @@ pub use cache::{CacheHealth, CachedStorage, Cacher, Observe};
 pub use compactor::{compact_forever, Compactor};
 pub use config::{Decorate, StorageConfig};
 pub use converted::{Convert, ConvertedStorage};
-pub use encryption::{Encryption, Keys};
+pub use encryption::{Encryption, Keys, WriteKeys};
 pub use envelope::{decode as decode_stored, EnvelopeError};
 pub use error::{too_large_resource_version, too_old_resource_version};
 pub use etcd::EtcdStorage;

@@ -27,12 +27,20 @@ pub struct StoredObject {
     value: OnceLock<Arc<Value>>,
 }
 
+/// How the stored form of an object differs from the form in which it would be written now.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Stale {
+    /// It is encrypted otherwise, or not at all.
+    pub key: bool,
+    /// It is in an earlier storage version of its kind.
+    pub version: bool,
+}
+
 #[derive(Default)]
 struct Shared {
     key: Box<str>,
     revision: i64,
-    /// The store has the object encrypted otherwise than it would be now.
-    is_stale: bool,
+    stale: Stale,
     selectable: Selectable,
     json: OnceLock<Bytes>,
     /// Stands for `json`, which then stays empty.
@@ -42,6 +50,7 @@ struct Shared {
     protobuf: OnceLock<Option<Bytes>>,
     /// Set if this object is read often enough that its tree is kept.
     kept_value: OnceLock<Arc<Value>>,
+    reduced: OnceLock<Arc<Shared>>,
 }
 
 impl StoredObject {
@@ -67,17 +76,23 @@ impl StoredObject {
         self.shared.revision
     }
 
-    /// Notes of an object that was just read whether its next write is due although nothing in it changes.
+    /// Notes the stored form of an object that was just made.
     #[must_use]
-    pub(crate) fn sealed_anew(mut self, is_due: bool) -> Self {
-        if let Some(shared) = Arc::get_mut(&mut self.shared).filter(|_| is_due) {
-            shared.is_stale = true;
+    pub(crate) fn with_stale(mut self, stale: Stale) -> Self {
+        if let Some(shared) = Arc::get_mut(&mut self.shared) {
+            shared.stale = stale;
         }
         self
     }
 
-    pub(crate) fn is_stale(&self) -> bool {
-        self.shared.is_stale
+    pub(crate) fn stale(&self) -> Stale {
+        self.shared.stale
+    }
+
+    /// Whether the object would now be stored with another key or in another version, so that even an update that changes
+    /// nothing has to write it.
+    pub fn is_stale(&self) -> bool {
+        self.stale() != Stale::default()
     }
 
     /// The fields and labels that selectors ask of the object.
@@ -110,6 +125,13 @@ impl StoredObject {
         self.shared.kept_value.get_or_init(|| self.tree())
     }
 
+    /// A part of this object: made at the first call, shared by all that follow. All callers must pass the same function.
+    #[must_use]
+    pub fn reduced(&self, reduce: fn(&Value) -> Value) -> Self {
+        let make = || Self::new(self.key(), self.revision(), reduce(&self.tree())).encoded().shared;
+        Self { shared: self.shared.reduced.get_or_init(make).clone(), value: OnceLock::new() }
+    }
+
     /// The same object in its encoded form alone, as it is kept.
     #[must_use]
     pub fn encoded(&self) -> Self {
@@ -125,7 +147,7 @@ impl StoredObject {
         let shared = Shared {
             key: self.key().into(),
             revision: self.revision(),
-            is_stale: self.is_stale(),
+            stale: self.stale(),
             selectable: self.selectable().clone(),
             compressed: Some(compressed),
             type_fields: self.cuts(TypeFields::Omitted).into(),
@@ -263,7 +285,7 @@ mod tests {
             7,
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": {"a": "b"}}}),
         );
-        let plain = plain.sealed_anew(true);
+        let plain = plain.with_stale(Stale { key: true, version: false });
         let compressed = plain.compressed(&mut Dictionaries::default()).encoded();
         let read = |object: &StoredObject| {
             let mut untyped = Vec::new();

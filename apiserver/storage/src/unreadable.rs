@@ -36,7 +36,10 @@ impl Unreadable {
 impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, error, .. } = self;
-        let when = if self.may_be_intact { "if no master can read it, " } else { "" };
+        let when = match self.may_be_intact {
+            true => "the object may be intact: put its key back into --encryption-provider-config, or run the release that wrote it; only if that is impossible, ",
+            false => "",
+        };
         write!(f, "unable to read {path}: {error}; {when}an administrator deletes it with: ")?;
         write!(f, "kubectl delete --raw '{path}?{UNSAFE_DELETE_OPTION}=true'")
     }

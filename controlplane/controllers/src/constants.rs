@@ -122,3 +122,5 @@ pub(crate) const PROBE_WRITE_RETRY_MS: u64 = 1_000;
 pub const RECYCLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(60 * 60);
 /// The least time between two attempts to empty a volume.
 pub const RECYCLE_RETRY: std::time::Duration = std::time::Duration::from_secs(60);
+/// The pause before a storage migration is repeated because objects are still stale, or the masters have different keys.
+pub(crate) const MIGRATION_RETRY_S: u64 = 15;

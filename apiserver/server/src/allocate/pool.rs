@@ -178,7 +178,12 @@ impl Pool {
                 return Ok(item);
             }
         }
-        Err(ApiStatus::internal(format!("failed to allocate from {}: range is full", self.range())))
+        Err(self.full())
+    }
+
+    /// The error when no item is left.
+    pub fn full(&self) -> ApiStatus {
+        ApiStatus::internal(format!("failed to allocate from {}: range is full", self.range()))
     }
 
     /// Takes one item, which must lie in the range. An item that the same owner holds is taken already.
@@ -236,10 +241,10 @@ impl Pool {
         Ok(page.objects.iter().map(|o| (o.key().to_owned(), Owner::decode(o.value()))).collect())
     }
 
-    /// The first item that is not in `taken`; the last one if all are.
-    pub fn first_free(&self, taken: &Taken) -> String {
+    /// The first `count` items that are not in `taken`, or as many as there are.
+    pub fn free(&self, taken: &Taken, count: usize) -> Vec<String> {
         let items = self.items();
-        let mut free = (0..items.size()).filter(|index| !items.is_reserved(*index)).map(|index| items.item(index));
-        free.find(|item| !taken.contains_key(item)).unwrap_or_else(|| items.item(items.size() - 1))
+        let free = (0..items.size()).filter(|index| !items.is_reserved(*index)).map(|index| items.item(index));
+        free.filter(|item| !taken.contains_key(item)).take(count).collect()
     }
 }

@@ -1,4 +1,5 @@
 use std::{
+    collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -95,8 +96,9 @@ impl ServiceAllocation {
             return Ok(());
         }
         let path = Path::new("spec").child("clusterIPs");
+        // Validation comes later, and refuses more than two addresses.
         for wanted in
-            held(service, false).into_iter().filter(|wanted| !old.is_some_and(|old| holds(old, false, wanted)))
+            held(service, false).into_iter().take(2).filter(|wanted| !old.is_some_and(|old| holds(old, false, wanted)))
         {
             self.take(all, false, &wanted, service, &path, spec["clusterIPs"].clone()).await?;
         }
@@ -114,40 +116,45 @@ impl ServiceAllocation {
     }
 
     async fn allocate_ports(&self, service: &mut Value, old: Option<&Value>) -> ApiResult<()> {
-        let held: Vec<i64> = old.map(node_ports).unwrap_or_default();
+        let mut has: BTreeSet<i64> = old.map(node_ports).unwrap_or_default().into_iter().collect();
         let count = service["spec"]["ports"].as_array().map_or(0, Vec::len);
         let on_demand = service["spec"]["allocateLoadBalancerNodePorts"] == false;
         // TCP and UDP on the same service port share one node port.
-        let mut shared: Vec<(i64, i64)> = Vec::new();
+        let mut shared: BTreeMap<i64, i64> = BTreeMap::new();
+        // Found once for all ports of a dry run.
+        let mut free = match self.dry_run {
+            true => Some(free_items(&self.pools.ports, true, service, count).await?.into_iter()),
+            false => None,
+        };
         for i in 0..count {
             let wanted = service["spec"]["ports"][i]["nodePort"].as_i64().unwrap_or(0);
             let port = service["spec"]["ports"][i]["port"].as_i64().unwrap_or(0);
             let given = if wanted != 0 {
-                if !held.contains(&wanted) && !shared.iter().any(|(_, p)| *p == wanted) {
+                if !has.contains(&wanted) {
                     let path = Path::new("spec").child("ports").index(i).child("nodePort");
                     let item = wanted.to_string();
                     self.take(&self.pools.ports, true, &item, service, &path, json!(wanted)).await?;
                 }
                 wanted
-            } else if let Some((_, given)) = shared.iter().find(|(p, _)| *p == port) {
+            } else if let Some(given) = shared.get(&port) {
                 *given
             } else if on_demand {
                 continue;
+            } else if let Some(free) = &mut free {
+                free.next().ok_or_else(|| self.pools.ports.full())?.parse().unwrap_or(0)
             } else {
                 self.take_any(&self.pools.ports, true, service).await?.parse().unwrap_or(0)
             };
             service["spec"]["ports"][i]["nodePort"] = json!(given);
-            shared.push((port, given));
+            shared.entry(port).or_insert(given);
+            has.insert(given);
         }
         Ok(())
     }
 
     async fn take_any(&self, pool: &Pool, port: bool, service: &Value) -> ApiResult<String> {
         if self.dry_run {
-            // Any item will do: it is shown and not kept. So the pool does not know those that the Service has got already.
-            let mut taken = pool.taken().await?;
-            taken.extend(held(service, port).into_iter().map(|item| (item, None)));
-            return Ok(pool.first_free(&taken));
+            return free_items(pool, port, service, 1).await?.pop().ok_or_else(|| pool.full());
         }
         let item = pool.take_any(&Owner::of(service, self.now_unix_s)).await?;
         self.remember(port, &item, service);
@@ -215,9 +222,10 @@ impl ServiceAllocation {
     /// write failed for certain.
     pub async fn settle(&self, outcome: Option<&Value>) {
         let taken = std::mem::take(&mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner));
+        let holdings = holdings(outcome);
         for one in taken {
-            let kept =
-                outcome.is_some_and(|service| meta::name(service) == one.name && holds(service, one.port, &one.item));
+            let kept = outcome.is_some_and(|service| meta::name(service) == one.name)
+                && holdings.contains(&(one.port, one.item.clone()));
             if !kept {
                 self.give_back(&one).await;
             }
@@ -232,11 +240,8 @@ impl ServiceAllocation {
             namespace: meta::namespace(old).to_owned(),
             name: meta::name(old).to_owned(),
         };
-        let of_pool = |port| held(old, port).into_iter().map(move |item| entry(port, item));
-        for one in of_pool(false).chain(of_pool(true)) {
-            if !new.is_some_and(|new| holds(new, one.port, &one.item)) {
-                self.give_back(&one).await;
-            }
+        for (port, item) in &holdings(Some(old)) - &holdings(new) {
+            self.give_back(&entry(port, item)).await;
         }
     }
 
@@ -258,6 +263,13 @@ impl ServiceAllocation {
             tracing::info!(item = %one.item, %error, "an allocation could not be given back yet");
         }
     }
+}
+
+/// Up to `count` items for a dry run. They are shown and not kept, so the pool does not know those that the Service has already.
+async fn free_items(pool: &Pool, port: bool, service: &Value, count: usize) -> ApiResult<Vec<String>> {
+    let mut taken = pool.taken().await?;
+    taken.extend(held(service, port).into_iter().map(|item| (item, None)));
+    Ok(pool.free(&taken, count))
 }
 
 fn invalid(service: &Value, causes: Causes) -> ApiStatus {
@@ -295,6 +307,12 @@ pub(super) fn held(service: &Value, port: bool) -> Vec<String> {
     }
     let addresses = service["spec"]["clusterIPs"].as_array().into_iter().flatten();
     addresses.filter_map(|address| Some(address.as_str()?.parse::<IpAddr>().ok()?.to_string())).collect()
+}
+
+/// The addresses (false) and node ports (true) of a Service.
+fn holdings(service: Option<&Value>) -> BTreeSet<(bool, String)> {
+    let of_pool = |port| service.into_iter().flat_map(move |service| held(service, port)).map(move |item| (port, item));
+    of_pool(false).chain(of_pool(true)).collect()
 }
 
 fn holds(service: &Value, port: bool, item: &str) -> bool {

@@ -6,7 +6,7 @@ use keelstone_access::{user::NODES_GROUP, Lister};
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
 
-use super::{objects::is_left_alone, ApiCaller};
+use super::{node_services::POLICIES_ROLE, objects::is_left_alone, ApiCaller};
 use crate::constants::OLD_PROXIES_WAIT;
 
 const GROUP: &str = "rbac.authorization.k8s.io";
@@ -93,6 +93,32 @@ pub async fn take_back_from_ingress(
         Err(error) => return Err(error),
         Ok(_) if waits => tracing::info!("ingress proxies may read all TLS Secrets until the last one is upgraded"),
         Ok(_) => tracing::info!(role = INGRESS_ROLE, "the ingress proxies' old grant is taken back"),
+    }
+    Ok(())
+}
+
+/// Takes the rule by which workers could read whole pods out of the role for network policies. Only for a cluster whose masters
+/// all serve the narrower view. Agents of any release work with that view.
+///
+/// # Errors
+/// The API's.
+pub async fn take_back_whole_pods(lister: &dyn Lister, caller: &ApiCaller) -> ApiResult<()> {
+    let old = json!({"verbs": ["list", "watch"], "apiGroups": [""], "resources": ["pods"]});
+    let has_old =
+        |role: &Value| !is_left_alone(role) && role["rules"].as_array().is_some_and(|rules| rules.contains(&old));
+    if !lister.get(GROUP, "clusterroles", "", POLICIES_ROLE).is_some_and(|role| has_old(&role)) {
+        return Ok(());
+    }
+    let path = format!("/apis/{GROUP}/v1/clusterroles/{POLICIES_ROLE}");
+    let Some(mut role) = caller.read(&path).await?.filter(has_old) else { return Ok(()) };
+    if let Some(rules) = role["rules"].as_array_mut() {
+        rules.retain(|rule| *rule != old);
+    }
+    match caller.update(&path, &role).await {
+        // Another master did it, or the next round does.
+        Err(error) if error.is_conflict() => {}
+        Err(error) => return Err(error),
+        Ok(_) => tracing::info!(role = POLICIES_ROLE, "workers no longer read the whole pods of other nodes"),
     }
     Ok(())
 }

@@ -2,6 +2,7 @@ use std::{collections::BTreeMap, net::Ipv4Addr, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::{meta, status::ApiResult};
+use keelstone_storage::WriteKeys;
 use serde_json::{json, Value};
 use tokio::time::Instant;
 
@@ -17,6 +18,11 @@ const ADDRESS: &str = "keelstone.io/advertise-address";
 const NODE_AUTHORIZER: &str = "keelstone.io/node-authorizer";
 /// Set by masters that know the rights `secrets/ingress` and `secrets/tls`. Others let ingress proxies read all Secrets.
 const INGRESS_AUTHORIZER: &str = "keelstone.io/ingress-authorizer";
+/// The ids of the encryption keys with which the master writes.
+const WRITE_KEYS: &str = "keelstone.io/write-keys";
+/// The lease's `renewTime`, from masters that report their keys and serve `pods/network`. A master that is rolled back to
+/// release 0.2 keeps the annotations that it finds, so they count only while this is current.
+const ANNOTATED_AT: &str = "keelstone.io/annotated-at";
 
 /// A master's address in the `kubernetes` Service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +43,8 @@ pub struct Masters {
     own: Option<Value>,
     all_authorize_nodes: bool,
     all_authorize_ingress: bool,
+    own_write_keys: String,
+    write_keys: Vec<(String, Option<WriteKeys>)>,
 }
 
 impl Masters {
@@ -50,6 +58,8 @@ impl Masters {
             own: None,
             all_authorize_nodes: false,
             all_authorize_ingress: false,
+            own_write_keys: json!(config.encryption.write_keys()).to_string(),
+            write_keys: Vec::new(),
         }
     }
 
@@ -73,7 +83,7 @@ impl Masters {
                 "metadata": {
                     "name": name, "namespace": "kube-system",
                     "labels": {LABEL: LABEL_VALUE, "kubernetes.io/hostname": self.name},
-                    "annotations": {NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true"},
+                    "annotations": {NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true", WRITE_KEYS: self.own_write_keys, ANNOTATED_AT: renewed},
                 },
                 "spec": {"holderIdentity": name, "leaseDurationSeconds": IDENTITY_TTL_S, "renewTime": renewed},
             });
@@ -85,6 +95,8 @@ impl Masters {
         meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
         meta::set_annotation(&mut lease, NODE_AUTHORIZER, Some("true"));
         meta::set_annotation(&mut lease, INGRESS_AUTHORIZER, Some("true"));
+        meta::set_annotation(&mut lease, WRITE_KEYS, Some(&self.own_write_keys));
+        meta::set_annotation(&mut lease, ANNOTATED_AT, Some(&renewed));
         meta::set_label(&mut lease, LABEL, Some(LABEL_VALUE));
         self.own = Some(caller.update(&path, &lease).await?);
         Ok(())
@@ -103,6 +115,7 @@ impl Masters {
         let mut live = Vec::new();
         self.all_authorize_nodes = !leases.is_empty();
         self.all_authorize_ingress = !leases.is_empty();
+        self.write_keys.clear();
         for lease in leases {
             let renewed = lease.pointer("/spec/renewTime").and_then(Value::as_str).unwrap_or_default();
             let seen = self.seen.entry(meta::name(lease).to_owned()).or_insert_with(|| (renewed.to_owned(), now));
@@ -114,11 +127,26 @@ impl Masters {
                 live.extend(meta::annotation(lease, ADDRESS).and_then(parse_address));
                 self.all_authorize_nodes &= meta::annotation(lease, NODE_AUTHORIZER) == Some("true");
                 self.all_authorize_ingress &= meta::annotation(lease, INGRESS_AUTHORIZER) == Some("true");
+                let keys = meta::annotation(lease, WRITE_KEYS)
+                    .filter(|_| meta::annotation(lease, ANNOTATED_AT) == Some(renewed));
+                let keys = keys.and_then(|text| serde_json::from_str(text).ok());
+                let name = meta::name(lease);
+                self.write_keys.push((name.strip_prefix("apiserver-").unwrap_or(name).to_owned(), keys));
             }
         }
         live.sort();
         live.dedup();
         Ok(live)
+    }
+
+    /// The masters that were live at the last check, with the keys that they write with.
+    pub fn write_keys(&self) -> &[(String, Option<WriteKeys>)] {
+        &self.write_keys
+    }
+
+    /// True if all masters that were live at the last check serve `pods/network`, which came in one release with their keys.
+    pub fn all_serve_network_view(&self) -> bool {
+        !self.write_keys.is_empty() && self.write_keys.iter().all(|(_, keys)| keys.is_some())
     }
 
     /// True if all masters that were live at the last check have the Node authorizer.

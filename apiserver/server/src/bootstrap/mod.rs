@@ -107,12 +107,18 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
         }
         match masters.live(caller).await {
             Ok(live) => {
+                state.write_keys.send_replace(masters.write_keys().to_vec());
                 if let Err(error) = endpoints::publish(caller, &live).await {
                     tracing::info!(%error, "the endpoints of the Service kubernetes were not written");
                 }
                 if masters.all_authorize_nodes() {
                     if let Err(error) = grants::take_back_from_nodes(&*state.lister, caller).await {
                         tracing::info!(%error, "the nodes' old grant cannot be taken back yet");
+                    }
+                }
+                if masters.all_serve_network_view() {
+                    if let Err(error) = grants::take_back_whole_pods(&*state.lister, caller).await {
+                        tracing::info!(%error, "the workers' old right to read pods cannot be taken back yet");
                     }
                 }
                 if masters.all_authorize_ingress() {

@@ -6,9 +6,10 @@ use keelstone_machinery::status::ApiResult;
 use serde_json::{json, Value};
 
 use super::ApiCaller;
-use crate::config::ServiceCidr;
+use crate::{config::ServiceCidr, network_view};
 
 const RBAC: &str = "rbac.authorization.k8s.io";
+pub const POLICIES_ROLE: &str = "keelstone:network-policies";
 /// The user name of the service proxy, if it does not use the node's own certificate.
 const PROXY: &str = "system:kube-proxy";
 const SERVICES: &str = "/api/v1/namespaces/kube-system/services";
@@ -22,12 +23,11 @@ pub fn roles() -> Vec<BootstrapObject> {
     let nodes = json!({"apiGroup": RBAC, "kind": "Group", "name": NODES_GROUP});
     let proxy = json!({"apiGroup": RBAC, "kind": "User", "name": PROXY});
     let services = [rule("", &["services", "namespaces"]), rule("discovery.k8s.io", &["endpointslices"])];
-    let policies = [rule("", &["pods"]), rule("networking.k8s.io", &["networkpolicies"])];
+    let policies = [rule("", &[network_view::RESOURCE]), rule("networking.k8s.io", &["networkpolicies"])];
     let mut all = Vec::new();
-    for (name, rules, subjects) in [
-        ("keelstone:node-services", services, vec![nodes, proxy.clone()]),
-        ("keelstone:network-policies", policies, vec![proxy]),
-    ] {
+    for (name, rules, subjects) in
+        [("keelstone:node-services", services, vec![nodes, proxy.clone()]), (POLICIES_ROLE, policies, vec![proxy])]
+    {
         let metadata = json!({"name": name, "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}});
         let role =
             json!({"apiVersion": format!("{RBAC}/v1"), "kind": "ClusterRole", "metadata": metadata, "rules": rules});

@@ -288,6 +288,7 @@ impl WriteHook for Hook<'_> {
         let request = self.request(operation, object, old);
         self.call.state.required_caches.admit(&self.call.state.env, &request).await?;
         self.call.check_finalize(object)?;
+        self.call.check_migration(object, old).await?;
         let mut notes = std::mem::take(&mut *self.call.notes());
         let outcome = self.run_validating(&request, object, old, &mut notes).await;
         *self.call.notes() = notes;

@@ -9,6 +9,7 @@ mod decode;
 mod delete;
 mod hook;
 mod log;
+mod migration;
 mod notes;
 mod patch;
 mod perturbed;

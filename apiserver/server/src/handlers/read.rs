@@ -12,7 +12,7 @@ use crate::{
     context::Context,
     list_body::ListBody,
     negotiate::{self, Encoding, Form},
-    respond, table,
+    network_view, respond, table,
 };
 
 impl Call<'_> {
@@ -42,9 +42,12 @@ impl Call<'_> {
         if let Some(revision) = self.old_revision(&params.resource_version) {
             params = at_revision(&params, revision);
         }
-        let page = self.store.list(self.list_namespace(), &params).await?;
+        let mut page = self.store.list(self.list_namespace(), &params).await?;
         self.saw_list(&params, &page);
         self.warn_of_unreadable();
+        if self.context.has_network_view {
+            page.objects.iter_mut().for_each(|pod| *pod = network_view::of(pod));
+        }
         self.page(page)
     }
 

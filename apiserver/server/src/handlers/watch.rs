@@ -18,7 +18,7 @@ use crate::{
     body::{self, Body},
     constants::{WATCH_JOINED_BYTES_MAX, WATCH_TIMEOUT_MAX, WATCH_TIMEOUT_MIN},
     negotiate::{Encoding, Form},
-    respond,
+    network_view, respond,
     table::{self, IncludeObject},
     websocket,
 };
@@ -61,6 +61,8 @@ impl Call<'_> {
             // An error means that the server is gone, which ends the watch as well.
             let _ = stop.wait_for(|stopping| *stopping).await;
         };
+        let has_network_view = self.context.has_network_view;
+        let events = events.map(move |event| if has_network_view { network_view::of_event(event) } else { event });
         let pieces = events.map(move |event| encoder.encode(&event)).take_until(Box::pin(stopped));
         // A WebSocket has one message for each event.
         let body = match websocket::is_asked_for(self.context) {

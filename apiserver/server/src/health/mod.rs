@@ -28,8 +28,7 @@ pub struct LastFailures(Mutex<Vec<String>>);
 impl LastFailures {
     /// Logs the reasons when they change.
     fn log(&self, outcomes: &[Outcome]) {
-        let reason = |(name, outcome): &Outcome| Some(format!("{name}: {}", outcome.as_ref().err()?));
-        let failures: Vec<String> = outcomes.iter().filter_map(reason).collect();
+        let failures: Vec<String> = outcomes.iter().filter_map(failure).collect();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if *last != failures {
             match failures.is_empty() {
@@ -80,11 +79,15 @@ pub async fn answer(state: &State, path: &str, query: &Query, user: &User) -> Op
     Some(render(endpoint, &outcomes, &excluded, verbose))
 }
 
-/// True if all checks of `/readyz` pass.
-pub async fn is_ready(state: &State) -> bool {
+/// The checks of `/readyz` that fail, with their reasons.
+pub async fn failures(state: &State) -> Vec<String> {
     let outcomes = checks(state, "readyz").await;
     let hooks = state.tasks.hooks(&outcomes, &[], state.is_stopping());
-    outcomes.iter().chain(&hooks).all(|(_, outcome)| outcome.is_ok())
+    outcomes.iter().chain(&hooks).filter_map(failure).collect()
+}
+
+fn failure((name, outcome): &Outcome) -> Option<String> {
+    Some(format!("{name}: {}", outcome.as_ref().err()?))
 }
 
 async fn checks(state: &State, endpoint: &str) -> Vec<Outcome> {

@@ -43,3 +43,17 @@ async fn a_kind_that_cannot_be_checked_is_refused_everywhere() {
     assert!(paths > 40, "{paths}");
     server.stop().await;
 }
+
+/// With a search for each port, this takes minutes.
+#[tokio::test(start_paused = true)]
+async fn a_dry_run_with_more_node_ports_than_there_are_fails_as_the_real_one_would() {
+    let server = TestServer::start().await;
+    for (count, expected) in [(2_768, 201), (2_769, 500), (20_000, 500)] {
+        let ports: Vec<_> =
+            (1..=count).map(|port| serde_json::json!({"name": format!("p{port}"), "port": port})).collect();
+        let service = serde_json::json!({"metadata": {"name": "s"}, "spec": {"type": "NodePort", "ports": ports}});
+        let (code, _) = server.json(admin(), "POST", "/api/v1/namespaces/default/services?dryRun=All", &service).await;
+        assert_eq!(code, expected, "{count}");
+    }
+    server.stop().await;
+}

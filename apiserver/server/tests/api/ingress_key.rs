@@ -83,6 +83,46 @@ async fn a_proxy_reads_only_certificates_that_an_ingress_names() {
     server.stop().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_proxy_writes_only_its_own_slice_and_the_shared_service() {
+    let server = TestServer::start().await;
+    let (services, classes) = ("/api/v1/namespaces/kube-system/services", "/apis/networking.k8s.io/v1/ingressclasses");
+    let slice = |name: &str, service: &str| json!({"metadata": {"name": name, "labels": {"kubernetes.io/service-name": service}}, "addressType": "IPv4", "endpoints": []});
+    let service =
+        |name: &str| json!({"metadata": {"name": name}, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}});
+    let class = |name: &str| json!({"metadata": {"name": name}, "spec": {"controller": "keelstone.io/ingress"}});
+    let mut external = service("keelstone-ingress");
+    external["spec"]["externalIPs"] = json!(["192.0.2.1"]);
+    let label = |to: &str| json!([{"op": "add", "path": "/metadata/labels/kubernetes.io~1service-name", "value": to}]);
+    create(&server, SLICES, slice("dns", "kube-dns")).await;
+    create(&server, SLICES, slice("keelstone-ingress-w2", "keelstone-ingress")).await;
+    let [own, other, dns] =
+        ["keelstone-ingress-w1", "keelstone-ingress-w2", "dns"].map(|name| format!("{SLICES}/{name}"));
+    let w1 = user("system:keelstone-ingress:w1", "keelstone:ingress");
+    for (who, method, path, body, expected) in [
+        (&w1, "POST", services, service("other"), 403),
+        (&w1, "POST", services, external, 403),
+        (&w1, "POST", services, service("keelstone-ingress"), 201),
+        (&w1, "POST", classes, class("other"), 403),
+        (&w1, "POST", classes, class("keelstone"), 201),
+        (&w1, "POST", SLICES, slice("keelstone-ingress-w1", "kube-dns"), 403),
+        (&w1, "POST", SLICES, slice("keelstone-ingress-w10", "keelstone-ingress"), 403),
+        (&w1, "POST", SLICES, slice("keelstone-ingress-w1", "keelstone-ingress"), 201),
+        (&w1, "PATCH", &own, label("kube-dns"), 403),
+        (&w1, "PATCH", &own, label("keelstone-ingress"), 200),
+        (&w1, "PATCH", &dns, label("keelstone-ingress"), 403),
+        (&w1, "DELETE", &dns, Value::Null, 403),
+        (&w1, "DELETE", &other, Value::Null, 403),
+        (&w1, "DELETE", &own, Value::Null, 200),
+        (&shared_key(), "DELETE", &dns, Value::Null, 403),
+        (&shared_key(), "DELETE", &other, Value::Null, 200),
+    ] {
+        let (code, answer) = server.json(who.clone(), method, path, &body).await;
+        assert_eq!(code, expected, "{} {method} {path} {body}: {answer}", who.name);
+    }
+    server.stop().await;
+}
+
 /// A store with the rule about Secrets as earlier releases wrote it, and with the Service of a proxy that has run.
 async fn old_store(has_proxies: bool) -> Arc<MemoryKv> {
     let kv = MemoryKv::new();

@@ -19,6 +19,7 @@ mod ingress_key;
 mod issuers;
 mod masters;
 mod network;
+mod network_view;
 mod odd_requests;
 mod old_grant;
 mod perturbation;

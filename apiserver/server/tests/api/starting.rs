@@ -92,3 +92,40 @@ async fn users_are_told_to_retry_while_roles_are_not_loaded() {
     assert_eq!((code("dev", MAPS).await, code("other", MAPS).await), (200, 403));
     server.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn administrators_get_the_status_of_a_server_that_starts_without_a_quorum() {
+    let kv = keelstone_storage::testing::MemoryKv::new();
+    kv.set_down(true);
+    let running = ApiServer::start(Env::os(), ApiServerConfig::new("m1", TOKEN_KEY), kv.clone()).await.unwrap();
+    let server = TestServer { running, kv };
+    assert!(server.running.readiness()().await.contains(&"poststarthook/bootstrap: not finished".to_owned()));
+    // This server has no control plane to report on, so a request that is let through gets 404.
+    for (group, path, expected) in [
+        ("keelstone:cluster-admins", "/statusz/cluster", 404),
+        ("system:monitoring", "/statusz/cluster", 404),
+        ("dev", "/statusz/cluster", 503),
+        ("keelstone:cluster-admins", "/flagz", 503),
+        ("keelstone:cluster-admins", MAPS, 503),
+    ] {
+        assert_eq!(server.json(user("ann", group), "GET", path, &Value::Null).await.0, expected, "{group} {path}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_client_that_asks_is_told_the_uptime_and_the_revision() {
+    use keelstone_machinery::history_header::{History, HISTORY_HEADER};
+    let server = TestServer::start().await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let (server, slow) = restart(server, "/none").await;
+    release(&server, &slow).await;
+    let watch = || http::Request::get(format!("{MAPS}?watch=true&timeoutSeconds=1"));
+    let before = server.kv.revision().unsigned_abs();
+    let (_, headers, _) =
+        server.send(admin(), watch().header(HISTORY_HEADER, "?").body(Default::default()).unwrap()).await;
+    let history = History::parse(headers[HISTORY_HEADER].to_str().unwrap()).unwrap();
+    assert!((1..10).contains(&history.uptime.as_secs()) && history.revision.abs_diff(before) < 5, "{history}");
+    assert!(!server.send(admin(), watch().body(Default::default()).unwrap()).await.1.contains_key(HISTORY_HEADER));
+    server.stop().await;
+}

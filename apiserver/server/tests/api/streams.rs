@@ -11,8 +11,8 @@ use crate::support::{
     pki::Pki,
     start_on,
 };
-use keelstone_apiserver::RunningApiServer;
-use keelstone_env::{Env, Io};
+use keelstone_apiserver::{KubeletTrust, RunningApiServer};
+use keelstone_env::{Env, Io, ServerTls};
 use keelstone_storage::testing::MemoryKv;
 use serde_json::{json, Value};
 use tokio::{
@@ -70,6 +70,11 @@ async fn serve(io: &mut (impl Io + ?Sized), head: &str) {
 
 impl World {
     async fn new() -> Self {
+        Self::with_kubelet_of(None).await
+    }
+
+    /// With an agent whose serving certificate is of this CA, if one is given, instead of the cluster's.
+    async fn with_kubelet_of(other: Option<&Pki>) -> Self {
         let (env, net) = MemoryNet::env();
         let (pki, asked) = (Pki::new(), Arc::<Mutex<Vec<String>>>::default());
         let running = start_on(env.clone(), MemoryKv::new(), |config| {
@@ -78,7 +83,9 @@ impl World {
             config.node_client = Some(pki.client(Some(("kube-apiserver", "system:masters")), "h2"));
         })
         .await;
-        let agent_port = Self::play(&env, Some(&pki), asked.clone()).await;
+        let serving = other.unwrap_or(&pki).server_of("system:node:w1", true);
+        let serving = ServerTls { client_ca: Some(pki.ca.clone()), ..serving };
+        let agent_port = Self::play(&env, Some(serving), asked.clone()).await;
         let pod_port = Self::play(&env, None, asked.clone()).await;
         let world = Self { net, running, asked, pod_port };
         world.fill(agent_port).await;
@@ -86,17 +93,17 @@ impl World {
     }
 
     /// Listens as the agent of the node `w1` (with TLS), or as a pod.
-    async fn play(env: &Env, pki: Option<&Pki>, asked: Arc<Mutex<Vec<String>>>) -> u16 {
+    async fn play(env: &Env, tls: Option<ServerTls>, asked: Arc<Mutex<Vec<String>>>) -> u16 {
         let listener = env.net().bind("x").await.unwrap();
-        let tls = pki.map(|pki| env.tls().server(&pki.server_of("system:node:w1", true)).unwrap());
+        let tls = tls.map(|tls| env.tls().server(&tls).unwrap());
         let port = listener.port();
         env.clone().spawn(async move {
             while let Ok((mut io, _)) = listener.accept().await {
                 let (tls, asked) = (tls.clone(), asked.clone());
                 tokio::spawn(async move {
                     if let Some(tls) = tls {
-                        let session = tls.accept(io).await.unwrap();
-                        assert_eq!(session.alpn.as_deref(), Some("http/1.1"), "a kubelet takes h2 if it is offered");
+                        let Ok(session) = tls.accept(io).await else { return };
+                        assert_ne!(session.alpn.as_deref(), Some("h2"), "a kubelet takes h2 if it is offered");
                         io = session.io;
                     }
                     let head = read_head(&mut io).await.unwrap();
@@ -194,6 +201,26 @@ impl World {
 }
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
+
+#[tokio::test]
+async fn a_kubelet_of_another_ca_is_reached_only_if_that_is_configured() {
+    let (own, dir) = (Pki::new(), tempfile::tempdir().unwrap());
+    let world = World::with_kubelet_of(Some(&own)).await;
+    let log = async || world.ask("GET", &format!("{PODS}/p/log"), "").await.0;
+    let file = |name: &str, ca: &str| {
+        Env::os().disk().write_atomically(&dir.path().join(name), ca.as_bytes()).unwrap();
+        KubeletTrust::CaFile(dir.path().join(name))
+    };
+    assert_eq!(log().await, 500);
+    for (trust, code) in
+        [(KubeletTrust::Unverified, 200), (file("wrong", &Pki::new().ca), 500), (file("right", &own.ca), 200)]
+    {
+        world.running.verify_kubelets(trust.clone()).unwrap();
+        assert_eq!(log().await, code, "{trust:?}");
+    }
+    assert!(world.running.verify_kubelets(KubeletTrust::CaFile(dir.path().join("none"))).is_err());
+    assert_eq!(log().await, 200);
+}
 
 #[tokio::test]
 async fn clients_are_joined_with_the_agent() {

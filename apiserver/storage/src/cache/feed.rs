@@ -184,7 +184,7 @@ impl Cacher {
         let caches: Vec<_> = self.shared.resources().values().cloned().collect();
         let health = |cache: &Arc<ResourceCache>| {
             let (config, state) = (&cache.config, cache.read());
-            let stale = |_| state.objects().all().filter(|object| object.is_stale()).count();
+            let stale = |_| state.objects().all().filter(|object| object.stale().key).count();
             CacheHealth {
                 resource: config.resource.clone(),
                 unreadable_objects: state.unreadable_under("").count(),

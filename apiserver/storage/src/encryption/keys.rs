@@ -7,13 +7,15 @@ use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_env::Random;
 use ring::{
     aead::{Aad, LessSafeKey, Nonce, UnboundKey, AES_256_GCM, NONCE_LEN},
-    hkdf,
+    hkdf, hmac,
 };
 
 use crate::envelope::EnvelopeError;
 
 const SALT_BYTES: usize = 16;
 const PURPOSE: &[&[u8]] = &[b"keelstone stored value"];
+const ID_PURPOSE: &[u8] = b"keelstone key id";
+const ID_BYTES: usize = 6;
 
 /// The keys of one resource.
 #[derive(Debug)]
@@ -58,6 +60,14 @@ impl Key {
     fn of_value(&self, salt: &[u8]) -> Result<LessSafeKey, ring::error::Unspecified> {
         let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(&self.secret);
         Ok(LessSafeKey::new(UnboundKey::from(secret.expand(PURPOSE, &AES_256_GCM)?)))
+    }
+
+    fn open(&self, store_key: &str, salt: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+        let mut text = sealed.to_vec();
+        let length =
+            self.of_value(salt).ok()?.open_in_place(nonce(), Aad::from(store_key.as_bytes()), &mut text).ok()?.len();
+        text.truncate(length);
+        Some(text)
     }
 }
 
@@ -140,15 +150,36 @@ impl Keys {
     /// # Errors
     /// If its key is not among these, or it was changed.
     pub fn open(&self, store_key: &str, sealed: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
+        self.open_noting_key(store_key, sealed).map(|(text, _)| text)
+    }
+
+    /// [`open`](Self::open), and whether the value was sealed with the key for writes, under its name.
+    ///
+    /// The name in the value only says which key to try first: a merged configuration renames a key whose name is taken.
+    pub(crate) fn open_noting_key(&self, store_key: &str, sealed: &[u8]) -> Result<(Vec<u8>, bool), EnvelopeError> {
         let (name, rest) = key_name(sealed).ok_or(EnvelopeError::Damaged)?;
-        let key = self.iter().find(|key| &*key.name == name).ok_or_else(|| EnvelopeError::Key(name.to_owned()))?;
         let (salt, text) = rest.split_at_checked(SALT_BYTES).ok_or(EnvelopeError::Damaged)?;
-        let mut text = text.to_vec();
-        let of_value = key.of_value(salt).map_err(|_| EnvelopeError::Damaged)?;
-        let opened = of_value.open_in_place(nonce(), Aad::from(store_key.as_bytes()), &mut text);
-        let length = opened.map_err(|_| EnvelopeError::Damaged)?.len();
-        text.truncate(length);
-        Ok(text)
+        let named = self.iter().find(|key| &*key.name == name);
+        let mut candidates = named.into_iter().chain(self.iter().filter(|key| &*key.name != name));
+        match candidates.find_map(|key| Some((key.open(store_key, salt, text)?, key))) {
+            Some((text, key)) => Ok((text, &*key.name == name && self.are_current(Some(name)))),
+            None if named.is_some() => Err(EnvelopeError::Damaged),
+            None => Err(EnvelopeError::Key(name.to_owned())),
+        }
+    }
+
+    /// Identifies the key for writes without revealing it; `None` if values are plain.
+    pub(super) fn write_key_id(&self) -> Option<String> {
+        self.ids().next().flatten()
+    }
+
+    /// The same for each provider.
+    pub(super) fn ids(&self) -> impl Iterator<Item = Option<String>> + '_ {
+        self.providers.iter().map(|provider| {
+            let Provider::Key(key) = provider else { return None };
+            let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key.secret), ID_PURPOSE);
+            Some(format!("{}:{}", key.name, STANDARD.encode(&tag.as_ref()[..ID_BYTES])))
+        })
     }
 }
 
@@ -181,13 +212,14 @@ mod tests {
         assert!(old.are_current(Some("old")) && !keys.are_current(Some("old")) && !keys.are_current(None));
 
         assert!(matches!(keys.open("/b", &sealed), Err(EnvelopeError::Damaged)));
-        let other = Keys::new(vec![key("other", 1)]).unwrap();
+        let other = Keys::new(vec![key("other", 3)]).unwrap();
         assert!(matches!(other.open("/a", &sealed), Err(EnvelopeError::Key(name)) if name == "old"));
         for cut in 0..sealed.len() {
             assert!(keys.open("/a", &sealed[..cut]).is_err());
             let mut changed = sealed.clone();
             changed[cut] ^= 1;
-            assert!(keys.open("/a", &changed).is_err(), "byte {cut}");
+            let is_in_name = (1..="old".len()).contains(&cut);
+            assert_eq!(keys.open("/a", &changed).is_ok(), is_in_name, "byte {cut}");
         }
     }
 }

@@ -1,16 +1,17 @@
 //! The resources that are kept encrypted in the store, and their keys.
 
 mod keys;
+mod merge;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use keelstone_env::Random;
 use keelstone_machinery::{codec, gvk::GroupResource, meta};
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{json, Value};
 
-use crate::{envelope, StorageConfig};
+use crate::{constants::ROOT, envelope, EnvelopeError, StorageConfig};
 
 pub(crate) use keys::key_name;
 pub use keys::Keys;
@@ -24,6 +25,17 @@ pub struct Encryption(Vec<Rule>);
 struct Rule {
     resources: Vec<String>,
     keys: Arc<Keys>,
+}
+
+/// The key that each rule writes with, in a form that masters can publish and compare.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteKeys(Vec<(Vec<String>, Option<String>)>);
+
+impl WriteKeys {
+    /// The id of the key for a resource; `None` if it is written in clear text.
+    pub fn of(&self, resource: &GroupResource) -> Option<&str> {
+        self.0.iter().find(|(patterns, _)| patterns.iter().any(|pattern| names(pattern, resource)))?.1.as_deref()
+    }
 }
 
 #[derive(Deserialize)]
@@ -86,6 +98,41 @@ impl Encryption {
     pub fn keys(&self, resource: &GroupResource) -> Option<Arc<Keys>> {
         let rule = self.0.iter().find(|rule| rule.resources.iter().any(|pattern| names(pattern, resource)))?;
         Some(rule.keys.clone())
+    }
+
+    /// A short text that is the same for two configurations only if they have the same rules and keys, in the same order.
+    /// Masters of different releases compare it, so it must not change.
+    pub fn digest(&self) -> String {
+        let rules: Value =
+            self.0.iter().map(|rule| json!([rule.resources, rule.keys.ids().collect::<Vec<_>>()])).collect();
+        let hash = ring::digest::digest(&ring::digest::SHA256, rules.to_string().as_bytes());
+        format!("{:016x}", hash.as_ref().first_chunk().map_or(0, |start| u64::from_be_bytes(*start)))
+    }
+
+    pub fn write_keys(&self) -> WriteKeys {
+        WriteKeys(self.0.iter().map(|rule| (rule.resources.clone(), rule.keys.write_key_id())).collect())
+    }
+
+    /// Checks that API servers with these rules can decrypt a value of the store. Any value that is not encrypted passes.
+    ///
+    /// # Errors
+    /// If its key is not among those of its resource, or the value was changed.
+    pub fn check_stored(&self, store_key: &[u8], value: &[u8]) -> Result<(), EnvelopeError> {
+        let store_key = String::from_utf8_lossy(store_key);
+        let mut parts = store_key.strip_prefix(ROOT).unwrap_or_default().split('/');
+        let Some((group, resource)) = parts.next().zip(parts.next()) else { return Ok(()) };
+        let group = if group == "core" { "" } else { group };
+        let keys = self.keys(&GroupResource { group: group.into(), resource: resource.into() });
+        envelope::unseal(keys.as_deref(), &store_key, value).map(drop)
+    }
+
+    /// The text of a configuration that writes as `first` does, and reads all that either of them reads. That is `first`
+    /// itself if it lacks nothing. An empty text stands for no configuration.
+    ///
+    /// # Errors
+    /// The reason why one of them is invalid.
+    pub fn merge(first: &str, second: &str) -> Result<String, String> {
+        merge::merge(first, second)
     }
 
     /// The key and the value under which API servers with these rules store an object that has no resourceVersion. For
@@ -178,6 +225,18 @@ mod tests {
         }
         let all = parse(&format!("- {{resources: [\"*.*\"], providers: [aescbc: {{keys: [{KEY}]}}]}}")).unwrap();
         assert!(encrypts(&all, "batch", "jobs") && encrypts(&all, "", "pods"));
+    }
+
+    #[test]
+    fn the_digest_follows_rules_and_keys_and_never_changes() {
+        let rule = format!("- {{resources: [secrets], providers: [aesgcm: {{keys: [{KEY}]}}]}}");
+        let digest = |from: &str, to: &str| parse(&rule.replace(from, to)).unwrap().digest();
+        assert_eq!(digest("aesgcm", "aescbc"), "7989646304733abb");
+        for (from, to) in
+            [("secrets", "pods"), ("name: a", "name: b"), (" AAAA", " BAAA"), ("[aesgcm", "[identity: {}, aesgcm")]
+        {
+            assert_ne!(digest(from, to), digest("aesgcm", "aescbc"), "{to}");
+        }
     }
 
     #[test]

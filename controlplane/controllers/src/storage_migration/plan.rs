@@ -38,6 +38,15 @@ pub fn conditions(known: &[Condition], stage: Stage<'_>, now: Timestamp) -> Vec<
             ("Failed", "StorageVersionMigrationFailed", message)
         }
     };
+    with(known, kind, reason, message, now)
+}
+
+/// The conditions of a migration that has written all objects and cannot succeed yet.
+pub(super) fn waiting(known: &[Condition], why: &str, now: Timestamp) -> Vec<Condition> {
+    with(known, "Running", "MigrationRunning", format!("The migration will be repeated: {why}"), now)
+}
+
+fn with(known: &[Condition], kind: &str, reason: &str, message: String, now: Timestamp) -> Vec<Condition> {
     let before = known.iter().find(|condition| condition.type_ == kind && condition.status == "True");
     let condition = Condition {
         last_transition_time: before.map_or(Time(now), |before| before.last_transition_time.clone()),

@@ -1,19 +1,21 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use k8s_openapi::api::storagemigration::v1::StorageVersionMigration;
+use k8s_openapi::{
+    api::storagemigration::v1::StorageVersionMigration, apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp,
+};
 use keelstone_client::{Client, ClientError, ListOptions, Object, Patch, PatchOptions, Store};
-use keelstone_machinery::gvk::GroupVersionKind;
+use keelstone_machinery::{gvk::GroupVersionKind, status::MIGRATION_INCOMPLETE};
 use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedInformers};
 use serde_json::json;
 
-use super::plan::{conditions, has_ended, Stage, VERBS};
+use super::plan::{conditions, has_ended, waiting, Stage, VERBS};
 use crate::{
     common::{
         clock,
         discovery::{self, ServedResource},
     },
-    constants::{MIGRATION_PAGE_OBJECTS, MIGRATION_RESOURCE_WAIT_S},
+    constants::{MIGRATION_PAGE_OBJECTS, MIGRATION_RESOURCE_WAIT_S, MIGRATION_RETRY_S},
 };
 
 /// Carries out StorageVersionMigrations.
@@ -32,14 +34,24 @@ impl StorageMigration {
     }
 
     async fn tell(&self, migration: &mut StorageVersionMigration, stage: Stage<'_>) -> Result<(), ClientError> {
-        let status = migration.status.get_or_insert_default();
-        let known = status.conditions.take().unwrap_or_default();
-        status.conditions = Some(conditions(&known, stage, clock::now(self.client.env())));
-        *migration = self.client.resource::<StorageVersionMigration>().update_status(migration).await?;
+        self.write(migration, |known, now| conditions(known, stage, now)).await
+    }
+
+    /// Changes the conditions. If that is refused, `migration` stays as it is.
+    async fn write(
+        &self,
+        migration: &mut StorageVersionMigration,
+        change: impl FnOnce(&[Condition], Timestamp) -> Vec<Condition>,
+    ) -> Result<(), ClientError> {
+        let mut changed = migration.clone();
+        let known = changed.status.get_or_insert_default().conditions.get_or_insert_default();
+        *known = change(known, clock::now(self.client.env()));
+        *migration = self.client.resource::<StorageVersionMigration>().update_status(&changed).await?;
         Ok(())
     }
 
-    /// Writes all objects again that are as old as the migration; younger ones have the present form.
+    /// Updates every object without a change, which makes the API server write those that are stale. The server refuses
+    /// the last status if any is left.
     async fn migrate(
         &self,
         migration: &mut StorageVersionMigration,
@@ -75,8 +87,10 @@ impl StorageMigration {
                 done += 1;
             }
             if list.continue_token.is_empty() {
-                self.tell(migration, Stage::Running(done, done)).await?;
-                return self.tell(migration, Stage::Succeeded).await;
+                let succeeded = |known: &[Condition], now| {
+                    conditions(&conditions(known, Stage::Running(done, done), now), Stage::Succeeded, now)
+                };
+                return self.write(migration, succeeded).await;
             }
             page.continue_token = Some(list.continue_token);
         }
@@ -117,6 +131,10 @@ impl Reconciler for StorageMigration {
         }
         match self.migrate(&mut migration, &resource).await {
             Ok(()) => Ok(Action::Done),
+            Err(ClientError::Status(refusal)) if refusal.reason == MIGRATION_INCOMPLETE => {
+                self.write(&mut migration, |known, now| waiting(known, &refusal.message, now)).await?;
+                Ok(Action::Requeue(Duration::from_secs(MIGRATION_RETRY_S)))
+            }
             // An object that is refused is refused again; all else is tried again. A webhook's default code is 400.
             Err(error) if matches!(error.code(), 400 | 403 | 413 | 422) => {
                 self.tell(&mut migration, Stage::Failed(&error.to_string())).await?;

@@ -8,6 +8,7 @@ mod certificates;
 mod claims;
 mod extended;
 mod invariants;
+mod key_rotation;
 mod kinds;
 mod load_balancers;
 mod migrations;
