@@ -1,11 +1,7 @@
-use futures::{
-    future::{join_all, BoxFuture},
-    FutureExt,
-};
 use keelstone_access::authn::TokenKeys;
 use keelstone_client::Client;
 use keelstone_pki::Authority;
-use keelstone_runtime::{Controller, LeaderContext, SharedInformers};
+use keelstone_runtime::{Controller, LeaderContext, SharedInformers, Tasks};
 use tokio::sync::watch;
 
 use crate::{
@@ -48,7 +44,7 @@ use crate::{
     volumes::{AttributesClassKeeper, ClaimBinder, EphemeralVolumes, UnusedClaims, VolumeKeeper, VolumeRecycler},
 };
 
-/// Runs all controllers under one leadership, until it ends. Dropping the future stops them all at once.
+/// Runs all controllers under one leadership, until it ends. Each has a task of its own, and dropping the future stops them all.
 ///
 /// Informers begin with the leadership, by lists that a quorum confirms.
 pub async fn run(context: LeaderContext, config: ControllersConfig) {
@@ -70,32 +66,39 @@ pub async fn run_following(
     keys: watch::Receiver<Keys>,
 ) {
     let client = &context.client;
-    let stop = &context.stop;
     let nodes = NodeLifecycle::new(client, &informers, config.node_lifecycle.clone());
     let reachability = NodeReachability::new(client, &informers, &config.node_lifecycle);
     let pod_gc = PodGc::new(client, &informers, config.pod_gc.clone());
     let collector = GarbageCollector::new(client, &informers).measured(&context.metrics);
-    let mut all: Vec<BoxFuture<'_, ()>> = keyed(client, &informers, &config)
-        .into_iter()
-        .map(|controller| controller.measured(&context.metrics).run(stop).boxed())
-        .collect();
-    all.push(nodes.run(stop).boxed());
-    all.push(reachability.run(stop).boxed());
-    all.push(pod_gc.run(stop).boxed());
-    all.push(collector.run(stop).boxed());
-    all.push(run_with_keys(&context, &informers, keys).boxed());
-    join_all(all).await;
+    let mut tasks = spawn(&context, keyed(client, &informers, &config));
+    let stop = context.stop.clone();
+    tasks.spawn(async move { nodes.run(&stop).await });
+    let stop = context.stop.clone();
+    tasks.spawn(async move { reachability.run(&stop).await });
+    let stop = context.stop.clone();
+    tasks.spawn(async move { pod_gc.run(&stop).await });
+    let stop = context.stop.clone();
+    tasks.spawn(async move { collector.run(&stop).await });
+    tokio::join!(tasks.join(), run_with_keys(&context, &informers, keys));
+}
+
+fn spawn(context: &LeaderContext, controllers: Vec<Controller>) -> Tasks {
+    let mut tasks = Tasks::new(context.client.env());
+    for controller in controllers {
+        let (controller, stop) = (controller.measured(&context.metrics), context.stop.clone());
+        tasks.spawn(async move { controller.run(&stop).await });
+    }
+    tasks
 }
 
 /// Runs the controllers that need keys, and starts them anew with each change. The others do not notice.
 async fn run_with_keys(context: &LeaderContext, informers: &SharedInformers, mut keys: watch::Receiver<Keys>) {
     loop {
-        let controllers = with_keys(&context.client, informers, &keys.borrow_and_update()).into_iter();
-        let running = controllers.map(|controller| controller.measured(&context.metrics).run(&context.stop));
+        let running = spawn(context, with_keys(&context.client, informers, &keys.borrow_and_update()));
         tokio::select! {
             biased;
             Ok(()) = keys.changed() => {}
-            _ = join_all(running) => return,
+            () = running.join() => return,
         }
     }
 }

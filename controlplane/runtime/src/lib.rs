@@ -20,6 +20,7 @@ pub mod placement;
 mod queue;
 mod repeats;
 mod standby;
+mod tasks;
 mod trim;
 mod yielder;
 
@@ -33,4 +34,5 @@ pub use metrics::{Level, Metrics};
 pub use parts::Parts;
 pub use queue::WorkQueue;
 pub use standby::Standby;
+pub use tasks::Tasks;
 pub use yielder::Yielder;

@@ -6,7 +6,7 @@ use k8s_openapi::{
 };
 use keelstone_client::{Object, Store};
 use keelstone_machinery::selector::LabelSelector;
-use std::collections::BTreeMap;
+use std::{cell::LazyCell, collections::BTreeMap};
 
 use super::{pods, selector};
 
@@ -74,29 +74,37 @@ pub fn addresses(pod: &Pod, ipv6: bool) -> Vec<String> {
 /// left out.
 pub fn ports(service: &Service, pod: &Pod) -> Vec<Port> {
     let all = service.spec.as_ref().and_then(|spec| spec.ports.as_ref());
-    let mut ports: Vec<Port> = all.into_iter().flatten().filter_map(|port| resolve(port, pod)).collect();
+    let named = LazyCell::new(|| named_ports(pod));
+    let find = |name: &str, protocol: &str| named.get(&(name, protocol)).copied();
+    let mut ports: Vec<Port> = all.into_iter().flatten().filter_map(|port| resolve(port, find)).collect();
     ports.sort();
     ports
 }
 
-fn resolve(port: &ServicePort, pod: &Pod) -> Option<Port> {
+fn resolve(port: &ServicePort, named_port: impl Fn(&str, &str) -> Option<i32>) -> Option<Port> {
     let protocol = port.protocol.clone().unwrap_or_else(|| "TCP".to_owned());
     let number = match &port.target_port {
         None | Some(IntOrString::Int(0)) => port.port,
         Some(IntOrString::Int(number)) => *number,
-        Some(IntOrString::String(name)) => named_port(pod, name, &protocol)?,
+        Some(IntOrString::String(name)) => named_port(name, &protocol)?,
     };
     let name = port.name.clone().unwrap_or_default();
     Some(Port { name, port: number, protocol, app_protocol: port.app_protocol.clone() })
 }
 
-fn named_port(pod: &Pod, name: &str, protocol: &str) -> Option<i32> {
-    let spec = pod.spec.as_ref()?;
+/// The pod's port numbers by name and protocol. If several containers use a name, the first counts.
+fn named_ports(pod: &Pod) -> BTreeMap<(&str, &str), i32> {
+    let mut named = BTreeMap::new();
+    let Some(spec) = &pod.spec else { return named };
     // Of the init containers only sidecars, which keep running, serve anything.
     let sidecars = spec.init_containers.iter().flatten().filter(|c| c.restart_policy.as_deref() == Some("Always"));
     let ports = spec.containers.iter().chain(sidecars).flat_map(|container| container.ports.iter().flatten());
-    let mut same = ports.filter(|port| port.name.as_deref() == Some(name));
-    same.find(|port| port.protocol.as_deref().unwrap_or("TCP") == protocol).map(|port| port.container_port)
+    for port in ports {
+        if let Some(name) = port.name.as_deref() {
+            named.entry((name, port.protocol.as_deref().unwrap_or("TCP"))).or_insert(port.container_port);
+        }
+    }
+    named
 }
 
 /// The Services that a pod may stand behind.
@@ -119,4 +127,24 @@ pub fn labels_of(service: &Service) -> BTreeMap<String, String> {
 /// Whether a pod has, or had until its end began, something to serve.
 pub fn serves(pod: &Pod) -> bool {
     !pods::is_finished(pod) && !pods::node_name(pod).is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json, Value};
+
+    use super::*;
+
+    /// Compared each with each, these ports take minutes.
+    #[test]
+    fn many_named_ports_are_resolved_and_the_first_of_a_name_counts() {
+        let each = |port: fn(u16) -> Value| (1..=u16::MAX).map(port).collect::<Value>();
+        let own = each(|number| json!({"name": format!("p{number}"), "containerPort": number}));
+        let wanted = each(|number| json!({"port": number, "targetPort": format!("p{}", u32::from(number) + 65_533)}));
+        let later =
+            json!([{"name": "p65535", "containerPort": 1}, {"name": "p65536", "containerPort": 2, "protocol": "UDP"}]);
+        let pod = json!({"spec": {"containers": [{"name": "a", "ports": own}, {"name": "b", "ports": later}]}});
+        let found = ports(&from_value(json!({"spec": {"ports": wanted}})).unwrap(), &from_value(pod).unwrap());
+        assert_eq!(found.iter().map(|port| port.port).collect::<Vec<_>>(), [65_534, 65_535]);
+    }
 }

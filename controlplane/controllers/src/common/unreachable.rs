@@ -31,7 +31,7 @@ pub fn services_on(pods: &Store<Pod>, services: &Store<Service>) -> impl Fn(&Nod
 /// ports. The node may only be cut off from the masters, so its pod is better than none.
 pub fn avoid(service: &Service, selected: &mut [Arc<Pod>], is_unreachable: impl Fn(&str) -> bool) {
     let (doubted, others): (Vec<_>, Vec<_>) = selected.iter_mut().partition(|pod| is_unreachable(pods::node_name(pod)));
-    if doubted.is_empty() {
+    if doubted.is_empty() || is_node_local(service) {
         return;
     }
     let ready = others.iter().filter(|pod| endpoints::serves(pod) && pods::is_ready(pod) && !pod.is_terminating());
@@ -42,6 +42,12 @@ pub fn avoid(service: &Service, selected: &mut [Arc<Pod>], is_unreachable: impl 
             *pod = not_ready(pod, Timestamp::UNIX_EPOCH).map_or_else(|| pod.clone(), Arc::new);
         }
     }
+}
+
+/// Whether a node's clients use only the pods of that node, so that no pod of another node can replace them.
+fn is_node_local(service: &Service) -> bool {
+    let policy = service.spec.as_ref().and_then(|spec| spec.internal_traffic_policy.as_deref());
+    policy == Some("Local") && !endpoints::is_headless(service)
 }
 
 /// What clients can ask of a pod, for each family that it has an address of (true: IPv6): the Service's ports by name, and
@@ -70,6 +76,18 @@ mod tests {
         let mut selected = [pod("dead"), other.clone()].map(|pod| Arc::new(serde_json::from_value(pod).unwrap()));
         avoid(&service, &mut selected, |node| node == "dead");
         pods::is_ready(&selected[0])
+    }
+
+    #[test]
+    fn a_pod_stays_if_its_node_can_use_no_other() {
+        for (policy, address, stays) in
+            [("Local", "10.96.0.5", true), ("Local", "None", false), ("Cluster", "10.96.0.5", false)]
+        {
+            let spec = json!({"internalTrafficPolicy": policy, "clusterIP": address, "ports": [{"port": 80}]});
+            let mut selected = [pod("dead"), pod("alive")].map(|pod| Arc::new(serde_json::from_value(pod).unwrap()));
+            avoid(&serde_json::from_value(json!({"spec": spec})).unwrap(), &mut selected, |node| node == "dead");
+            assert_eq!(pods::is_ready(&selected[0]), stays, "{policy} {address}");
+        }
     }
 
     #[test]
