@@ -11,16 +11,13 @@ use std::{
 
 use clap::Args;
 use flate2::{write::GzEncoder, Compression};
-use keelstone_client::TcpTransport;
 use keelstone_env::Env;
 use keelstone_local as up;
+use keelstone_monitor::{ask, Server, NODES_PATH, TABLE};
 use regex::Regex;
 use tokio::time::Instant;
 
-use super::{
-    command::{self, NODES, TABLE},
-    servers::Servers,
-};
+use super::servers::Servers;
 use crate::{
     failure::Failure,
     host::{self, AGENT_UNIT, CONFIG_DIR, INGRESS_UNIT, KUBEADM_UNIT, SERVER_UNIT},
@@ -41,7 +38,7 @@ const OF_MASTER: [(&str, &str); 5] = [
 ];
 /// As tables, which have no annotations, variables or data.
 const OF_CLUSTER: [(&str, &str); 4] = [
-    ("nodes.json", NODES),
+    ("nodes.json", NODES_PATH),
     ("system-pods.json", "/api/v1/namespaces/kube-system/pods?resourceVersion=0&includeObject=None"),
     ("system-events.json", "/api/v1/namespaces/kube-system/events?resourceVersion=0&includeObject=None"),
     ("leases.json", "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0&includeObject=None"),
@@ -126,14 +123,14 @@ impl Bundle {
     }
 
     async fn add_cluster(&mut self, servers: &Servers) -> Result<(), Failure> {
-        let status = match command::ask(servers).await {
+        let status = match ask(&servers.each).await {
             Ok(status) => status,
             Err(why) => return Ok(self.add("status.txt", Err(why))?),
         };
         self.add("status.txt", Ok(status.to_string().into()))?;
         self.add("status.json", Ok(serde_json::to_vec_pretty(&status)?))?;
         for (name, path) in OF_CLUSTER {
-            self.add(name, read(servers, &servers.any, path, TABLE).await)?;
+            self.add(name, read(&servers.any, path, TABLE).await)?;
         }
         for master in &status.masters {
             let folder = format!("masters/{}", master.name.replace(['/', '.'], "_"));
@@ -144,7 +141,7 @@ impl Bundle {
             eprintln!("collecting the metrics and flags of {}", master.name);
             let server = servers.master(&report.address)?;
             for (name, path) in OF_MASTER {
-                self.add(&format!("{folder}/{name}"), read(servers, &server, path, "text/plain").await)?;
+                self.add(&format!("{folder}/{name}"), read(&server, path, "text/plain").await)?;
             }
         }
         Ok(())
@@ -173,8 +170,8 @@ impl Bundle {
     }
 }
 
-async fn read(servers: &Servers, server: &TcpTransport, path: &str, accept: &str) -> Result<Vec<u8>, String> {
-    servers.read(server, path, accept, Instant::now() + ANSWER_TIME_MAX).await
+async fn read(server: &impl Server, path: &str, accept: &str) -> Result<Vec<u8>, String> {
+    keelstone_monitor::read(server, path, accept, Instant::now() + ANSWER_TIME_MAX).await
 }
 
 fn tail(path: &Path) -> Result<Vec<u8>, String> {

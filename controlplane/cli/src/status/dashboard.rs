@@ -8,6 +8,7 @@ use http::Response;
 use keelstone_client::Body;
 use keelstone_dashboard::{Cluster, Dashboard};
 use keelstone_env::Env;
+use keelstone_monitor::{best_view, Server};
 use serde_json::{json, Value};
 use tempfile::NamedTempFile;
 
@@ -59,10 +60,10 @@ fn open(url: &str) -> std::io::Result<NamedTempFile> {
 #[async_trait]
 impl Cluster for Servers {
     async fn status(&self) -> Result<Value, String> {
-        Servers::status(self).await.map(|(status, _)| json!(status))
+        best_view(&self.each).await.map(|(status, _)| json!(status))
     }
 
     async fn get(&self, path: &str, accept: &str) -> Result<Response<Body>, String> {
-        Servers::get(self, &self.any, path, accept).await
+        self.any.get(path, accept).await
     }
 }

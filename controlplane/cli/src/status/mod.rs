@@ -4,5 +4,4 @@ pub mod bundle;
 pub mod command;
 pub mod dashboard;
 pub mod monitor;
-mod report;
 mod servers;
