@@ -34,7 +34,10 @@ pub const DOWNLOAD_TRIES: usize = 3;
 pub const SAME_MOMENT_MS: u64 = 60_000;
 /// Time between trial restores, by default.
 pub const TRIAL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// Pause after a trial restore that failed, if the interval is longer.
+/// The first pause after a trial restore that failed; it doubles with each failure. Many causes pass within seconds, such as
+/// an outage of the bucket.
+pub(crate) const TRIAL_RETRY_PAUSE_MIN: Duration = Duration::from_secs(15);
+/// The longest such pause.
 pub const TRIAL_RETRY_PAUSE: Duration = Duration::from_secs(3600);
 /// A trial restore begins only with this many times its download free: for that, the restored store, and the master.
 pub const TRIAL_SPACE_FACTOR: u64 = 4;

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, Instant};
 
 use crate::{
-    constants::{COMPLAINT_INTERVAL, DEPARTED_KEPT_MIN, EXPIRY_INTERVAL, TRIAL_RETRY_PAUSE},
+    constants::{COMPLAINT_INTERVAL, DEPARTED_KEPT_MIN, EXPIRY_INTERVAL, TRIAL_RETRY_PAUSE, TRIAL_RETRY_PAUSE_MIN},
     upload::{Round, Uploader},
     Digest, OffsiteError, Remote, RemoteBackup, Scratch,
 };
@@ -188,17 +188,20 @@ impl Offsite {
         let last_unix_ms = self.status().trial_unix_ms;
         let age = Duration::from_millis(self.remote.unix_ms().saturating_sub(last_unix_ms));
         let mut pause = if last_unix_ms == 0 { Duration::ZERO } else { interval.saturating_sub(age) };
+        let mut retry_pause = TRIAL_RETRY_PAUSE_MIN;
         loop {
             sleep(pause).await;
             self.until_complete().await;
             let tried = self.try_once(dir, id).await;
             lock(&self.status).trial_error = tried.as_ref().err().map(ToString::to_string);
-            pause = interval;
-            if let Err(error) = tried {
-                tracing::error!(%error, "the trial restore from the bucket failed; it will be tried again");
-                *lock(&self.lost) = error.lost_object().map(str::to_owned);
-                pause = pause.min(TRIAL_RETRY_PAUSE);
-            }
+            (pause, retry_pause) = match tried {
+                Ok(()) => (interval, TRIAL_RETRY_PAUSE_MIN),
+                Err(error) => {
+                    tracing::error!(%error, "the trial restore from the bucket failed; it will be tried again");
+                    *lock(&self.lost) = error.lost_object().map(str::to_owned);
+                    (retry_pause.min(interval), (2 * retry_pause).min(TRIAL_RETRY_PAUSE))
+                }
+            };
         }
     }
 
