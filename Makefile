@@ -255,6 +255,9 @@ e2e-guide: deps-run $(if $(PROGRAM),,release) ## follows docs/guides/cluster.md 
 	@$(SCRIPTS)/deps package python
 	@chaos/e2e/guide/run guide $(PACKED) $(DIR)/guide
 
+e2e-recovery: deps build-chaos ## restores, key rotations and changed addresses end well on real processes: CASES="a b" PROGRAM=path (root, micromamba)
+	@chaos/e2e/guide/run recovery $(or $(PROGRAM),$(BIN)/keelstone) $(DIR)/recovery $(CASES)
+
 e2e-import: deps ## a cluster that kubeadm has made moves in, and all its objects are compared (root, Go, micromamba)
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
@@ -357,8 +360,9 @@ chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side 
 chaos-compare: deps build-chaos ## one schedule of faults on etcd and on this store
 	@$(WITH_ETCD) && $(BIN)/keelstone-chaos compare --etcd $$ETCD_FOLDER/etcd --seed $(SEED) --folder $(CHAOS)-compare
 
-# The last release whose leaders are not fenced.
-OLD_COMMIT := e72fb531
+# The last release; for `mixed-masters`, the last one whose leaders are not fenced.
+OLD_COMMIT := 270713b7
+mixed-masters: OLD_COMMIT := e72fb531
 
 mixed-masters: deps build-chaos ## masters of an older release (OLD=its program, else it is built) and Kubernetes' leaders beside ours, under faults (root, Go)
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && programs="$$($(SCRIPTS)/conformance kube-scheduler kube-controller-manager)" && \

@@ -7,13 +7,13 @@ import json
 import os
 import re
 import shutil
-import subprocess
 import sys
 import time
 from functools import partial
 from pathlib import Path
 
 from api import Api
+from bucket import configure_s3, start_s3
 from clients import WRITES, Visitor, Writer, silence_s
 from keys import Identities, check_keys_stay
 from machines import ADMIN_KUBECONFIG, BED, BROKEN, PKI, VIRTUAL_IP, Fault, Machine
@@ -24,10 +24,10 @@ ROOT = Path(__file__).resolve().parents[3]
 PAGE = Page(ROOT / "docs/guides/cluster.md")
 M1, M2, M3, M4 = (Machine(f"m{n}", f"10.0.0.1{n}") for n in range(1, 5))
 W1, W2 = Machine("w1", "10.0.0.21"), Machine("w2", "10.0.0.22")
-JOIN_MASTER = "keelstone join ... --master ..."
+KUBECTL = f"kubectl --kubeconfig {ADMIN_KUBECONFIG}"
+JOIN_MASTER = "keelstone join ... --master ... HASH"
 JOIN_WORKER = f"keelstone join {VIRTUAL_IP} --token TOKEN --ca-hash HASH"
 JOIN_WITH_IMAGES = "keelstone join ... --images images"
-S3_ID, S3_SECRET = "backup", "a-secret-of-the-test"
 
 
 def follow(machine: Machine, pattern: str, **values: str) -> str:
@@ -50,22 +50,6 @@ def state(machine: Machine) -> set[str]:
     return set(machine.path("/run/state").read_text().splitlines())
 
 
-def start_s3() -> None:
-    """SeaweedFS, on the administrator's machine. It ends with the bed."""
-    keys = [{"accessKey": S3_ID, "secretKey": S3_SECRET}]
-    user = {"name": "backup", "credentials": keys, "actions": ["Admin", "Read", "Write", "List"]}
-    Path("s3.json").write_text(json.dumps({"identities": [user]}))
-    # Its sockets have fixed names in /tmp. Its folder stays in reach as the working one.
-    server = (
-        "mount -t tmpfs tmp /tmp && mkdir s3 && exec /proc/self/fd/0 server -dir /proc/self/cwd/s3 -ip 127.0.0.1"
-        " -master.peers none -master.volumeSizeLimitMB 256 -volume.max 100 -s3 -s3.ip.bind 10.0.0.1"
-        " -s3.port.iceberg 0 -s3.config /proc/self/cwd/s3.json"
-    )
-    with (BED / "shared/weed").open() as program, (BED / "s3.log").open("w") as log:
-        subprocess.Popen(["unshare", "--mount", "sh", "-c", server], stdin=program, stdout=log, stderr=log)
-    eventually("the S3 server listens", lambda: run("ss -Hltn sport = 8333").out)
-
-
 class Reader:
     """The administrator who reads the guide. The methods that `main` lists are the steps, in their order."""
 
@@ -79,7 +63,7 @@ class Reader:
         self._untouched: dict[Machine, set[str]] = {}
 
     def kubectl(self, words: str) -> str:
-        return self.masters[0].run(f"kubectl --kubeconfig {ADMIN_KUBECONFIG} {words}").ok()
+        return self.masters[0].run(f"{KUBECTL} {words}").ok()
 
     def prepare(self, machine: Machine, release: str) -> None:
         """Gives an empty machine the package, and the files that the guide names."""
@@ -89,14 +73,7 @@ class Reader:
         follow(machine, "apt-get install ...")
         self._untouched[machine] = state(machine)
         if machine not in self.workers:
-            self.configure(machine)
-
-    def configure(self, master: Machine) -> None:
-        folder = master.path("/etc/keelstone")
-        folder.mkdir()
-        (folder / "config.yaml").write_text(PAGE.file("yaml"))
-        credentials = f"[default]\naws_access_key_id = {S3_ID}\naws_secret_access_key = {S3_SECRET}\n"
-        (folder / "s3.credentials").write_text(credentials)
+            configure_s3(machine, PAGE.file("yaml"))
 
     def reset(self, machine: Machine) -> None:
         follow(machine, "keelstone reset ...")
@@ -224,16 +201,29 @@ class Reader:
         begun = time.monotonic()
         printed = follow(M2, "keelstone restore s3://...")
         self.figures.append(f"the restore from S3: {time.monotonic() - begun:.1f} s")
-        self.join_again(printed)
-
-    def join_again(self, printed: str) -> None:
         for master in (M1, M3):
             self.prepare(master, "new")
+        self.join_again(printed, [M1, M3])
+
+    def join_again(self, printed: str, others: list[Machine]) -> None:
+        for master in others:
             self.join(master, join_lines(printed)[0])
             self.masters = [*self.masters, master]
         demand("Y2hhbmdlLW1l" in self.kubectl("get secret database -o yaml"), "the Secret can be read")
         self.kubectl("rollout restart deployment/web")
         self.kubectl("rollout status deployment/web --timeout 200s")
+
+    def give_the_api_a_name(self) -> None:
+        follow(M1, "keelstone certs names ...")
+        for master in self.masters:
+            self.kubectl(f"--context {master} --tls-server-name api.example.com get nodes")
+
+    def change_the_address_of_a_master(self) -> None:
+        self.masters = [M2, M1]
+        moved = M3.readdress("10.0.0.43")
+        [line] = join_lines(M1.run("keelstone token --master").ok())
+        follow(moved, "keelstone join ... --address ADDRESS", ADDRESS=moved.address, **words_of(line, JOIN_MASTER))
+        self.masters = [*self.masters, moved]
 
     def remove_a_worker(self) -> None:
         # The database's volume is on its worker's disk.
@@ -248,23 +238,41 @@ class Reader:
         expect(not re.search(rf"^{gone} ", follow(M1, "kubectl ... get nodes"), re.M), "its Node is gone")
 
     def go_back_to_an_earlier_moment(self) -> None:
-        with self.writer.paused():
-            self.writer.wait_for_backup(M2)
+        """Somebody changes and deletes objects. After the restore, packets go where the restored objects say."""
+
+        def database_is_reached() -> bool:
+            connect = "import socket; socket.create_connection(('database', 5432), 2)"
+            return self.masters[0].run(f'{KUBECTL} exec deployment/probe -- python3 -c "{connect}"').status == 0
+
+        self.kubectl("create deployment probe --image keelstone.local/visits:1")
+        eventually("a pod reaches the database", database_is_reached)
+        spec = {"podSelector": {"matchLabels": {"app": "probe"}}, "policyTypes": ["Egress"]}
+        kind = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy"}
+        (BED / "shared/policy.json").write_text(json.dumps({**kind, "metadata": {"name": "deny"}, "spec": spec}))
+        self.kubectl("apply -f /mnt/policy.json")
+        eventually("the policy is enforced", lambda: not database_is_reached())
+        with self.writer.paused(), self.visitor.paused():
             time.sleep(2)
             moment = time.strftime("%FT%TZ", time.gmtime())
             time.sleep(2)
+            self.kubectl("""patch networkpolicy deny --type merge -p '{"spec": {"egress": [{}]}}'""")
+            self.kubectl("scale deployment web --replicas 4")
+            self.kubectl("rollout status deployment/web --timeout 200s")
+            self.kubectl("delete service visits")
+            eventually("the changed policy lets the pod out", database_is_reached)
             mistake = self.kubectl("create configmap mistake -n kube-public -o 'jsonpath={.metadata.resourceVersion}'")
             self.writer.revision = int(mistake)
             self.writer.wait_for_backup(M2)
-            M1.wipe()
-            M3.wipe()
-            M2.run(f"systemctl stop keelstone-server; cp -r /var/lib/keelstone/backup {PKI}/recovery.key .").ok()
-            self.reset(M2)
-            self.configure(M2)
-            self.masters = [M2]
-        printed = follow(M2, "keelstone restore BACKUP-FOLDER ...", BACKUP_FOLDER="backup", TIME=moment)
-        expect(Api.of_admin(M2).ask(f"{WRITES}/mistake")[0] == 404, "what came after the moment is gone")
-        self.join_again(printed)
+            for master in self.masters:
+                follow(master, "systemctl disable ...")
+            self.masters, others = [M2], self.masters[1:]
+            printed = follow(M2, "keelstone restore /var/...", TIME=moment)
+            expect(Api.of_admin(M2).ask(f"{WRITES}/mistake")[0] == 404, "what came after the moment is gone")
+            visits = f"for _ in $(seq 30); do curl -sSf -m 2 {self.visitor.address}; done"
+            eventually("30 visits in a row reach restored pods through restored Services", lambda: run(visits).ok())
+            self.kubectl("exec deployment/probe -- python3 -c pass")
+            eventually("the restored policy is enforced", lambda: not database_is_reached())
+        self.join_again(printed, others)
 
 
 def main() -> int:
@@ -277,6 +285,8 @@ def main() -> int:
         reader.rotate_all_certificates,
         reader.upgrade,
         reader.lose_all_masters_and_restore_from_s3,
+        reader.give_the_api_a_name,
+        reader.change_the_address_of_a_master,
         reader.remove_a_worker,
         reader.go_back_to_an_earlier_moment,
     ]

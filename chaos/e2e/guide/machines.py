@@ -100,6 +100,13 @@ class Machine:
     def wipe(self) -> None:
         run(f"bed wipe {self.name}").ok()
 
+    def readdress(self, address: str) -> "Machine":
+        """Reboots the machine with another address."""
+        self.off()
+        (BED / "machines" / self.name / "address").write_text(f"{address}\n")
+        self.start()
+        return Machine(self.name, address)
+
     def run(self, command: str) -> Result:
         return run(command, ("bed", "on", self.name))
 
