@@ -85,8 +85,7 @@ async fn wait_for_join(env: &Env, kubeconfig: &Path) -> Joined {
 }
 
 async fn joined(env: &Env, kubeconfig: &Path) -> Result<Joined, String> {
-    let credentials =
-        Credentials::read(&Env::os(), kubeconfig).map_err(|why| format!("{}: {why}", kubeconfig.display()))?;
+    let credentials = Credentials::read(env, kubeconfig).map_err(|why| format!("{}: {why}", kubeconfig.display()))?;
     let user = keelstone_pki::certificates(credentials.certificate.as_bytes()).into_iter().find_map(Result::ok);
     let name = user.and_then(|user| Some(user.common_name.strip_prefix(NODE_USER_PREFIX)?.to_owned()));
     let name = name.ok_or_else(|| format!("{} has no certificate of a node", kubeconfig.display()))?;

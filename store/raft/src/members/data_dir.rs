@@ -199,8 +199,8 @@ impl DataOwner {
     /// Why this member does not run any more.
     pub(crate) fn replacement(&self) -> String {
         format!(
-            "a recovery or a restore has ended this member's cluster {:x}: save what you need of its data with `keelstone \
-             store export`, move the data directory away (or run `keelstone reset`), and add this member to the new cluster {:x}",
+            "a recovery or a restore has ended this member's cluster {:x}: add this member to the new cluster {:x}. On a master, \
+             `keelstone join --master` does that and keeps the old data; otherwise move the data directory away first",
             self.cluster_id, self.replaced_by
         )
     }
