@@ -122,6 +122,7 @@ impl RaftNode {
 
         let transfers = Transfers::new(env.clone());
         let silence = Silence::new(env.clone(), config.timing);
+        let status = watch::Sender::new(RaftStatus { id: config.id, ..RaftStatus::default() });
         let network = Network {
             env: env.clone(),
             id: config.id,
@@ -129,11 +130,11 @@ impl RaftNode {
             peers: peers.clone(),
             transfers: transfers.clone(),
             silence: silence.clone(),
+            status: status.subscribe(),
         };
         let raft = Raft::new(config.id, Arc::new(options), network, log, machine).await?;
         // The metrics show an empty membership until Raft's task has begun, which its first answer proves.
         raft.with_raft_state(|_| ()).await?;
-        let status = watch::Sender::new(RaftStatus { id: config.id, ..RaftStatus::default() });
         let is_checked = !owner.catching_up && owner.old_members().is_none();
         let core = Arc::new(Core {
             instance: env.random().next_u64().max(1),

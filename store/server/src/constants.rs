@@ -178,3 +178,5 @@ pub(crate) const CLOCK_BEHIND_MS_MAX: u64 = 60_000;
 pub(crate) const CLOCK_UNIX_MS_MIN: u64 = 1_767_225_600_000;
 /// How long a member's backup waits for the leader's confirmation that the member is current; then it is not.
 pub(crate) const BACKUP_CONFIRM_TIME_MAX: Duration = Duration::from_secs(1);
+/// A restored cluster starts at least so far above every known revision. The clock takes a second to count as far.
+pub(crate) const RESTORE_REVISIONS_MIN: i64 = 1_000_000;

@@ -18,6 +18,7 @@ use openraft::{
     },
     OptionalSend,
 };
+use tokio::sync::watch;
 use tonic::{Response, Status};
 
 use crate::{
@@ -31,12 +32,11 @@ use crate::{
     },
     transport::{
         client::Client,
-        contacts::Contacts,
         convert::{self, Invalid},
         peers::Peers,
     },
     types::{Snapshot, TypeConfig, Vote},
-    MemberInfo,
+    MemberInfo, RaftStatus,
 };
 
 pub(crate) type Error = RPCError<TypeConfig>;
@@ -50,13 +50,13 @@ pub(crate) struct Network {
     pub peers: Peers,
     pub transfers: Transfers,
     pub silence: Silence,
+    pub status: watch::Receiver<RaftStatus>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, member: &MemberInfo) -> Link {
-        let client = self.peers.client(target, &member.peer_address);
         Link {
             env: self.env.clone(),
             id: self.id,
@@ -64,8 +64,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             transfers: self.transfers.clone(),
             silence: self.silence.clone(),
-            contacts: self.peers.contacts.clone(),
-            client: client.map_err(|error| error.to_string()),
+            peers: self.peers.clone(),
+            status: self.status.clone(),
+            first_address: member.peer_address.clone(),
         }
     }
 }
@@ -78,9 +79,10 @@ pub(crate) struct Link {
     target: u64,
     transfers: Transfers,
     silence: Silence,
-    contacts: Contacts,
-    /// The client, or why none could be made.
-    client: Result<Client, String>,
+    peers: Peers,
+    status: watch::Receiver<RaftStatus>,
+    /// Until the status has the member.
+    first_address: String,
 }
 
 /// All failures are "unreachable", which makes openraft back off before it retries.
@@ -93,15 +95,18 @@ fn refused(status: &Status) -> Error {
 }
 
 impl Link {
+    /// openraft keeps a link for a leader's whole term, also when the member gets another address.
     fn client(&self) -> Result<Client, Error> {
-        self.client.clone().map_err(unreachable)
+        let status = self.status.borrow();
+        let address = status.members.get(&self.target).map_or(&self.first_address, |member| &member.peer_address);
+        self.peers.client(self.target, address).map_err(unreachable)
     }
 
     async fn append_once(&self, request: AppendEntriesRequest<TypeConfig>, limit: Duration) -> Appended {
         let message = convert::append_out(request);
         let response = self.call(limit, message, |mut client, message| async move { client.append(message).await });
         let response = response.await?;
-        self.contacts.note_answer(self.target);
+        self.peers.contacts.note_answer(self.target);
         convert::append_result_in(response).map_err(unreachable)
     }
 
@@ -186,7 +191,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             };
             match opened.await {
                 Ok(answers) => {
-                    let (contacts, target) = (&self.contacts, self.target);
+                    let (contacts, target) = (&self.peers.contacts, self.target);
                     Ok(answers.inspect_ok(move |_| contacts.note_answer(target)).then(appended).boxed())
                 }
                 Err(error) => {

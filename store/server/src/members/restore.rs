@@ -18,7 +18,7 @@ use keelstone_mvcc::{Applied, Mvcc, MvccOptions};
 use keelstone_raft::{seed_log_above, DataOwner, RaftError};
 
 use crate::{
-    constants::{CLOCK_BEHIND_MS_MAX, CLOCK_UNIX_MS_MIN, START_REVISION_MAX},
+    constants::{CLOCK_BEHIND_MS_MAX, CLOCK_UNIX_MS_MIN, RESTORE_REVISIONS_MIN, START_REVISION_MAX},
     members::identity,
     StoreConfig, StoreError,
 };
@@ -132,7 +132,11 @@ impl Restore {
             return self.revision.saturating_add(EPOCH_REVISIONS);
         }
         let by_clock = i64::try_from(self.unix_ms.saturating_mul(1000)).unwrap_or(i64::MAX);
-        by_clock.max(self.replaced.revision.max(self.revision).saturating_add(EPOCH_REVISIONS))
+        // A start far ahead of the clock would be above that of a later restore which knows nothing of this one.
+        match self.replaced.revision.max(self.revision) {
+            known if known < by_clock => by_clock.max(known.saturating_add(RESTORE_REVISIONS_MIN)),
+            known => known.saturating_add(EPOCH_REVISIONS),
+        }
     }
 
     /// # Errors

@@ -106,6 +106,29 @@ async fn a_member_joins_is_promoted_by_itself_and_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_moves_is_reached_by_the_same_leader() {
+    let (dir, old, new) = (tempfile::tempdir().unwrap(), free_url(), free_url());
+    // As a learner it causes no election, after which a new leader would find it anyway.
+    let cluster = Cluster::start_with(1, |config| config.promote_learners = false).await;
+    let first = cluster.members[0].as_ref().unwrap();
+    let mut client = ClusterClient::new(dial(first));
+    let add = pb::MemberAddRequest { peer_ur_ls: vec![old.clone()], is_learner: true };
+    let added = client.member_add(add).await.unwrap().into_inner();
+    let second = start(joining("second", &old, &added.members, dir.path())).await.unwrap();
+    first.kv().put(put("a", "1")).await.unwrap();
+    eventually("it has the data", || second.mvcc().revision() == 2).await;
+    second.shutdown().await;
+
+    let update = pb::MemberUpdateRequest { id: added.member.unwrap().id, peer_ur_ls: vec![new.clone()] };
+    let members = client.member_update(update).await.unwrap().into_inner().members;
+    let second = start(joining("second", &new, &members, dir.path())).await.unwrap();
+    first.kv().put(put("a", "2")).await.unwrap();
+    eventually("it follows at its new address", || second.mvcc().revision() == 3).await;
+    second.shutdown().await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_serves_only_its_status_and_what_may_be_stale() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start_with(1, |config| config.promote_learners = false).await;

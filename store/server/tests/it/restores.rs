@@ -226,6 +226,13 @@ async fn a_wrong_clock_or_time_is_named_and_known_revisions_outweigh_the_clock()
     let (too_late, disk) = (plan(&with_clock(300 * 365 * DAY_S), &backup).await, cluster(&dir, &ports).remove(0));
     assert!(too_late.run(&env, &disk.0, disk.engine()).await.unwrap_err().to_string().contains("JSON numbers"));
 
+    let soon = plan(&with_clock(10), &backup).await;
+    let by_clock = soon.start_revision();
+    assert_eq!(
+        soon.above(right.start_revision()).start_revision(),
+        by_clock,
+        "a third restore may know only the clock"
+    );
     let ahead = plan(&with_clock(700 * DAY_S), &backup).await;
     assert!(right.above(ahead.start_revision()).start_revision() > ahead.start_revision());
     disk.restore(&ahead).await;
