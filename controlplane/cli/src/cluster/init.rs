@@ -4,13 +4,13 @@ use clap::Args;
 use keelstone_lifecycle::{
     layout::{ADMIN_KUBECONFIG, CONFIG_DIR, RECOVERY_KEY},
     operations,
-    pki::DAY_S,
+    pki::LIFETIME_S_MAX,
 };
 
 use super::{token::print_join_lines, MachineFlags};
 use crate::{commands::duration, failure::Failure, host, machines::NetworkFlags};
 
-const LIFETIME_S: std::ops::RangeInclusive<i64> = 15..=365 * DAY_S;
+const LIFETIME_S: std::ops::RangeInclusive<i64> = 15..=LIFETIME_S_MAX;
 
 #[derive(Args)]
 pub struct InitArguments {

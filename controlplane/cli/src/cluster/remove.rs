@@ -20,8 +20,8 @@ pub async fn run(arguments: RemoveArguments) -> Result<(), Failure> {
     match removed.revoked {
         Revoked::All => println!("{name} is removed, and its certificates are revoked."),
         _ => println!(
-            "{name} is removed. After a restore or a clock jump it may have certificates that the cluster does not know and \
-             cannot revoke: if the machine may be in other hands, run `keelstone certs rotate`."
+            "{name} is removed. It may have certificates that the cluster does not know and cannot revoke, for example after a \
+             restore: if the machine may be in other hands, run `keelstone certs rotate`."
         ),
     }
     match (removed.role, removed.is_kubelet) {
