@@ -84,7 +84,9 @@ impl MasterKeys {
         // First, so that the start after a crash writes the rest.
         self.seal.write(pki, &self.record)?;
         for authority in Authority::ALL {
-            let has_all = || pki.read(&format!("{}.crt", authority.file())).is_ok_and(|old| old.contains(&keys.bundle(authority)));
+            let has_all = || {
+                pki.read(&format!("{}.crt", authority.file())).is_ok_and(|old| old.contains(&keys.bundle(authority)))
+            };
             if LifecycleBug::LastingCa.is_planted() && has_all() {
                 continue;
             }

@@ -39,10 +39,12 @@ impl Wanted {
             (Some(address), _) => address,
             (None, Some(known)) if host.has_address(known.machine.address) => known.machine.address,
             // Not the default address: a copy of a machine's disk would take its original's place.
-            (None, Some(Identity { machine, role, .. })) => return Err(Error::Usage(format!(
+            (None, Some(Identity { machine, role, .. })) => {
+                return Err(Error::Usage(format!(
                 "this machine is the {role} {} at {}, but no longer has that address: pass its new one as --address",
                 machine.name, machine.address
-            ))),
+            )))
+            }
             // On the master that holds the virtual IP, packets to that address have it as their source too.
             (None, None) => match Identity::read(&keys_of(host, Role::Master))? {
                 Some(master) => master.machine.address,

@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use keelstone_env::Random;
 use serde::{Deserialize, Serialize};
 
-use self::{keys::Keys, tickets::Tickets};
 pub(crate) use self::{
     certificates::{forget_expired, CERTIFICATES_MAX},
     machines::Caller,
 };
 pub use self::{keys::Issued, machines::Revoked, settings::Settings};
+use self::{keys::Keys, tickets::Tickets};
 use crate::{hash, kubeadm::kubelets::Kubelets, plan::Machine, refuse, Error, Identity, Role};
 
 /// The format of the record (docs/formats.md).
