@@ -1,7 +1,10 @@
 use std::{
     collections::BTreeMap,
     io,
-    sync::{atomic::AtomicBool, Arc, OnceLock},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc, OnceLock,
+    },
 };
 
 use futures::future::BoxFuture;
@@ -194,6 +197,7 @@ fn build(
         perturber: config.perturbation.clone().map(|plan| Arc::new(Perturber::new(env.clone(), plan))),
         audit,
         node_tls: watch::Sender::new(node_tls),
+        verifies_nodes: AtomicBool::new(true),
         usage: usage::Figures::default(),
         companions: OnceLock::new(),
         control_plane: OnceLock::new(),
@@ -289,8 +293,10 @@ impl RunningApiServer {
     /// # Errors
     /// If the CA file cannot be used.
     pub fn verify_kubelets(&self, trust: KubeletTrust) -> Result<(), StartError> {
+        let verifies = trust != KubeletTrust::Unverified;
         let connector = node_client::connector(&self.state.env, &self.state.config, Some(trust));
         self.state.node_tls.send_replace(connector.map_err(StartError::Tls)?);
+        self.state.verifies_nodes.store(verifies, Ordering::Relaxed);
         Ok(())
     }
 

@@ -80,6 +80,8 @@ pub struct State {
     pub audit: Option<Arc<Audit>>,
     /// The TLS client for kubelets; `None` without a client certificate for them.
     pub node_tls: watch::Sender<Option<Arc<dyn TlsConnector>>>,
+    /// `false` if that client takes any certificate.
+    pub verifies_nodes: AtomicBool,
     /// The resource usage of nodes and pods.
     pub usage: usage::Figures,
     /// The other components that run in this process.

@@ -1,6 +1,6 @@
 //! Where a request is passed on to: `name`, `name:port` or `scheme:name:port` of a pod, service or node.
 
-use std::sync::Arc;
+use std::sync::{atomic::Ordering, Arc};
 
 use keelstone_env::TlsConnector;
 use keelstone_machinery::{
@@ -115,7 +115,8 @@ async fn node(call: &Call<'_>, named: Named<'_>) -> ApiResult<Backend> {
     let agent = agent_of(call.state, node.value())?;
     if named.port.is_empty() || named.port == agent.port.to_string() {
         // Any path is asked for with this server's rights, so it must be that node's agent that answers.
-        let common_name = Some(format!("system:node:{}", meta::name(node.value())));
+        let is_verified = call.state.verifies_nodes.load(Ordering::Relaxed);
+        let common_name = is_verified.then(|| format!("system:node:{}", meta::name(node.value())));
         return Ok(Backend { common_name, ..agent });
     }
     backend(call, named, &agent.host, number(named.port)?)
