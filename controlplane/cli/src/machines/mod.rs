@@ -18,6 +18,7 @@ use clap::{Args, Subcommand};
 use keelstone_env::{private, Env};
 use keelstone_lifecycle::{
     kubeconfig::Kubeconfig,
+    layout::RECOVERY_KEY,
     offline::{Directory, Kit, KIT},
     pki::{
         subjects::{ingress_file, services_file},
@@ -139,6 +140,7 @@ pub fn plan_import(
 pub fn write_cluster(dir: &Path, change: &Change) -> Result<(), Failure> {
     let (plan, cluster) = (&change.plan, directory(dir));
     let is_new = !cluster.has_cluster();
+    let is_adopted = !is_new && !cluster.pki().has(RECOVERY_KEY);
     [dir, cluster.pki().dir()].into_iter().try_for_each(private::directory)?;
     write_all(dir, cluster.pki(), plan, &cluster.issue(change)?)?;
     for master in plan.masters.iter().filter(|_| is_new && plan.imported.is_some()) {
@@ -150,7 +152,11 @@ pub fn write_cluster(dir: &Path, change: &Change) -> Result<(), Failure> {
     for leaving in &change.leaving {
         unless_missing(fs::remove_dir_all(dir.join(&leaving.machine().name)))?;
     }
-    print!("{}", steps::next_steps(&dir.display().to_string(), change, is_new));
+    let dir = dir.display().to_string();
+    if is_adopted {
+        println!("{}", steps::adoption(&dir));
+    }
+    print!("{}", steps::next_steps(&dir, change, is_new));
     Ok(())
 }
 

@@ -1,9 +1,21 @@
 //! Pure: the commands that the user types after a call, in an order that keeps the quorum.
 
-use keelstone_lifecycle::plan::{Change, Leaving, Machine};
+use keelstone_lifecycle::{
+    layout::RECOVERY_KEY,
+    plan::{Change, Leaving, Machine},
+    JOIN_PORT,
+};
 
 use super::files::{store_member, REMOVED_WORKERS};
 use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
+
+/// For the first call on a directory of 0.2.0 or earlier.
+pub fn adoption(dir: &str) -> String {
+    format!(
+        "Install every machine again, the masters first and with port {JOIN_PORT} open: the cluster then renews its certificates and\n\
+         backs itself up. Copy {dir}/pki/{RECOVERY_KEY} to a safe place: no backup can be restored without it.\n"
+    )
+}
 
 pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     let Change { plan, leaving, arriving, returning, .. } = change;
@@ -39,7 +51,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     // While a replaced master is away, the restart of another one can cost the quorum.
     if !arriving.is_empty() {
         paragraphs.push(installs(dir, arriving));
-        paragraphs.push("Only when that has succeeded, and only if masters or settings have changed:\n".to_owned());
+        paragraphs.push("Only when that has succeeded, and only if settings have changed or an earlier release has installed them:\n".to_owned());
     }
     paragraphs.push(installs(dir, &others));
     paragraphs.push(format!("Then: kubectl --kubeconfig {dir}/kubeconfig get nodes\n"));

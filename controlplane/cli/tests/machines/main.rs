@@ -101,7 +101,7 @@ fn a_cluster_of_five_machines_is_installed_and_changes_its_masters() {
     eventually("the fourth master answers", || api(&site, "10.0.0.14", NAMESPACES, None)["items"].is_array());
     drop(running.remove(0));
     let said = ok(&["machines", "--dir", &dir, "--remove", "m1"]);
-    let (begin, end) = (said.find("keelstone store").unwrap(), said.find("remove m1").unwrap());
+    let (begin, end) = (said.find("keelstone store").unwrap(), said.rfind("remove m1").unwrap());
     let forget = said[begin..end].replacen("keelstone", KEELSTONE, 1) + "remove m1";
     eventually("the dead master is forgotten", || {
         site.outside("sh").args(["-c", &forget]).output().unwrap().status.success()

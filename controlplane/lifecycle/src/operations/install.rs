@@ -119,10 +119,12 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
         (_, Some((record, key)), None) => {
             Some(MasterKeys { pki: pki.clone(), machine: who.machine.clone(), seal: Seal::new(key)?, record })
         }
-        (_, None, None) => return refuse(format!(
-            "{name} has been a master and has lost its keys: call `keelstone machines --replace {name}` and copy its \
-                 directory again, or run `keelstone remove {name}` on a master and let it join"
-        )),
+        (_, None, None) => {
+            return refuse(format!(
+                "{name} has been a master and has lost its keys: call `keelstone machines --replace {name}` and \
+                 copy its directory again, or run `keelstone remove {name}` on a master and let it join"
+            ))
+        }
     };
     if let Some(keys) = master.as_ref().filter(|_| own.is_none() && !pki.has(RECORD)) {
         check_nothing_is_lost(&pki, &keys.record)?;

@@ -191,9 +191,13 @@ fn check_nodes_reach_it(site: &Site, old: &Path) {
     let _kubelet = Running::spawn(site.outside("openssl").current_dir(old).args(serve));
     let status = json!({"addresses": [{"type": "InternalIP", "address": "10.0.0.1"}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}});
     api(site, "10.0.0.11", "/api/v1/nodes", Some(&json!({"metadata": {"name": "w3"}, "status": status})));
-    eventually("the kubelet answers", || {
-        kubectl(site, old, "get --raw /api/v1/nodes/w3/proxy/pods").is_ok_and(|page| page.contains("s_server"))
-    });
+    let pod =
+        json!({"metadata": {"name": "p"}, "spec": {"nodeName": "w3", "containers": [{"name": "c", "image": "c"}]}});
+    api(site, "10.0.0.11", "/api/v1/namespaces/default/pods", Some(&pod));
+    for path in ["namespaces/default/pods/p/log", "nodes/w3/proxy/pods"] {
+        let page = || kubectl(site, old, &format!("get --raw /api/v1/{path}"));
+        eventually(&format!("the kubelet answers {path}"), || page().is_ok_and(|page| page.contains("s_server")));
+    }
 }
 
 fn check_life_cycle(site: &Site, old: &Path) {
