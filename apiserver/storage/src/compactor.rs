@@ -81,14 +81,14 @@ impl Compactor {
 /// Compacts for as long as the server runs, keeping between one and two intervals of history.
 pub async fn compact_forever(env: Env, kv: Arc<dyn EtcdKv>) {
     let mut compactor = Compactor::new(kv);
-    let mut next = env.now();
     loop {
+        // Not from the last deadline: after the machine was suspended, the missed rounds would compact all history at once.
+        let next = env.now() + COMPACTION_INTERVAL;
         match compactor.round().await {
             Ok(Some(revision)) => tracing::info!(revision, "the store was compacted"),
             Ok(None) => {}
             Err(error) => tracing::info!(%error, "the compaction of the store was put off"),
         }
-        next += COMPACTION_INTERVAL;
         tokio::time::sleep_until(next).await;
     }
 }
