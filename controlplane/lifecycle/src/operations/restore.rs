@@ -172,7 +172,7 @@ async fn prepare(host: &dyn Host, request: &RestoreRequest, who: &Identity, stag
     let mut restore = restore.old_peers(old.settings.plan.masters.iter().map(|master| master.at(STORE_PEER_PORT)));
     // This machine's master may be from an earlier restore, which the chosen backup knows nothing of.
     if let Ok(own) = Restore::plan(env, Path::new(BACKUP_DIR), Target::Latest).await {
-        restore = restore.above(own.start_revision());
+        restore = restore.above(own.revision());
     }
     let restored = restore.run(env, &config, host.open_engine(&part)?).await.map_err(Error::of)?;
     host.say(&format!("restored at revision {}", restored.revision));
