@@ -13,7 +13,7 @@ use keelstone_offsite::{Bucket, Object, OffsiteError};
 use keelstone_world::SimClock;
 
 /// The path of the masters' `--backup-url`.
-pub const PREFIX: &str = "cluster";
+pub const PREFIX: &str = "cluster/";
 const LATENCY: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

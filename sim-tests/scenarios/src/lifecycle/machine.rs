@@ -47,6 +47,8 @@ pub struct State {
     pub has_wrong_setting: bool,
     /// Why the service last exited.
     pub last_exit: String,
+    /// The last line that a command has printed.
+    pub last_line: String,
     /// The containers and the packet filter, which outlive the agent.
     pub containers: HollowMachine,
     pub kernel: Arc<Kernel>,
@@ -226,11 +228,6 @@ impl Machine {
         self.state_mut().is_switched_off = false;
         self.end_process(Duration::ZERO);
         tokio::time::sleep(2 * TICK).await;
-    }
-
-    pub async fn reboot(&self) {
-        self.switch_off().await;
-        self.switch_on().await;
     }
 
     /// A new machine takes this one's place and address.

@@ -28,14 +28,15 @@ use super::{
     Site, COMMANDS, DECRYPTION, TICK,
 };
 use crate::{
+    constants::{FAULTS_BEGIN_MS, FAULT_PAUSE_MS_MAX},
     faults::{Clock, Fault, Kind, Process, Step},
-    simulation::Wish,
+    simulation::{Stage, Wish},
 };
 
 pub type Checked<T = ()> = Result<T, Violation>;
 
 /// Without faults, a command that takes longer counts as failed.
-const PATIENCE: Patience = Patience { time: Duration::from_secs(120), wakes: u64::MAX };
+const PATIENCE: Patience = Patience { time: Duration::from_secs(90), wakes: u64::MAX };
 /// Without faults, a command may fail so often: clients back off, and leaders have to be elected.
 const FAILURES_MAX: u32 = 5;
 const REPEAT_PAUSE: Duration = Duration::from_secs(2);
@@ -130,6 +131,7 @@ impl Operator {
     /// The software of the operator's own computer.
     pub async fn run(mut self) -> turmoil::Result {
         self.ledger.borrow_mut().eras.push(Era::default());
+        self.site.shared.set_stage(Stage::Healed);
         spawn_local(user::write(self.fleet.clone(), Rc::clone(&self.ledger)));
         if let Err(violation) = self.live().await {
             self.site.shared.violated(violation);
@@ -141,9 +143,9 @@ impl Operator {
         let all = self.site.plan.faults.clone();
         // A case may leave the founding out, which then has no faults.
         if !all.iter().any(|fault| fault.kind == Kind::Step(Step::Found)) {
-            self.take(Step::Found).await?;
+            self.take(Step::Found, true).await?;
         }
-        for fault in &all {
+        for (at, fault) in all.iter().enumerate() {
             let Kind::Step(step) = fault.kind else { continue };
             tracing::info!(%fault, "the step begins");
             let is_own = |other: &&Fault| (fault.at_ms..fault.at_ms + fault.for_ms).contains(&other.at_ms);
@@ -156,7 +158,10 @@ impl Operator {
                 true => Violation::new(DECRYPTION, format!("in `{fault}`: {story}")),
                 false => Violation::new(invariant, format!("in `{fault}`: {story}")),
             };
-            self.take(step).await.map_err(named)?;
+            let is_restore = |later: &Fault| {
+                matches!(later.kind, Kind::Step(Step::RestoreDirectory | Step::RestoreBucket | Step::RestoreAgain))
+            };
+            self.take(step, all[at + 1..].iter().any(is_restore)).await.map_err(named)?;
             self.site.shared.wish(Wish::Count(fault.kind));
         }
         self.check_growth()
@@ -166,8 +171,8 @@ impl Operator {
         from[self.random.below(from.len() as u64) as usize].clone()
     }
 
-    /// Lets the step's faults begin, unless they have already.
-    pub fn begin_faults(&mut self) {
+    /// Lets the step's faults begin, unless they have already, and waits until the first ones may have struck.
+    pub async fn begin_faults(&mut self) {
         let (faults, lasting) = std::mem::take(&mut self.faults);
         if lasting.is_zero() {
             return;
@@ -186,6 +191,8 @@ impl Operator {
             sleep((begun + lasting).saturating_sub(now())).await;
             heal(&fleet);
         }));
+        self.site.shared.set_stage(Stage::Load);
+        sleep(Duration::from_millis(FAULTS_BEGIN_MS + self.random.below(FAULT_PAUSE_MS_MAX))).await;
     }
 
     /// Takes back all faults now.
@@ -249,12 +256,17 @@ impl Operator {
     ) -> Checked<Result<T, String>> {
         let mut failures = 0;
         loop {
-            failures += u32::from(!self.has_faults());
+            let is_calm = !self.has_faults();
+            failures += u32::from(is_calm);
             let error = match self.attempt(machine, name, command.clone()).await {
                 Some(Ok(done)) => return Ok(Ok(done)),
                 Some(Err(error)) if advice.iter().any(|advice| error.contains(advice)) => return Ok(Err(error)),
                 Some(Err(error)) => error,
-                None => "it does not end".to_owned(),
+                None if is_calm && machine.is_up() => {
+                    failures += FAILURES_MAX;
+                    format!("it does not end: {}", machine.state().last_line)
+                }
+                None => "it was interrupted".to_owned(),
             };
             if failures > FAILURES_MAX {
                 let (on, log) = (machine.name(), &machine.state().last_exit);
@@ -299,6 +311,7 @@ impl Operator {
 /// The clocks have NTP, which sets them when the faults end.
 fn heal(fleet: &Fleet) {
     fleet.site.shared.wish(Wish::Heal);
+    fleet.site.shared.set_stage(Stage::Healed);
     fleet.site.bucket.set_outage(None);
     fleet.machines.values().for_each(Machine::set_clock);
 }

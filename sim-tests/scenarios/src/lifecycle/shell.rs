@@ -112,6 +112,7 @@ impl Host for Shell {
 
     fn say(&self, line: &str) {
         tracing::info!(machine = self.machine.name(), "{line}");
+        line.clone_into(&mut self.machine.state_mut().last_line);
     }
 
     fn default_name(&self) -> Result<String, Error> {
@@ -158,7 +159,8 @@ impl Host for Shell {
     }
 
     fn show_log(&self, _: Role) {
-        self.say(&self.machine.state().last_exit);
+        let log = self.machine.state().last_exit.clone();
+        self.say(&log);
     }
 
     async fn agent_listens(&self) -> bool {

@@ -40,7 +40,7 @@ impl Operator {
         let role = self.pick(&[Role::Master, Role::Worker]);
         let line = Stolen::line(&self.join_line(role).await?, role);
         let disks = [Role::Master, Role::Worker].map(|role| Stolen::disk(&self.pick(&self.fleet.with(role)), role));
-        self.begin_faults();
+        self.begin_faults().await;
         self.rotate(self.random.chance(10)).await?;
         self.memory.stolen.extend(disks.into_iter().chain([line]));
         Ok(())
@@ -52,7 +52,7 @@ impl Operator {
     }
 
     pub(super) async fn change_names(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let (masters, name) = (self.fleet.with(Role::Master), format!("api-{}.example", self.memory.next()));
         let added = [name.clone()];
         let add = async move |shell: &Shell| {
@@ -85,7 +85,7 @@ impl Operator {
             self.fleet.set(absent, None);
             absent.switch_off().await;
         }
-        self.begin_faults();
+        self.begin_faults().await;
         self.restart_masters_with(&Encryption::merge(&old, &new).map_err(failed)?).await?;
         self.restart_masters_with(&Encryption::merge(&new, &old).map_err(failed)?).await?;
         self.migrate(&format!("secrets-{number}")).await?;
@@ -100,6 +100,12 @@ impl Operator {
         let trouble =
             Trouble { what, from: now(), until: now(), lag_max: STATUS_LAG_MAX, health_at_best: Health::Degraded };
         self.expect_trouble(&masters, trouble, || true).await?;
+        if self.random.chance(50) {
+            // Its successor gets the file from the cluster's record.
+            absent.replace().await;
+            self.remove(absent.name()).await?;
+            return self.join(&absent, Role::Master).await;
+        }
         self.memory.encryption = Some(new);
         self.follow_advice().await?;
         self.memory.encryption = None;

@@ -39,7 +39,7 @@ const WHILE: Duration = Duration::from_secs(5);
 
 impl Operator {
     pub(super) async fn found(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let (first, knobs) = (self.fleet.machines[MASTERS[0]].clone(), self.site.plan.knobs.clone());
         let virtual_ip = (knobs.virtual_ip > 0).then_some(VIRTUAL_IP);
         let init = async move |shell: &Shell| {
@@ -79,7 +79,7 @@ impl Operator {
 
     /// One more machine joins, or one that has joined repeats its command.
     pub(super) async fn grow(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let role = self.pick(&[Role::Master, Role::Worker]);
         let (inside, outside) = (self.fleet.with(role), self.outside(role));
         let machine = self.pick(if outside.is_empty() || inside.len() >= MASTERS_MAX { &inside } else { &outside });
@@ -126,7 +126,7 @@ impl Operator {
 
     /// A machine is removed, while it runs or after it is lost. Its successor may have its disk.
     pub(super) async fn leave(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let masters = self.fleet.with(Role::Master).len();
         let role = if masters > 1 { self.pick(&[Role::Master, Role::Worker]) } else { Role::Worker };
         let machine = self.pick(&self.fleet.with(role));
@@ -153,7 +153,7 @@ impl Operator {
 
     /// A machine boots with another address.
     pub(super) async fn change_address(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let (machine, role) = self.pick(&self.fleet.all());
         let masters = self.fleet.with(Role::Master).len();
         if role == Role::Master && masters == 2 {
@@ -187,7 +187,7 @@ impl Operator {
 
     /// A copy of a machine's disk boots at another address while the machine runs, and somebody runs `join` on it.
     pub(super) async fn clone_disk(&mut self) -> Checked {
-        self.begin_faults();
+        self.begin_faults().await;
         let ((original, role), clone) = (self.pick(&self.fleet.all()), self.fleet.machines[SPARE].clone());
         clone.put_image(&original.image()).await;
         clone.switch_on().await;
@@ -213,8 +213,7 @@ impl Operator {
             sleep(Duration::from_millis(self.random.below(1_500))).await;
         }
         let moment = Moment { complete_until, nothing_after: now() };
-        self.begin_faults();
-        sleep(WHILE).await;
+        self.begin_faults().await;
         let has_rotated = !is_all && self.random.chance(30);
         if has_rotated {
             self.rotate(false).await?;

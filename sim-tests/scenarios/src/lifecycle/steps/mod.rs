@@ -46,7 +46,7 @@ impl Memory {
 }
 
 impl Operator {
-    pub async fn take(&mut self, step: Step) -> Checked {
+    pub async fn take(&mut self, step: Step, is_restore_ahead: bool) -> Checked {
         match step {
             Step::Found => self.found().await?,
             Step::Join => self.grow().await?,
@@ -66,7 +66,9 @@ impl Operator {
             Step::Months => self.months().await?,
         }
         self.checkpoint().await?;
-        self.mark().await;
+        if is_restore_ahead {
+            self.mark().await;
+        }
         Ok(())
     }
 }

@@ -128,7 +128,8 @@ impl Operator {
         }
         sleep(LAG + 2 * UPLOAD_INTERVAL).await;
         let newest = self.site.bucket.objects(PREFIX).into_iter().max_by_key(|object| object.modified_unix_ms);
-        let cluster = newest.map(|object| object.key.split('/').take(2).collect::<Vec<_>>().join("/"));
+        let cluster =
+            newest.map(|object| object.key.split('/').take(2).map(|part| format!("{part}/")).collect::<String>());
         let end = self.mark_now(LAG + 2 * UPLOAD_INTERVAL);
         self.restore(Choice { place: Place::Bucket(cluster.unwrap_or_default()), time, end }, None).await
     }
@@ -176,7 +177,7 @@ impl Operator {
         if let Place::Copy(copy) = &choice.place {
             machine.host.disk.put_folder(Path::new(COPY_DIR), copy);
         }
-        self.begin_faults();
+        self.begin_faults().await;
         self.run_restore(&machine, &mut choice).await?;
         self.fleet.set(&machine, Some(Role::Master));
         let mark = choice.time.unwrap_or(choice.end);
@@ -206,6 +207,7 @@ impl Operator {
         const CLOCK: &str = "--ignore clock";
         const TIMES: &str = "can be restored";
         const URL: &str = "URL";
+        const RUNS: &str = "disable --now";
         let (mut prefix, mut ignore_clock) = (PREFIX.to_owned(), false);
         loop {
             let (key, place, bucket) =
@@ -226,11 +228,13 @@ impl Operator {
                 operations::restore(shell, &Wanted::default(), &request).await.map(drop)
             };
             let name = format!("restore {target:?}");
-            let Err(error) = self.insist_unless(machine, &name, &[CLOCK, TIMES, URL], restore).await? else {
+            let Err(error) = self.insist_unless(machine, &name, &[CLOCK, TIMES, URL, RUNS], restore).await? else {
                 return Ok(());
             };
             let is_latest_mark = choice.time.zip(self.memory.marks.last()).is_some_and(|(a, b)| a.unix_ms >= b.unix_ms);
             match &choice.place {
+                // A power cut has rebooted the old master on this machine.
+                _ if error.contains(RUNS) && machine.process().is_some() => machine.disable(),
                 _ if error.contains(CLOCK) && !ignore_clock => ignore_clock = true,
                 Place::Bucket(cluster) if prefix != *cluster => prefix.clone_from(cluster),
                 // The master may have joined after that time, or its backup of it has expired.

@@ -57,7 +57,7 @@ impl Operator {
     /// The status can name the odd one only among three.
     async fn need_three_masters(&mut self) -> Checked {
         if self.fleet.with(Role::Master).len() < 3 {
-            self.begin_faults();
+            self.begin_faults().await;
             self.need(Role::Master, 3).await?;
             self.checkpoint().await?;
         }
