@@ -196,7 +196,8 @@ sim: build-sim ## the CI set of simulations: 60 mixed seeds, 10 twice with equal
 	$(SIM) --seeds $(SEEDS) --twice-first 10 --jobs 2 --demand-all
 
 sim-short: build-sim ## four minutes of simulations, as `make test` runs them
-	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 240
+	$(SIM) --scenario lifecycle --seeds 1..3 --twice-first 1 --jobs 2
+	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 200
 
 # What runs long has a build of its own, optimised like a release but for our assertions and fault points.
 FUZZ := nice $(CARGO_TARGET_DIR)/fuzz/keelstone-sim
@@ -208,11 +209,20 @@ build-fuzz: deps-build
 sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was (the seeds done are in sim.done)
 	$(FUZZ) --seeds $(SEEDS_LONG) --jobs 2 --twice-every 50 --done sim.done
 
+SEEDS_LIFECYCLE ?= 1..500
+
+sim-lifecycle: build-fuzz ## 500 seeds of a cluster's life cycle, 10 of them twice, and a cluster that lives for three years
+	$(FUZZ) --scenario lifecycle --seeds $(SEEDS_LIFECYCLE) --jobs 2 --twice-every 50
+	$(FUZZ) --scenario years --seed 1
+
 sim-speed: build-fuzz ## prints how long 3 masters and 6 nodes take to simulate, idle and loaded
 	@for load in idle loaded; do echo "$$load:"; time $(FUZZ) --case sim-tests/scenarios/speed/$$load.txt; done
 
 bugs: build-fuzz ## puts known bugs and other defects in, one at a time, and counts the seeds that find them (BUG=name: this one)
 	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
+
+bugs-lifecycle: build-fuzz ## the same for the defects of the life cycle, with one search for each
+	$(FUZZ) --bugs --scenario lifecycle --samples 1 --shrink-trials 0 --jobs 2 $(if $(BUG),--only $(BUG))
 
 # Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
 MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
