@@ -180,6 +180,8 @@ class Reader:
         for machine in self.masters + self.workers:
             machine.run("rm ./*.deb; cp /mnt/new/*.deb .").ok()
             follow(machine, "apt-get install ...")
+            # A new release may have more manual pages.
+            self._untouched[machine] |= set(machine.run("dpkg --listfiles keelstone").ok().split())
             demand("/usr/bin/keelstone (deleted)" in machine.processes().values(), "apt replaces the program")
             follow(machine, "keelstone preflight")
             unit = "keelstone-server" if machine in self.masters else "keelstone-agent"
@@ -241,10 +243,12 @@ class Reader:
         """Somebody changes and deletes objects. After the restore, packets go where the restored objects say."""
 
         def database_is_reached() -> bool:
-            connect = "import socket; socket.create_connection(('database', 5432), 2)"
-            return self.masters[0].run(f'{KUBECTL} exec deployment/probe -- python3 -c "{connect}"').status == 0
+            connect = f"import socket as s; c = s.socket(); c.settimeout(2); print(c.connect_ex(('{database}', 5432)))"
+            return self.kubectl(f'exec deployment/probe -- python3 -c "{connect}"').strip() == "0"
 
-        self.kubectl("create deployment probe --image keelstone.local/visits:1")
+        database = self.kubectl("get service database -o 'jsonpath={.spec.clusterIP}'")
+        wait = "python3 -c 'import signal; signal.pause()'"
+        self.kubectl(f"create deployment probe --image keelstone.local/visits:1 -- {wait}")
         eventually("a pod reaches the database", database_is_reached)
         spec = {"podSelector": {"matchLabels": {"app": "probe"}}, "policyTypes": ["Egress"]}
         kind = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy"}
@@ -270,7 +274,6 @@ class Reader:
             expect(Api.of_admin(M2).ask(f"{WRITES}/mistake")[0] == 404, "what came after the moment is gone")
             visits = f"for _ in $(seq 30); do curl -sSf -m 2 {self.visitor.address}; done"
             eventually("30 visits in a row reach restored pods through restored Services", lambda: run(visits).ok())
-            self.kubectl("exec deployment/probe -- python3 -c pass")
             eventually("the restored policy is enforced", lambda: not database_is_reached())
         self.join_again(printed, others)
 
