@@ -112,8 +112,8 @@ fn check_objects(site: &Site, old: &Path) {
     }
     println!("compared whole: {unwritten:?}");
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    for kind in ["ConfigMap", "CustomResourceDefinition", "Event", "Mouse", "ReplicaSet", "Secret", "Service", "Widget"]
-    {
+    // No controller writes these at its start.
+    for kind in ["ConfigMap", "CustomResourceDefinition", "Event", "Mouse", "Secret", "Service", "Widget"] {
         assert!(unwritten.contains_key(kind), "no {kind} was compared");
     }
     assert!(kubectl(site, old, "get configmap gone -n shop").unwrap_err().contains("NotFound"));
