@@ -1,6 +1,9 @@
 //! Pure: whether the names and addresses of a plan can work.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+};
 
 use ipnet::IpNet;
 use keelstone_controllers::load_balancer::Range;
@@ -36,7 +39,7 @@ const STORE: &str = "-store";
 /// # Errors
 /// The first fault of `plan`. An overlap that `known` has too is none: that cluster runs, and must stay changeable.
 pub fn check(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
-    check_machines(plan)?;
+    check_machines(plan, known)?;
     if known.is_none() && plan.masters.len() == 2 {
         return Err("a cluster of two masters stops when either of them does: name one master or three".into());
     }
@@ -44,13 +47,15 @@ pub fn check(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
     overlaps(plan)?.into_iter().find(|overlap| !accepted.contains(overlap)).map_or(Ok(()), Err)
 }
 
-fn check_machines(plan: &Plan) -> Result<(), String> {
+fn check_machines(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
+    // An earlier release has reserved fewer names.
+    let accepted: BTreeSet<String> = known.into_iter().flat_map(Plan::machines).map(|machine| machine.name).collect();
     let (workers, all) = (plan.workers(), plan.machines());
     for (i, machine) in all.iter().enumerate() {
         let name = &machine.name;
         let is_inner = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
         let is_label = !name.is_empty() && name.len() <= NAME_LETTERS_MAX && name.chars().all(is_inner);
-        let is_taken = RESERVED.contains(&name.as_str()) || name.ends_with(STORE);
+        let is_taken = (RESERVED.contains(&name.as_str()) && !accepted.contains(name)) || name.ends_with(STORE);
         if !is_label || name.starts_with('-') || name.ends_with('-') || is_taken {
             return Err(format!("{name:?} cannot be the name of a machine: small letters, digits and - make one, and a few names are taken"));
         }

@@ -131,3 +131,12 @@ fn what_cannot_be_is_said() {
         assert!(error.contains(said), "{error}");
     }
 }
+
+#[test]
+fn a_machine_keeps_a_name_that_a_later_release_has_reserved() {
+    let add = |known, text| join(Some(known), PlanRequest { workers: machines(&[text]), ..PlanRequest::default() });
+    assert!(add(first(), "recovery=10.0.0.22").is_err());
+    let mut known = first();
+    known.nodes[0].machine.name = "recovery".into();
+    add(known, "w2=10.0.0.22").unwrap();
+}
