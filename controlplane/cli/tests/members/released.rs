@@ -56,7 +56,7 @@ async fn the_keys_and_the_backup_of_a_cluster_of_init_open() {
     let backup = dir.path().join("m1/var/lib/keelstone/backup");
     let restore = Restore::plan(&env, &backup, Target::Latest).await.unwrap();
     let contents = restore.contents(&env, Arc::new(MemEngine::volatile())).await.unwrap();
-    assert!(contents.get(b"/registry/secrets/default/word").await.unwrap().is_some());
+    assert!(contents.get(b"/registry/core/secrets/default/word").await.unwrap().is_some());
     let trial = Trial::new(&env, vec![keys.seal.clone()]);
     trial.check(&contents, &backup.join("keys")).await.unwrap();
     assert!(trial.check(&contents, &backup.join("none")).await.unwrap_err().contains("lacks the cluster's record"));
