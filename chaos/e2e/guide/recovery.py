@@ -206,8 +206,8 @@ def a_master_was_down_at_the_moment() -> None:
     for master in (M1, M2, M3):
         configure_s3(master, "server:\n  backup-url: s3://keelstone/down\n  backup-s3-endpoint: http://10.0.0.1:8333\n")
         with master.path("/etc/keelstone/config.yaml").open("a") as config:
-            config.write("  backup-s3-credentials-file: /etc/keelstone/s3.credentials\n  backup-key-file: /root/key\n")
-        master.run("echo a-key-of-the-bucket-that-is-not-the-recovery-key >key").ok()
+            config.write("  backup-s3-credentials-file: /etc/keelstone/s3.credentials\n  backup-key-file: /etc/key\n")
+        master.run("echo a-key-of-the-bucket-that-is-not-the-recovery-key >/etc/key").ok()
     cluster([M1, M2, M3], [])
 
     def uploaded(master: Machine, name: str) -> None:
@@ -340,7 +340,7 @@ def a_wrong_restore_changes_nothing() -> None:
         (f"{own} --to-time 2020-01-01T00:00:00Z", good[:10]),
         (f"{own} --to-time 2099-01-01T00:00:00Z", good[:10]),
         (own.replace("recovery.key", "wrong.key"), "recovery.key"),
-        ("keelstone restore /root/none --key-file recovery.key", "not the backup"),
+        ("keelstone restore none --key-file recovery.key", "not the backup"),
     ):
         is_refused(M1, command, reason)
         demand(M1.run(files).ok() == before, f"`{command}` leaves the machine as it was")

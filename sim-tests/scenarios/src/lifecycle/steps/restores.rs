@@ -46,7 +46,7 @@ const ABSENCE: Duration = Duration::from_secs(7);
 /// Old masters that can be reached have learnt of the restore after this.
 const NOTICE_TIME: Duration = Duration::from_secs(5);
 /// The operator's copy of a backup directory, on the restoring machine.
-const COPY_DIR: &str = "/root/backup";
+const COPY_DIR: &str = "/copy/backup";
 
 /// A time at which the cluster had been without faults for a while.
 #[derive(Clone, Copy, Debug)]
