@@ -194,19 +194,45 @@ bugs! {
     }
 }
 
-impl LifecycleBug {
-    /// As [`plant`].
-    pub fn plant(self) -> Planted {
-        PLANTED.set(Some(Switch::Lifecycle(self)));
-        Planted(())
-    }
-
-    /// As [`planted`].
-    #[inline(always)]
-    pub fn is_planted(self) -> bool {
-        Switch::Lifecycle(self).is_on()
+bugs! {
+    /// A time-out that does not suit the hardware. [`Bug`] is exhaustive, so it cannot take these.
+    #[non_exhaustive]
+    enum TimingBug;
+    /// Bugs that only slow disks or bad links show.
+    OF_STORE {
+        /// Keelstone 0.2.0: a candidate waits 200 ms for a vote, however slow the disks are.
+        FixedVoteTime = "fixed-vote-time",
+        /// Keelstone 0.2.0: a leader waits 200 ms for the answer to a heartbeat, however long the round trip is.
+        FixedHeartbeatTime = "fixed-heartbeat-time",
+        /// Keelstone 0.2.0: a connection is closed in the middle of a large append, although bytes are moving.
+        ImpatientConnection = "impatient-connection",
+        /// Keelstone 0.2.0: a leader with a slow disk hands over to a member whose disk is as slow.
+        BlindHandOver = "blind-hand-over",
+        /// Time-outs stay long after the hardware has recovered.
+        LastingTimeouts = "lasting-timeouts",
     }
 }
+
+/// Gives an enumeration of bugs its side of the switch.
+macro_rules! plantable {
+    ($($name:ident => $switch:ident),*) => {$(
+        impl $name {
+            /// As [`plant`].
+            pub fn plant(self) -> Planted {
+                PLANTED.set(Some(Switch::$switch(self)));
+                Planted(())
+            }
+
+            /// As [`planted`].
+            #[inline(always)]
+            pub fn is_planted(self) -> bool {
+                Switch::$switch(self).is_on()
+            }
+        }
+    )*};
+}
+
+plantable!(LifecycleBug => Lifecycle, TimingBug => Timing);
 
 impl Bug {
     pub fn by_id(id: &str) -> Option<Self> {
@@ -218,6 +244,7 @@ impl Bug {
 enum Switch {
     Bug(Bug),
     Lifecycle(LifecycleBug),
+    Timing(TimingBug),
 }
 
 impl Switch {

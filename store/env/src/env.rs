@@ -96,6 +96,12 @@ impl Env {
         i64::try_from(self.wall.since_unix_epoch().as_secs()).unwrap_or(i64::MAX)
     }
 
+    /// Milliseconds since 1970 by the wall clock; 0 before then.
+    pub fn unix_time_ms(&self) -> u64 {
+        let since = self.wall_now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    }
+
     pub fn random(&self) -> &dyn Random {
         &*self.random
     }

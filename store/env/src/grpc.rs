@@ -13,12 +13,15 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tonic::transport::{server::Connected, Channel, Endpoint};
 
-use crate::{BoxedIo, Env, Identity, Listener, TlsAcceptor, TlsConnector};
+use crate::{hedged, BoxedIo, Env, Identity, Listener, TlsAcceptor, TlsConnector};
 
 /// Connections in their TLS handshake at one time; more wait in the kernel's queue.
 pub const HANDSHAKES_MAX: usize = 256;
 /// A TLS handshake that takes longer is given up.
 pub const HANDSHAKE_MS_MAX: u64 = 5_000;
+/// How often [`dial`] starts another TCP connection while none is answered. The kernel waits for up to several seconds before it
+/// repeats a lost request, and a network that has recovered would go unnoticed for that long.
+const DIAL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How [`channel`] behaves.
 #[derive(Clone)]
@@ -106,7 +109,8 @@ pub async fn dial(env: &Env, address: &str, tls: Option<&dyn TlsConnector>, limi
     let address: http::uri::Authority = address.parse().map_err(io::Error::other)?;
     let host = address.host().trim_start_matches('[').trim_end_matches(']');
     let dial = async {
-        let io = env.net().connect(host, address.port_u16().unwrap_or(80)).await?;
+        let port = address.port_u16().unwrap_or(80);
+        let io = hedged(|| DIAL_INTERVAL, || async { Some(env.net().connect(host, port).await) }).await?;
         match tls {
             None => Ok(io),
             Some(tls) => Ok(tls.connect(io, host).await?.io),

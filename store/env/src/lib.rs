@@ -23,6 +23,7 @@ mod file_hooks;
 mod followed_files;
 mod following;
 mod grpc;
+mod hedge;
 mod net;
 mod offload;
 #[cfg(not(madsim))]
@@ -43,6 +44,7 @@ pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES
 #[cfg(madsim)]
 pub use grpc::Tasks;
 pub use grpc::{channel, dial, incoming, ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKES_MAX, HANDSHAKE_MS_MAX};
+pub use hedge::{hedged, HEDGES_MAX};
 pub use net::{BoxedIo, Io, Listener, Net};
 pub use offload::Offload;
 #[cfg(not(madsim))]
