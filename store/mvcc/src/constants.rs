@@ -7,7 +7,7 @@ pub const LEASE_TTL_S_MAX: i64 = 9_000_000_000;
 /// Data that may be stored before writes are refused, by default: 8 GiB.
 pub const QUOTA_BYTES_DEFAULT: u64 = 8 << 30;
 /// Events kept in memory for watchers that are nearly in step.
-pub const WATCH_WINDOW_EVENTS_MAX: usize = 16_384;
+pub const WATCH_WINDOW_EVENTS_MAX: usize = 4_096;
 /// Bytes of events, with the previous values that come along, kept in memory for watchers that are nearly in step.
 pub const WATCH_WINDOW_BYTES_MAX: usize = 8 << 20;
 /// Events in one answer of a watcher; a single revision is never split, so that it may hold more.

@@ -2,6 +2,8 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use keelstone_env::{ClientTls, TlsFiles};
 
+use crate::RaftError;
+
 /// A member as the membership entry of the log describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberInfo {
@@ -60,11 +62,11 @@ pub struct RaftConfig {
     pub peer_tls_files: Option<TlsFiles>,
 }
 
-/// Election timing. Nobody votes against a leader for `election_max` after its last heartbeat (the leader
-/// lease); a follower then waits a random time between `election_min` and `election_max` longer. So
-/// [`Timing::election_timeout`] is the longest silence; then votes are exchanged twice (pre-vote and vote). A
-/// candidate waits no longer than `election_min` for a vote, which has to be on the voter's disk by then. Nobody
-/// waits for a leader whose port a quorum finds closed.
+/// Election timing on healthy hardware. On slow disks and links a member uses longer times: see [`crate::Pace`].
+///
+/// Nobody votes against a leader for `election_max` after its last heartbeat (the leader lease); a follower then waits a
+/// random time between `election_min` and `election_max` longer. So [`Timing::election_timeout`] is the longest silence;
+/// then votes are exchanged twice (pre-vote and vote). Nobody waits for a leader whose port a quorum finds closed.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     pub heartbeat: Duration,
@@ -97,9 +99,14 @@ impl Timing {
         2 * self.election_max
     }
 
-    /// The time-out of a heartbeat: just under that of a vote.
-    pub(crate) fn round_trip_max(&self) -> Duration {
-        self.election_min.saturating_sub(Duration::from_millis(1))
+    pub(crate) fn validate(&self) -> Result<(), RaftError> {
+        if self.heartbeat.is_zero() || self.heartbeat >= self.election_min || self.election_min >= self.election_max {
+            return Err(RaftError::Fatal(format!(
+                "the timings make no sense: the heartbeat interval must be above zero and below a third of the election \
+                 time-out, but they are {self:?}"
+            )));
+        }
+        Ok(())
     }
 
     /// The silence after which a member counts as gone: well above the election time-out, which a live member may exceed.
@@ -110,12 +117,6 @@ impl Timing {
     /// The last part of that silence, in which the member is probed.
     pub(crate) fn probe_time(&self) -> Duration {
         self.gone_after() / 2
-    }
-
-    /// How long a leader may acknowledge renewals of leases after it asked for a confirmation. Its successor may be elected
-    /// at once, and adds this time to every lease.
-    pub(crate) fn confirmed_max(&self) -> Duration {
-        self.election_max.saturating_sub(self.heartbeat)
     }
 }
 
@@ -152,7 +153,7 @@ impl RaftConfig {
             name: members.get(&id).map(|member| member.name.clone()).unwrap_or_default(),
             client_urls: Vec::new(),
             level: crate::constants::FEATURE_LEVEL,
-            promote_learners: true,
+            promote_learners: false,
             members,
             bootstrap: true,
             witnesses: Vec::new(),

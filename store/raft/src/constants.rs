@@ -4,8 +4,10 @@ use std::time::Duration;
 
 /// Applied bytes after which the state machine is flushed, which bounds the replay after a restart.
 pub const FLUSH_BYTES: u64 = 64 << 20;
-/// Time after which the state machine is flushed if anything was applied.
-pub const FLUSH_INTERVAL: Duration = Duration::from_secs(30);
+/// The same for small entries, each of which takes about 100 bytes of memory until the log is purged.
+pub(crate) const FLUSH_ENTRIES: u64 = 40_000;
+/// Time after which the state machine is flushed if anything was applied. A flush takes six syncs, however little it writes.
+pub const FLUSH_INTERVAL: Duration = Duration::from_secs(300);
 /// Entries that stay in the log for lagging followers; one that lags more gets a snapshot.
 pub const KEPT_ENTRIES: u64 = 10_000;
 /// Proposals waiting in a member; the next one is refused with `too many requests`.
@@ -34,15 +36,18 @@ pub const APPLY_SHORT_ENTRIES_MAX: usize = 64;
 pub const APPLY_SHORT_BYTES_MAX: usize = 256 << 10;
 /// Entries in one message to a follower.
 pub const APPEND_ENTRIES_MAX: u64 = 1_024;
-/// Bytes of commands in one message to a follower, plus one entry.
-pub const APPEND_BYTES_MAX: u64 = 4 << 20;
+/// Bytes of commands in one message to a follower, plus one entry. A message that is refused or cut off was sent in vain, which
+/// takes four seconds at 1 Mbit/s.
+pub const APPEND_BYTES_MAX: u64 = 512 << 10;
+/// Bytes of commands that are read from the log at a time to be applied, plus one entry.
+pub(crate) const LOG_PAGE_BYTES_MAX: u64 = 4 << 20;
 /// Messages with entries that a follower has not answered yet; the next one waits.
 pub const APPENDS_IN_FLIGHT_MAX: usize = 64;
 /// A message between members; larger ones are refused. Room for [`APPEND_BYTES_MAX`] and a large last entry.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// How long a snapshot may stand still, sent or received, before the transfer is given up. Its receiver may take as long
-/// for each chunk to install it.
-pub const SNAPSHOT_CHUNK_TIME_MAX: Duration = Duration::from_secs(10);
+/// for each chunk to install it. A link of 1 Mbit/s carries 7 MiB in this time.
+pub const SNAPSHOT_CHUNK_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long after a snapshot its receiver may take to be heard of again and to be sent what follows.
 pub const SNAPSHOT_SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Entries kept for followers that receive a snapshot or catch up through the log; one that needs more gets another
@@ -78,7 +83,7 @@ pub const AUTOPILOT_INTERVAL: Duration = Duration::from_millis(200);
 pub const PRESENCE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the others are asked while a member waits to form a cluster or catches up.
 pub const FORMATION_INTERVAL: Duration = Duration::from_millis(100);
-/// The time-out of a `Describe` call to another member.
+/// The time-out of a `Describe` call to another member, unless the election time-out is longer.
 pub const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Clusters that a recovered or restored member remembers to have succeeded; at the limit the first and the newest stay.
 pub const PREDECESSORS_MAX: usize = 16;
@@ -100,15 +105,28 @@ pub const STATE_CHECK_TIME_MAX: Duration = Duration::from_secs(1);
 pub const QUARANTINE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause before a failed repair is retried.
 pub const REPAIR_RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// A leader whose log takes longer for one write hands leadership over.
+/// A leader whose log takes longer for one write hands leadership over, if another member is faster.
 pub const SLOW_WRITE_MAX: Duration = Duration::from_secs(1);
-/// The pause before a leader with a slow disk retries the leadership transfer.
+/// How many times faster than its leader a member must be to take over.
+pub(crate) const FASTER_RATIO: u32 = 3;
+/// A leader whose round trip to a quorum is at least this long for [`DISTANT_TIME_MAX`] looks for a nearer member.
+pub(crate) const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(200);
+pub(crate) const DISTANT_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long a measurement of a disk or a link keeps the time-outs long.
+pub(crate) const PACE_MEMORY: Duration = Duration::from_secs(30);
+/// A leader's silence of this length is an outage and no hiccup: it does not make the election time-out longer.
+pub(crate) const GAP_MAX: Duration = Duration::from_secs(2);
+/// Measurements make the election time-out no longer than this; the setting can.
+pub(crate) const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(10);
+/// The longest that one election is given; then the next begins.
+pub(crate) const ELECTION_ROUND_MAX: Duration = Duration::from_secs(60);
+/// The pause before a leader looks again for a member that does better.
 pub const BAD_DISK_REST: Duration = Duration::from_secs(5);
 /// The shortest silence after which a member counts as gone; a long election time-out makes it longer.
 pub(crate) const GONE_AFTER_MIN: Duration = Duration::from_secs(1);
 /// How long a member that has asked all voters, and has enough answers, waits for the others; then it goes on without.
 pub(crate) const LATE_ANSWER_TIME_MAX: Duration = Duration::from_millis(20);
-/// How long a leader that stops may take to hand its leadership over; then it leaves the others to elect.
+/// How long a leader that stops may take to hand its leadership over on healthy hardware; then it leaves the others to elect.
 pub const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long a member that stops waits for the batches that were forwarded to it; later outcomes are unknown.
 pub(crate) const FORWARDED_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);

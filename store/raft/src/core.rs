@@ -12,7 +12,10 @@ use std::{
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use keelstone_env::{DiskLock, Env};
+use keelstone_env::{
+    bug::{self, Bug},
+    DiskLock, Env,
+};
 use keelstone_mvcc::Mvcc;
 use keelstone_wal::Wal;
 use openraft::{async_runtime::WatchReceiver, errors::ClientWriteError, raft::WriteResult};
@@ -23,7 +26,7 @@ use tokio::{
 
 use crate::{
     failover::candidacy::Candidacy,
-    leader::{lease_clocks::LeaseClocks, silence::Silence},
+    leader::lease_clocks::LeaseClocks,
     log::{
         gate::Gate,
         log_store::{saved_vote, LogStore},
@@ -48,14 +51,15 @@ pub(crate) struct Core {
     pub wal: Wal,
     pub peers: Peers,
     pub transfers: Transfers,
-    pub silence: Silence,
     pub gate: Gate,
     pub progress: Arc<Progress>,
     pub clocks: Arc<LeaseClocks>,
     pub status: watch::Sender<RaftStatus>,
     /// False while this member must not vote or take entries: before its start is checked, and once it has stopped.
     pub takes_part: AtomicBool,
-    pub candidacy: std::sync::Mutex<Candidacy>,
+    pub candidacy: watch::Sender<Candidacy>,
+    /// When this member last granted a pre-vote to one that is the better candidate.
+    pub rival_asked: watch::Sender<Option<Instant>>,
     /// Has a receiver for each batch that another member has forwarded and that is not answered yet.
     pub forwarded: watch::Sender<()>,
     /// While this member catches up, it votes only for candidates whose log reaches this entry.
@@ -120,11 +124,16 @@ impl Core {
     /// Puts commands into this member's log if it leads, by themselves; their outcomes come in order.
     pub(crate) async fn write_here(&self, commands: Vec<Bytes>) -> impl Stream<Item = Outcome> + Send {
         let count = commands.len();
+        let refused = || futures::stream::iter((0..count).map(|_| Outcome::NotLeader)).boxed();
+        // Without a quorum the outcomes would be unknown. A refused command can go to the next leader.
+        if !self.hears_quorum() && !bug::planted(Bug::CommitWithoutQuorum) {
+            return refused();
+        }
         match self.raft.client_write_many(commands.into_iter().map(Proposal)).await {
             // Fused: a caller that waits for one answer too many, because the member stopped, gets None again.
             Ok(results) => results.map(outcome).fuse().boxed(),
             // The log's task is gone: it never saw the commands.
-            Err(_) => futures::stream::iter((0..count).map(|_| Outcome::NotLeader)).boxed(),
+            Err(_) => refused(),
         }
     }
 
@@ -138,6 +147,15 @@ impl Core {
         let mut status = self.status.subscribe();
         let leader = status.borrow().leader;
         async move { drop(status.wait_for(|status| status.leader != leader).await) }
+    }
+
+    /// Waits while this member does not lead, so that a leader's periodic task wakes no follower. True if it had to wait.
+    pub(crate) async fn wait_until_leading(&self) -> bool {
+        let follows = !self.status.borrow().is_leader();
+        if follows {
+            drop(self.status.subscribe().wait_for(RaftStatus::is_leader).await);
+        }
+        follows
     }
 
     /// Resolves when this member no longer takes `leader` for the leader; at once if that is so already.
@@ -240,7 +258,7 @@ impl Core {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        self.env.now() + self.config.timing.request_max
+        self.env.now() + self.timing().request_max
     }
 
     /// Waits until everything before `end` is applied here.

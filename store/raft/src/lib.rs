@@ -19,6 +19,7 @@ mod leader;
 mod log;
 mod members;
 mod node;
+mod pace;
 #[doc(hidden)]
 pub mod parsers;
 #[cfg_attr(madsim, path = "runtime_madsim.rs")]
@@ -44,6 +45,7 @@ pub use members::recover::{plan_recovery, recover, Recovery};
 pub use members::reports::{Absence, MemberReport};
 pub use members::rules::MemberChange;
 pub use node::RaftNode;
+pub use pace::{FollowerPace, Pace};
 #[cfg(madsim)]
 pub use runtime::pass_suite;
 pub use state::damage_note::DamageNote;

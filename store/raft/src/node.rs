@@ -24,11 +24,8 @@ use tokio::{
 use crate::{
     constants::{APPEND_ENTRIES_MAX, APPLY_BATCH_MAX, PROPOSALS_QUEUED_MAX},
     core::{Core, Leader},
-    failover::{candidacy::Candidacy, election},
-    leader::{
-        follow, heartbeat, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime,
-        silence::Silence,
-    },
+    failover::{candidacy::Candidacy, election, timer},
+    leader::{follow, heartbeat, lease_clocks::LeaseClocks, lease_expiry, reads::Reads, request_time::RequestTime},
     log::{
         gate::Gate,
         log_store::LogStore,
@@ -45,7 +42,7 @@ use crate::{
         repair::{self, StateKeeper},
         snapshot, state_check,
         state_machine::{applied_in, Progress, StateMachine},
-        transfer::Transfers,
+        transfer::{Receiving, Transfers},
     },
     transport::{
         network::Network,
@@ -69,8 +66,7 @@ struct Inner {
     core: Arc<Core>,
     proposals: mpsc::Sender<Pending>,
     reads: Reads,
-    /// Held while a snapshot is received.
-    receiving: tokio::sync::Mutex<()>,
+    receiving: Receiving,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -116,12 +112,11 @@ impl RaftNode {
         let mut machine = StateMachine::new(env.clone(), Arc::clone(&mvcc), wal.clone(), Arc::clone(&progress));
         replay(&log, &mut machine).await?;
         ownership::check_name(&config, &owner, &applied_in(mvcc.applied())?.1)?;
-        let clocks = Arc::new(LeaseClocks::new(env.clone(), config.timing.confirmed_max()));
+        let clocks = Arc::new(LeaseClocks::new(env.clone()));
         let observer = Arc::clone(&clocks);
         mvcc.observe_leases(Arc::new(move |event| observer.observe(event)));
 
         let transfers = Transfers::new(env.clone());
-        let silence = Silence::new(env.clone(), config.timing);
         let status = watch::Sender::new(RaftStatus { id: config.id, ..RaftStatus::default() });
         let network = Network {
             env: env.clone(),
@@ -129,7 +124,6 @@ impl RaftNode {
             mvcc: Arc::clone(&mvcc),
             peers: peers.clone(),
             transfers: transfers.clone(),
-            silence: silence.clone(),
             status: status.subscribe(),
         };
         let raft = Raft::new(config.id, Arc::new(options), network, log, machine).await?;
@@ -145,13 +139,13 @@ impl RaftNode {
             wal,
             peers,
             transfers,
-            silence,
             gate: Gate::default(),
             progress,
             clocks,
             status,
             takes_part: AtomicBool::new(false),
-            candidacy: Mutex::new(Candidacy::Unchecked),
+            candidacy: watch::Sender::new(Candidacy::Unchecked),
+            rival_asked: watch::Sender::new(None),
             forwarded: watch::Sender::new(()),
             vote_floor: Mutex::new(None),
             foreign_caller: AtomicU64::new(0),
@@ -185,6 +179,7 @@ impl RaftNode {
             env.spawn(follow::run(Arc::clone(&core))),
             env.spawn(heartbeat::run(Arc::clone(&core))),
             env.spawn(election::run(Arc::clone(&core))),
+            env.spawn(timer::run(Arc::clone(&core))),
             env.spawn(proposer.run(queue)),
             env.spawn(lease_expiry::run(Arc::clone(&core))),
             env.spawn(maintenance::run(Arc::clone(&core))),
@@ -195,7 +190,7 @@ impl RaftNode {
             env.spawn(state_check::run(Arc::clone(&core))),
             env.spawn(repair::run(Arc::clone(&core))),
         ];
-        let receiving = tokio::sync::Mutex::new(());
+        let receiving = Receiving::default();
         Self { inner: Arc::new(Inner { core, proposals, reads, receiving, tasks: Mutex::new(tasks) }) }
     }
 
@@ -306,7 +301,7 @@ impl RaftNode {
                     Err(error) => return Err(error),
                 },
                 Leader::At(leader, mut client) => {
-                    let limit = (core.env.now() + core.config.timing.election_max * 2).min(deadline);
+                    let limit = (core.env.now() + core.timing().election_timeout()).min(deadline);
                     let call = client.lease(peer::LeaseRequest { id, renew });
                     if let Some(Ok(response)) = core.while_leads(leader, limit, call).await {
                         let lease = response.into_inner();
@@ -336,7 +331,7 @@ impl RaftNode {
         fault::pause(Point::LeaseRenew).await;
         // The promised time to live counts from now. After a long wait, or if this process or its machine did not run,
         // another leader may have begun to count before.
-        while sent.is_older_than(&core.env, core.config.timing.confirmed_max()) {
+        while sent.is_older_than(&core.env, core.confirmed_max()) {
             sent = RequestTime::now(&core.env);
             self.inner.reads.index(true, deadline).await?;
         }
@@ -365,7 +360,7 @@ impl RaftNode {
         let mut status = core.status.subscribe();
         let id = core.config.id;
         let moved = async { status.wait_for(|status| status.leader.is_some_and(|leader| leader != id)).await.is_ok() };
-        match tokio::time::timeout(core.config.timing.request_max, moved).await {
+        match tokio::time::timeout(core.timing().request_max, moved).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(RaftError::Stopped),
             Err(_) => Err(RaftError::Api(ApiError::TimeoutLeaderFail)),
@@ -435,7 +430,7 @@ impl RaftNode {
         &self.inner.reads
     }
 
-    pub(crate) fn receiving(&self) -> &tokio::sync::Mutex<()> {
+    pub(crate) fn receiving(&self) -> &Receiving {
         &self.inner.receiving
     }
 }
@@ -466,21 +461,21 @@ async fn replay(log: &LogStore, machine: &mut StateMachine) -> io::Result<()> {
 }
 
 fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    // openraft reads its time-outs once, so they are set out of reach, and those of `pace` take their place.
+    const HOUR_MS: u64 = 3_600_000;
+    config.timing.validate()?;
     Config {
         cluster_name: format!("{:x}", config.cluster_id),
-        // See `heartbeat`. openraft refuses an interval that reaches the election time-out.
-        heartbeat_interval: ms(config.timing.round_trip_max().max(config.timing.heartbeat)),
+        heartbeat_interval: HOUR_MS,
+        election_timeout_min: 2 * HOUR_MS,
+        election_timeout_max: 3 * HOUR_MS,
+        enable_tick: false,
         enable_heartbeat: false,
-        election_timeout_min: ms(config.timing.election_min),
-        election_timeout_max: ms(config.timing.election_max),
+        enable_elect: false,
         max_payload_entries: APPEND_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::Never,
         // The log is purged when the state is durable, not when a snapshot was taken.
         max_in_snapshot_log_to_keep: u64::MAX,
-        enable_pre_vote: Some(true),
-        // Until `start_checks` has passed.
-        enable_elect: false,
         // A leader sends entries before its own log has them on disk. After a crash it would take up its old term
         // again and give other entries the ids of the entries that it lost and the others have committed.
         enable_leader_restore: Some(false),
@@ -490,5 +485,5 @@ fn openraft_config(config: &RaftConfig) -> Result<Config, RaftError> {
         ..Config::default()
     }
     .validate()
-    .map_err(|error| RaftError::Fatal(format!("the timings make no sense: {error}")))
+    .map_err(|error| RaftError::Fatal(format!("openraft refuses its settings: {error}")))
 }

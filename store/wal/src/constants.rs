@@ -15,6 +15,8 @@ pub const QUEUE_KIB_MAX: u32 = 64 << 10;
 /// Bytes of recent entries kept in memory, besides the entries that wait for the writer; older ones are read from
 /// disk.
 pub const CACHE_BYTES_MAX: usize = 8 << 20;
+/// The same bound in entries, which small ones reach first.
+pub(crate) const CACHE_ENTRIES_MAX: u64 = 4_096;
 /// Bytes that one read from disk fetches at once, plus one entry.
 pub const READ_BYTES_MAX: usize = 4 << 20;
 /// Memory for encoding a batch that is kept for the next one; what a larger batch needed is given back.

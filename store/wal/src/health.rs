@@ -1,4 +1,7 @@
-use std::sync::{Mutex, PoisonError};
+use std::{
+    ops::Range,
+    sync::{Mutex, PoisonError},
+};
 
 use tokio::time::Instant;
 
@@ -12,20 +15,32 @@ pub struct WalHealth {
 }
 
 #[derive(Default)]
-pub(crate) struct HealthCell(Mutex<WalHealth>);
+pub(crate) struct HealthCell {
+    health: Mutex<WalHealth>,
+    last_write: Mutex<Option<Range<Instant>>>,
+}
 
 impl HealthCell {
     pub(crate) fn get(&self) -> WalHealth {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn busy(&self, since: Option<Instant>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).busy_since = since;
+    pub(crate) fn last_write(&self) -> Option<Range<Instant>> {
+        self.last_write.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn begin_write(&self, now: Instant) {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner).busy_since = Some(now);
+    }
+
+    pub(crate) fn end_write(&self, now: Instant) {
+        let began = self.health.lock().unwrap_or_else(PoisonError::into_inner).busy_since.take();
+        *self.last_write.lock().unwrap_or_else(PoisonError::into_inner) = began.map(|began| began..now);
     }
 
     /// Returns whether that is news.
     pub(crate) fn full(&self, full: bool) -> bool {
-        let mut health = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut health.full, full) != full
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::{segment::Marks, LogEntry, WalError};
+use crate::{constants::CACHE_ENTRIES_MAX, segment::Marks, LogEntry, WalError};
 
 /// Where an entry's body lies on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +104,10 @@ impl Memory {
             self.cached_bytes -= slot.and_then(|slot| slot.body).map_or(0, |body| body.len());
             self.first += 1;
         }
+        // The log may have been very long while a follower caught up.
+        if self.slots.len() < self.slots.capacity() / 8 {
+            self.slots.shrink_to(2 * self.slots.len());
+        }
         self.durable = self.durable.max(through + 1);
         self.marks.purged = Some((through, mark));
     }
@@ -118,8 +122,8 @@ impl Memory {
         self.first + before as u64
     }
 
-    /// Records where an entry was written and evicts what is beyond `cache_bytes_max`. Returns false if the
-    /// entry is gone.
+    /// Records where an entry was written and evicts what is beyond `cache_bytes_max` or [`CACHE_ENTRIES_MAX`].
+    /// Returns false if the entry is gone.
     pub(crate) fn located(&mut self, index: u64, serial: u64, location: Location, cache_bytes_max: usize) -> bool {
         let Some(slot) = index.checked_sub(self.first).and_then(|at| self.slots.get_mut(usize::try_from(at).ok()?))
         else {
@@ -134,8 +138,11 @@ impl Memory {
     }
 
     fn evict(&mut self, cache_bytes_max: usize) {
-        while self.cached_bytes > cache_bytes_max {
+        loop {
             let index = self.evicted_before.max(self.first);
+            if self.cached_bytes <= cache_bytes_max && index + CACHE_ENTRIES_MAX >= self.next() {
+                return;
+            }
             let Some(slot) = usize::try_from(index - self.first).ok().and_then(|at| self.slots.get_mut(at)) else {
                 return;
             };
@@ -165,5 +172,26 @@ impl Memory {
             out.push((index, slot.clone()));
         }
         out
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_log_of_small_entries_keeps_few_bodies_and_returns_its_memory_when_purged() {
+        let (mut memory, count) = (Memory::default(), 4 * CACHE_ENTRIES_MAX);
+        for index in 0..count {
+            let serial = memory.push(&LogEntry { index, term: 1, kind: 0, body: Bytes::from_static(b"x") }, None);
+            let location = Location { sequence: 1, offset: index, length: 1, crc: 0 };
+            assert!(memory.located(index, serial, location, usize::MAX));
+        }
+        let slots = memory.slots(0, count, u64::MAX);
+        let cached = slots.iter().filter(|(_, slot)| slot.body.is_some()).map(|(index, _)| *index);
+        assert!(cached.eq(count - CACHE_ENTRIES_MAX..count));
+        memory.purge(count - 11, Bytes::new());
+        assert_eq!((memory.slots.len(), memory.cached_bytes), (10, 10));
+        assert!(memory.slots.capacity() < 100);
     }
 }

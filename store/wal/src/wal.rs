@@ -156,6 +156,11 @@ impl Wal {
         self.shared.health.get()
     }
 
+    /// When the last write, with its sync, began and ended.
+    pub fn last_write(&self) -> Option<std::ops::Range<tokio::time::Instant>> {
+        self.shared.health.last_write()
+    }
+
     pub fn state(&self) -> WalState {
         WalState::of(&self.shared.memory())
     }

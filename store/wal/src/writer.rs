@@ -150,7 +150,7 @@ impl Writer {
         queue: &mpsc::Receiver<Queued>,
     ) -> (Vec<Waiter>, io::Result<()>) {
         let Batch { mut frames, frames_count, index_max, purge, waiters } = batch;
-        self.shared.health.busy(Some(self.shared.env.now()));
+        self.shared.health.begin_write(self.shared.env.now());
         let result = loop {
             let (shared, marks) = (Arc::clone(&self.shared), self.marks.clone());
             let work = move || {
@@ -176,7 +176,7 @@ impl Writer {
             }
             tokio::time::sleep(constants::FULL_DISK_RETRY_PAUSE).await;
         };
-        self.shared.health.busy(None);
+        self.shared.health.end_write(self.shared.env.now());
         self.current = Some(current);
         frames.clear();
         frames.shrink_to(constants::BUFFER_KEPT_BYTES_MAX);

@@ -115,6 +115,10 @@ impl Working {
         self.view.mix(&record);
         self.staged.put(Column::Revisions, record::revision_key(self.view.generation, at), record.clone());
         let prev = prev.map_or(Prev::None, |prev| Prev::At(prev.at));
+        // Most revisions have one change, and the watch window keeps this vector, which would make room for four.
+        if self.changes.is_empty() {
+            self.changes.reserve_exact(1);
+        }
         // The event's key and value are slices of the record, not of the request's whole message.
         self.changes.push(Change { kind, kv: record::decode_kv(record)?, prev });
         Ok(())

@@ -40,7 +40,7 @@ impl RaftNode {
 impl Core {
     /// Resolves when `member` has been silent for so long that an unanswered probe completes the evidence.
     async fn wait_suspected(&self, member: u64) {
-        let timing = self.config.timing;
+        let timing = self.timing();
         // Paces the probes of a member that only this one cannot reach.
         sleep(timing.heartbeat).await;
         loop {
@@ -55,7 +55,7 @@ impl Core {
     /// Resolves when a call to `leader` is not worth waiting for: another member leads, and `leader` has been silent for an
     /// election time-out. A leader that has handed over still answers, and knows the outcomes of what it had taken.
     pub(crate) async fn wait_superseded(&self, leader: u64) {
-        let timing = self.config.timing;
+        let timing = self.timing();
         let mut status = self.status.subscribe();
         drop(status.wait_for(|status| status.leader.is_some_and(|new| new != leader)).await);
         let silent_at = || self.peers.contacts.last_heard(leader) + timing.election_timeout();

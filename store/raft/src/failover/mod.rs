@@ -5,5 +5,7 @@
 pub(crate) mod candidacy;
 pub(crate) mod election;
 mod gone;
+mod hand_over;
 mod planned_stop;
 mod probe;
+pub(crate) mod timer;

@@ -7,7 +7,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::{
-    constants::{FORWARDED_DRAIN_TIME_MAX, HAND_OVER_TIME_MAX, LATE_ANSWER_TIME_MAX},
+    constants::{ELECTION_TIMEOUT_MAX, FORWARDED_DRAIN_TIME_MAX, HAND_OVER_TIME_MAX, LATE_ANSWER_TIME_MAX},
     core::Core,
     peer, RaftNode,
 };
@@ -19,7 +19,9 @@ impl RaftNode {
     pub async fn prepare_shutdown(&self) {
         let core = self.core();
         core.withdraw_candidacy();
-        if core.status.borrow().is_leader() && timeout(HAND_OVER_TIME_MAX, self.hand_over()).await.is_err() {
+        let election_time = 2 * core.peers.pacer.election_round();
+        let handed_over = timeout(HAND_OVER_TIME_MAX.max(election_time).min(ELECTION_TIMEOUT_MAX), self.hand_over());
+        if core.status.borrow().is_leader() && handed_over.await.is_err() {
             tracing::info!("no other member took the leadership over in time: the others elect a leader");
         }
         // To a leader new batches keep coming.

@@ -70,7 +70,7 @@ impl Core {
             return self.probe(member).await;
         }
         let mut client = self.client_of(witness)?;
-        let answer = timeout(2 * self.config.timing.gone_after(), client.probe(peer::ProbeRequest { member }));
+        let answer = timeout(2 * self.timing().gone_after(), client.probe(peer::ProbeRequest { member }));
         Some(answer.await.ok()?.ok()?.into_inner())
     }
 
@@ -110,10 +110,10 @@ impl Core {
     /// Waits for a probe's time, and until the silence is long enough. Any message of `member` meanwhile counts as an answer.
     async fn wait_out_silence(&self, member: u64) -> Finding {
         for _ in 0..PROBE_STEPS {
-            sleep(self.config.timing.probe_time() / PROBE_STEPS).await;
+            sleep(self.timing().probe_time() / PROBE_STEPS).await;
         }
         let since = self.silent_since(member);
-        sleep_until(since + self.config.timing.gone_after()).await;
+        sleep_until(since + self.timing().gone_after()).await;
         if self.silent_since(member) == since {
             Finding::Silent
         } else {
@@ -125,7 +125,7 @@ impl Core {
     pub(super) fn silent_since(&self, member: u64) -> Instant {
         let heard = self.peers.contacts.last_heard(member);
         if self.status.borrow().is_leader() {
-            heard.max(self.peers.contacts.last_followed())
+            self.peers.contacts.last_followed().map_or(heard, |followed| followed.max(heard))
         } else {
             heard
         }

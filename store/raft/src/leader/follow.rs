@@ -1,14 +1,12 @@
-//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks and the heartbeat
-//! suppression who leads.
+//! The task that turns openraft's metrics into [`RaftStatus`] and tells the lease clocks and the pacer who leads.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use openraft::{async_runtime::WatchReceiver, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use crate::{
     core::Core,
-    leader::lease_clocks::LeaseClocks,
     members::rules,
     types::{StoredMembership, TypeConfig},
     RaftStatus,
@@ -16,21 +14,36 @@ use crate::{
 
 pub(crate) async fn run(core: Arc<Core>) {
     let mut metrics = core.raft.metrics();
-    let mut membership = None;
+    let (mut membership, mut vote) = (None, None);
     loop {
-        core.silence.note(&metrics.borrow_watched());
-        if update(&metrics.borrow_watched(), &core.status, &core.clocks, &mut membership) {
+        let has_new_members = {
+            let metrics = metrics.borrow_watched();
+            if vote.replace(metrics.vote) != Some(metrics.vote) {
+                core.peers.pacer.note_vote(metrics.vote.is_committed());
+            }
+            note_role(&core, &metrics);
+            update(&metrics, &core.status, &mut membership)
+        };
+        if has_new_members {
             core.use_formats();
         }
         if metrics.changed().await.is_err() {
             break;
         }
     }
-    core.clocks.lead(None);
+    core.clocks.lead(None, Duration::ZERO);
     core.status.send_modify(|status| {
         status.leader = None;
         status.failed.get_or_insert_with(|| "the log's task has ended".to_owned());
     });
+}
+
+fn note_role(core: &Core, metrics: &RaftMetrics<TypeConfig>) {
+    let leads = metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
+    let term = leads.then_some(metrics.current_term);
+    core.note_sync();
+    core.peers.pacer.note_role(metrics.id, term, metrics.membership_config.membership().get_joint_config());
+    core.clocks.lead(term, core.confirmed_max());
 }
 
 /// Writes `metrics` into `status`, and returns whether the members changed. `membership` is what `status` shows already.
@@ -38,11 +51,8 @@ pub(crate) async fn run(core: Arc<Core>) {
 fn update(
     metrics: &RaftMetrics<TypeConfig>,
     status: &watch::Sender<RaftStatus>,
-    clocks: &LeaseClocks,
     membership: &mut Option<Arc<StoredMembership>>,
 ) -> bool {
-    let leads = metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
-    clocks.lead(leads.then_some(metrics.current_term));
     let new_membership = !membership.as_ref().is_some_and(|shown| Arc::ptr_eq(shown, &metrics.membership_config));
     status.send_if_modified(|status| {
         let before = summary(status);

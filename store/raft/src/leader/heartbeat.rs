@@ -1,19 +1,23 @@
-//! The leader's heartbeats, and whether their answers can come in time.
-//!
-//! openraft waits for an answer only as long as its own interval, and takes no writes without answers. So its interval is
-//! [`Timing::round_trip_max`](crate::Timing::round_trip_max), and the heartbeats are triggered here.
+//! The leader's heartbeats. This task triggers them, and openraft sends one at a time to each follower.
 
 use std::{sync::Arc, time::Duration};
 
-use futures::future::join_all;
-use tokio::time::sleep;
+use keelstone_env::{bug::TimingBug, hedged};
+use openraft::raft::AppendEntriesRequest;
 
-use crate::{core::Core, RaftNode};
-
-/// A leader that no quorum has answered for so long measures its round trips, and again at this interval.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A member that takes longer is not distant, but out of reach.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+use crate::{
+    constants::ELECTION_ROUND_MAX,
+    core::Core,
+    pace::{micros_in, Delays},
+    peer,
+    transport::{
+        client::Client,
+        convert,
+        network::{unreachable, Appended, Error, Link},
+    },
+    types::TypeConfig,
+    Timing,
+};
 
 pub(crate) async fn run(core: Arc<Core>) {
     let mut status = core.status.subscribe();
@@ -21,49 +25,79 @@ pub(crate) async fn run(core: Arc<Core>) {
     {
         tokio::select! {
             biased;
-            _ = status.wait_for(|status| !status.is_leader()) => {}
             () = beat(&core) => return,
-            () = check_distance(&core) => {}
+            _ = status.wait_for(|status| !status.is_leader()) => {}
         }
-        core.silence.set_too_distant(false);
     }
 }
 
 async fn beat(core: &Core) {
     while core.raft.trigger().heartbeat().await.is_ok() {
+        let sent = core.env.now();
         core.env.next_tick(core.config.timing.heartbeat).await;
+        // If a pause of this process has cost it the leadership, no follower sees the gap end.
+        core.peers.pacer.note_gap(core.env.now() - sent);
     }
 }
 
-async fn check_distance(core: &Core) {
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        let is_too_distant = core.silence.unheard() > CHECK_INTERVAL && quorum_answers_late(core).await;
-        if is_too_distant && !core.silence.is_too_distant() {
-            let limit = core.config.timing.round_trip_max();
-            tracing::warn!(?limit, "the round trip to a quorum is too long for writes: a nearer member must lead");
-        }
-        core.silence.set_too_distant(is_too_distant);
+impl Link {
+    /// Sends a heartbeat, and repeats it at each interval until it is answered. The answer takes a round trip and waits for
+    /// the follower's disk, and the follower must not take that time for its leader's silence.
+    pub(crate) async fn heartbeat(&self, request: AppendEntriesRequest<TypeConfig>) -> Appended {
+        let (term, message) = (request.vote.leader_id().term, convert::append_out(request));
+        let mut is_repeated = false;
+        let attempt = || {
+            let (is_repeated, message) = (std::mem::replace(&mut is_repeated, true), message.clone());
+            async move {
+                if is_repeated && !self.leads_in(term) {
+                    return Some(Err(unreachable("this member no longer leads")));
+                }
+                if self.peers.pacer.is_silent() {
+                    return None;
+                }
+                tokio::select! {
+                    biased;
+                    answer = self.send_heartbeat(message) => Some(answer),
+                    never = self.ask_vote(term), if is_repeated => never,
+                }
+            }
+        };
+        let answer = hedged(|| self.peers.pacer.timing().heartbeat, attempt).await?;
+        convert::append_result_in(answer).map_err(unreachable)
     }
-}
 
-/// A ping is answered from memory, so a slow disk is not taken for a slow link.
-async fn quorum_answers_late(core: &Core) -> bool {
-    let (voters, begun) = (core.status.borrow().voters.clone(), core.env.now());
-    let round_trips = join_all(voters.iter().map(|voter| async move {
-        if *voter != core.config.id {
-            core.ping(*voter, ANSWER_TIME_MAX).await.ok()?;
+    fn leads_in(&self, term: u64) -> bool {
+        let status = self.status.borrow();
+        status.is_leader() && status.term == term
+    }
+
+    async fn send_heartbeat(&self, message: peer::AppendRequest) -> Result<peer::AppendResponse, Error> {
+        let (pacer, sent) = (&self.peers.pacer, self.env.now());
+        let message = peer::AppendRequest { delays: Some(pacer.to_tell(self.target).into()), ..message };
+        let call = |mut client: Client, message| async move { client.heartbeat(message).await };
+        let answer = self.call(self.answer_time_max(), message, call).await?;
+        let round_trip = (self.env.now() - sent).saturating_sub(micros_in(answer.held_us));
+        pacer.note_answer(self.target, Some(Delays { round_trip, ..answer.delays.unwrap_or_default().into() }));
+        self.peers.contacts.note_answer(self.target);
+        Ok(answer)
+    }
+
+    /// A follower whose disk holds a heartbeat up still answers from memory, and so shows that it follows. Never resolves.
+    async fn ask_vote<T>(&self, term: u64) -> T {
+        let call = |mut client: Client, message| async move { client.current_vote(message).await };
+        let answer = self.call(self.answer_time_max(), peer::CurrentVoteRequest {}, call).await;
+        if answer.is_ok_and(|answer| answer.vote.is_some_and(|vote| vote.term == term)) {
+            self.peers.pacer.note_answer(self.target, None);
+            self.peers.contacts.note_answer(self.target);
         }
-        Some(core.env.now() - begun)
-    }));
-    let mut round_trips: Vec<_> = round_trips.await.into_iter().flatten().collect();
-    round_trips.sort_unstable();
-    round_trips.get(voters.len() / 2).is_some_and(|of_quorum| *of_quorum >= core.config.timing.round_trip_max())
-}
+        std::future::pending().await
+    }
 
-impl RaftNode {
-    /// Whether this member leads, but takes no writes because the round trip to a quorum is too long.
-    pub fn is_too_distant(&self) -> bool {
-        self.core().silence.is_too_distant()
+    /// The connection notices a silent member, so this bound is only a last resort.
+    fn answer_time_max(&self) -> Duration {
+        if TimingBug::FixedHeartbeatTime.is_planted() {
+            return Timing::default().election_min;
+        }
+        ELECTION_ROUND_MAX
     }
 }

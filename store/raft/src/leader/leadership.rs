@@ -111,7 +111,7 @@ impl Core {
                 tokio::time::sleep(WITNESS_HEDGE_DELAY).await;
             }
             let mut client = self.peers.client(member, &address).ok()?;
-            let limit = self.config.timing.election_max;
+            let limit = self.timing().election_max;
             let asked = tokio::time::timeout(limit, client.current_vote(peer::CurrentVoteRequest {}));
             let vote = convert::vote_in(asked.await.ok()?.ok()?.into_inner().vote).ok()?;
             Some(Witness { member, vote })

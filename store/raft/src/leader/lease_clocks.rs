@@ -1,9 +1,11 @@
 //! Lease deadlines. Only the leader keeps them, by its monotonic clock.
 //!
-//! A new leader gives every lease its full TTL, counted from the last moment at which the old leader can have
-//! acknowledged a renewal. Only leases that are granted or renewed in its term get a deadline at once; the
-//! others are listed in the background. So a lease never expires earlier than its TTL after the last
-//! acknowledged keep-alive, whichever member acknowledged it.
+//! A leader acknowledges a keep-alive only if a quorum has confirmed it after the keep-alive arrived, so its successor is elected
+//! later, and gives every lease its full TTL. A lease therefore never expires earlier than its TTL after the last acknowledged
+//! keep-alive was sent, whatever the members' time-outs are. For clients that count from the answer, the successor adds the time
+//! for which a confirmation is used.
+//!
+//! Only leases that are granted or renewed in a leader's term get a deadline at once; the others are listed in the background.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,9 +55,6 @@ impl Clocks {
 
 pub(crate) struct LeaseClocks {
     env: Env,
-    /// How long a deposed leader may still acknowledge renewals: a member that has restarted, or was told of
-    /// a leadership transfer, votes for another leader right after confirming the old one.
-    outlived_max: Duration,
     clocks: Mutex<Clocks>,
 }
 
@@ -64,8 +63,8 @@ fn ttl(ttl_s: i64) -> Duration {
 }
 
 impl LeaseClocks {
-    pub(crate) fn new(env: Env, outlived_max: Duration) -> Self {
-        Self { env, outlived_max, clocks: Mutex::default() }
+    pub(crate) fn new(env: Env) -> Self {
+        Self { env, clocks: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Clocks> {
@@ -73,12 +72,15 @@ impl LeaseClocks {
     }
 
     /// Called whenever the role may have changed. Takes no time, however many leases there are.
-    pub(crate) fn lead(&self, term: Option<u64>) {
+    ///
+    /// `outlived_max` is how long a deposed leader may still acknowledge renewals: a member that has restarted, or was told of
+    /// a leadership transfer, votes for another leader right after confirming the old one.
+    pub(crate) fn lead(&self, term: Option<u64>, outlived_max: Duration) {
         let mut clocks = self.lock();
         if clocks.leading.map(|(term, _)| term) == term {
             return;
         }
-        let since = self.env.now() + self.outlived_max;
+        let since = self.env.now() + outlived_max;
         *clocks = Clocks { leading: term.map(|term| (term, since)), unlisted: term.is_some(), ..Clocks::default() };
     }
 
@@ -203,7 +205,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_leader_counts() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
+        let clocks = LeaseClocks::new(Env::os());
         clocks.observe(LeaseEvent::Granted(LEASE));
         pass(100).await;
         assert_eq!(clocks.due(100), None);
@@ -213,8 +215,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_gives_every_lease_its_full_time() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
-        clocks.lead(Some(3));
+        let clocks = LeaseClocks::new(Env::os());
+        clocks.lead(Some(3), Duration::ZERO);
         assert!(clocks.wants_list());
         assert!(!clocks.wants_list());
         pass(4).await;
@@ -225,8 +227,8 @@ mod tests {
         assert_eq!(due(&clocks), Vec::<i64>::new());
         pass(1).await;
         assert_eq!(clocks.due(100), Some((3, vec![1])));
-        clocks.lead(None);
-        clocks.lead(Some(5));
+        clocks.lead(None, Duration::ZERO);
+        clocks.lead(Some(5), Duration::ZERO);
         clocks.list(&[LEASE]);
         assert_eq!(clocks.remaining(LEASE), Some(Duration::from_secs(10)));
     }
@@ -234,8 +236,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_the_leader_before_promised_last_is_kept() {
         let late = Duration::from_millis(200);
-        let clocks = LeaseClocks::new(Env::os(), late);
-        clocks.lead(Some(3));
+        let clocks = LeaseClocks::new(Env::os());
+        clocks.lead(Some(3), late);
         clocks.list(&[LEASE]);
         assert_eq!(clocks.remaining(LEASE), Some(Duration::from_secs(10)), "no lease has more than its time");
         // The leader before renews it now, and its holder counts from the answer.
@@ -250,9 +252,9 @@ mod tests {
     async fn a_new_leader_touches_no_lease() {
         const LEASES: i64 = 100_000;
         let lease = |id| LeaseInfo { id, ttl_s: 10 };
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
+        let clocks = LeaseClocks::new(Env::os());
         pass(1_000).await;
-        clocks.lead(Some(7));
+        clocks.lead(Some(7), Duration::ZERO);
         pass(4).await;
         assert_eq!(clocks.lock().deadlines.len(), 0);
         // Each has its full time from then on, listed or not, and can be renewed.
@@ -272,8 +274,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_renewal_starts_the_time_anew_until_the_expiry_is_proposed() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
-        clocks.lead(Some(1));
+        let clocks = LeaseClocks::new(Env::os());
+        clocks.lead(Some(1), Duration::ZERO);
         clocks.observe(LeaseEvent::Granted(LEASE));
         for _ in 0..5 {
             pass(9).await;
@@ -295,7 +297,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn leases_are_sorted_by_their_ends() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
+        let clocks = LeaseClocks::new(Env::os());
         let lease = |id, ttl_s| LeaseInfo { id, ttl_s };
         let sorted = |mut leases: Vec<LeaseInfo>| {
             clocks.sort(&mut leases);
@@ -303,7 +305,7 @@ mod tests {
         };
         let all = [lease(5, 20), lease(2, 30), lease(1, 20), lease(9, 10)];
         assert_eq!(sorted(all.to_vec()), [1, 2, 5, 9], "a follower does not know");
-        clocks.lead(Some(1));
+        clocks.lead(Some(1), Duration::ZERO);
         all[1..].iter().for_each(|lease| clocks.observe(LeaseEvent::Granted(*lease)));
         assert_eq!(sorted(all.to_vec()), [9, 1, 2, 5]);
         pass(5).await;
@@ -317,8 +319,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_was_revoked_is_forgotten_and_old_terms_are_not_heard() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
-        clocks.lead(Some(1));
+        let clocks = LeaseClocks::new(Env::os());
+        clocks.lead(Some(1), Duration::ZERO);
         clocks.observe(LeaseEvent::Granted(LEASE));
         clocks.observe(LeaseEvent::Revoked { id: 1 });
         pass(100).await;
@@ -326,15 +328,15 @@ mod tests {
         clocks.observe(LeaseEvent::Granted(LEASE));
         pass(10).await;
         assert_eq!(due(&clocks), vec![1]);
-        clocks.lead(Some(2));
+        clocks.lead(Some(2), Duration::ZERO);
         clocks.retry(1, 1, Duration::ZERO);
         assert_eq!(due(&clocks), Vec::<i64>::new());
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_longest_lease_can_be_counted() {
-        let clocks = LeaseClocks::new(Env::os(), Duration::ZERO);
-        clocks.lead(Some(1));
+        let clocks = LeaseClocks::new(Env::os());
+        clocks.lead(Some(1), Duration::ZERO);
         clocks.observe(LeaseEvent::Granted(LeaseInfo { id: 1, ttl_s: i64::MAX }));
         clocks.observe(LeaseEvent::Granted(LeaseInfo { id: 2, ttl_s: -1 }));
         assert_eq!(due(&clocks), vec![2]);

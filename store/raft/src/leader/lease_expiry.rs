@@ -33,6 +33,10 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut pauses = Pauses::new(core.env.now());
     let mut rest = None;
     loop {
+        if core.wait_until_leading().await {
+            // A new leader gives every lease its full time anyway.
+            pauses.awake(core.env.now());
+        }
         let expected = rest.take().unwrap_or_else(|| core.env.aligned(TICK, TICK));
         tokio::time::sleep(expected).await;
         if pauses.holds(core.env.now(), expected) {

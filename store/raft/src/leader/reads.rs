@@ -96,7 +96,7 @@ async fn round(core: &Core, readers: Vec<Reader>) -> Vec<Reader> {
             }
             let request = peer::ReadIndexRequest { member: core.config.id, vote: core.own_vote() };
             // Shorter than the readers' deadlines, so that a leader that died is asked for again.
-            let limit = (core.env.now() + core.config.timing.election_max * 2).min(earliest);
+            let limit = (core.env.now() + core.timing().election_timeout()).min(earliest);
             match core.while_leads(leader, limit, client.read_index(request)).await {
                 Some(Ok(response)) => end(readers, &Ok(response.into_inner().index)),
                 Some(Err(_)) | None => return readers,
@@ -126,7 +126,7 @@ async fn confirm(core: &Core) -> Result<Option<u64>, RaftError> {
 }
 
 async fn confirm_by_heartbeat(core: &Core) -> Result<Option<u64>, RaftError> {
-    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(core.config.timing.election_max);
+    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(core.timing().election_max);
     match core.raft.get_read_linearizer(option).await {
         Ok(linearizer) => Ok(Some(linearizer.read_log_id().index() + 1)),
         Err(openraft::errors::RaftError::APIError(_)) => Ok(None),

@@ -16,12 +16,12 @@ use std::{
 
 use bytes::Bytes;
 use futures::StreamExt;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
     constants::{LOG_BATCHES_IN_FLIGHT_MAX, PROPOSALS_BATCH_BYTES_MAX, PROPOSALS_BATCH_MAX},
     core::Core,
-    log::outcome::Outcome,
+    log::{gather::Gathering, outcome::Outcome},
 };
 
 /// Commands that wait for their place in a batch, and the channel for their outcomes.
@@ -36,6 +36,7 @@ struct State {
     /// away are dropped.
     waiting: VecDeque<Waiting>,
     in_flight: usize,
+    gathering: Gathering,
 }
 
 #[derive(Default)]
@@ -85,8 +86,10 @@ impl Gate {
 pub(crate) async fn write(core: &Arc<Core>, commands: Vec<Bytes>) -> Vec<Outcome> {
     let count = commands.len();
     let (reply, outcomes) = oneshot::channel();
+    let term = core.term();
+    let held_until = core.gate.state().gathering.arrive(term, core.env.now(), core.env.unix_time_ms());
     if core.gate.enter(Waiting { commands, reply }) {
-        core.env.spawn(pass(Arc::clone(core)));
+        core.env.spawn(pass(Arc::clone(core), held_until));
     }
     outcomes.await.unwrap_or_else(|_| (0..count).map(|_| stopped()).collect())
 }
@@ -96,7 +99,10 @@ fn stopped() -> Outcome {
 }
 
 /// Proposes batches until none waits. A batch that is answered late, because the leader changed, holds up no other.
-async fn pass(core: Arc<Core>) {
+async fn pass(core: Arc<Core>, held_until: Option<Instant>) {
+    if let Some(until) = held_until {
+        tokio::time::sleep_until(until).await;
+    }
     loop {
         // Yielding lets the commands that are already arriving join this batch.
         tokio::task::yield_now().await;

@@ -5,7 +5,7 @@ use std::{fmt::Debug, io, ops::Bound, ops::RangeBounds};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{stream, Stream, StreamExt};
 use keelstone_env::{
-    bug::{self, Bug},
+    bug::{self, Bug, TimingBug},
     fault::{self, Point, Sight},
 };
 use keelstone_wal::{LogEntry, Wal};
@@ -16,7 +16,7 @@ use openraft::{
 use prost::Message;
 
 use crate::{
-    constants::APPEND_BYTES_MAX,
+    constants::{APPEND_BYTES_MAX, LOG_PAGE_BYTES_MAX},
     peer,
     transport::convert,
     types::{self, Entry, LogId, TypeConfig, Vote},
@@ -114,7 +114,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.entries(start, end, Some(APPEND_BYTES_MAX)).await
+        let bytes_max = if TimingBug::ImpatientConnection.is_planted() { LOG_PAGE_BYTES_MAX } else { APPEND_BYTES_MAX };
+        self.entries(start, end, Some(bytes_max)).await
     }
 
     /// Reads the entries page by page, because one commit may cover more entries than should be in memory at once.
@@ -128,7 +129,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             if start >= end {
                 return None;
             }
-            match log.entries(start, end, Some(APPEND_BYTES_MAX)).await {
+            match log.entries(start, end, Some(LOG_PAGE_BYTES_MAX)).await {
                 Err(error) => Some((vec![Err(error)], None)),
                 Ok(entries) => {
                     let next = entries.last()?.log_id.index() + 1;

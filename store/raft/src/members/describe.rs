@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use crate::{
-    constants::DESCRIBE_TIME_MAX,
     core::Core,
     peer,
     transport::{convert, peers::Peers},
@@ -50,7 +49,7 @@ pub(crate) async fn describe(peers: &Peers, key: u64, address: &str, confirmed: 
 pub(crate) async fn ask(peers: &Peers, key: u64, address: &str, request: peer::DescribeRequest) -> Option<Description> {
     let mut client = peers.client(key, address).ok()?;
     let call = client.describe(request);
-    let found = tokio::time::timeout(DESCRIBE_TIME_MAX, call).await.ok()?.ok()?.into_inner();
+    let found = tokio::time::timeout(peers.describe_time_max(), call).await.ok()?.ok()?.into_inner();
     let membership = convert::stored_membership_in(found.membership.unwrap_or_default()).ok()?;
     // An older release leaves out the end of its log and the membership there.
     let logged = found.logged_membership.map(convert::stored_membership_in).transpose().ok()?.unwrap_or_default();

@@ -59,7 +59,7 @@ impl Core {
     pub(crate) async fn require_level(&self, level: u32) -> Result<(), RaftError> {
         let mut status = self.status.subscribe();
         let reached = status.wait_for(|status| status.feature_level >= level || status.failed.is_some());
-        let reached = tokio::time::timeout(LEVEL_TIME_MAX, reached).await;
+        let reached = tokio::time::timeout(LEVEL_TIME_MAX.max(2 * self.timing().election_timeout()), reached).await;
         match reached.map(|status| status.is_ok_and(|status| status.failed.is_none())) {
             Ok(true) => Ok(()),
             Ok(false) => Err(RaftError::Stopped),

@@ -180,7 +180,11 @@ impl MemberProgress {
         let membership = &metrics.membership_config;
         let members: BTreeMap<_, _> = membership.nodes().map(|(id, info)| (*id, info.clone())).collect();
         let voters: Vec<u64> = membership.voter_ids().collect();
-        let heard = |id: u64| has_answered(core, metrics, id, silence_max(core));
+        let heard = |id: u64| {
+            // A follower answers a heartbeat after its syncs, and gets the next one only then.
+            let delays = core.peers.pacer.of_follower(id);
+            has_answered(core, metrics, id, silence_max(core) + 4 * (delays.sync + delays.round_trip))
+        };
         let last_index = metrics.last_log_index.unwrap_or(0);
         let matched: BTreeMap<u64, u64> = {
             let all = metrics.replication.iter().flatten().filter(|(id, _)| heard(**id));
@@ -215,8 +219,16 @@ impl MemberProgress {
     /// The voter that could lead in this member's place: the one that has most of the log. From when it is asked until it
     /// has the whole log nobody leads.
     pub(crate) fn heir(&self, but: u64) -> Option<u64> {
-        let able = self.voters.iter().copied().filter(|id| *id != but && self.in_sync.contains(id));
-        able.max_by_key(|id| self.matched.get(id))
+        self.heirs(but).first().map(|(id, _)| *id)
+    }
+
+    /// All voters that could lead, the best first, each with its last entry.
+    pub(crate) fn heirs(&self, but: u64) -> Vec<(u64, u64)> {
+        let is_able = |id: &u64| *id != but && self.voters.contains(id) && self.in_sync.contains(id);
+        let mut heirs: Vec<_> =
+            self.matched.iter().map(|(id, last)| (*id, *last)).filter(|(id, _)| is_able(id)).collect();
+        heirs.sort_unstable_by_key(|&(id, last)| std::cmp::Reverse((last, id)));
+        heirs
     }
 
     /// The last entry of the slowest other member that can go on from the log, which begins with `first`. A member that
@@ -239,11 +251,11 @@ impl MemberProgress {
 }
 
 fn silence_max(core: &Core) -> Duration {
-    core.config.timing.election_timeout() * SILENCE_ELECTIONS_MAX
+    core.timing().election_timeout() * SILENCE_ELECTIONS_MAX
 }
 
 /// Whether member `id` is the leader, or has answered a message that the leader sent less than `age_max` ago.
-fn has_answered(core: &Core, metrics: &RaftMetrics<TypeConfig>, id: u64, age_max: Duration) -> bool {
+pub(crate) fn has_answered(core: &Core, metrics: &RaftMetrics<TypeConfig>, id: u64, age_max: Duration) -> bool {
     let sent = metrics.heartbeat.as_ref().and_then(|sent| sent.get(&id)).and_then(Option::as_ref);
     id == core.config.id || sent.is_some_and(|sent| openraft::Instant::elapsed(&**sent) < age_max)
 }

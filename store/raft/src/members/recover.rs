@@ -8,7 +8,7 @@ use keelstone_wal::{LogEntry, Wal, WalOptions};
 use prost::Message;
 
 use crate::{
-    constants::APPEND_BYTES_MAX,
+    constants::LOG_PAGE_BYTES_MAX,
     members::data_dir::{lock_data_dir, DataOwner},
     peer,
     transport::convert,
@@ -125,7 +125,7 @@ async fn last_membership(wal: &Wal, mvcc: &Mvcc, last_index: u64) -> Result<Stor
     let mut folder = convert::stored_membership_in(stored).map_err(invalid)?;
     let mut next = if applied.log_id.is_empty() { 0 } else { applied.index + 1 };
     while next <= last_index {
-        let entries = wal.read(next, last_index + 1, Some(APPEND_BYTES_MAX)).await?;
+        let entries = wal.read(next, last_index + 1, Some(LOG_PAGE_BYTES_MAX)).await?;
         let Some(last) = entries.last() else { break };
         next = last.index + 1;
         for entry in entries.iter().filter(|entry| entry.kind == peer::EntryKind::Membership as u8) {

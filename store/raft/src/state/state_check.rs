@@ -24,7 +24,7 @@ const WHOLE_CLUSTER: u64 = 0;
 
 pub(crate) async fn run(core: Arc<Core>) {
     loop {
-        tokio::time::sleep(STATE_CHECK_INTERVAL).await;
+        core.env.next_tick(STATE_CHECK_INTERVAL).await;
         if core.status.borrow().is_leader() {
             round(&core).await;
         }

@@ -23,7 +23,7 @@ use tokio::sync::{watch, Notify};
 
 use crate::{
     constants::{
-        APPLY_BATCH_BYTES_MAX, APPLY_BATCH_MAX, APPLY_SHORT_BYTES_MAX, APPLY_SHORT_ENTRIES_MAX,
+        APPLY_BATCH_BYTES_MAX, APPLY_BATCH_MAX, APPLY_SHORT_BYTES_MAX, APPLY_SHORT_ENTRIES_MAX, FLUSH_ENTRIES,
         QUARANTINE_POLL_INTERVAL,
     },
     log::log_store::{decode_log_id, encode_log_id, LogStore},
@@ -42,7 +42,7 @@ pub(crate) struct Progress {
     /// All entries before this index are applied and can be read.
     pub applied: watch::Sender<u64>,
     pub unflushed_bytes: AtomicU64,
-    /// Woken when `unflushed_bytes` reaches the limit.
+    /// Woken when `unflushed_bytes` reaches the limit, and after every [`FLUSH_ENTRIES`].
     pub flush: Notify,
     pub flush_bytes: u64,
     /// The state's hash at the newest applied indexes, for the comparison with the others.
@@ -251,10 +251,10 @@ impl StateMachine {
 
     fn note_applied(&self, last: u64, bytes: usize) {
         self.progress.note_hash(&self.mvcc);
-        self.progress.applied.send_replace(last + 1);
+        let first = self.progress.applied.send_replace(last + 1);
         let bytes = bytes as u64;
         let before = self.progress.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if before + bytes >= self.progress.flush_bytes {
+        if before + bytes >= self.progress.flush_bytes || first / FLUSH_ENTRIES < (last + 1) / FLUSH_ENTRIES {
             self.progress.flush.notify_one();
         }
     }

@@ -91,6 +91,34 @@ impl Drop for Transfer {
     }
 }
 
+/// Lets a member receive and install one snapshot at a time.
+#[derive(Default)]
+pub(crate) struct Receiving {
+    turn: tokio::sync::Mutex<()>,
+    begun: watch::Sender<()>,
+}
+
+impl Receiving {
+    /// Awaits `receive` in its turn, which lasts until the guard is dropped. `None` if another snapshot begins meanwhile: the
+    /// sender of this one has then given up or was replaced, and a dead one's silence would hold the other up for long.
+    pub(crate) async fn unless_superseded<T>(
+        &self,
+        receive: impl Future<Output = T>,
+    ) -> Option<(T, tokio::sync::MutexGuard<'_, ()>)> {
+        self.begun.send_replace(());
+        let mut begun = self.begun.subscribe();
+        let in_turn = async {
+            let turn = self.turn.lock().await;
+            (receive.await, turn)
+        };
+        tokio::select! {
+            biased;
+            _ = begun.changed() => None,
+            received = in_turn => Some(received),
+        }
+    }
+}
+
 /// The last entry that may be purged. `wanted` is, unless the slowest of the followers that catch up through the log has
 /// only come to `slowest`; nobody keeps what is not after `bound`.
 pub(crate) fn purge_end(wanted: u64, slowest: Option<u64>, bound: u64) -> u64 {
@@ -191,6 +219,14 @@ mod tests {
         assert_eq!(transfers.index(2), Some(100));
         tokio::time::advance(SNAPSHOT_SETTLE_TIME).await;
         assert_eq!(transfers.index(2), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_that_stands_still_gives_way_to_the_next() {
+        let receiving = Receiving::default();
+        let stalled = receiving.unless_superseded(std::future::pending::<()>());
+        let (stalled, next) = tokio::join!(biased; stalled, receiving.unless_superseded(async { 2 }));
+        assert!(stalled.is_none() && matches!(next, Some((2, _))));
     }
 
     #[tokio::test(start_paused = true)]

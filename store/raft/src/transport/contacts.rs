@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use keelstone_env::Env;
@@ -19,7 +20,8 @@ pub(crate) struct Contacts {
 
 struct LastHeard {
     members: BTreeMap<u64, Instant>,
-    any_leader: Instant,
+    /// The term of the last leader, and when it was heard.
+    leader: Option<(u64, Instant)>,
     /// Stands in for members that were never heard.
     start: Instant,
 }
@@ -27,7 +29,7 @@ struct LastHeard {
 impl Contacts {
     pub(crate) fn new(env: Env) -> Self {
         let start = env.now();
-        let heard = LastHeard { members: BTreeMap::new(), any_leader: start, start };
+        let heard = LastHeard { members: BTreeMap::new(), leader: None, start };
         Self { env, heard: Arc::new(Mutex::new(heard)), connection_ended: watch::Sender::new(()) }
     }
 
@@ -40,11 +42,11 @@ impl Contacts {
         self.heard().members.insert(member, self.env.now());
     }
 
-    /// Notes that `leader` has sent entries or a heartbeat.
-    pub(crate) fn note_append(&self, leader: u64) {
+    /// Notes that the leader of `term` has sent entries or a heartbeat. Returns the time since it last did.
+    pub(crate) fn note_leader(&self, leader: u64, term: u64) -> Option<Duration> {
         let (mut heard, now) = (self.heard(), self.env.now());
         heard.members.insert(leader, now);
-        heard.any_leader = now;
+        heard.leader.replace((term, now)).filter(|(before, _)| *before == term).map(|(_, at)| now - at)
     }
 
     pub(crate) fn last_heard(&self, member: u64) -> Instant {
@@ -53,7 +55,7 @@ impl Contacts {
     }
 
     /// When this member last followed a leader.
-    pub(crate) fn last_followed(&self) -> Instant {
-        self.heard().any_leader
+    pub(crate) fn last_followed(&self) -> Option<Instant> {
+        self.heard().leader.map(|(_, at)| at)
     }
 }

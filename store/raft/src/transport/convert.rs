@@ -136,6 +136,7 @@ pub(crate) fn append_out(request: AppendEntriesRequest<TypeConfig>) -> peer::App
         previous: request.prev_log_id.as_ref().map(log_id_out),
         entries: request.entries.into_iter().map(entry_out).collect(),
         leader_commit: request.leader_commit.as_ref().map(log_id_out),
+        delays: None,
     }
 }
 
@@ -165,7 +166,7 @@ pub(crate) fn append_result_out(result: &StreamAppendResult<TypeConfig>) -> peer
         Err(StreamAppendError::Conflict(log_id)) => (Outcome::Conflict, Some(log_id_out(log_id)), None),
         Err(StreamAppendError::HigherVote(vote)) => (Outcome::HigherVote, None, Some(vote_out(vote))),
     };
-    peer::AppendResponse { outcome: outcome.into(), log_id, vote }
+    peer::AppendResponse { outcome: outcome.into(), log_id, vote, ..Default::default() }
 }
 
 pub(crate) fn append_result_in(response: peer::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, Invalid> {

@@ -58,7 +58,7 @@ proptest! {
         leader_commit in option::of(log_id()),
         bends in vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
     ) {
-        let request = peer::AppendRequest { vote, previous, entries, leader_commit };
+        let request = peer::AppendRequest { vote, previous, entries, leader_commit, delays: None };
         let mut bytes = request.encode_to_vec();
         let read = convert::append_in(request);
         if let Ok(read) = &read {

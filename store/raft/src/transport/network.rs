@@ -4,7 +4,7 @@ use std::{future::Future, io, sync::Arc, time::Duration};
 
 use futures::{future::BoxFuture, stream::BoxStream, Stream, StreamExt, TryStreamExt};
 use keelstone_env::{
-    bug::{self, Bug},
+    bug::{self, Bug, TimingBug},
     fault::{self, Point},
     Env,
 };
@@ -22,8 +22,7 @@ use tokio::sync::watch;
 use tonic::{Response, Status};
 
 use crate::{
-    constants::{APPENDS_IN_FLIGHT_MAX, REPEATED_LATE, STREAM_ERROR_PAUSE},
-    leader::silence::Silence,
+    constants::{APPENDS_IN_FLIGHT_MAX, ELECTION_ROUND_MAX, REPEATED_LATE, STREAM_ERROR_PAUSE},
     peer,
     state::{
         snapshot::SnapshotHandle,
@@ -36,7 +35,7 @@ use crate::{
         peers::Peers,
     },
     types::{Snapshot, TypeConfig, Vote},
-    MemberInfo, RaftStatus,
+    MemberInfo, RaftStatus, Timing,
 };
 
 pub(crate) type Error = RPCError<TypeConfig>;
@@ -49,7 +48,6 @@ pub(crate) struct Network {
     pub mvcc: Arc<Mvcc>,
     pub peers: Peers,
     pub transfers: Transfers,
-    pub silence: Silence,
     pub status: watch::Receiver<RaftStatus>,
 }
 
@@ -63,7 +61,6 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             mvcc: Arc::clone(&self.mvcc),
             target,
             transfers: self.transfers.clone(),
-            silence: self.silence.clone(),
             peers: self.peers.clone(),
             status: self.status.clone(),
             first_address: member.peer_address.clone(),
@@ -73,20 +70,19 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// openraft's client for one member.
 pub(crate) struct Link {
-    env: Env,
+    pub env: Env,
     id: u64,
     mvcc: Arc<Mvcc>,
-    target: u64,
+    pub target: u64,
     transfers: Transfers,
-    silence: Silence,
-    peers: Peers,
-    status: watch::Receiver<RaftStatus>,
+    pub peers: Peers,
+    pub status: watch::Receiver<RaftStatus>,
     /// Until the status has the member.
     first_address: String,
 }
 
 /// All failures are "unreachable", which makes openraft back off before it retries.
-fn unreachable(error: impl std::fmt::Display) -> Error {
+pub(crate) fn unreachable(error: impl std::fmt::Display) -> Error {
     RPCError::Unreachable(Unreachable::new(&io::Error::other(error.to_string())))
 }
 
@@ -96,23 +92,27 @@ fn refused(status: &Status) -> Error {
 
 impl Link {
     /// openraft keeps a link for a leader's whole term, also when the member gets another address.
-    fn client(&self) -> Result<Client, Error> {
-        let status = self.status.borrow();
-        let address = status.members.get(&self.target).map_or(&self.first_address, |member| &member.peer_address);
-        self.peers.client(self.target, address).map_err(unreachable)
+    fn address(&self) -> String {
+        self.status
+            .borrow()
+            .members
+            .get(&self.target)
+            .map_or(&self.first_address, |member| &member.peer_address)
+            .clone()
     }
 
-    async fn append_once(&self, request: AppendEntriesRequest<TypeConfig>, limit: Duration) -> Appended {
-        let message = convert::append_out(request);
-        let response = self.call(limit, message, |mut client, message| async move { client.append(message).await });
-        let response = response.await?;
-        self.peers.contacts.note_answer(self.target);
-        convert::append_result_in(response).map_err(unreachable)
+    fn client(&self) -> Result<Client, Error> {
+        self.peers.client(self.target, &self.address()).map_err(unreachable)
     }
 
     /// Makes an idempotent call. The simulation now and then duplicates it and delivers the copy late, as a
     /// network may.
-    async fn call<M, T, F>(&self, limit: Duration, message: M, call: impl Fn(Client, M) -> F) -> Result<T, Error>
+    pub(crate) async fn call<M, T, F>(
+        &self,
+        limit: Duration,
+        message: M,
+        call: impl Fn(Client, M) -> F,
+    ) -> Result<T, Error>
     where
         M: Clone,
         F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
@@ -142,7 +142,7 @@ pub(crate) async fn within<T>(
     }
 }
 
-type Appended = Result<StreamAppendResult<TypeConfig>, Error>;
+pub(crate) type Appended = Result<StreamAppendResult<TypeConfig>, Error>;
 
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = SnapshotHandle;
@@ -150,35 +150,33 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, Error> {
-        self.append_once(request, option.hard_ttl()).await.map(Into::into)
+        let call = |mut client: Client, message| async move { client.append(message).await };
+        let answer = self.call(self.peers.pacer.timing().request_max, convert::append_out(request), call).await?;
+        convert::append_result_in(answer).map(Into::into).map_err(unreachable)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Appended>, Error>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            if bug::planted(Bug::CommitWithoutQuorum) {
-                let client = self.client()?;
-                return Ok(input
-                    .then(move |request| append_or_forge(client.clone(), request, option.hard_ttl()))
-                    .boxed());
-            }
             if input.size_hint() == (1, Some(1)) {
                 // A heartbeat, also one that confirms reads: opening a stream for it would cost more than a call.
                 let Some(request) = input.next().await else { return Ok(futures::stream::empty().boxed()) };
-                if self.silence.lasts() {
-                    return Err(unreachable("this leader has lost its quorum and is silent"));
-                }
                 fault::pause(Point::PeerAppend).await;
-                let answer = self.append_once(request, option.hard_ttl()).await?;
+                let answer = self.heartbeat(request).await?;
                 return Ok(futures::stream::iter([Ok(answer)]).boxed());
+            }
+            let limit = self.peers.pacer.timing().election_timeout();
+            if bug::planted(Bug::CommitWithoutQuorum) {
+                let client = self.client()?;
+                return Ok(input.then(move |request| append_or_forge(client.clone(), request, limit)).boxed());
             }
             let opened = async {
                 fault::pause(Point::PeerAppend).await;
@@ -186,7 +184,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 if client.has_framed_connection().await.map_err(|status| refused(&status))? {
                     return Ok(append_all(client, input).boxed());
                 }
-                let answers = within(option.hard_ttl(), client.append_stream(input.map(convert::append_out)));
+                let answers = within(limit, client.append_stream(input.map(convert::append_out)));
                 Ok(answers.await?.boxed())
             };
             match opened.await {
@@ -206,30 +204,16 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
         fault::pause(Point::PeerVote).await;
+        // On a long link, a leader that connects only after its election would be silent for too long.
+        self.env.spawn(self.client()?.connect());
+        // A late vote is as good as any, until the election timer begins the next term.
+        let is_impatient = TimingBug::FixedVoteTime.is_planted() || bug::planted(Bug::VoteWithoutQuorum);
+        let limit = if is_impatient { Timing::default().election_min } else { ELECTION_ROUND_MAX };
         let message = convert::vote_request_out(&request);
-        let answer =
-            self.call(option.hard_ttl(), message, |mut client, message| async move { client.vote(message).await });
-        match answer.await {
-            Ok(response) => convert::vote_response_in(response).map_err(unreachable),
-            Err(_) if bug::planted(Bug::VoteWithoutQuorum) => {
-                Ok(VoteResponse::new(request.vote, request.last_log_id, true))
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn pre_vote(
-        &mut self,
-        request: VoteRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, Error> {
-        let message = convert::vote_request_out(&request);
-        let answer =
-            self.call(option.hard_ttl(), message, |mut client, message| async move { client.pre_vote(message).await });
-        match answer.await {
+        match self.call(limit, message, |mut client, message| async move { client.vote(message).await }).await {
             Ok(response) => convert::vote_response_in(response).map_err(unreachable),
             Err(_) if bug::planted(Bug::VoteWithoutQuorum) => {
                 Ok(VoteResponse::new(request.vote, request.last_log_id, true))
@@ -245,7 +229,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let client = self.client()?;
+        let client = self.peers.snapshot_client(self.target, &self.address()).map_err(unreachable)?;
         if state_check::is_in_doubt(&self.mvcc, self.id) {
             // It leads no longer once another member can.
             return Err(unreachable("this member's own state is in doubt").into());
@@ -263,7 +247,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Error> {
         let message = peer::TransferRequest {
             from_leader: Some(convert::vote_out(request.from_leader())),
@@ -271,7 +255,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             last_log_id: request.last_log_id().map(convert::log_id_out),
         };
         let mut client = self.client()?;
-        let response = within(option.hard_ttl(), client.transfer_leader(message)).await?;
+        let response = within(self.peers.pacer.timing().request_max, client.transfer_leader(message)).await?;
         transfer_response_in(&request, response).map_err(unreachable)
     }
 }

@@ -1,4 +1,4 @@
-//! The connection pool: a framed connection and a gRPC channel to each other member, shared by all callers.
+//! The connection pool: two framed connections and a gRPC channel to each other member, shared by all callers.
 
 use std::{
     collections::BTreeMap,
@@ -11,19 +11,25 @@ use keelstone_env::{following_connector, ChannelOptions, ClientTls, Env, TlsConn
 use tonic::{metadata::MetadataValue, service::Interceptor, Request, Status};
 
 use crate::{
-    constants::MESSAGE_BYTES_MAX,
+    constants::{DESCRIBE_TIME_MAX, MESSAGE_BYTES_MAX},
+    pace::Pacer,
     peer::peer_client::PeerClient,
     transport::{
         client::Client,
-        connection::{never_connected, Destination, FramedConnection},
+        connection::{never_connected, Destination, CONNECT_TIME_MAX},
         contacts::Contacts,
     },
-    RaftConfig,
+    RaftConfig, Timing,
 };
 
 /// The addressee of a call: cluster id and member id. A call that reached the wrong member is refused.
 pub(crate) const CLUSTER_HEADER: &str = "keelstone-cluster";
 pub(crate) const MEMBER_HEADER: &str = "keelstone-member";
+
+/// The time-out of a `Describe` call that has to connect first, over a link that was never measured: three long round trips.
+const FIRST_DESCRIBE_TIME_MAX: Duration = Duration::from_secs(3);
+/// The time-out of a ping on the connection of a snapshot.
+const SNAPSHOT_PING_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The gRPC interceptor that adds the ids of the cluster and of the called member to a call.
 #[derive(Clone)]
@@ -48,23 +54,33 @@ pub(crate) struct Peers {
     tls: Option<Arc<dyn TlsConnector>>,
     /// By member and address: a member that moved gets a new one.
     clients: Arc<Mutex<BTreeMap<u64, (String, Client)>>>,
+    /// The least time for an answer to `Describe`.
+    describe_time_min: Duration,
     pub contacts: Contacts,
+    pub pacer: Pacer,
 }
 
 impl Peers {
     pub(crate) fn new(env: &Env, config: &RaftConfig) -> io::Result<Self> {
-        Self::of(env, config.cluster_id, config.peer_tls.as_ref(), config.peer_tls_files.as_ref())
+        let peers = Self::of(env, config.cluster_id, config.peer_tls.as_ref(), config.peer_tls_files.as_ref())?;
+        Ok(Self { describe_time_min: DESCRIBE_TIME_MAX, pacer: Pacer::new(env.clone(), config.timing), ..peers })
     }
 
     /// The members of `cluster`; `files` is where `tls` comes from, if from files.
     pub(crate) fn of(env: &Env, cluster: u64, tls: Option<&ClientTls>, files: Option<&TlsFiles>) -> io::Result<Self> {
         let tls = tls.map(|tls| following_connector(env, tls, files)).transpose()?;
-        Ok(Self { env: env.clone(), cluster, tls, clients: Arc::default(), contacts: Contacts::new(env.clone()) })
+        let (contacts, pacer) = (Contacts::new(env.clone()), Pacer::new(env.clone(), Timing::default()));
+        let (clients, describe_time_min) = (Arc::default(), FIRST_DESCRIBE_TIME_MAX);
+        Ok(Self { env: env.clone(), cluster, tls, clients, describe_time_min, contacts, pacer })
     }
 
     /// The same settings with connections of their own.
     pub(crate) fn unshared(&self) -> Self {
-        Self { clients: Arc::default(), ..self.clone() }
+        Self { clients: Arc::default(), describe_time_min: FIRST_DESCRIBE_TIME_MAX, ..self.clone() }
+    }
+
+    pub(crate) fn describe_time_max(&self) -> Duration {
+        self.describe_time_min.max(self.pacer.timing().election_timeout())
     }
 
     /// The client for `member` at `address`, which connects at first use and reconnects by itself.
@@ -75,28 +91,33 @@ impl Peers {
                 return Ok(client.clone());
             }
         }
-        let options = ChannelOptions {
-            tls: self.tls.clone(),
-            connect_timeout: Duration::from_millis(500),
-            keep_alive_interval: Duration::from_millis(500),
-            keep_alive_timeout: Duration::from_secs(1),
-            ..ChannelOptions::default()
-        };
+        let client = self.new_client(member, address, ChannelOptions::default())?;
+        clients.insert(member, (address.to_owned(), client.clone()));
+        Ok(client)
+    }
+
+    /// A client of its own for a snapshot. On a thin link, other calls would wait behind the snapshot's bytes.
+    pub(crate) fn snapshot_client(&self, member: u64, address: &str) -> io::Result<Client> {
+        let options = ChannelOptions { keep_alive_timeout: SNAPSHOT_PING_TIME_MAX, ..ChannelOptions::default() };
+        self.new_client(member, address, options)
+    }
+
+    fn new_client(&self, member: u64, address: &str, options: ChannelOptions) -> io::Result<Client> {
+        let options = ChannelOptions { tls: self.tls.clone(), connect_timeout: CONNECT_TIME_MAX, ..options };
         let channel = keelstone_env::channel(&self.env, address, options)?;
         let grpc = PeerClient::with_interceptor(channel, Address { cluster: self.cluster, member })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let connection = FramedConnection::new(Destination {
+        let to = Destination {
             env: self.env.clone(),
             address: address.to_owned(),
             tls: self.tls.clone(),
             cluster: self.cluster,
             member,
             ended: self.contacts.connection_ended.clone(),
-        });
-        let client = Client::new(grpc, connection);
-        clients.insert(member, (address.to_owned(), client.clone()));
-        Ok(client)
+            pacer: self.pacer.clone(),
+        };
+        Ok(Client::new(grpc, to))
     }
 }
 

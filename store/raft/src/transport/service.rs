@@ -21,6 +21,7 @@ use crate::{
     leader::leadership::{LeaderCheck, Witness},
     log::gate,
     members::{membership, start_checks::leave_reused_term, succession},
+    pace::micros_out,
     peer::{
         self,
         answer::Result as Outcome,
@@ -135,15 +136,36 @@ impl PeerHandler {
         })
     }
 
+    /// Notes a sign of life of the leader with `vote`, unless its term is over.
+    pub(crate) fn note_leader(&self, vote: &peer::Vote) {
+        let core = self.node.core();
+        if vote.term < core.term() {
+            return;
+        }
+        if let Some(gap) = core.peers.contacts.note_leader(vote.node, vote.term) {
+            core.peers.pacer.note_gap(gap);
+        }
+    }
+
     async fn append_entries(&self, request: peer::AppendRequest) -> Result<peer::AppendResponse, Status> {
         self.check_part()?;
-        let request = convert::append_in(request)?;
-        self.node.core().peers.contacts.note_append(request.vote.leader_id().voted_for);
-        leave_reused_term(self.node.core(), &request.vote).await;
+        let (core, told) = (self.node.core(), request.delays);
+        let (request, arrived) = (convert::append_in(request)?, core.env.now());
+        self.note_leader(&convert::vote_out(&request.vote));
+        if let Some(delays) = told {
+            core.peers.pacer.note_told(delays.into());
+        }
+        leave_reused_term(core, &request.vote).await;
         let (previous, last) =
             (request.prev_log_id, request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
-        let response = self.node.core().raft.append_entries(request).await.map_err(unavailable)?;
-        Ok(convert::append_result_out(&response.into_stream_result(previous, last)))
+        let response = core.raft.append_entries(request).await.map_err(unavailable)?;
+        let mut response = convert::append_result_out(&response.into_stream_result(previous, last));
+        if told.is_some() {
+            core.note_sync();
+            response.delays = Some(core.peers.pacer.to_answer().into());
+            response.held_us = micros_out(core.env.now() - arrived);
+        }
+        Ok(response)
     }
 
     async fn write(&self, request: peer::ForwardRequest) -> Result<peer::ForwardResponse, Status> {
@@ -170,7 +192,7 @@ impl PeerHandler {
                 LeaderCheck::Unknown => {}
             }
         }
-        let deadline = core.env.now() + core.config.timing.election_max * 2;
+        let deadline = core.env.now() + core.timing().election_timeout();
         let index = self.node.reads().index(true, deadline).await.map_err(refuse)?;
         Ok(peer::ReadIndexResponse { index })
     }
@@ -182,7 +204,7 @@ impl PeerHandler {
     }
 
     async fn keep_lease(&self, request: peer::LeaseRequest) -> Result<peer::LeaseResponse, Status> {
-        let deadline = self.node.core().env.now() + self.node.core().config.timing.election_max * 2;
+        let deadline = self.node.core().env.now() + self.node.core().timing().election_timeout();
         let lease = self.node.lease_here(request.id, request.renew, deadline).await.map_err(refuse)?;
         Ok(match lease {
             None => peer::LeaseResponse::default(),
@@ -242,14 +264,16 @@ async fn next_part(parts: &mut Streaming<peer::SnapshotRequest>) -> Result<Optio
 #[tonic::async_trait]
 impl Peer for PeerHandler {
     async fn vote(&self, request: Request<peer::VoteRequest>) -> Result<Response<peer::VoteResponse>, Status> {
-        let request = self.candidate(request)?;
+        let mut request = self.candidate(request)?;
+        // openraft's lease never expires, and only a transfer passes it.
+        request.leadership_transfer |= !self.node.core().has_leader();
         let response = self.node.core().raft.vote(request).await.map_err(unavailable)?;
         Ok(Response::new(convert::vote_response_out(&response)))
     }
 
     async fn pre_vote(&self, request: Request<peer::VoteRequest>) -> Result<Response<peer::VoteResponse>, Status> {
         let request = self.candidate(request)?;
-        let response = self.node.core().raft.pre_vote(request).await.map_err(unavailable)?;
+        let response = self.node.core().answer_pre_vote(&request).await.map_err(unavailable)?;
         Ok(Response::new(convert::vote_response_out(&response)))
     }
 
@@ -265,8 +289,8 @@ impl Peer for PeerHandler {
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
         // A message that cannot be read ends the stream, as a broken connection does.
         let requests = self.taking_part(request)?.map_while_valid();
-        let contacts = self.node.core().peers.contacts.clone();
-        let requests = requests.inspect(move |request| contacts.note_append(request.vote.leader_id().voted_for));
+        let handler = self.clone();
+        let requests = requests.inspect(move |request| handler.note_leader(&convert::vote_out(&request.vote)));
         let answers = self.node.core().raft.stream_append(requests);
         let answers = answers.map(|answer| match answer {
             Ok(result) => Ok(convert::append_result_out(&result)),
@@ -282,10 +306,10 @@ impl Peer for PeerHandler {
         let mut parts = self.taking_part(request)?;
         let (head, meta) = receive_head(&mut parts).await?;
         let vote = convert::vote_in(head.vote)?;
-        // One at a time: a second one waits, and the first ends when its sender is gone.
-        let _turn = self.node.receiving().lock().await;
-        let spooled = receive(&self.node.core().env, self.node.core().config.incoming_dir(), &mut parts).await?;
-        let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Spooled(spooled) };
+        let spooled = receive(&self.node.core().env, self.node.core().config.incoming_dir(), &mut parts);
+        let received = self.node.receiving().unless_superseded(spooled).await;
+        let (spooled, _turn) = received.ok_or_else(|| Status::aborted("another snapshot has begun"))?;
+        let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Spooled(spooled?) };
         let response = self.node.core().raft.install_full_snapshot(vote, snapshot).await.map_err(unavailable)?;
         Ok(Response::new(peer::SnapshotResponse { vote: Some(convert::vote_out(&response.vote)) }))
     }
@@ -343,7 +367,12 @@ impl Peer for PeerHandler {
             self.node.read_index().await.map_err(unavailable)?;
         }
         let report = if request.with_report { core.report() } else { Vec::new() };
-        Ok(Response::new(peer::DescribeResponse { report: report.into(), ..core.description().map_err(unavailable)? }))
+        let round_trip = if request.with_round_trip { core.quorum_round_trip().await } else { None };
+        Ok(Response::new(peer::DescribeResponse {
+            report: report.into(),
+            quorum_round_trip_us: round_trip.map(micros_out),
+            ..core.description().map_err(unavailable)?
+        }))
     }
 
     async fn change_members(

@@ -32,32 +32,36 @@ fn a_leader_whose_disk_is_slow_hands_over() {
     cluster.converge();
 }
 
-/// A vote counts only once it is on the voter's disk, which then has to be soon enough.
+/// A vote counts only once it is on the voter's disk, and nobody has measured these disks before the election.
 #[test]
 fn members_whose_disks_are_slow_elect_a_leader() {
     let mut cluster = Cluster::start(3, Limits::default());
     let (leader, other) = (cluster.leader(), cluster.follower());
-    cluster.members.iter().for_each(|member| member.faults.slow_disk(Duration::from_millis(165)));
-    cluster.member(leader).crash();
-    let node = cluster.member(other).node();
-    eventually("another leads", || node.status().leader.is_some_and(|now| now != leader));
-    cluster.put_surely(other, "key", "x");
-}
-
-/// docs/guides/etcd.md advises an election time-out of six times the slowest sync.
-#[test]
-fn members_whose_syncs_take_500_ms_elect_a_leader_with_a_time_out_of_3_s() {
-    let sync = Duration::from_millis(500);
-    let timing = Timing::new(6 * sync, Timing::default().heartbeat);
-    let mut cluster = Cluster::start_with(3, |config| config.timing = timing);
-    let (leader, other) = (cluster.leader(), cluster.follower());
     cluster.put_surely(other, "before", "x");
-    cluster.members.iter().for_each(|member| member.faults.slow_disk(sync));
+    cluster.members.iter().for_each(|member| member.faults.slow_disk(Duration::from_millis(500)));
     cluster.member(leader).crash();
     // No write succeeds before the two others have elected a leader.
     cluster.put_surely(other, "after", "y");
-    let mvcc = cluster.member(other).mvcc();
+    let (node, mvcc) = (cluster.member(other).node(), cluster.member(other).mvcc());
     eventually("it has both writes", || ["before", "after"].iter().all(|key| local_get(&mvcc, key).is_some()));
+    eventually("its time-outs follow the disks", || node.pace().election_timeout >= Duration::from_millis(1_500));
+}
+
+#[test]
+fn a_leader_keeps_its_place_when_all_disks_are_slow() {
+    // Long enough that a busy machine causes no election.
+    let timing = Timing::new(Duration::from_secs(2), Timing::default().heartbeat);
+    let mut cluster = Cluster::start_with(3, |config| config.timing = timing);
+    let leader = cluster.leader();
+    let node = cluster.member(leader).node();
+    // A write in progress while the disks become slow would find only some of them slow.
+    eventually("all members have published their levels", || node.status().feature_level > 0);
+    cluster.put_surely(leader, "before", "x");
+    cluster.converge();
+    let term = node.status().term;
+    cluster.members.iter().for_each(|member| member.faults.slow_disk(Duration::from_millis(1_500)));
+    cluster.put_surely(leader, "slow", "y");
+    assert_eq!(node.status().term, term);
 }
 
 #[test]

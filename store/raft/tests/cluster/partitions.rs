@@ -55,13 +55,16 @@ fn a_leader_that_started_as_one_of_three_keeps_no_majority_of_five_from_electing
 }
 
 #[test]
-fn members_that_are_farther_apart_than_a_heartbeat_take_writes() {
+fn members_that_are_farther_apart_than_their_lease_take_writes_and_renew_leases() {
     let cluster = Cluster::start(3, Limits::default());
     let leader = cluster.leader();
-    cluster.up().for_each(|member| member.faults.slow_links(Duration::from_millis(120)));
+    cluster.up().for_each(|member| member.faults.slow_links(Duration::from_millis(400)));
     // The leader's lease from before ends.
     pause(Duration::from_secs(1));
     cluster.put_surely(leader, "key", "value");
+    for member in cluster.up() {
+        eventually("it answers a keep-alive", || cluster.run(member.node().lease_keep_alive(7)).is_ok());
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The peer listener, which serves the other members.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::{pin_mut, StreamExt};
 use http::Request;
@@ -14,6 +14,9 @@ use tonic::{service::Routes, transport::server::Connected};
 use tower::Service;
 
 use crate::{constants::*, listeners::connection, member::Member};
+
+/// A ping may wait behind the state that another member fetches over a thin link.
+const PING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves the other members until this one has stopped; certificates with one of `refused_names` are turned away.
 pub(crate) fn serve(
@@ -70,9 +73,9 @@ fn builder(calls: Calls) -> auto::Builder<Calls> {
         .http2()
         .timer(TokioTimer::new())
         .auto_date_header(false)
-        .initial_stream_window_size(PEER_STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(PEER_CONNECTION_WINDOW_BYTES)
+        // A large fixed window would let a snapshot fill a thin link's queues for a minute.
+        .adaptive_window(true)
         .keep_alive_interval(Some(HTTP2_PING_INTERVAL))
-        .keep_alive_timeout(HTTP2_PING_TIMEOUT);
+        .keep_alive_timeout(PING_TIMEOUT);
     builder
 }

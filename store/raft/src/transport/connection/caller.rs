@@ -21,10 +21,13 @@ use tokio::{
 use tonic::{Code, Status};
 
 use super::{
-    heartbeat::HeartbeatTimer, wire, Wire, CALLER_MISSED_HEARTBEATS_MAX, CALLS_QUEUED_MAX, CONNECT_TIME_MAX,
-    GRPC_FALLBACK_TIME, PREFACE,
+    heartbeat::HeartbeatTimer, wire, Wire, CALLER_SILENCE_MAX, CALLS_QUEUED_MAX, CONNECT_TIME_MAX, GRPC_FALLBACK_TIME,
+    PREFACE,
 };
-use crate::peer::{self, answer::Result as Outcome, call::Method};
+use crate::{
+    pace::Pacer,
+    peer::{self, answer::Result as Outcome, call::Method},
+};
 
 /// The member that a connection is for, and how to reach it.
 #[derive(Clone)]
@@ -37,6 +40,7 @@ pub(crate) struct Destination {
     pub member: u64,
     /// Signalled when a connection to the member ends.
     pub ended: watch::Sender<()>,
+    pub pacer: Pacer,
 }
 
 /// The framed connection to one member, shared by all its callers. It connects at first use, and reconnects
@@ -138,7 +142,7 @@ async fn connect(to: Arc<Destination>) -> State {
     match tokio::time::timeout(CONNECT_TIME_MAX, handshake(&mut wire, &to)).await {
         Ok(Ok(None)) => {
             let (calls, new) = mpsc::channel(CALLS_QUEUED_MAX);
-            to.env.spawn(run(wire, new, to.ended.clone()));
+            to.env.spawn(run(wire, new, Arc::clone(&to)));
             State::Up(calls)
         }
         Ok(Ok(Some(refusal))) => State::Down(Arc::new(io::Error::other(refusal))),
@@ -160,16 +164,18 @@ async fn handshake(wire: &mut Wire<peer::Answer, peer::Call>, to: &Destination) 
     })
 }
 
-async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>, ended: watch::Sender<()>) {
-    let mut caller = Caller { wire, new, waiting: BTreeMap::new(), last_id: 0, heartbeat: HeartbeatTimer::new() };
+async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>, to: Arc<Destination>) {
+    let heartbeat = HeartbeatTimer::new(to.env.clone());
+    let mut caller = Caller { to, wire, new, waiting: BTreeMap::new(), last_id: 0, heartbeat };
     // Callers that wait for an answer learn of the end when their reply channel is dropped.
     if let Err(error) = poll_fn(|cx| caller.poll(cx)).await {
         tracing::debug!(%error, "the connection to a member ended");
-        ended.send_replace(());
+        caller.to.ended.send_replace(());
     }
 }
 
 struct Caller {
+    to: Arc<Destination>,
     wire: Wire<peer::Answer, peer::Call>,
     new: mpsc::Receiver<Calling>,
     /// The callers that wait for an answer, by the call's id.
@@ -202,11 +208,13 @@ impl Caller {
             }
             self.heartbeat.reset();
         }
-        while let Poll::Ready(silent_ticks) = self.heartbeat.poll_tick(cx) {
-            match silent_ticks {
-                0 => {}
-                1..=CALLER_MISSED_HEARTBEATS_MAX => self.send(None, None)?,
-                _ => return Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
+        self.heartbeat.note_buffered(self.wire.read_buffer().len());
+        while let Poll::Ready(silence) = self.heartbeat.poll_tick(cx) {
+            if silence > CALLER_SILENCE_MAX + self.to.pacer.link_timeout(self.to.member) {
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            if !silence.is_zero() {
+                self.send(None, None)?;
             }
         }
         ready!(self.wire.poll_flush_unpin(cx))?;

@@ -1,4 +1,4 @@
-//! The framed connection: one byte stream between two members for the few RPCs that are nearly all of their traffic.
+//! The framed connection: a byte stream between two members for the few RPCs that are nearly all of their traffic.
 //!
 //! HTTP/2 gives each call headers, flow control and a state of its own, which costs more than the members'
 //! small messages do. Here calls go one way and answers the other, in any order, each a length-prefixed
@@ -38,14 +38,14 @@ const CALLS_RUNNING_MAX: usize = 1_024;
 /// The write buffer is flushed when it holds this many bytes.
 const WRITE_BYTES: usize = 64 << 10;
 /// How often either end checks that it has heard from the other. If the caller has not, it sends a heartbeat:
-/// an empty call, which the server answers.
+/// an empty call, which the server answers. While a large call is arriving, the server sends empty answers unasked.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// The unanswered heartbeats in a row after which the caller closes the connection.
-const CALLER_MISSED_HEARTBEATS_MAX: u32 = 3;
-/// The intervals without a call or heartbeat after which the server closes the connection.
-const SERVER_MISSED_HEARTBEATS_MAX: u32 = 10;
-/// The time-out for connecting, and again for the handshake.
-const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
+/// The silence after which the caller closes the connection; the election time-out that the link needs is added.
+const CALLER_SILENCE_MAX: Duration = Duration::from_secs(1);
+/// The silence after which the server closes the connection: longer than any caller's.
+const SERVER_SILENCE_MAX: Duration = Duration::from_secs(15);
+/// The time-out for connecting, and again for the handshake. It can be long, because a lost request is repeated meanwhile.
+pub(crate) const CONNECT_TIME_MAX: Duration = Duration::from_millis(keelstone_env::HANDSHAKE_MS_MAX);
 /// How long the caller falls back to gRPC after a member hung up on the preface.
 const GRPC_FALLBACK_TIME: Duration = Duration::from_secs(10);
 

@@ -7,11 +7,11 @@ use std::{
 };
 
 use futures::{stream::FuturesUnordered, SinkExt, StreamExt};
-use keelstone_env::{BoxedIo, GrpcStream};
-use tokio::io::AsyncReadExt;
+use keelstone_env::{BoxedIo, Env, GrpcStream};
+use tokio::{io::AsyncReadExt, sync::watch};
 use tonic::Status;
 
-use super::{heartbeat::HeartbeatTimer, wire, Wire, CALLS_RUNNING_MAX, PREFACE, SERVER_MISSED_HEARTBEATS_MAX};
+use super::{heartbeat::HeartbeatTimer, wire, Wire, CALLS_RUNNING_MAX, PREFACE, SERVER_SILENCE_MAX};
 use crate::{
     peer::{self, answer::Result as Outcome, call::Method},
     transport::service::PeerHandler,
@@ -30,7 +30,16 @@ impl RaftNode {
         }
         let handler = PeerHandler::new(self.clone());
         let is_for_us = |cluster, member| handler.check_address(Some(cluster), Some(member));
-        if let Err(error) = serve(stream.into_io(), is_for_us, |method| handler.answer(method)).await {
+        // The first bytes of a large append say nothing yet, but its sender has appended before.
+        let leader = watch::Sender::new(None);
+        let answer = |method: Method| {
+            if let Method::Append(request) = &method {
+                leader.send_if_modified(|known| std::mem::replace(known, request.vote) != request.vote);
+            }
+            handler.answer(method)
+        };
+        let arriving = || leader.borrow().iter().for_each(|vote| handler.note_leader(vote));
+        if let Err(error) = serve(&self.core().env, stream.into_io(), is_for_us, answer, arriving).await {
             tracing::debug!(%error, "a connection from a member ended");
         }
         self.core().peers.contacts.connection_ended.send_replace(());
@@ -43,11 +52,14 @@ impl RaftNode {
     }
 }
 
-/// Does the handshake and answers calls, until the other end hangs up or misses too many heartbeats.
+/// Does the handshake and answers calls, until the other end hangs up or is silent. Calls `arriving` when it has
+/// received a part of a call.
 pub(super) async fn serve<F>(
+    env: &Env,
     mut io: BoxedIo,
     is_for_us: impl FnOnce(u64, u64) -> Result<(), Status>,
     answer: impl Fn(Method) -> F,
+    arriving: impl Fn(),
 ) -> io::Result<()>
 where
     F: Future<Output = Result<Outcome, Status>>,
@@ -68,7 +80,8 @@ where
             peer::Answer { id: call.id, result }
         }
     };
-    let mut server = Server { wire, run, running: FuturesUnordered::new(), heartbeat: HeartbeatTimer::new() };
+    let (running, heartbeat) = (FuturesUnordered::new(), HeartbeatTimer::new(env.clone()));
+    let mut server = Server { wire, run, arriving, running, heartbeat, is_receiving: false };
     poll_fn(|cx| server.poll(cx)).await
 }
 
@@ -76,16 +89,20 @@ fn refused(status: Status) -> Outcome {
     Outcome::Refused(peer::Refusal { code: status.code() as i32, text: status.message().to_owned() })
 }
 
-struct Server<R, F> {
+struct Server<R, A, F> {
     wire: Wire<peer::Call, peer::Answer>,
     run: R,
+    arriving: A,
     running: FuturesUnordered<F>,
     heartbeat: HeartbeatTimer,
+    /// A part of a call has arrived since the last tick.
+    is_receiving: bool,
 }
 
-impl<R, F> Server<R, F>
+impl<R, A, F> Server<R, A, F>
 where
     R: Fn(peer::Call) -> F,
+    A: Fn(),
     F: Future<Output = peer::Answer>,
 {
     /// Starts the calls that have arrived, in their order, and writes the answers that are ready. Ready when
@@ -106,9 +123,17 @@ where
             }
             self.heartbeat.reset();
         }
-        while let Poll::Ready(silent_ticks) = self.heartbeat.poll_tick(cx) {
-            if silent_ticks > SERVER_MISSED_HEARTBEATS_MAX {
+        if self.heartbeat.note_buffered(self.wire.read_buffer().len()) {
+            self.is_receiving = true;
+            (self.arriving)();
+        }
+        while let Poll::Ready(silence) = self.heartbeat.poll_tick(cx) {
+            if silence > SERVER_SILENCE_MAX {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            // The caller's heartbeats wait behind its call.
+            if std::mem::take(&mut self.is_receiving) {
+                self.wire.start_send_unpin(peer::Answer::default())?;
             }
         }
         ready!(self.wire.poll_flush_unpin(cx))?;

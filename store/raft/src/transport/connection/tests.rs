@@ -17,8 +17,10 @@ use super::{
     GRPC_FALLBACK_TIME, PREFACE,
 };
 use crate::{
+    pace::Pacer,
     peer::{self, answer::Result as Outcome, call::Method},
     transport::peers::never_sent,
+    Timing,
 };
 
 /// Connections whose other ends the test gets.
@@ -47,6 +49,7 @@ fn connection() -> (FramedConnection, mpsc::UnboundedReceiver<BoxedIo>) {
         cluster: 7,
         member: 1,
         ended: watch::Sender::new(()),
+        pacer: Pacer::new(Env::os(), Timing::default()),
     };
     (FramedConnection::new(to), connections)
 }
@@ -69,7 +72,7 @@ async fn member(mut io: BoxedIo) {
         }
     };
     // The end is the caller's affair.
-    let _ = serve(io, is_for_us, answer).await;
+    let _ = serve(&Env::os(), io, is_for_us, answer, || ()).await;
 }
 
 fn serve_all(mut connections: mpsc::UnboundedReceiver<BoxedIo>) {
@@ -121,12 +124,42 @@ async fn a_message_larger_than_the_pipe_arrives_whole() {
                 applied_end: 1,
             }))
         };
-        serve(io, |_, _| Ok(()), answer).await
+        serve(&Env::os(), io, |_, _| Ok(()), answer, || ()).await
     });
     match connection.call(Method::Forward(sent)).await.unwrap() {
         Ok(Outcome::Forward(response)) => assert_eq!(response.outcomes[0].body, body),
         other => panic!("{other:?}"),
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_on_a_thin_link_may_take_as_long_as_its_bytes_move() {
+    let (connection, mut connections) = connection();
+    let (mut near, mut far) = tokio::io::duplex(1 << 10);
+    let parts = Arc::new(Mutex::new(0));
+    let counted = Arc::clone(&parts);
+    tokio::spawn(async move {
+        far.read_exact(&mut [0; PREFACE.len()]).await.unwrap();
+        let answer = |_| async { Ok(Outcome::Forward(peer::ForwardResponse::default())) };
+        serve(&Env::os(), Box::new(far), |_, _| Ok(()), answer, || *counted.lock().unwrap() += 1).await
+    });
+    // Carries 1 KiB a second to the member, and its answers at once.
+    tokio::spawn(async move {
+        let (mut calls, mut answers) = tokio::io::split(connections.recv().await.unwrap());
+        let (mut from_member, mut to_member) = tokio::io::split(&mut near);
+        let slowly = async {
+            let mut bytes = [0; 1 << 10];
+            while let Ok(count @ 1..) = calls.read(&mut bytes).await {
+                to_member.write_all(&bytes[..count]).await.unwrap();
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        };
+        let _ = tokio::join!(slowly, tokio::io::copy(&mut from_member, &mut answers));
+    });
+    let begun = tokio::time::Instant::now();
+    let sent = peer::ForwardRequest { commands: vec![vec![7; 60 << 10].into()] };
+    assert!(matches!(connection.call(Method::Forward(sent)).await, Ok(Ok(Outcome::Forward(_)))));
+    assert!(begun.elapsed().as_secs() >= 60 && *parts.lock().unwrap() >= 59, "{:?} {parts:?}", begun.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,6 +211,7 @@ async fn a_connection_to_the_wrong_member_is_refused() {
         cluster: 7,
         member: 2,
         ended: watch::Sender::new(()),
+        pacer: Pacer::new(Env::os(), Timing::default()),
     };
     let refused = lease(&FramedConnection::new(to), 1).await.unwrap_err();
     assert!(never_sent(&refused) && refused.message().contains("member ID mismatch"), "{refused}");

@@ -1,0 +1,77 @@
+//! A leader whose disk is full or slow, or that is far from its quorum, hands over to a member that does better.
+//!
+//! An election stops writes for several syncs and round trips. So it needs evidence of the successor, not only of the leader.
+
+use std::time::Duration;
+
+use keelstone_env::bug::TimingBug;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::timeout;
+
+use crate::{
+    constants::{DISTANT_TIME_MAX, FASTER_RATIO, SLOW_WRITE_MAX},
+    core::Core,
+    members::membership::{has_answered, MemberProgress},
+    pace::micros_in,
+    peer,
+};
+
+impl Core {
+    /// Hands leadership over if that helps. Returns whether this leader should wait before it looks again.
+    pub(crate) async fn hand_over_if_outdone(&self) -> bool {
+        let (heir, cause) = if self.has_no_space() {
+            (self.heirs().first().map(|(id, _)| *id), "this member's disk is full")
+        } else if let Some(heir) = self.heir_with_faster_disk() {
+            (Some(heir), "another member's disk is much faster")
+        } else if self.peers.pacer.distant_for() > DISTANT_TIME_MAX {
+            (self.nearer_heir().await, "another member is much nearer to a quorum")
+        } else {
+            return false;
+        };
+        if let Some(heir) = heir {
+            let (sync, round_trip) = (self.syncing_for(), self.peers.pacer.cluster().round_trip);
+            tracing::warn!(to = format!("{heir:x}"), ?sync, ?round_trip, "{cause}: this member hands leadership over");
+            // Whether it worked shows in the next round.
+            let _ = self.raft.trigger().transfer_leader(heir).await;
+        }
+        true
+    }
+
+    fn heirs(&self) -> Vec<(u64, u64)> {
+        MemberProgress::of(self, &self.raft.metrics().borrow_watched()).heirs(self.config.id)
+    }
+
+    /// A member that has synced an entry that this one is still syncing, in a fraction of the time.
+    fn heir_with_faster_disk(&self) -> Option<u64> {
+        let waited = Some(self.syncing_for()).filter(|waited| *waited > SLOW_WRITE_MAX)?;
+        let (heirs, metrics) = (self.heirs(), self.raft.metrics());
+        let is_faster = |(id, matched): &(u64, u64)| {
+            // A follower answers a heartbeat after its syncs, so only a recent answer has the time of the one in question.
+            let is_measured = has_answered(self, &metrics.borrow_watched(), *id, waited / 2);
+            *matched >= self.wal.durable_end()
+                && is_measured
+                && self.peers.pacer.of_follower(*id).sync * FASTER_RATIO < waited
+        };
+        heirs.into_iter().find(|heir| is_faster(heir) || TimingBug::BlindHandOver.is_planted()).map(|(id, _)| id)
+    }
+
+    /// A member that would commit a write in a fraction of this one's time.
+    async fn nearer_heir(&self) -> Option<u64> {
+        let own = self.peers.pacer.cluster();
+        for (id, _) in self.heirs() {
+            let Some(round_trip) = self.quorum_round_trip_of(id).await else { continue };
+            if (round_trip + self.peers.pacer.of_follower(id).sync) * FASTER_RATIO < own.round_trip + own.sync {
+                return Some(id);
+            }
+        }
+        None
+    }
+
+    /// `None` if that member declines leadership, reaches no quorum, or runs an older release.
+    async fn quorum_round_trip_of(&self, id: u64) -> Option<Duration> {
+        let mut client = self.client_of(id)?;
+        let call = client.describe(peer::DescribeRequest { with_round_trip: true, ..Default::default() });
+        let found = timeout(self.timing().election_timeout(), call).await.ok()?.ok()?.into_inner();
+        found.quorum_round_trip_us.filter(|_| !found.declines_leadership).map(micros_in)
+    }
+}
