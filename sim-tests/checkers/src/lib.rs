@@ -49,6 +49,7 @@ pub mod set;
 pub mod state_hash;
 pub mod terms;
 pub mod truthful;
+pub mod undisturbed;
 pub mod untouched;
 pub mod watch;
 pub mod watch_prev_kv;

@@ -7,9 +7,9 @@ use std::{
 };
 
 use keelstone_checkers::{converged, credentials, epochs, growth, restored, truthful};
-use keelstone_env::bug::{Bug, LifecycleBug};
+use keelstone_env::bug::{Bug, LifecycleBug, TimingBug};
 
-use crate::{batch, lifecycle, shrink_plan, Plan, Plant, Scenario, Subject};
+use crate::{batch, hardware, lifecycle, shrink_plan, Plan, Plant, Scenario, Subject};
 
 /// Samples begin at seeds so far apart, so that none of them shares a seed with another.
 const SAMPLE_SEEDS: u64 = 10_000;
@@ -110,6 +110,23 @@ impl Defect for LifecycleBug {
             Self::LastingBackups => &[growth::INVARIANT],
             _ if Self::OF_CREDENTIALS.contains(&self) => &[credentials::INVARIANT],
             _ if Self::OF_STATUS.contains(&self) => &[truthful::INVARIANT],
+            _ => &[],
+        }
+    }
+}
+
+impl Defect for TimingBug {
+    fn subject(self) -> Subject {
+        Subject::Timing(Scenario::Store, self)
+    }
+
+    fn invariants(self) -> &'static [&'static str] {
+        match self {
+            Self::FixedVoteTime => &[hardware::PROGRESS],
+            Self::FixedHeartbeatTime => &[hardware::PROGRESS, hardware::STEADY],
+            Self::ImpatientConnection => &[hardware::CATCH_UP],
+            Self::BlindHandOver => &[hardware::STEADY],
+            Self::LastingTimeouts => &[hardware::RECOVERY],
             _ => &[],
         }
     }
@@ -254,7 +271,7 @@ impl Hunt {
 
 /// Whether the same plan, with the settings and workloads that the bug needs, holds without the bug.
 fn is_silent(mut plan: Plan, silent: &Silent) -> io::Result<bool> {
-    plan.plant = None;
+    (plan.plant, plan.knobs.timing_bug) = (None, None);
     plan.knobs.lifecycle.iter_mut().for_each(|lifecycle| lifecycle.bug = None);
     let known = silent.lock().expect("no panic under this lock").get(&plan.to_string()).copied();
     if let Some(holds) = known {
@@ -277,7 +294,9 @@ mod tests {
 
     #[test]
     fn a_process_that_ends_finds_no_bug() {
-        for counted in Plant::hunted().map(invariants).chain(LifecycleBug::ALL.iter().map(|bug| bug.invariants())) {
+        let newer = LifecycleBug::ALL.iter().map(|bug| bug.invariants());
+        let newer = newer.chain(TimingBug::ALL.iter().map(|bug| bug.invariants()));
+        for counted in Plant::hunted().map(invariants).chain(newer) {
             assert!(!counted.is_empty() && !["a process ended", "liveness"].iter().any(|any| counted.contains(any)));
         }
     }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// Client operations that are carried out in a run at least.
 pub const OPERATIONS_MIN: usize = 500;
+/// The same on slow hardware.
+pub(crate) const OPERATIONS_SLOW_MIN: usize = 100;
 /// Fault kinds that fire in a run at least.
 pub const FAULT_KINDS_MIN: usize = 2;
 /// The load goes on for so long at least.
@@ -14,6 +16,8 @@ pub const SAFETY_TIME_MAX: Duration = Duration::from_secs(180);
 pub const LIVENESS_TIME_MAX: Duration = Duration::from_secs(60);
 /// The simulation ends, as a violation, after this.
 pub const SIMULATED_TIME_MAX: Duration = Duration::from_secs(600);
+/// The same on slow hardware.
+pub(crate) const SIMULATED_TIME_SLOW_MAX: Duration = Duration::from_secs(3_600);
 
 /// Simulated time moves in such steps; messages arrive at their ends.
 pub const TICK: Duration = Duration::from_millis(2);

@@ -13,6 +13,7 @@ mod clock;
 pub mod constants;
 mod effort;
 mod faults;
+mod hardware;
 mod leaders;
 mod lifecycle;
 mod log;

@@ -5,8 +5,10 @@ use std::{ops::RangeInclusive, path::PathBuf, process::ExitCode, time::Duration,
 use clap::{ArgGroup, Parser};
 // glibc's allocator gives memory back to the kernel and takes it again all the time: a seventh of a run.
 use keelstone_allocator as _;
-use keelstone_env::bug::LifecycleBug;
-use keelstone_sim::{run, shrink_plan, write_case, Batch, Defect, Hunt, Options, Plan, Plant, Scenario, Subject};
+use keelstone_env::bug::{LifecycleBug, TimingBug};
+use keelstone_sim::{
+    run, shrink_plan, write_case, Batch, Defect, Finding, Hunt, Options, Plan, Plant, Scenario, Subject,
+};
 
 /// Deep futures of a debug build need more than a thread's usual stack.
 const STACK_BYTES: usize = 256 << 20;
@@ -106,12 +108,15 @@ fn main() -> ExitCode {
         }
     };
     if arguments.bugs {
-        return match subject {
+        let found = match subject {
             Subject::Lifecycle(Some(only)) | Subject::Years(Some(only)) => hunt(&arguments, vec![only]),
             Subject::Scenario(_, Some(only)) => hunt(&arguments, vec![only]),
-            Subject::Scenario(_, None) => hunt(&arguments, Plant::hunted().collect()),
+            Subject::Timing(_, only) => hunt(&arguments, vec![only]),
+            Subject::Scenario(_, None) => hunt(&arguments, Plant::hunted().collect())
+                .and_then(|found| Ok([found, hunt(&arguments, TimingBug::ALL.to_vec())?].concat())),
             _ => hunt(&arguments, LifecycleBug::ALL.to_vec()),
         };
+        return sum_up(found);
     }
     if let Some(seeds) = &arguments.seeds {
         return many(&arguments, subject, seeds.clone());
@@ -167,16 +172,21 @@ fn one(options: &Options, plan: Plan, counts: bool) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn hunt(arguments: &Arguments, bugs: Vec<impl Defect>) -> ExitCode {
+/// Whether each bug was found in every sample.
+fn hunt(arguments: &Arguments, bugs: Vec<impl Defect>) -> std::io::Result<Vec<bool>> {
     let Arguments { samples, seeds_max, shrink_trials, jobs, .. } = *arguments;
-    match (Hunt { only: None, samples, seeds_max, shrink_trials, jobs }).run_for(bugs, |finding| println!("{finding}"))
-    {
+    let hunt = Hunt { only: None, samples, seeds_max, shrink_trials, jobs };
+    Ok(hunt.run_for(bugs, |finding| println!("{finding}"))?.iter().map(Finding::found).collect())
+}
+
+fn sum_up(findings: std::io::Result<Vec<bool>>) -> ExitCode {
+    match findings {
         Err(error) => {
             eprintln!("a process could not be started: {error}");
             ExitCode::from(2)
         }
         Ok(findings) => {
-            let found = findings.iter().filter(|finding| finding.found()).count();
+            let found = findings.iter().filter(|is_found| **is_found).count();
             println!("{found} of {} known bugs were found in every sample", findings.len());
             if found == findings.len() {
                 ExitCode::SUCCESS

@@ -10,7 +10,7 @@ use keelstone_checkers::{commit_quorum, state_hash::StateHashes, terms::Terms, V
 use keelstone_engine::{Engine, MemEngine, MemOptions};
 use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_mvcc::Mvcc;
-use keelstone_raft::{constants::FEATURE_LEVEL, MemberChange, RaftNode, RaftStatus};
+use keelstone_raft::{constants::FEATURE_LEVEL, MemberChange, RaftNode, RaftStatus, Timing};
 use keelstone_store_server::{InitialMember, PeerTls, RunningStore, StateFolder, StoreConfig, StoreError};
 use keelstone_world::simulated_certificate;
 use tokio::sync::{mpsc, watch};
@@ -25,11 +25,16 @@ use crate::{
 /// The folder of a member's database.
 pub const STATE: &str = "/data/state";
 
+/// Election time-outs and heartbeat intervals for members whose flags differ. The first is the default.
+pub const TIMINGS_MS: [(u64, u64); 4] = [(600, 100), (1_000, 50), (2_000, 140), (4_000, 100)];
+
 /// An order that the fault injector may give to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Hand leadership to another voter; `turn` says to which.
     HandOver { turn: usize },
+    /// Hand leadership to the voter with this id.
+    HandOverTo(u64),
     /// Change the membership.
     Change(MemberChange),
     /// Wait so long for the end of each other member: all of them run, so it is a violation if one is reported.
@@ -253,10 +258,13 @@ impl State {
 }
 
 async fn carry_out(raft: &RaftNode, order: Order, shared: &Shared) {
-    let turn = match order {
-        Order::HandOver { turn } => turn,
+    let status = raft.status();
+    let others: Vec<u64> = status.voters.iter().copied().filter(|id| *id != status.id).collect();
+    let to = match order {
+        Order::HandOver { turn } => others.get(turn % others.len().max(1)),
+        Order::HandOverTo(id) => others.iter().find(|other| **other == id),
         Order::ExpectNobodyGone(lasting) => {
-            for (id, member) in raft.status().members {
+            for (id, member) in status.members {
                 let (raft, shared) = (raft.clone(), shared.clone());
                 tokio::spawn(async move {
                     if tokio::time::timeout(lasting, raft.wait_gone(id)).await.is_ok() {
@@ -279,9 +287,7 @@ async fn carry_out(raft: &RaftNode, order: Order, shared: &Shared) {
             return;
         }
     };
-    let status = raft.status();
-    let others: Vec<u64> = status.voters.iter().copied().filter(|id| *id != status.id).collect();
-    let Some(to) = others.get(turn % others.len().max(1)) else { return };
+    let Some(to) = to else { return };
     match raft.transfer_leader(*to).await {
         Ok(()) => shared.saw("leader_moved"),
         Err(error) => shared.hash(&format!("moving the leader: {error}")),
@@ -305,6 +311,16 @@ pub fn peer_url(host: &str) -> String {
     format!("https://{host}:{STORE_PEER_PORT}")
 }
 
+/// The time-outs that a member is configured with. Hosts are told apart by the last character of their names.
+pub fn timing(name: &str, knobs: &Knobs) -> Timing {
+    if knobs.timeouts == 0 {
+        return Timing::default();
+    }
+    let turn = knobs.timeouts as usize + usize::from(name.bytes().last().unwrap_or(0));
+    let (election_ms, heartbeat_ms) = TIMINGS_MS[turn % TIMINGS_MS.len()];
+    Timing::new(Duration::from_millis(election_ms), Duration::from_millis(heartbeat_ms))
+}
+
 /// A member's configuration: peers over TLS with certificates, clients in plaintext.
 pub fn config(name: &str, names: &[String], knobs: &Knobs) -> StoreConfig {
     let initial = names.iter().map(|name| InitialMember { name: name.clone(), peer_url: peer_url(name) }).collect();
@@ -320,6 +336,7 @@ pub fn config(name: &str, names: &[String], knobs: &Knobs) -> StoreConfig {
         },
         client: ClientTls { identity: Some((certificate, String::new())), ..ClientTls::default() },
     });
+    config.timing = timing(name, knobs);
     config.limits = knobs.limits();
     config.watch_window_events_max = knobs.watch_window_events as usize;
     config.watch_batch_events_max = knobs.watch_batch_events as usize;

@@ -35,8 +35,12 @@ impl Report {
     /// # Errors
     /// If the run did too little to say anything.
     pub fn check_effort(&self) -> Result<(), Violation> {
-        if self.known < OPERATIONS_MIN {
-            let story = format!("{} operations were carried out, at least {OPERATIONS_MIN} are wanted", self.known);
+        self.check_effort_of(OPERATIONS_MIN)
+    }
+
+    pub(crate) fn check_effort_of(&self, operations_min: usize) -> Result<(), Violation> {
+        if self.known < operations_min {
+            let story = format!("{} operations were carried out, at least {operations_min} are wanted", self.known);
             return Err(Violation::new("effort", story));
         }
         // Chance decides whether a call meets an armed fault, and chance must not fail a run.

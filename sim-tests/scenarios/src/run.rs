@@ -48,6 +48,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let _points = points.install();
     let _bug = plan.plant.and_then(Plant::bug).map(bug::plant);
     let _lifecycle_bug = knobs.lifecycle.and_then(|lifecycle| lifecycle.bug).map(bug::LifecycleBug::plant);
+    let _timing_bug = knobs.timing_bug.map(bug::TimingBug::plant);
     let leaders = Leaders::default();
     let _tracing = match &trace {
         None => {
@@ -74,8 +75,11 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
         Scenario::Stack | Scenario::Mixed => stack::run(&plan, &shared, &leaders, &mut report),
     };
     // The effort of a life cycle is its steps, which all have to end.
-    let ended =
-        if plan.is_case || knobs.lifecycle.is_some() { ended } else { ended.and_then(|()| report.check_effort()) };
+    let ended = if plan.is_case || knobs.lifecycle.is_some() {
+        ended
+    } else {
+        ended.and_then(|()| report.check_effort_of(plan.operations_min))
+    };
     let (points, sights) = points.counts();
     report.points = points;
     report.seen = shared.seen();

@@ -10,7 +10,9 @@ use turmoil::Sim;
 
 use crate::{
     constants::*,
-    faults::{Fault, Kind, Nemesis, Others},
+    faults::{self, Fault, Hosts, Kind, Nemesis, Others},
+    hardware::Hardware,
+    plan::Plan,
     trace::Trace,
 };
 
@@ -43,6 +45,8 @@ pub enum Wish {
     },
     /// The scenario itself has caused a fault.
     Count(Kind),
+    /// These hosts have this hardware from now on.
+    Hardware(Hardware, Hosts),
 }
 
 /// The state that the scenario's tasks share with the loop that drives the simulation.
@@ -63,6 +67,8 @@ struct State {
     wishes: Vec<Wish>,
     /// Hosts that stay away for good, or may, because their disk is damaged.
     away: BTreeSet<String>,
+    hardware: Hardware,
+    is_replacing: bool,
 }
 
 impl Shared {
@@ -121,6 +127,16 @@ impl Shared {
         self.state().away.contains(host)
     }
 
+    /// The members' hardware at this moment.
+    pub fn hardware(&self) -> Hardware {
+        self.state().hardware
+    }
+
+    /// After the faults: true while a member is still being replaced.
+    pub fn is_replacing(&self) -> bool {
+        self.state().is_replacing
+    }
+
     /// Adds a client's answer to the event hash.
     pub fn hash(&self, text: &str) {
         let state = self.state();
@@ -136,8 +152,9 @@ impl Shared {
 }
 
 /// turmoil as every scenario wants it.
-pub fn build<'a>(seed: u64) -> Sim<'a> {
-    build_with(seed, TICK, SIMULATED_TIME_MAX)
+pub fn build<'a>(plan: &Plan) -> Sim<'a> {
+    let time_max = if plan.knobs.hardware.is_slow() { SIMULATED_TIME_SLOW_MAX } else { SIMULATED_TIME_MAX };
+    build_with(plan.seed, TICK, time_max)
 }
 
 /// The same with steps of another length, and another end.
@@ -179,8 +196,9 @@ pub fn drive(
         supervise(sim, nemesis, shared, now)?;
         grant_wishes(sim, nemesis, shared, now);
         match shared.stage() {
-            Stage::Load if now > SAFETY_TIME_MAX => {
-                return Err(Violation::new("availability", format!("the load has not ended after {now:?}")));
+            Stage::Load if now > shared.hardware().stretch(SAFETY_TIME_MAX) => {
+                let invariant = shared.hardware().invariant("availability");
+                return Err(Violation::new(invariant, format!("the load has not ended after {now:?}")));
             }
             Stage::Load => nemesis.step(sim, now),
             Stage::LoadEnded => {
@@ -194,6 +212,7 @@ pub fn drive(
                 }
                 nemesis.start_due(sim, now);
                 nemesis.operate(sim, now);
+                shared.state().is_replacing = nemesis.is_operating();
             }
         }
         observe(now)?;
@@ -213,6 +232,10 @@ pub fn grant_wishes(sim: &mut Sim<'_>, nemesis: &mut Nemesis, shared: &Shared, n
             Wish::Pause(is_paused) => nemesis.pause(sim, is_paused),
             Wish::Restart { host, after } => nemesis.restart(sim, &host, now + after),
             Wish::Count(kind) => nemesis.count(kind),
+            Wish::Hardware(hardware, hosts) => {
+                faults::set_hardware(nemesis, sim, hardware, &hosts);
+                shared.state().hardware = hardware;
+            }
         }
     }
 }

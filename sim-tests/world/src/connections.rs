@@ -1,22 +1,26 @@
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io,
     pin::Pin,
     sync::{
         atomic::{AtomicBool, Ordering::Relaxed},
         Arc, Mutex, Weak,
     },
-    task::{Context, Poll},
+    task::{ready, Context, Poll},
 };
 
 use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
-/// The open connections of one host, so that they can be reset in mid-stream, and the hosts that refuse new ones.
+use crate::link::{Flow, Link, LinkSpeed};
+
+/// The open connections of one host, so that they can be reset in mid-stream, its links, and the hosts that refuse new
+/// connections.
 #[derive(Clone, Default)]
 pub struct Connections {
     open: Arc<Mutex<Open>>,
+    links: Arc<Mutex<BTreeMap<String, Link>>>,
     refused_by: Arc<Mutex<BTreeSet<String>>>,
 }
 
@@ -37,7 +41,21 @@ impl Connections {
         let mut all = self.open.lock().expect("no panic while locked");
         all.retain(|(_, cut)| cut.strong_count() > 0);
         all.push((peer.to_owned(), Arc::downgrade(&cut)));
-        Connection { inner, cut }
+        Connection { flow: Flow::new(inner), link: self.link(peer), cut }
+    }
+
+    /// The speed of the link from this host to `peer`.
+    pub fn link_speed(&self, peer: &str) -> LinkSpeed {
+        self.link(peer).speed()
+    }
+
+    /// Changes it, also for open connections.
+    pub fn set_link_speed(&self, peer: &str, speed: LinkSpeed) {
+        self.link(peer).set_speed(speed);
+    }
+
+    fn link(&self, peer: &str) -> Link {
+        self.links.lock().expect("no panic while locked").entry(peer.to_owned()).or_default().clone()
     }
 
     /// Every open connection with this host fails at once with "connection reset"; what was received and not
@@ -80,7 +98,8 @@ fn sum(data: &[u8]) -> u64 {
 
 /// turmoil's stream, which can be reset.
 pub(crate) struct Connection {
-    inner: TcpStream,
+    flow: Flow,
+    link: Link,
     cut: Arc<Cut>,
 }
 
@@ -93,19 +112,29 @@ impl Connection {
     }
 }
 
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.flow.socket().abandon(self.cut.reset.load(Relaxed));
+    }
+}
+
 impl AsyncRead for Connection {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.check()?;
         self.cut.reader.register(cx.waker());
-        Pin::new(&mut self.inner).poll_read(cx, buffer)
+        Pin::new(&mut self.flow.socket().stream).poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         self.check()?;
         self.cut.writer.register(cx.waker());
-        let written = Pin::new(&mut self.inner).poll_write(cx, data);
+        let is_limited = self.link.speed().kbit_s > 0 || self.flow.socket().has_unsent();
+        let written = match is_limited {
+            true => self.link.poll_send(cx, &self.flow, data),
+            false => Pin::new(&mut self.flow.socket().stream).poll_write(cx, data),
+        };
         if let Poll::Ready(Ok(bytes)) = written {
             // For the event hash, which does not read turmoil's text of a segment.
             tracing::trace!(bytes, sum = sum(&data[..bytes]), "written");
@@ -113,13 +142,15 @@ impl AsyncWrite for Connection {
         written
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check()?;
-        Pin::new(&mut self.inner).poll_flush(cx)
+        Pin::new(&mut self.flow.socket().stream).poll_flush(cx)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check()?;
-        Pin::new(&mut self.inner).poll_shutdown(cx)
+        let mut socket = self.flow.socket();
+        ready!(socket.poll_sent(cx));
+        Pin::new(&mut socket.stream).poll_shutdown(cx)
     }
 }

@@ -1,7 +1,7 @@
 use std::{
     sync::{
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-        Arc,
+        Arc, Mutex,
     },
     time::Duration,
 };
@@ -10,7 +10,8 @@ use futures::future::BoxFuture;
 use keelstone_env::{Env, Net, Offload, Random, Tls};
 
 use crate::{
-    connections::Connections, net::SimNet, tls::SimTls, x509_tls::X509Tls, Lan, SeededRandom, SimClock, SimDisk,
+    clock::elapsed, connections::Connections, net::SimNet, tls::SimTls, x509_tls::X509Tls, Lan, SeededRandom, SimClock,
+    SimDisk, SyncTime,
 };
 
 /// The longest seeded delay of offloaded work on a healthy host, in microseconds.
@@ -36,6 +37,7 @@ pub struct Host {
 struct Work {
     delay_us_min: AtomicU64,
     delay_us_max: AtomicU64,
+    sync_time: Mutex<SyncTime>,
     frozen: AtomicBool,
     fast_timers_ms: AtomicU64,
     /// What the timers have yet to skip.
@@ -50,6 +52,7 @@ impl Host {
         let work = Work {
             delay_us_min: AtomicU64::new(0),
             delay_us_max: AtomicU64::new(OFFLOAD_DELAY_US_MAX),
+            sync_time: Mutex::default(),
             frozen: AtomicBool::new(false),
             fast_timers_ms: AtomicU64::new(0),
             skipped_s: AtomicU64::new(0),
@@ -72,6 +75,11 @@ impl Host {
     /// From now on offloaded work is delayed by so many microseconds at least.
     pub fn set_offload_delay_us_min(&self, delay_us_min: u64) {
         self.work.delay_us_min.store(delay_us_min, Relaxed);
+    }
+
+    /// From now on offloaded work ends later by this time for each of its syncs. Other work and tasks go on meanwhile.
+    pub fn set_sync_time(&self, sync_time: SyncTime) {
+        *self.work.sync_time.lock().expect("no panic while locked") = sync_time;
     }
 
     /// While frozen, offloaded work does not go on.
@@ -133,7 +141,7 @@ impl Host {
             net,
             Arc::new(self.disk.clone()),
             tls,
-            Arc::new(SimOffload { random: self.random.clone(), work: self.work.clone() }),
+            Arc::new(SimOffload { random: self.random.clone(), work: self.work.clone(), disk: self.disk.clone() }),
         )
     }
 }
@@ -150,19 +158,34 @@ impl Random for Shared {
 struct SimOffload {
     random: Arc<SeededRandom>,
     work: Arc<Work>,
+    disk: SimDisk,
+}
+
+impl Work {
+    async fn wait(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+        while self.frozen.load(Relaxed) {
+            tokio::time::sleep(FROZEN_POLL_INTERVAL).await;
+        }
+    }
 }
 
 impl Offload for SimOffload {
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let drawn_us = self.random.below(self.work.delay_us_max.load(Relaxed));
         let delay = Duration::from_micros(drawn_us.max(self.work.delay_us_min.load(Relaxed)));
-        let state = self.work.clone();
+        let (state, disk, random) = (self.work.clone(), self.disk.clone(), self.random.clone());
         Box::pin(async move {
-            tokio::time::sleep(delay).await;
-            while state.frozen.load(Relaxed) {
-                tokio::time::sleep(FROZEN_POLL_INTERVAL).await;
-            }
+            state.wait(delay).await;
+            let before = disk.device_syncs();
             work();
+            // Blocking work cannot wait in its middle, so its syncs take their time afterwards.
+            let sync_time = *state.sync_time.lock().expect("no panic while locked");
+            if sync_time != SyncTime::default() {
+                for _ in before..disk.device_syncs() {
+                    state.wait(sync_time.draw(elapsed(), &*random)).await;
+                }
+            }
         })
     }
 }

@@ -3,9 +3,10 @@
 //!
 //! The faults that it can inflict on a host (the fault model is written where faults are chosen, in
 //! `sim-tests/scenarios`):
-//! - network: links cut, one-way, held, reordered, slow (turmoil), connections reset ([`Connections`]).
+//! - network: links cut, one-way, held, reordered, slow (turmoil), connections reset ([`Connections`]), a limited rate
+//!   ([`LinkSpeed`]).
 //! - process: crash at any await point; memory is gone, the disk stays.
-//! - disk: lost unsynced data, torn writes, and [`DiskFaults`].
+//! - disk: lost unsynced data, torn writes, [`DiskFaults`], and slow syncs ([`SyncTime`]).
 //! - time: tokio's virtual clock, which may run fast ([`Host::keep_time`]); wall clocks ([`SimClock`]).
 //!
 //! One seed per OS process: task ids and tokio's seeds outlive a simulation in the same process.
@@ -25,8 +26,12 @@ mod host;
 #[cfg(not(madsim))]
 mod lan;
 #[cfg(not(madsim))]
+mod link;
+#[cfg(not(madsim))]
 mod net;
 mod random;
+#[cfg(not(madsim))]
+mod sync_time;
 mod tls;
 #[cfg(not(madsim))]
 mod x509_tls;
@@ -42,5 +47,9 @@ pub use event_hash::EventHash;
 pub use host::{Host, OFFLOAD_DELAY_US_MAX};
 #[cfg(not(madsim))]
 pub use lan::{Lan, Presence};
+#[cfg(not(madsim))]
+pub use link::LinkSpeed;
 pub use random::SeededRandom;
+#[cfg(not(madsim))]
+pub use sync_time::SyncTime;
 pub use tls::{simulated_certificate, SimTls};

@@ -15,11 +15,17 @@ pub struct SimNet(pub Connections);
 #[async_trait]
 impl Net for SimNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
+        let one_way = self.0.link_speed(&host.parse().map_or_else(|_| host.to_owned(), name)).one_way;
         if self.0.is_refused(host) {
-            tokio::time::sleep(REFUSAL_TIME).await;
+            tokio::time::sleep(REFUSAL_TIME + 2 * one_way).await;
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let stream = TcpStream::connect((host.to_owned(), port)).await?;
+        let stream = TcpStream::connect((host.to_owned(), port)).await;
+        // turmoil delays the request, but not its answer.
+        if !one_way.is_zero() {
+            tokio::time::sleep(one_way).await;
+        }
+        let stream = stream?;
         let peer = stream.peer_addr()?.ip();
         Ok(Box::new(self.0.open(&name(peer), stream)))
     }

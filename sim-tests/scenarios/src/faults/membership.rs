@@ -156,6 +156,10 @@ impl Operator {
         true
     }
 
+    pub fn is_busy(&self) -> bool {
+        self.work.is_some()
+    }
+
     /// The faults are over: nothing is waited for any more.
     pub fn hurry(&mut self) {
         if let Some(work) = &mut self.work {

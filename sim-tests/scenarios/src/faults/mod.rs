@@ -27,6 +27,8 @@
 //! - the acts of an operator ([`acts`], in the scenario `operator` alone, which carries them out).
 //! - the steps of a life cycle (in the scenarios `lifecycle` and `years` alone, which carry them out).
 //!
+//! In some seeds the disks and links of all members are slow besides ([`hardware`]).
+//!
 //! When the load has ended and all is healed, a quorum alone is left whole for a while in many seeds, and has to serve
 //! ([`quorum`]).
 //!
@@ -39,6 +41,7 @@
 mod acts;
 mod clock;
 mod disk;
+mod hardware;
 mod kind;
 mod membership;
 mod network;
@@ -53,6 +56,7 @@ use std::{
 
 pub use acts::draw as draw_with_acts;
 pub use disk::is_named as names_disk;
+pub use hardware::{set as set_hardware, start_spell};
 pub use kind::{Act, Clock, Fault, Kind, Network, Process, Step};
 pub use quorum::Others;
 pub use schedule::{draw, lanes, Hosts};
@@ -185,6 +189,11 @@ impl Nemesis {
         let mut operator = std::mem::take(&mut self.operator);
         operator.step(self, sim, now);
         self.operator = operator;
+    }
+
+    /// Whether a member is being replaced.
+    pub fn is_operating(&self) -> bool {
+        self.operator.is_busy()
     }
 
     /// Leaves no more than a quorum of the members whole, until all is healed again.

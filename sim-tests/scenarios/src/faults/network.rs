@@ -22,7 +22,7 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Network, fault: &F
         Network::Hold | Network::Reorder => links.iter().for_each(|(a, b)| sim.hold(a.as_str(), b.as_str())),
         Network::SlowLink => {
             let latency = Duration::from_millis(fault.amount.unsigned_abs().max(1));
-            links.iter().for_each(|(a, b)| sim.set_link_max_message_latency(a.as_str(), b.as_str(), latency));
+            links.iter().for_each(|(a, b)| set_latency_max(nemesis, sim, a, b, latency));
         }
         Network::Reset => {
             links.iter().for_each(|(a, b)| reset(nemesis, a, b));
@@ -43,13 +43,18 @@ pub fn inject(nemesis: &mut Nemesis, sim: &mut Sim<'_>, kind: Network, fault: &F
             match kind {
                 Network::Hold => sim.release(a, b),
                 Network::Reorder => release_shuffled(nemesis, sim, &a, &b),
-                Network::SlowLink => sim.set_link_max_message_latency(a, b, LATENCY_MAX),
+                Network::SlowLink => set_latency_max(nemesis, sim, &a, &b, LATENCY_MAX),
                 Network::Partition | Network::IsolateLeader | Network::OneWay => sim.repair(a, b),
                 Network::Refuse => nemesis.hosts[&a].connections.set_refused(&b, false),
                 Network::Reset => {}
             }
         }
     })
+}
+
+/// On top of the hardware's delay.
+fn set_latency_max(nemesis: &Nemesis, sim: &Sim<'_>, a: &str, b: &str, latency: Duration) {
+    sim.set_link_max_message_latency(a, b, nemesis.hosts[a].connections.link_speed(b).one_way + latency);
 }
 
 fn reset(nemesis: &Nemesis, a: &str, b: &str) {

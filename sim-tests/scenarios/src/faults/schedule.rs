@@ -10,7 +10,7 @@ use super::{
 use crate::constants::*;
 
 /// The hosts that a fault may strike.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hosts {
     pub masters: Vec<String>,
     pub workers: Vec<String>,

@@ -51,7 +51,7 @@ pub fn fault_hosts() -> faults::Hosts {
 
 pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(), Violation> {
     let hosts = simulation::hosts(plan.seed, HOSTS.into_iter().chain([OUTSIDER, CLIENT]).map(str::to_owned));
-    let mut sim = simulation::build(plan.seed);
+    let mut sim = simulation::build(plan);
     let machines = Machines::new(plan, &hosts, shared);
     for host in HOSTS.into_iter().chain([OUTSIDER]) {
         let machines = machines.clone();

@@ -1,8 +1,13 @@
 use std::time::Duration;
 
-use keelstone_env::{bug::LifecycleBug, Random};
+use keelstone_env::{
+    bug::{LifecycleBug, TimingBug},
+    Random,
+};
 use keelstone_raft::Limits;
 use keelstone_world::SeededRandom;
+
+use crate::hardware::Hardware;
 
 const USUAL_NODES: u64 = 3;
 const USUAL_MEMBERS: u64 = 3;
@@ -81,6 +86,20 @@ pub struct Knobs {
     pub masters: u64,
     /// 1: that cluster has a virtual IP.
     pub virtual_ip: u64,
+    /// The hardware of all members during the slow spell of the load, and during the checks after the load.
+    pub hardware: Hardware,
+    /// When that spell begins.
+    pub slow_from_ms: u64,
+    /// How long it lasts; 0: beyond the load.
+    pub slow_for_ms: u64,
+    /// So much is written while a member with slow hardware is away.
+    pub backlog_kib: u64,
+    /// Clients of the store pause for so many times as long. Above 1 a slow store is also idle before it is checked.
+    pub think_factor: u64,
+    /// 0: all members have the default time-outs; else they differ, and this says which member has which.
+    pub timeouts: u64,
+    /// The line `plant` of a case decides it.
+    pub timing_bug: Option<TimingBug>,
     /// Set for the scenarios of the life cycle. The lines `scenario` and `plant` of a case decide it.
     pub lifecycle: Option<Lifecycle>,
 }
@@ -127,7 +146,7 @@ impl Knobs {
             master_loss: one_of(&[0, 0, 1]),
             masters: one_of(&[1, USUAL_MEMBERS]),
             virtual_ip: one_of(&[0, 1]),
-            lifecycle: None,
+            ..Self::usual()
         }
     }
 
@@ -166,6 +185,13 @@ impl Knobs {
             master_loss: 0,
             masters: 1,
             virtual_ip: 0,
+            hardware: Hardware::default(),
+            slow_from_ms: 0,
+            slow_for_ms: 0,
+            backlog_kib: 0,
+            think_factor: 1,
+            timeouts: 0,
+            timing_bug: None,
             lifecycle: None,
         }
     }
@@ -179,7 +205,7 @@ impl Knobs {
         }
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 32] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 41] {
         [
             ("flush_bytes", &mut self.flush_bytes),
             ("flush_ms", &mut self.flush_ms),
@@ -213,6 +239,15 @@ impl Knobs {
             ("master_loss", &mut self.master_loss),
             ("masters", &mut self.masters),
             ("virtual_ip", &mut self.virtual_ip),
+            ("sync_ms", &mut self.hardware.sync_ms),
+            ("stall_ms", &mut self.hardware.stall_ms),
+            ("round_trip_ms", &mut self.hardware.round_trip_ms),
+            ("link_kbit_s", &mut self.hardware.link_kbit_s),
+            ("slow_from_ms", &mut self.slow_from_ms),
+            ("slow_for_ms", &mut self.slow_for_ms),
+            ("backlog_kib", &mut self.backlog_kib),
+            ("think_factor", &mut self.think_factor),
+            ("timeouts", &mut self.timeouts),
         ]
     }
 

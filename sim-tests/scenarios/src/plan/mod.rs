@@ -2,7 +2,8 @@
 //! then run as a regression test.
 //!
 //! A case file is lines of `name value`; `#` begins a comment. `seed` and `scenario` come first and decide
-//! whatever no other line says. If there is a `fault` line, the faults are exactly those:
+//! whatever no other line says, except that the hardware is healthy and the time-outs are the defaults. If there is a
+//! `fault` line, the faults are exactly those:
 //!
 //! ```text
 //! seed 7
@@ -16,6 +17,7 @@
 
 mod knobs;
 mod needs;
+mod timing;
 
 use std::{fmt, io};
 
@@ -65,6 +67,16 @@ impl Plan {
 
     /// Draws the plan of a seed.
     pub fn draw(options: &Options) -> Self {
+        let mut plan = Self::draw_healthy(options);
+        // These defects are looked for on healthy hardware, where a run has more operations.
+        if options.plant.is_none() {
+            timing::draw(&mut plan);
+        }
+        plan
+    }
+
+    /// The same without slow hardware and without time-outs that differ.
+    pub(crate) fn draw_healthy(options: &Options) -> Self {
         let scenario = options.scenario.of(options.seed);
         let mut knobs = Knobs::draw(&SeededRandom::derive(options.seed, "knobs"));
         if let Some(plant) = options.plant {
@@ -131,7 +143,7 @@ impl Plan {
         let seed = value_of("seed")?.parse().map_err(|_| "the seed is not a number".to_owned())?;
         let mut plan = match value_of("scenario")? {
             "mixed" => return Err("a case names one scenario".to_owned()),
-            scenario => Subject::parse(scenario, value_of("plant").ok())?.plan(seed),
+            scenario => Subject::parse(scenario, value_of("plant").ok())?.plan_with(seed, Self::draw_healthy),
         };
         plan.is_case = true;
         if lines().any(|line| line.starts_with("fault ") || line == "faults none") {
@@ -146,7 +158,10 @@ impl Plan {
     /// The scenario and its planted defect.
     pub fn subject(&self) -> Subject {
         match self.knobs.lifecycle {
-            None => Subject::Scenario(self.scenario, self.plant),
+            None => match self.knobs.timing_bug {
+                None => Subject::Scenario(self.scenario, self.plant),
+                Some(bug) => Subject::Timing(self.scenario, bug),
+            },
             Some(Lifecycle { years: false, bug }) => Subject::Lifecycle(bug),
             Some(Lifecycle { years: true, bug }) => Subject::Years(bug),
         }
@@ -215,7 +230,9 @@ mod tests {
                 let plan = Plan { is_case: true, ..Plan::draw(&options) };
                 assert_eq!(Plan::parse(&plan.to_string()).unwrap(), plan);
             }
-            for (scenario, plant) in [("lifecycle", Some("fixed-epoch")), ("years", None)] {
+            for (scenario, plant) in
+                [("lifecycle", Some("fixed-epoch")), ("years", None), ("store", Some("blind-hand-over"))]
+            {
                 let plan = Plan { is_case: true, ..Subject::parse(scenario, plant).unwrap().plan(seed) };
                 assert_eq!(Plan::parse(&plan.to_string()).unwrap(), plan);
             }
@@ -230,6 +247,15 @@ mod tests {
         assert_eq!((case.knobs.kept_entries, case.faults.len()), (1, 0));
         assert!(!drawn.faults.is_empty());
         assert_eq!(case.workloads, drawn.workloads);
+    }
+
+    #[test]
+    fn a_case_is_slow_only_if_it_says_so() {
+        let is_slow = |plan: Plan| plan.knobs.hardware.is_slow();
+        let seed = (1..).find(|seed| is_slow(Plan::draw(&Options::new(*seed, Scenario::Store)))).unwrap();
+        let case = format!("seed {seed}\nscenario store");
+        assert!(!is_slow(Plan::parse(&case).unwrap()));
+        assert!(is_slow(Plan::parse(&format!("{case}\nknob sync_ms 300")).unwrap()));
     }
 
     #[test]

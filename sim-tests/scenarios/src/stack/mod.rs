@@ -14,6 +14,7 @@ mod node_traffic;
 mod rest;
 mod restore;
 mod settle;
+mod slow;
 mod truth;
 mod worker;
 mod workloads;
@@ -47,7 +48,7 @@ use crate::{
 use node_services::NodeServices;
 use worker::Worker;
 use workloads::{configs, odd, sets};
-pub use workloads::{configs::judge, ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS};
+pub use workloads::{configs::judge, ALWAYS as ALWAYS_WORKLOAD, RARE as RARE_WORKLOADS, SLOW as SLOW_WORKLOADS};
 
 const CLIENT: &str = "client";
 const MASTERS: usize = 3;
@@ -104,7 +105,7 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, leaders: &Leaders, report: &mut Re
     let seed = plan.seed;
     let faults::Hosts { masters, workers: worker_hosts, .. } = fault_hosts();
     let hosts = simulation::hosts(seed, masters.iter().chain(&worker_hosts).cloned().chain([CLIENT.to_owned()]));
-    let mut sim = simulation::build(seed);
+    let mut sim = simulation::build(plan);
     let members = Members::default();
     for name in &masters {
         let address = sim.lookup(name.as_str());
@@ -213,6 +214,7 @@ impl Scenario {
     }
 
     async fn load_and_settle(&self) -> Result<(), Violation> {
+        faults::start_spell(&self.plan.knobs, fault_hosts(), &self.shared);
         settle::wait_until_served(self).await?;
         if self.runs(cost::NAME) {
             self.shared.set_stage(Stage::LoadEnded);

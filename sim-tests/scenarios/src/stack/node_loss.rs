@@ -108,7 +108,7 @@ async fn controllers_are_back(scenario: &Scenario) -> bool {
     false
 }
 
-async fn is_not_ready(scenario: &Scenario, node: &str) -> ClientResult<bool> {
+pub async fn is_not_ready(scenario: &Scenario, node: &str) -> ClientResult<bool> {
     let nodes = scenario.user(0).dynamic(&GroupVersionResource::new("", "v1", "nodes"));
     Ok(!condition(&nodes.get(node).await?, "Ready"))
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    machines, master_loss, node_loss, rest, restore,
+    machines, master_loss, node_loss, rest, restore, slow,
     workloads::{self, configs, garbage, namespaces, odd, web},
     Scenario,
 };
@@ -24,13 +24,15 @@ const START_TIME_MAX: Duration = Duration::from_secs(60);
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
 pub async fn wait_until_served(scenario: &Scenario) -> Result<(), Violation> {
-    let end = Instant::now() + START_TIME_MAX;
+    let hardware = scenario.plan.knobs.hardware;
+    let end = Instant::now() + hardware.stretch(START_TIME_MAX);
     let namespaces = scenario.user(0).dynamic(&GroupVersionResource::new("", "v1", "namespaces"));
     loop {
         match namespaces.get("default").await {
             Ok(_) => return Ok(()),
             Err(error) if Instant::now() > end => {
-                return Err(Violation::new("liveness", format!("the API is not served after the start: {error}")));
+                let story = format!("the API is not served after the start: {error}");
+                return Err(Violation::new(hardware.invariant("liveness"), story));
             }
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
@@ -46,7 +48,9 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
         odd::remove(scenario).await?;
     }
     settled(scenario).await?;
-    if scenario.plan.knobs.node_loss > 0 {
+    if scenario.plan.knobs.hardware.is_slow() {
+        slow::check(scenario).await?;
+    } else if scenario.plan.knobs.node_loss > 0 {
         node_loss::check(scenario).await?;
         settled(scenario).await?;
     }
@@ -64,7 +68,9 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
 
 /// Waits until all is as it should be.
 pub async fn settled(scenario: &Scenario) -> Result<(), Violation> {
-    let end = Instant::now() + SETTLE_TIME_MAX;
+    let hardware = scenario.shared.hardware();
+    let bound = hardware.stretch(SETTLE_TIME_MAX);
+    let end = Instant::now() + bound;
     loop {
         let missing = match missing(scenario).await {
             Ok(None) => return Ok(()),
@@ -72,7 +78,8 @@ pub async fn settled(scenario: &Scenario) -> Result<(), Violation> {
             Err(error) => error.to_string(),
         };
         if Instant::now() > end {
-            return Err(Violation::new("liveness", format!("after {SETTLE_TIME_MAX:?} without faults: {missing}")));
+            let story = format!("after {bound:?} without faults: {missing}");
+            return Err(Violation::new(hardware.invariant("liveness"), story));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -1,12 +1,15 @@
 //! Three or five members of the store and clients with several workloads ([`workloads`]). Checked besides what the
 //! workloads check: every read is that of the log (2), equal state (4), commit on quorum (1), one leader a term, that all
 //! members agree once the faults are over, and that a quorum serves whatever becomes of the others ([`quorum`]), also when
-//! the quota was reached ([`space`]), and that one bad link costs no leader ([`one_link`]).
+//! the quota was reached ([`space`]), that one bad link costs no leader ([`one_link`]), that slow hardware stops nothing
+//! ([`slow`]), and that leases do not depend on time-outs ([`cut_off_leader`]).
 
+mod cut_off_leader;
 mod one_link;
 mod quorum;
 mod serve;
 mod settle;
+mod slow;
 mod space;
 mod workloads;
 
@@ -18,12 +21,14 @@ use keelstone_store_client::{EtcdKv, GrpcKv};
 use keelstone_workloads::requests::{delete, put};
 
 use crate::{
+    constants::TICK,
     effort::Effort,
     faults::{self, Nemesis},
+    hardware::Hardware,
     log::Log,
     member::Members,
     plan::{Knobs, Plan},
-    simulation::{self, Shared, Stage},
+    simulation::{self, Shared, Stage, Wish},
     Report,
 };
 pub use one_link::INVARIANT as ONE_LINK;
@@ -51,7 +56,7 @@ pub fn workloads(knobs: &Knobs) -> Vec<&'static str> {
 pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(), Violation> {
     let names = names(&plan.knobs);
     let hosts = simulation::hosts(plan.seed, names.iter().cloned().chain([CLIENT.to_owned()]));
-    let mut sim = simulation::build(plan.seed);
+    let mut sim = simulation::build(plan);
     let members = Members::default();
     for name in &names {
         let (host, plan) = (hosts[name].clone(), Arc::clone(plan));
@@ -113,6 +118,7 @@ impl Scenario {
 
     async fn load_and_settle(&self) -> Result<(), Violation> {
         let shared = &self.clients.shared;
+        faults::start_spell(&self.clients.plan.knobs, fault_hosts(&self.clients.plan.knobs), shared);
         let tasks: Vec<_> = self.workloads.iter().flat_map(|workload| workload.start(&self.clients)).collect();
         let compactor = (self.clients.plan.knobs.compact_ms > 0).then(|| tokio::spawn(self.compact_now_and_then()));
         let ended = |error: tokio::task::JoinError| Violation::new("panic", error.to_string());
@@ -148,6 +154,11 @@ impl Scenario {
                 log.compact(&kv, &clients.shared, percent).await;
             }
         }
+    }
+
+    async fn set_hardware(&self, hardware: Hardware) {
+        self.clients.shared.wish(Wish::Hardware(hardware, fault_hosts(&self.clients.plan.knobs)));
+        tokio::time::sleep(2 * TICK).await;
     }
 
     fn kv(&self, first: u64) -> GrpcKv {

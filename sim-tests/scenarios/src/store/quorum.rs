@@ -37,7 +37,8 @@ pub async fn serves(
     shared.wish(Wish::LeaveQuorum(others));
     tokio::time::sleep(PAUSE).await;
     let kv = scenario.kv(scenario.clients.plan.seed);
-    let end = Instant::now() + SERVED_AFTER_MAX;
+    let bound = shared.hardware().stretch(SERVED_AFTER_MAX);
+    let end = Instant::now() + bound;
     let mut in_a_row = 0;
     while in_a_row < WRITES {
         let written = kv.put(put(KEY, in_a_row.to_string())).await;
@@ -45,8 +46,8 @@ pub async fn serves(
         match written {
             Ok(_) => in_a_row += 1,
             Err(error) if Instant::now() > end => {
-                let story = format!("{SERVED_AFTER_MAX:?} after only a quorum was left, a write ends in: {error}");
-                return Err(Violation::new(invariant, story));
+                let story = format!("{bound:?} after only a quorum was left, a write ends in: {error}");
+                return Err(Violation::new(shared.hardware().invariant(invariant), story));
             }
             Err(_) => {
                 in_a_row = 0;

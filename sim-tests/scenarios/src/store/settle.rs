@@ -9,7 +9,7 @@ use keelstone_store_client::EtcdKv;
 use keelstone_workloads::requests::{put, revision};
 use tokio::time::Instant;
 
-use super::{one_link, quorum, space, workloads, Scenario};
+use super::{cut_off_leader, one_link, quorum, slow, space, workloads, Scenario};
 use crate::{constants::*, faults::Others, simulation::Stage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -21,12 +21,21 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     rest(scenario).await?;
-    if scenario.clients.plan.knobs.cut_after > 0 {
+    let knobs = &scenario.clients.plan.knobs;
+    if knobs.hardware.is_slow() {
+        replaced(scenario).await?;
+        slow::check(scenario).await?;
+    } else if knobs.timeouts > 0 {
+        replaced(scenario).await?;
+        cut_off_leader::check(scenario).await?;
+        rest(scenario).await?;
+    }
+    if knobs.cut_after > 0 && !knobs.hardware.is_slow() {
         one_link::check(scenario).await?;
         rest(scenario).await?;
         quorum::check(scenario, Others::Away).await?;
         rest(scenario).await?;
-        if scenario.clients.plan.knobs.quota_kib > 0 {
+        if knobs.quota_kib > 0 {
             space::check(scenario).await?;
             rest(scenario).await?;
         }
@@ -46,8 +55,25 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     }
 }
 
-async fn rest(scenario: &Scenario) -> Result<(), Violation> {
-    let end = Instant::now() + LIVENESS_TIME_MAX;
+/// The replacement of a member, if one is under way, ends.
+async fn replaced(scenario: &Scenario) -> Result<(), Violation> {
+    let end = Instant::now() + scenario.clients.shared.hardware().stretch(LIVENESS_TIME_MAX);
+    while scenario.clients.shared.is_replacing() {
+        if Instant::now() > end {
+            return Err(late(scenario, "the replacement of a member does not end".to_owned()));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    rest(scenario).await
+}
+
+fn late(scenario: &Scenario, story: String) -> Violation {
+    Violation::new(scenario.clients.shared.hardware().invariant("liveness"), story)
+}
+
+/// Every member serves, and all agree.
+pub async fn rest(scenario: &Scenario) -> Result<(), Violation> {
+    let end = Instant::now() + scenario.clients.shared.hardware().stretch(LIVENESS_TIME_MAX);
     for name in &scenario.clients.names {
         answers(scenario, name, end).await?;
     }
@@ -70,7 +96,7 @@ async fn answers(scenario: &Scenario, name: &str, end: Instant) -> Result<(), Vi
             Ok(answer) => return Err(Violation::new("liveness", format!("{name} reads back {answer:?}"))),
             Err(_) if scenario.clients.shared.is_away(name) => return Ok(()),
             Err(error) if Instant::now() > end => {
-                return Err(Violation::new("liveness", format!("{name} does not answer after the faults: {error}")));
+                return Err(late(scenario, format!("{name} does not answer after the faults: {error}")));
             }
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
@@ -98,7 +124,7 @@ async fn agree(scenario: &Scenario, end: Instant) -> Result<(), Violation> {
         }
         if Instant::now() > end {
             let story = format!("members do not come to agree: states {states:?}, leaders {leaders:?}");
-            return Err(Violation::new("liveness", story));
+            return Err(late(scenario, story));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -39,6 +39,7 @@ struct State {
     pending_names: Vec<NameChange>,
     /// Syncs and renames so far.
     syncs: u64,
+    renames: u64,
     power_gone: bool,
     misdirect_next: bool,
     damage: Vec<Damage>,
@@ -212,6 +213,7 @@ impl SimDisk {
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
             syncs: 0,
+            renames: 0,
             power_gone: false,
             misdirect_next: false,
             damage: Vec::new(),
@@ -224,6 +226,12 @@ impl SimDisk {
     /// How many syncs and renames were asked for.
     pub fn syncs(&self) -> u64 {
         self.state().syncs
+    }
+
+    /// How many syncs were asked for. Unlike renames, they wait for the device.
+    pub fn device_syncs(&self) -> u64 {
+        let state = self.state();
+        state.syncs - state.renames
     }
 
     /// Everything is gone: the disk was replaced.
@@ -396,6 +404,7 @@ impl Disk for SimDisk {
             return Err(ErrorKind::NotFound.into());
         }
         state.access()?;
+        state.renames += 1;
         state.boundary(|state| {
             state.rename(from, to);
             Ok(())

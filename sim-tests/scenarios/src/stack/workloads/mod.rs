@@ -68,6 +68,9 @@ pub const RARE: [&str; 11] = [
     rivals::NAME,
 ];
 
+/// Only these run on slow hardware.
+pub const SLOW: [&str; 4] = ["configs", ALWAYS, jobs::NAME, rivals::NAME];
+
 /// Every workload; the first one says the most and is always drawn.
 pub fn all() -> Vec<Box<dyn Workload>> {
     vec![

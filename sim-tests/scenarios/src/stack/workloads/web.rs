@@ -119,7 +119,7 @@ async fn create(api: &DynamicApi, object: &DynamicObject, effort: &Effort) {
     }
 }
 
-async fn scale(client: &Client, replicas: u64) -> Result<(), ClientError> {
+pub async fn scale(client: &Client, replicas: u64) -> Result<(), ClientError> {
     let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
     let api = api(client, "apps", "deployments");
     api.patch_subresource::<Value>(NAME, "scale", &patch, &PatchOptions::default()).await.map(drop)

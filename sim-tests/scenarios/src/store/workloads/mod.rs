@@ -23,6 +23,7 @@ use keelstone_env::{ChannelOptions, Env, Random};
 use keelstone_etcd_api::pb::{self, auth_client::AuthClient, AuthenticateRequest};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions, KvError, User};
 use keelstone_world::SeededRandom;
+pub use leases::keep_alive;
 pub use looks::Looks;
 use tokio::task::JoinHandle;
 use tonic::{transport::Channel, Request};
@@ -118,15 +119,19 @@ impl Clients {
     pub fn kv_as(&self, user: Option<User>, first: u64) -> GrpcKv {
         let mut endpoints: Vec<String> = self.names.iter().map(|name| format!("{name}:{STORE_CLIENT_PORT}")).collect();
         endpoints.rotate_left(first as usize % self.names.len());
-        let options = GrpcKvOptions { user, ..GrpcKvOptions::new(endpoints) };
-        GrpcKv::new(&self.env, options).expect("valid endpoints")
+        self.connect(user, endpoints)
     }
 
     /// A client of this member alone.
     pub fn kv_of(&self, name: &str) -> GrpcKv {
-        let endpoints = vec![format!("{name}:{STORE_CLIENT_PORT}")];
-        let options = GrpcKvOptions { user: self.user(), ..GrpcKvOptions::new(endpoints) };
-        GrpcKv::new(&self.env, options).expect("a valid endpoint")
+        self.connect(self.user(), vec![format!("{name}:{STORE_CLIENT_PORT}")])
+    }
+
+    /// Clients are as patient as the hardware needs.
+    fn connect(&self, user: Option<User>, endpoints: Vec<String>) -> GrpcKv {
+        let mut options = GrpcKvOptions { user, ..GrpcKvOptions::new(endpoints) };
+        options.request_timeout += self.plan.knobs.hardware.write_time();
+        GrpcKv::new(&self.env, options).expect("valid endpoints")
     }
 
     /// The user that the clients act as, where the store has users.
@@ -160,7 +165,7 @@ impl Clients {
 
     /// Pauses before the next operation.
     pub async fn think(&self, random: &SeededRandom, ms_max: u64) {
-        tokio::time::sleep(Duration::from_millis(random.below(ms_max))).await;
+        tokio::time::sleep(Duration::from_millis(random.below(ms_max) * self.plan.knobs.think_factor)).await;
         if let Some(left) = self.lull_left() {
             tokio::time::sleep(left).await;
         }
