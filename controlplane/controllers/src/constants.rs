@@ -110,6 +110,12 @@ pub(crate) const PROBE_INTERVAL_LARGE_MS: u64 = 5_250;
 pub(crate) const PROBE_BACKOFF_DOUBLINGS_MAX: u32 = 3;
 /// The time-out of a dial. TCP repeats its first packet after a second, so one lost packet fails no dial.
 pub(crate) const PROBE_TIMEOUT_MS: u64 = 1_200;
+/// A dial without an answer opens another connection at this interval, because a lossy link loses several packets in a row.
+pub(crate) const PROBE_REPEAT_MS: u64 = 150;
+/// These further connections of all dials together; beyond it a dial opens none.
+pub(crate) const PROBE_REPEATS_MAX: usize = 512;
+/// The time after its time-out in which the answer to a dial still counts. It outlasts the dial that confirms a silence.
+pub(crate) const PROBE_LATE_MS: u64 = 1_800;
 /// The interval at which dials are begun and silent nodes are judged.
 pub(crate) const PROBE_STEP_MS: u64 = 250;
 /// Dials under way; further nodes wait for their turn.
@@ -118,6 +124,8 @@ pub(crate) const PROBES_MAX: usize = 256;
 pub(crate) const PROBE_WITNESSES_MAX: usize = 16;
 /// The pause after a node's condition could not be written.
 pub(crate) const PROBE_WRITE_RETRY_MS: u64 = 1_000;
+/// On slow hardware, a wait for another's write is at least this multiple of the store's slack. An API server tries a write for 3.
+pub(crate) const OTHERS_WRITE_SLACKS: u32 = 5;
 /// A pod that empties a volume is stopped after this time; the next one goes on with what is left.
 pub const RECYCLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(60 * 60);
 /// The least time between two attempts to empty a volume.

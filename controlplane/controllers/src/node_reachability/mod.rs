@@ -4,6 +4,7 @@
 //! and is now silent, while the others answer, gets the condition [`plan::UNREACHABLE`]. The controllers of endpoints and
 //! of load balancers act on that condition. Readiness, taints and evictions do not.
 
+mod dial;
 pub mod plan;
 mod probes;
 mod reconcile;

@@ -1,7 +1,8 @@
 //! Which nodes are dialled when, and what their answers prove. Pure: the caller dials and tells the time.
 //!
 //! A node is unreachable after three steps, each begun after the one before: a dial of it times out, other nodes answer,
-//! and another dial of it times out. A master that is cut off, or was a moment ago, never sees that order.
+//! and another dial of it times out. A master that is cut off, or was a moment ago, never sees that order. A late
+//! answer to either dial undoes the steps.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -29,6 +30,8 @@ pub struct Observed {
 pub struct Dial {
     pub node: String,
     pub address: SocketAddr,
+    /// Whether silence would count against the node.
+    pub is_decisive: bool,
     begun: Instant,
 }
 
@@ -161,6 +164,17 @@ impl Probes {
         };
     }
 
+    /// The outcome of a dial that [`Probes::dialled`] was told had timed out.
+    pub fn answered_late(&mut self, dial: &Dial, outcome: Outcome) {
+        let Some(probe) = self.nodes.get_mut(&dial.node) else { return };
+        match (probe.state, outcome) {
+            _ if probe.observed.address != Some(dial.address) => {}
+            (State::Answers { .. }, _) | (State::Unreachable, Outcome::Refused) => {}
+            (_, Outcome::Accepted | Outcome::Refused) => probe.state = State::Answers { at: dial.begun },
+            (_, Outcome::Unanswered | Outcome::Failed) => {}
+        }
+    }
+
     /// Judges the silent nodes and returns the dials to begin now. `counted_from` moves the begin of a silence past an
     /// outage of the API, in which no heartbeat could have shown that a node lives.
     pub fn step(&mut self, now: Instant, counted_from: impl Fn(Instant) -> Instant) -> Vec<Dial> {
@@ -190,7 +204,8 @@ impl Probes {
         due.sort_by_key(|(since, ..)| *since);
         let begin = |(_, node, address, probe): (_, &String, _, &mut Probe)| {
             probe.is_dialling = true;
-            Dial { node: node.clone(), address, begun: now }
+            let is_decisive = matches!(probe.state, State::Answers { .. } | State::Silent { .. });
+            Dial { node: node.clone(), address, is_decisive, begun: now }
         };
         due.into_iter().take(room).map(begin).collect()
     }

@@ -1,21 +1,24 @@
-use std::{collections::BTreeSet, io::ErrorKind, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{stream::FuturesUnordered, StreamExt};
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Node};
 use keelstone_client::{
     CancellationToken, Client, EventRecorder, EventType, Object, ObjectRef, Store, StoreEvent, Subscription,
 };
-use keelstone_env::Env;
 use keelstone_runtime::SharedInformers;
-use tokio::time::{interval, sleep, timeout, MissedTickBehavior};
+use tokio::{
+    sync::Semaphore,
+    time::{interval, sleep, MissedTickBehavior},
+};
 
 use super::{
+    dial::{self, Attempts},
     plan::{self, UNREACHABLE},
     probes::{Dial, Observed, Outcome, Probes},
 };
 use crate::{
     common::clock,
-    constants::{PROBE_INTERVAL_MS, PROBE_STEP_MS, PROBE_TIMEOUT_MS, PROBE_WRITE_RETRY_MS, REQUESTS_PER_KEY_MAX},
+    constants::{PROBE_INTERVAL_MS, PROBE_REPEATS_MAX, PROBE_STEP_MS, PROBE_WRITE_RETRY_MS, REQUESTS_PER_KEY_MAX},
     node_lifecycle::{plan::condition, NodeLifecycleConfig, LEASES},
 };
 
@@ -51,6 +54,9 @@ impl NodeReachability {
         let (mut nodes, mut leases) = (self.nodes.subscribe(), self.leases.subscribe());
         let mut probes = Probes::new(self.interval);
         let (mut dials, mut writes) = (FuturesUnordered::new(), FuturesUnordered::new());
+        // Bounded, because each of these follows a dial that has had its place for the whole time-out.
+        let mut late = FuturesUnordered::new();
+        let repeats = Arc::new(Semaphore::new(PROBE_REPEATS_MAX));
         let mut writing = BTreeSet::<String>::new();
         let mut steps = interval(Duration::from_millis(PROBE_STEP_MS));
         steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -59,16 +65,20 @@ impl NodeReachability {
                 biased;
                 Some(ended) = dials.next() => {
                     // A dial's task fails only when the process ends.
-                    let Ok((dial, outcome)): Result<(Dial, _), _> = ended else { return };
+                    let Ok((dial, (outcome, open))): Result<(Dial, (Outcome, Option<Attempts>)), _> = ended else { return };
                     probes.dialled(&dial, outcome, env.now());
+                    if let Some(open) = open {
+                        late.push(async move { (dial, open.late_outcome().await) });
+                    }
                 }
+                Some((dial, outcome)) = late.next() => probes.answered_late(&dial, outcome),
                 Some(node) = writes.next() => drop(writing.remove(&node)),
                 _ = steps.tick() => {
                     self.follow(&mut nodes, |node| Some(node.name()), &mut probes);
                     self.follow(&mut leases, |lease| (lease.namespace() == LEASES).then(|| lease.name()), &mut probes);
                     for dial in probes.step(env.now(), |since| clock::counted_from(&self.client, since)) {
                         // In a task of its own, so that busy controllers do not use up its time.
-                        let outcome = connect(env.clone(), dial.address);
+                        let outcome = dial::dial(env.clone(), dial.address, dial.is_decisive.then(|| repeats.clone()));
                         dials.push(env.spawn(async move { (dial, outcome.await) }));
                     }
                     for (node, unreachable) in probes.outdated() {
@@ -138,20 +148,5 @@ impl NodeReachability {
         // As in Kubernetes, events about nodes carry the name in place of the uid.
         let about = ObjectRef { uid: node.name().to_owned(), namespace: String::new(), ..ObjectRef::of(node) };
         self.events.event(&about, kind, reason, format!("Node {} {what}", node.name()));
-    }
-}
-
-/// Opens a TCP connection and closes it. The machine's kernel answers, however busy the agent is.
-async fn connect(env: Env, address: SocketAddr) -> Outcome {
-    let (host, limit) = (address.ip().to_string(), Duration::from_millis(PROBE_TIMEOUT_MS));
-    match timeout(limit, env.net().connect(&host, address.port())).await {
-        Ok(Ok(_)) => Outcome::Accepted,
-        Ok(Err(error)) => match error.kind() {
-            ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset => Outcome::Refused,
-            // Nobody answered the search for the machine's hardware address.
-            ErrorKind::HostUnreachable => Outcome::Unanswered,
-            _ => Outcome::Failed,
-        },
-        Err(_) => Outcome::Unanswered,
     }
 }

@@ -2,8 +2,12 @@
 
 use std::{
     collections::BTreeMap,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io,
-    sync::{Arc, Mutex},
+    sync::{
+        atomic::{AtomicU64, Ordering::Relaxed},
+        Arc, Mutex,
+    },
     time::Duration,
 };
 
@@ -32,11 +36,23 @@ enum Port {
     Accepts,
     Refuses,
     Silent,
+    /// Accepts after `round_trip_ms`, and loses this share of the packets in each direction.
+    Bad {
+        round_trip_ms: u64,
+        loss_percent: u64,
+    },
 }
 
 /// The agents' ports as the controllers' master finds them, by address.
 #[derive(Default)]
-struct Ports(Mutex<BTreeMap<String, Port>>);
+struct Ports(Mutex<BTreeMap<String, Port>>, AtomicU64);
+
+impl Ports {
+    /// The same series of losses in each run.
+    fn loses(&self, percent: u64) -> bool {
+        BuildHasherDefault::<DefaultHasher>::default().hash_one(self.1.fetch_add(1, Relaxed)) % 100 < percent
+    }
+}
 
 #[async_trait]
 impl Net for Ports {
@@ -46,6 +62,16 @@ impl Net for Ports {
             Port::Accepts => Ok(Box::new(tokio::io::empty())),
             Port::Refuses => Err(io::ErrorKind::ConnectionRefused.into()),
             Port::Silent => std::future::pending().await,
+            Port::Bad { round_trip_ms, loss_percent } => {
+                // As TCP repeats its first packet.
+                let mut pause = Duration::from_secs(1);
+                while self.loses(loss_percent) || self.loses(loss_percent) {
+                    sleep(pause).await;
+                    pause *= 2;
+                }
+                sleep(Duration::from_millis(round_trip_ms)).await;
+                Ok(Box::new(tokio::io::empty()))
+            }
         }
     }
 
@@ -209,6 +235,20 @@ async fn a_worker_behind_a_firewall_keeps_its_traffic_while_its_agent_restarts()
     cluster.start_controllers().await;
     cluster.world.kill_node("w1");
     cluster.stays_whole().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_on_a_bad_link_keeps_its_traffic_until_it_dies() {
+    for (round_trip_ms, loss_percent) in [(1_400, 0), (2_200, 0), (0, 30), (600, 30)] {
+        let cluster = Cluster::start().await;
+        // No heartbeat makes up for a dial.
+        cluster.world.kill_node("w1");
+        cluster.set("w1", Port::Bad { round_trip_ms, loss_percent });
+        cluster.stays_whole().await;
+        cluster.set("w1", Port::Silent);
+        sleep(WITHIN + Duration::from_millis(round_trip_ms)).await;
+        assert_eq!(cluster.serving("all").await, ["w2", "w3"], "{round_trip_ms} ms, {loss_percent} %");
+    }
 }
 
 #[tokio::test(start_paused = true)]
