@@ -45,6 +45,11 @@ pub trait WriteGuard: Send + Sync + 'static {
         None
     }
 
+    /// See [`crate::FailureDetector::slack`]. Others' writes take as long, so a wait for them must grow with it.
+    fn slack(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// The term whose fencing token the writes carry, if they are fenced.
     fn fenced_term(&self) -> Option<&Leadership> {
         None

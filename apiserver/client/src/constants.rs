@@ -15,6 +15,8 @@ pub const REQUEST_MS_MAX: u64 = 30_000;
 pub const WATCH_IDLE_MS_MAX: u64 = 95_000;
 /// Dialling and the TLS handshake together.
 pub const CONNECT_MS_MAX: u64 = 1_500;
+/// Once a distant master has accepted the TCP connection, the handshake and a probe have at least this multiple of that time.
+pub(crate) const CONNECT_ROUND_TRIPS: u32 = 8;
 /// Without HTTP/2 pings a read that is unanswered for this long is tried on the next master.
 pub const READ_ATTEMPT_MS_MAX: u64 = 12_000;
 /// The interval between HTTP/2 pings ...

@@ -95,12 +95,18 @@ pub const IDENTITY_INTERVAL: Duration = Duration::from_secs(2);
 pub const OLD_PROXIES_WAIT: Duration = Duration::from_secs(600);
 /// A master whose identity lease is older than this is taken out of the `kubernetes` Service.
 pub const IDENTITY_TTL_S: i64 = 10;
+/// The interval between renewals of a master's own lease.
+pub(crate) const IDENTITY_RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
+/// The endpoints of the Service `kubernetes` are checked at this interval, and in every round for as long after a change.
+pub(crate) const ENDPOINTS_INTERVAL: Duration = Duration::from_secs(10);
+/// On slow hardware [`IDENTITY_TTL_S`] is at least this multiple of the store's slack: two rounds of a write and a read.
+pub(crate) const IDENTITY_TTL_SLACKS: u32 = 5;
 /// How often the repair loop checks what must exist (namespaces, roles, the allocation of addresses and ports).
 pub const REPAIR_INTERVAL: Duration = Duration::from_secs(180);
 /// Pauses between attempts at the first start, while the store has no quorum yet.
 pub const BOOTSTRAP_RETRY: Duration = Duration::from_millis(500);
 /// Of the first objects so many are written at a time.
-pub const BOOTSTRAP_WRITES_MAX: usize = 8;
+pub const BOOTSTRAP_WRITES_MAX: usize = 32;
 /// An address or port whose service is not seen this long after the allocation is given back.
 pub const ALLOCATION_GRACE_S: i64 = 60;
 /// Addresses or ports that are tried at random before all are gone through in order.

@@ -11,7 +11,10 @@ use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::time::{timeout_at, Instant};
 
 use crate::{
-    constants::{ATTEMPT_TIMEOUT, OPERATION_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MIN, ROOT, SETTLE_STEPS_MAX},
+    constants::{
+        ATTEMPT_SLACKS, ATTEMPT_TIMEOUT, OPERATION_SLACKS, OPERATION_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MIN, ROOT,
+        SETTLE_STEPS_MAX,
+    },
     error::{is_transient, StoreError},
     fence::Fence,
     lease_pool::LeasePool,
@@ -70,7 +73,12 @@ impl StoreAccess {
 
     /// The deadline of an operation that begins now.
     pub fn deadline(&self) -> Deadline {
-        Deadline::after(&self.env, OPERATION_TIMEOUT)
+        Deadline::after(&self.env, OPERATION_TIMEOUT.max(OPERATION_SLACKS * self.kv.slack()))
+    }
+
+    /// When an attempt that begins now is given up.
+    fn attempt_end(&self, deadline: Deadline) -> Instant {
+        deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT.max(ATTEMPT_SLACKS * self.kv.slack()))
     }
 
     /// Retries a call without side effects until it succeeds, is refused, or the deadline passes.
@@ -81,8 +89,7 @@ impl StoreAccess {
     {
         let mut pause = RETRY_PAUSE_MIN;
         loop {
-            let attempt_end = deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT);
-            let why = match timeout_at(attempt_end, call()).await {
+            let why = match timeout_at(self.attempt_end(deadline), call()).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(error)) if !is_transient(&error) => return Err(refusal(error)),
                 Ok(Err(error)) => error.to_string(),
@@ -178,8 +185,7 @@ impl StoreAccess {
                     fence.trace_put(value);
                 }
             }
-            let attempt_end = deadline.0.min(self.env.now() + ATTEMPT_TIMEOUT);
-            let why = match timeout_at(attempt_end, self.txn(request)).await {
+            let why = match timeout_at(self.attempt_end(deadline), self.txn(request)).await {
                 Ok(Ok(answer)) => match cas_outcome(answer) {
                     CasOutcome::Lost { current } if fence.is_some() && revision_of_key(&current) == expected => {
                         freshness = Freshness::Latest;

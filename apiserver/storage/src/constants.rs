@@ -11,6 +11,10 @@ pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long one try of a store call may take, whatever the client of the store itself allows.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// On slow hardware the two above and [`FRESHNESS_WAIT`] are at least these multiples of the store's slack.
+pub(crate) const OPERATION_SLACKS: u32 = 3;
+pub(crate) const ATTEMPT_SLACKS: u32 = 2;
+
 /// The pause before the first retry of a store call that failed because there was no leader; doubled up to [`RETRY_PAUSE`].
 pub const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
 

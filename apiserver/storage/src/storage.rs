@@ -188,7 +188,8 @@ impl Outcome {
 /// The objects of one resource. Keys are relative to it: `namespace/name`, or `name` for a resource of the
 /// cluster; a prefix is empty or `namespace/`.
 ///
-/// Every call ends within [`crate::constants::OPERATION_TIMEOUT`]: without a quorum in a 503 or 504 that says so.
+/// Every call ends within [`crate::constants::OPERATION_TIMEOUT`], which slow hardware extends: without a quorum in a 503
+/// or 504 that says so.
 #[async_trait]
 pub trait Storage: Send + Sync + 'static {
     /// The name that error messages give the objects.

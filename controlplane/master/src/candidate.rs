@@ -11,6 +11,7 @@ use futures::future::{BoxFuture, Shared};
 use keelstone_client::{CancellationToken, Client, FailureDetector, LeaderConfig, LeaderElector};
 use keelstone_raft::RaftNode;
 use keelstone_runtime::{run_elected, LeaderContext, Parts, SharedInformers, Standby};
+use keelstone_store_server::StoreGauges;
 use tokio::{task::JoinHandle, time::timeout};
 
 use crate::Election;
@@ -26,6 +27,7 @@ pub struct Candidate {
     pub election: Election,
     pub parts: Parts,
     pub raft: RaftNode,
+    pub store: StoreGauges,
     /// Resolves once the parts' clients are pinned to this master's cluster, and its watch caches are filled. A standby that
     /// listed before would be older than these caches, and would have to list again when it takes over.
     pub pinned: Shared<BoxFuture<'static, ()>>,
@@ -46,7 +48,8 @@ impl Candidate {
         config.lease_s = self.election.lease_s;
         config.renew_deadline = self.election.renew_deadline;
         config.retry_period = self.election.retry_period;
-        let elector = LeaderElector::new(&client, config).fenced(Arc::new(Witnesses(self.raft.clone())));
+        let elector = LeaderElector::new(&client, config)
+            .fenced(Arc::new(Witnesses { raft: self.raft.clone(), store: self.store.clone() }));
         env.spawn(async move {
             let Some(standby) = this.stop.run_until_cancelled(this.prepare(&client)).await else { return };
             let (standby, work) = (&standby, &work);
@@ -74,15 +77,22 @@ impl Candidate {
 }
 
 /// The store's members as witnesses of each other's death. Only the store's leader asks them, so one candidate takes over.
-struct Witnesses(RaftNode);
+struct Witnesses {
+    raft: RaftNode,
+    store: StoreGauges,
+}
 
 #[async_trait]
 impl FailureDetector for Witnesses {
     fn member(&self) -> u64 {
-        self.0.status().id
+        self.raft.status().id
     }
 
     async fn wait_gone(&self, member: u64) {
-        self.0.wait_gone(member).await;
+        self.raft.wait_gone(member).await;
+    }
+
+    fn slack(&self) -> Duration {
+        self.store.slack()
     }
 }

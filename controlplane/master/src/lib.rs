@@ -123,6 +123,7 @@ impl Master {
             election: config.election,
             parts: leading.clone(),
             raft: store.raft().clone(),
+            store: store.gauges(),
             pinned: pin(&api, cluster.clone()).boxed().shared(),
             standby,
         };

@@ -60,6 +60,10 @@ impl WriteGuard for TracedGuard {
         self.leadership.stable_since()
     }
 
+    fn slack(&self) -> Duration {
+        self.leadership.slack()
+    }
+
     fn fenced_term(&self) -> Option<&Leadership> {
         self.leadership.fenced_term()
     }

@@ -156,7 +156,10 @@ impl VirtualIp {
     async fn fitness(&self, master: &Master) -> io::Result<Fitness> {
         let raft = master.store().raft();
         // A leader that is cut off goes on calling itself one.
-        let is_ready = async { master.api().is_ready().await && raft.read_index().await.is_ok() };
+        // On slow hardware the answer would come too late for the address's renewal, so readiness alone decides there: it
+        // follows the same question, which the store asks in the background.
+        let is_slow = !master.store().gauges().slack().is_zero();
+        let is_ready = async { master.api().is_ready().await && (is_slow || raft.read_index().await.is_ok()) };
         Ok(match timeout(QUORUM_TIME_MAX, is_ready).await {
             Ok(true) if raft.status().is_leader() => Fitness::Leader,
             Ok(true) => Fitness::Ready,

@@ -7,7 +7,7 @@ use k8s_openapi::{
         coordination::v1::{Lease, LeaseSpec},
         core::v1::Node,
     },
-    apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference},
+    apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime, ObjectMeta, OwnerReference},
 };
 use keelstone_client::Object;
 use keelstone_env::fault::{self, Point};
@@ -17,6 +17,8 @@ use crate::{agent::Shared, node_status::now, retry::Retry};
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 /// Nodes renew at multiples of this time, so that their writes share the syncs of the masters' logs.
 const RENEWAL_GRID: Duration = Duration::from_millis(500);
+/// A period up to this is its own grid: only small clusters have one, whose renewals all fit into one sync.
+const SHORT_PERIOD_MAX: Duration = Duration::from_secs(2);
 
 /// Renews the node's lease, its heartbeat; the control plane takes a lease that is too old for a dead node.
 pub async fn renew_forever(shared: Arc<Shared>) {
@@ -29,7 +31,7 @@ pub async fn renew_forever(shared: Arc<Shared>) {
                 if std::mem::replace(&mut renewed, shared.env.now()).elapsed() > period * 3 / 2 {
                     shared.heartbeat_resumed.notify_one();
                 }
-                shared.env.aligned(period, RENEWAL_GRID)
+                shared.env.aligned(period, if period <= SHORT_PERIOD_MAX { period } else { RENEWAL_GRID })
             }
             Err(error) => {
                 tracing::debug!(%error, "the node's lease could not be renewed and will be retried");
@@ -64,7 +66,8 @@ async fn renew(shared: &Shared, written: Option<Lease>) -> keelstone_client::Cli
         });
         lease.metadata.owner_references = owner.map(|owner| vec![owner]);
     }
-    lease.slim();
+    // One empty entry removes them all. They would be over a third of each write.
+    lease.metadata.managed_fields = (!is_new).then(|| vec![ManagedFieldsEntry::default()]);
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
     spec.renew_time = renewed;
     spec.holder_identity = Some(name.clone());

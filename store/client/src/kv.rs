@@ -67,6 +67,12 @@ pub trait EtcdKv: Send + Sync + 'static {
     fn log_sync_time(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
+    /// How slow the store's disks and links are, if its member is in this process: the time by which the election time-out in
+    /// use exceeds the default. It is zero on healthy hardware, and about the time of one write on slow hardware. A deadline
+    /// that waits for the store is the longer of its usual value and a multiple of this.
+    fn slack(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
     /// Opens a watch. The first response has `created`; with `progress_notify` a response without events
     /// says how far the watch is complete. Never resumes by itself; [`crate::resume`] does.
     async fn watch(&self, request: pb::WatchCreateRequest) -> Result<WatchStream, KvError> {

@@ -7,7 +7,7 @@ use std::{
 
 use keelstone_backup::archive::Progress;
 
-use crate::{member::Member, metrics::scrape, RunningStore};
+use crate::{member::Member, metrics::scrape, RunningStore, Slowness};
 
 /// Cheap to clone. Only [`StoreGauges::metrics`] may wait for the disk.
 #[derive(Clone)]
@@ -34,6 +34,15 @@ impl StoreGauges {
     pub fn proposals(&self) -> (u64, Duration) {
         let metrics = &self.0.metrics;
         (metrics.proposals_ended.load(Relaxed), Duration::from_micros(metrics.proposals_us.load(Relaxed)))
+    }
+
+    /// See [`keelstone_store_client::EtcdKv::slack`].
+    pub fn slack(&self) -> Duration {
+        self.0.slack()
+    }
+
+    pub fn slowness(&self) -> Slowness {
+        self.0.metrics.slowness.borrow().clone()
     }
 
     /// `None` if this member keeps no backup.

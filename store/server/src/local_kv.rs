@@ -46,6 +46,10 @@ impl EtcdKv for LocalKv {
         Duration::from_micros(self.member.metrics.meters.log_sync_us.load(Relaxed))
     }
 
+    fn slack(&self) -> Duration {
+        self.member.slack()
+    }
+
     async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, KvError> {
         self.member.range(request, &Credentials::INTERNAL).await.map(taken).map_err(kv_error)
     }

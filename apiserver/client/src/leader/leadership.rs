@@ -1,12 +1,13 @@
 //! One term of a leader.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::fence::FencingToken;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
+use super::FailureDetector;
 use crate::{
     client::WriteGuard,
     error::{ClientError, ClientResult},
@@ -28,6 +29,7 @@ struct Term {
     epoch: u64,
     /// The member that the tokens of a fenced term name.
     member: Option<u64>,
+    detector: Option<Arc<dyn FailureDetector>>,
     /// The version at which the term began.
     first_version: u64,
     state: watch::Sender<State>,
@@ -61,7 +63,7 @@ impl Leadership {
         lease: String,
         identity: &str,
         epoch: u64,
-        member: Option<u64>,
+        detector: Option<Arc<dyn FailureDetector>>,
         renewal: Renewal,
     ) -> Self {
         Self(Arc::new(Term {
@@ -69,7 +71,8 @@ impl Leadership {
             lease,
             identity: identity.to_owned(),
             epoch,
-            member,
+            member: detector.as_ref().map(|detector| detector.member()),
+            detector,
             first_version: renewal.version,
             state: watch::Sender::new(State { renewal, stable_since: env.now(), next_barrier: renewal.barrier }),
             ended: CancellationToken::new(),
@@ -166,6 +169,10 @@ impl WriteGuard for Leadership {
     fn stable_since(&self) -> Option<Instant> {
         let (state, now) = (*self.0.state.borrow(), self.0.env.now());
         self.is_fenced().then_some(if now < state.renewal.deadline { state.stable_since } else { now })
+    }
+
+    fn slack(&self) -> Duration {
+        self.0.detector.as_ref().map_or(Duration::ZERO, |detector| detector.slack())
     }
 
     fn fenced_term(&self) -> Option<&Leadership> {

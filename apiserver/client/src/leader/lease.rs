@@ -4,11 +4,15 @@ use k8s_openapi::api::coordination::v1::Lease;
 use keelstone_env::bug::{self, Bug};
 use keelstone_machinery::fence::{FencingToken, FENCE_ANNOTATION};
 
-use crate::object::Object;
+use crate::{object::Object, store::parse_version};
 
 /// The holder's identity; empty if the lease was given back.
 pub fn holder_of(lease: &Lease) -> &str {
     lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
+}
+
+pub fn version(lease: &Lease) -> u64 {
+    parse_version(lease.resource_version())
 }
 
 pub fn epoch_of(lease: &Lease) -> u64 {

@@ -2,6 +2,7 @@
 
 mod leadership;
 mod lease;
+mod periods;
 mod vacancy;
 
 use std::{
@@ -13,24 +14,18 @@ use std::{
 
 use k8s_openapi::{
     api::coordination::v1::{Lease, LeaseSpec},
-    apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
+    apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime, ObjectMeta},
     jiff::Timestamp,
 };
 use keelstone_env::fault::{self, Point, Sight};
 use tokio::time::{sleep, sleep_until, timeout, timeout_at, Instant};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use crate::{
-    api::Api,
-    client::Client,
-    constants::LEASE_WRITE_PAUSE_MS,
-    error::ClientResult,
-    object::{object_key, Object},
-    store::parse_version,
-};
+use crate::{api::Api, client::Client, constants::LEASE_WRITE_PAUSE_MS, error::ClientResult, object::object_key};
 pub use leadership::Leadership;
 use leadership::Renewal;
-use lease::{epoch_of, holder_of, set_token, token_of};
+use lease::{epoch_of, holder_of, set_token, token_of, version};
+use periods::{lease_s_min, Periods};
 pub use vacancy::FailureDetector;
 use vacancy::Vacancy;
 
@@ -84,6 +79,8 @@ struct Observed {
 pub struct LeaderElector {
     client: Client,
     config: LeaderConfig,
+    /// As of the latest try to take or renew the lease.
+    periods: Periods,
     observed: Observed,
     /// The last epoch that something may have been done under.
     led: Option<u64>,
@@ -93,7 +90,8 @@ pub struct LeaderElector {
 
 impl LeaderElector {
     pub fn new(client: &Client, config: LeaderConfig) -> Self {
-        Self { client: client.unguarded(), config, observed: Observed::default(), led: None, detector: None }
+        let periods = Periods::new(&config, Duration::ZERO);
+        Self { client: client.unguarded(), config, periods, observed: Observed::default(), led: None, detector: None }
     }
 
     /// The same candidate with fenced terms, for a process with a member of the store and an API server that enforces
@@ -161,7 +159,12 @@ impl LeaderElector {
         loop {
             fault::pause(Point::LeaderAcquire).await;
             let began = self.client.env().now();
-            let attempt = timeout(self.config.renew_deadline, self.try_take(gone.take())).await;
+            self.periods = self.current_periods();
+            let cached = vacancy.as_ref().filter(|_| gone.is_none()).and_then(Vacancy::lease);
+            let attempt = match cached.is_some_and(|lease| self.is_renewed_by_another(&lease)) {
+                true => Ok(Ok(None)),
+                false => timeout(self.periods.renew_deadline, self.try_take(gone.take())).await,
+            };
             match attempt {
                 Ok(Ok(Some(lease))) => {
                     let leadership = self.leadership(&lease, began);
@@ -189,14 +192,24 @@ impl LeaderElector {
         }
     }
 
+    /// Whether a watch shows that another member keeps renewing the lease, so that no quorum needs to be asked.
+    fn is_renewed_by_another(&mut self, lease: &Lease) -> bool {
+        let is_foreign = token_of(lease).is_some_and(|token| Some(token.member) != self.member());
+        if !is_foreign || self.observed.lease.as_ref().is_some_and(|seen| version(seen) > version(lease)) {
+            return false;
+        }
+        let now = self.client.env().now();
+        self.observe(lease, now);
+        self.observed.at.is_some_and(|at| now < at + self.config.renew_deadline)
+    }
+
     fn leadership(&self, lease: &Lease, began: Instant) -> Leadership {
         let (env, renewal) = (self.client.env(), self.renewal(lease, began, 0));
-        Leadership::new(env, self.key(), &self.config.identity, epoch_of(lease), self.member(), renewal)
+        Leadership::new(env, self.key(), &self.config.identity, epoch_of(lease), self.detector.clone(), renewal)
     }
 
     fn renewal(&self, lease: &Lease, began: Instant, barrier: u64) -> Renewal {
-        let version = parse_version(lease.resource_version());
-        Renewal { began, version, deadline: began + self.config.renew_deadline, barrier }
+        Renewal { began, version: version(lease), deadline: began + self.periods.renew_deadline, barrier }
     }
 
     /// [`LeaderElector::hold`] in a task of its own, so that no renewal waits behind the work.
@@ -212,17 +225,22 @@ impl LeaderElector {
     /// Renews until another candidate has the lease; without a fence also until no renewal has succeeded within the renew
     /// deadline.
     pub async fn hold(&mut self, leadership: &Leadership) {
-        let mut began = leadership.renewal().began;
+        let (mut began, mut pause) = (leadership.renewal().began, self.renewal_pause());
         loop {
-            self.wait_for_renewal(leadership, began).await;
+            self.wait_for_renewal(leadership, began, pause).await;
             fault::pause(Point::LeaderRenew).await;
             began = self.client.env().now();
             if !leadership.is_leader() {
                 break;
             }
             let barrier = leadership.next_barrier();
+            (self.periods, pause) = (self.current_periods(), self.config.retry_period);
             match timeout_at(self.write_deadline(leadership), self.try_renew(leadership.epoch(), barrier)).await {
-                Ok(Ok(Some(lease))) => leadership.renewed(self.renewal(&lease, began, barrier)),
+                Ok(Ok(Some(lease))) => {
+                    leadership.renewed(self.renewal(&lease, began, barrier));
+                    // Only now does the lease have a duration that covers this pause.
+                    pause = self.renewal_pause();
+                }
                 Ok(Ok(None)) => break,
                 Ok(Err(error)) => {
                     tracing::info!(lease = %self.config.name, %error, "this candidate could not renew the lease")
@@ -233,8 +251,16 @@ impl LeaderElector {
         leadership.ended().cancel();
     }
 
-    /// Waits until the renewal after the one that `began` is due.
-    async fn wait_for_renewal(&self, leadership: &Leadership, began: Instant) {
+    /// The pause after a fenced renewal. Evidence of a holder's death moves its lease, so it renews half as often as it
+    /// retries, and together with the cluster's other leases: an idle cluster's syncs are mostly these writes.
+    fn renewal_pause(&self) -> Duration {
+        let LeaderConfig { retry_period, renew_deadline, .. } = self.config;
+        let usual = (2 * retry_period).min(renew_deadline / 2).max(retry_period);
+        self.client.env().aligned(usual, usual).max(self.periods.pause)
+    }
+
+    /// Waits until the renewal after the one that `began` is due; in a fenced term, that is after `pause`.
+    async fn wait_for_renewal(&self, leadership: &Leadership, began: Instant, pause: Duration) {
         if !leadership.is_fenced() {
             // The period counts from the start of the last try, as the deadline does: a slow renewal has used it up.
             return sleep_until(leadership.deadline().min(began + self.config.retry_period)).await;
@@ -245,13 +271,13 @@ impl LeaderElector {
             sleep(LEASE_WRITE_PAUSE).await;
             leadership.barrier_requested().await;
         };
-        let _ = timeout(self.config.retry_period, requested).await;
+        let _ = timeout(pause, requested).await;
     }
 
     /// When a write of the held lease is given up.
     fn write_deadline(&self, leadership: &Leadership) -> Instant {
         match leadership.is_fenced() {
-            true => self.client.env().now() + self.config.renew_deadline,
+            true => self.client.env().now() + self.current_periods().renew_deadline,
             false => leadership.deadline(),
         }
     }
@@ -309,6 +335,14 @@ impl LeaderElector {
         self.detector.as_ref().map(|detector| detector.member())
     }
 
+    fn slack(&self) -> Duration {
+        self.detector.as_ref().map_or(Duration::ZERO, |detector| detector.slack())
+    }
+
+    fn current_periods(&self) -> Periods {
+        Periods::new(&self.config, self.slack())
+    }
+
     fn wall(&self) -> MicroTime {
         let since = self.client.env().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let micros = i64::try_from(since.as_micros()).unwrap_or(i64::MAX);
@@ -337,6 +371,7 @@ impl LeaderElector {
         // Taken by an earlier try whose answer got lost: nothing was done under it.
         let taken_before = holder == self.config.identity && self.led.is_none_or(|led| epoch_of(&lease) > led);
         let duration_s = u64::try_from(old.lease_duration_seconds.unwrap_or(0)).unwrap_or(0);
+        let duration_s = duration_s.max(lease_s_min(self.slack()).into());
         let waited_out = self.observed.at.is_some_and(|at| at + Duration::from_secs(duration_s) <= now);
         if !taken_before && !holder.is_empty() && !waited_out {
             if !self.is_holder_gone(&lease, gone) {
@@ -361,7 +396,6 @@ impl LeaderElector {
 
     /// One try to renew the lease. `None`: another candidate has it by now, or the cluster has gone back.
     async fn try_renew(&mut self, epoch: u64, barrier: u64) -> ClientResult<Option<Lease>> {
-        let version = |lease: &Lease| parse_version(lease.resource_version());
         let last = self.observed.lease.as_ref().map_or(0, version);
         // The write is a compare-and-set, so the lease as last seen will do. A read takes seconds on a busy master.
         if let Some(seen) = self.observed.lease.clone() {
@@ -396,16 +430,25 @@ impl LeaderElector {
     }
 
     fn observe(&mut self, lease: &Lease, now: Instant) {
-        if self.observed.lease.as_ref() != Some(lease) {
+        // An informer's copy lacks some of the metadata.
+        if self.observed.lease.as_ref().is_none_or(|seen| version(seen) != version(lease) || seen.spec != lease.spec) {
             self.observed = Observed { lease: Some(lease.clone()), at: Some(now) };
         }
     }
 
-    async fn write(&mut self, lease: Lease, mut spec: LeaseSpec, barrier: u64, now: Instant) -> ClientResult<Lease> {
+    async fn write(
+        &mut self,
+        mut lease: Lease,
+        mut spec: LeaseSpec,
+        barrier: u64,
+        now: Instant,
+    ) -> ClientResult<Lease> {
         if let Some(old) = &lease.spec {
             spec.strategy.clone_from(&old.strategy);
             spec.preferred_holder.clone_from(&old.preferred_holder);
         }
+        // One empty entry removes them all. They would be over a third of each write.
+        lease.metadata.managed_fields = Some(vec![ManagedFieldsEntry::default()]);
         let written = self.api().update(&self.with_token(Lease { spec: Some(spec), ..lease }, barrier)).await?;
         self.observe(&written, now);
         Ok(written)
@@ -414,7 +457,7 @@ impl LeaderElector {
     fn spec(&self, now: MicroTime, transitions: i32) -> LeaseSpec {
         LeaseSpec {
             holder_identity: Some(self.config.identity.clone()),
-            lease_duration_seconds: i32::try_from(self.config.lease_s).ok(),
+            lease_duration_seconds: i32::try_from(self.periods.lease_s).ok(),
             acquire_time: Some(now.clone()),
             renew_time: Some(now),
             lease_transitions: Some(transitions),

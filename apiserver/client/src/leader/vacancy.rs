@@ -1,6 +1,6 @@
 //! Notices that a lease can be taken before its time is up.
 
-use std::{future::pending, sync::Arc};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -17,6 +17,11 @@ pub trait FailureDetector: Send + Sync + 'static {
 
     /// Resolves once `member` is gone, and only at the candidate that should succeed it. Cancel safe.
     async fn wait_gone(&self, member: u64);
+
+    /// About the time of one write if the store's hardware is slow; zero if it is not. The lease's periods grow with it.
+    fn slack(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Watches one lease.
@@ -29,6 +34,11 @@ pub struct Vacancy {
 impl Vacancy {
     pub fn watch(api: Api<Lease>, key: String, name: &str, detector: Arc<dyn FailureDetector>) -> Self {
         Self { informer: Informer::spawn(api, InformerOptions::fields(format!("metadata.name={name}"))), key, detector }
+    }
+
+    /// As the watch has last shown it.
+    pub fn lease(&self) -> Option<Arc<Lease>> {
+        self.informer.store().get(&self.key)
     }
 
     /// Waits until the lease is given back (`None`), or until the member of its fenced holder is gone.

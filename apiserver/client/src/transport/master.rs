@@ -20,11 +20,11 @@ use hyper::{
     client::conn::{http1, http2, TrySendError},
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keelstone_env::{one_task, Calls, Env, TlsConnector};
+use keelstone_env::{one_task, BoxedIo, Calls, Env, TlsConnector};
 use tokio::{
     sync::watch,
     task::AbortHandle,
-    time::{timeout, Instant},
+    time::{timeout, timeout_at, Instant},
 };
 
 use super::{
@@ -34,7 +34,8 @@ use super::{
 use crate::{
     client::copy,
     constants::{
-        CONNECTION_WINDOW_BYTES, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS, STREAM_WINDOW_BYTES,
+        CONNECTION_WINDOW_BYTES, CONNECT_ROUND_TRIPS, IDLE_CONNECTIONS_MAX, PING_INTERVAL_MS, PING_TIMEOUT_MS,
+        STREAM_WINDOW_BYTES,
     },
 };
 
@@ -69,6 +70,8 @@ pub(super) struct Master {
     tls: Option<Arc<dyn TlsConnector>>,
     http2_plain: bool,
     connect_timeout: Duration,
+    /// The time that the last TCP connection took.
+    round_trip: Mutex<Duration>,
     /// See [`super::TcpTransport::with_timeout_factor`].
     timeout_factor: u32,
     idle: Mutex<Vec<Http1>>,
@@ -106,6 +109,7 @@ impl Master {
             tls,
             http2_plain,
             connect_timeout,
+            round_trip: Mutex::default(),
             timeout_factor,
             idle: Mutex::default(),
             streams: Mutex::default(),
@@ -202,11 +206,7 @@ impl Master {
         if failed.is_some_and(|at| at > waiting_since) {
             return Err(TransportError::NotSent(format!("{}: just failed to connect", self.address)));
         }
-        let dialled = match timeout(self.connect_timeout, self.dial()).await {
-            Ok(dialled) => dialled,
-            Err(_) => Err(io::ErrorKind::TimedOut.into()),
-        };
-        match dialled {
+        match self.dial().await {
             Ok(link) => Ok(link),
             Err(error) => {
                 *failed = Some(self.env.now());
@@ -216,7 +216,19 @@ impl Master {
     }
 
     async fn dial(&self) -> io::Result<Link> {
-        let io = self.env.net().connect(&self.host, self.port).await?;
+        let begun = self.env.now();
+        let io = timeout(self.connect_timeout, self.env.net().connect(&self.host, self.port)).await??;
+        // The kernel of a frozen master answers at once, so that master gets no more time.
+        *lock(&self.round_trip) = self.env.now() - begun;
+        timeout_at(begun + self.connect_timeout.max(self.time_to_connect()), self.handshake(io)).await?
+    }
+
+    /// The time that a new connection and its first request need at the measured round trip.
+    pub fn time_to_connect(&self) -> Duration {
+        CONNECT_ROUND_TRIPS * *lock(&self.round_trip)
+    }
+
+    async fn handshake(&self, io: BoxedIo) -> io::Result<Link> {
         let (io, http2) = match &self.tls {
             None => (io, self.http2_plain),
             Some(tls) => {

@@ -246,7 +246,8 @@ impl Shared {
         *request.uri_mut() = Uri::from_static("/readyz");
         self.authorize(&mut request);
         let probe = self.send_to(index, request);
-        let answer = tokio::time::timeout(Duration::from_millis(PROBE_TIMEOUT_MS) * self.timeout_factor, probe).await;
+        let limit = Duration::from_millis(PROBE_TIMEOUT_MS) * self.timeout_factor;
+        let answer = tokio::time::timeout(limit.max(self.masters[index].time_to_connect()), probe).await;
         // A 404 or 403 comes from a server that is at least alive and well enough to say so.
         matches!(answer, Ok(Ok(response)) if !response.status().is_server_error())
     }

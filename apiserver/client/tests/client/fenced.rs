@@ -59,6 +59,7 @@ async fn token(api: &FakeApi) -> String {
 struct Detector {
     member: u64,
     gone: watch::Sender<u64>,
+    slack: watch::Sender<Duration>,
 }
 
 #[async_trait]
@@ -70,25 +71,44 @@ impl FailureDetector for Detector {
     async fn wait_gone(&self, member: u64) {
         self.gone.subscribe().wait_for(|gone| *gone == member).await.unwrap();
     }
+
+    fn slack(&self) -> Duration {
+        *self.slack.borrow()
+    }
+}
+
+/// A store whose writes each take its slack.
+struct Slow(Fencing, watch::Sender<Duration>);
+
+#[async_trait]
+impl Transport for Slow {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        let slack = *self.1.borrow();
+        if request.method() != Method::GET && !slack.is_zero() {
+            sleep(slack).await;
+        }
+        self.0.send(request).await
+    }
 }
 
 struct World {
     api: FakeApi,
     /// The member that all detectors find gone.
     gone: watch::Sender<u64>,
+    slack: watch::Sender<Duration>,
 }
 
 impl World {
     fn new() -> Self {
-        Self { api: FakeApi::new(), gone: watch::Sender::new(0) }
+        Self { api: FakeApi::new(), gone: watch::Sender::new(0), slack: watch::Sender::default() }
     }
 
     fn client(&self) -> Client {
-        Client::new(Env::os(), Fencing(self.api.clone()))
+        Client::new(Env::os(), Slow(Fencing(self.api.clone()), self.slack.clone()))
     }
 
     fn elector(&self, name: &str, member: u64) -> LeaderElector {
-        let detector = Arc::new(Detector { member, gone: self.gone.clone() });
+        let detector = Arc::new(Detector { member, gone: self.gone.clone(), slack: self.slack.clone() });
         LeaderElector::new(&self.client(), LeaderConfig::new("kube-system", "test", name)).fenced(detector)
     }
 
@@ -194,4 +214,33 @@ async fn a_token_that_somebody_removes_is_written_again() {
     lease.metadata.annotations = Some([(FENCE_ANNOTATION.to_owned(), String::new())].into());
     leases.update(&lease).await.unwrap();
     timeout(AT_ONCE, world.create(&term, "a")).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_store_moves_no_lease_and_leaves_room_between_renewals_until_it_is_fast_again() {
+    let world = World::new();
+    let term = world.stand("one", 1).await.unwrap();
+    let second = world.stand("two", 2);
+    let duration_s = || world.api.get("leases", "kube-system", "test").unwrap()["spec"]["leaseDurationSeconds"].take();
+    world.slack.send_replace(Duration::from_secs(9));
+    sleep(MINUTE).await;
+    let (stable_since, before) = (term.stable_since(), world.api.revision());
+    sleep(3 * MINUTE).await;
+    assert_eq!((term.stable_since(), duration_s()), (stable_since, json!(63)));
+    assert!(world.api.revision() - before <= 7, "a pause is as long as two writes");
+    world.slack.send_replace(Duration::ZERO);
+    sleep(MINUTE / 2).await;
+    assert_eq!((second.is_finished(), duration_s()), (false, json!(15)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_that_stops_renewing_is_waited_out_for_as_long_as_the_store_needs() {
+    for (slack_s, waited_s) in [(0, 15..25), (5, 40..50)] {
+        let world = World::new();
+        world.elector("one", 1).acquire().await;
+        world.slack.send_replace(Duration::from_secs(slack_s));
+        let begun = Instant::now();
+        world.stand("two", 2).await.unwrap();
+        assert!(waited_s.contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
+    }
 }

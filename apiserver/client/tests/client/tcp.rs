@@ -1,6 +1,7 @@
 //! The transport over real sockets: reuse, failover, and what is repeated and what is not.
 
 use std::{
+    io,
     sync::{
         atomic::{AtomicBool, AtomicUsize, Ordering},
         Arc,
@@ -23,7 +24,7 @@ use keelstone_client::{
     Body, ChangingTransport, Client, Informer, InformerOptions, ListOptions, TcpOptions, TcpTransport, Transport,
     TransportError,
 };
-use keelstone_env::{ClientTls, Env, ServerTls, TlsAcceptor};
+use keelstone_env::{BoxedIo, ClientTls, Env, Listener, Net, ServerTls, TlsAcceptor, TlsStream};
 use keelstone_machinery::fence::FENCE_HEADER;
 use serde_json::json;
 use tokio::{
@@ -399,4 +400,41 @@ async fn a_changed_list_of_masters_is_followed_and_a_listed_master_is_kept() {
     }
     drop(client);
     timeout(Duration::from_secs(20), list.closed()).await.expect("the task ends with its transport");
+}
+
+/// The time of a TCP connection over a distant link. Its handshake takes three times as long.
+const ROUND_TRIP: Duration = Duration::from_millis(200);
+
+struct Distant<T>(T);
+
+#[async_trait::async_trait]
+impl Net for Distant<Env> {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
+        sleep(ROUND_TRIP).await;
+        self.0.net().connect(host, port).await
+    }
+
+    async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {
+        self.0.net().bind(address).await
+    }
+}
+
+#[async_trait::async_trait]
+impl TlsAcceptor for Distant<Arc<dyn TlsAcceptor>> {
+    async fn accept(&self, io: BoxedIo) -> io::Result<TlsStream> {
+        sleep(3 * ROUND_TRIP).await;
+        self.0.accept(io).await
+    }
+}
+
+#[tokio::test]
+async fn a_distant_master_gets_time_for_its_handshake() {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = rcgen::CertificateParams::new(vec!["127.0.0.1".into()]).unwrap().self_signed(&key).unwrap().pem();
+    let tls = ServerTls { certificate: certificate.clone(), key: key.serialize_pem(), ..ServerTls::default() };
+    let master = Master::start(&FakeApi::new(), Some(Arc::new(Distant(Env::os().tls().server(&tls).unwrap())))).await;
+    let options = TcpOptions { connect_timeout: 3 * ROUND_TRIP, ..TcpOptions::new(vec![master.address.clone()]) };
+    let options = options.tls(ClientTls { ca: certificate, ..ClientTls::default() });
+    let client = Client::tcp(&Env::os().with_net(Arc::new(Distant(Env::os()))), options).unwrap();
+    client.resource().create(&config("a")).await.unwrap();
 }

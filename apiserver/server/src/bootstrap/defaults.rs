@@ -1,11 +1,14 @@
 //! The objects that a cluster has from its first start, beside roles: the priorities of the system's own pods, the
 //! priority levels of requests, and the range of Service addresses.
 
-use keelstone_machinery::{meta, status::ApiResult};
+use keelstone_machinery::status::ApiResult;
 use keelstone_resources::SYSTEM_PRIORITY_CLASSES;
-use serde_json::{json, Value};
+use serde_json::json;
 
-use super::{objects::create, ApiCaller};
+use super::{
+    objects::{create, ensure_created},
+    ApiCaller,
+};
 use crate::flow;
 
 const PRIORITIES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
@@ -16,14 +19,14 @@ const RANGE: &str = "kubernetes";
 /// # Errors
 /// The first Status that is not "already there".
 pub async fn ensure(caller: &ApiCaller, ranges: &[ipnet::IpNet]) -> ApiResult<()> {
-    for (name, value) in SYSTEM_PRIORITY_CLASSES {
+    let classes = SYSTEM_PRIORITY_CLASSES.iter().map(|(name, value)| {
         let whose = if name.contains("node") { "on its node" } else { "in the cluster" };
-        let class = json!({
+        json!({
             "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}, "value": value,
             "description": format!("For pods of the system that must run {whose}."),
-        });
-        ensure_created(caller, PRIORITIES, &class).await?;
-    }
+        })
+    });
+    ensure_created(caller, PRIORITIES, &classes.collect::<Vec<_>>()).await?;
     flow::ensure_defaults(caller).await?;
     let ranges: Vec<String> = ranges.iter().map(ToString::to_string).collect();
     let range = json!({
@@ -39,12 +42,5 @@ pub async fn ensure(caller: &ApiCaller, ranges: &[ipnet::IpNet]) -> ApiResult<()
             caller.update(&path, &stored).await.map(drop)
         }
         Some(_) => Ok(()),
-    }
-}
-
-async fn ensure_created(caller: &ApiCaller, path: &str, object: &Value) -> ApiResult<()> {
-    match caller.read(&format!("{path}/{}", meta::name(object))).await? {
-        Some(_) => Ok(()),
-        None => create(caller, path, object).await,
     }
 }

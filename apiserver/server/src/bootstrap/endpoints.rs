@@ -2,8 +2,10 @@
 
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
+use tokio::time::Instant;
 
 use super::{identity::MasterAddress, ApiCaller};
+use crate::constants::ENDPOINTS_INTERVAL;
 
 const ENDPOINTS: &str = "/api/v1/namespaces/default/endpoints";
 const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
@@ -11,11 +13,38 @@ const NAME: &str = "kubernetes";
 /// Names of slices beyond the first start with this: one for each further port that masters listen on.
 const MORE_PREFIX: &str = "kubernetes-";
 
-/// Makes the objects show exactly these masters.
-///
-/// # Errors
-/// The API's errors; it is no error that another master wrote first.
-pub async fn publish(caller: &ApiCaller, masters: &[MasterAddress]) -> ApiResult<()> {
+/// Keeps the objects current. It checks them seldom while the masters stay the same.
+pub struct Publisher {
+    masters: Vec<MasterAddress>,
+    /// When `masters` last changed. For a while the other masters may still write the former ones.
+    changed: Instant,
+    due: Instant,
+}
+
+impl Publisher {
+    pub fn new(now: Instant) -> Self {
+        Self { masters: Vec::new(), changed: now, due: now }
+    }
+
+    /// Makes the objects show exactly these masters.
+    ///
+    /// # Errors
+    /// The API's errors; it is no error that another master wrote first.
+    pub async fn keep(&mut self, caller: &ApiCaller, masters: Vec<MasterAddress>, now: Instant) -> ApiResult<()> {
+        if masters != self.masters {
+            (self.masters, self.changed, self.due) = (masters, now, now);
+        }
+        if now >= self.due {
+            publish(caller, &self.masters).await?;
+            if now >= self.changed + ENDPOINTS_INTERVAL {
+                self.due = now + ENDPOINTS_INTERVAL;
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn publish(caller: &ApiCaller, masters: &[MasterAddress]) -> ApiResult<()> {
     if masters.is_empty() {
         return Ok(());
     }

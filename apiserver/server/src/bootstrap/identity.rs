@@ -1,13 +1,17 @@
-use std::{collections::BTreeMap, net::Ipv4Addr, time::Duration};
+use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_storage::WriteKeys;
+use keelstone_store_client::EtcdKv;
 use serde_json::{json, Value};
 use tokio::time::Instant;
 
 use super::ApiCaller;
-use crate::{constants::IDENTITY_TTL_S, state::State};
+use crate::{
+    constants::{IDENTITY_INTERVAL, IDENTITY_RENEWAL_INTERVAL, IDENTITY_TTL_S, IDENTITY_TTL_SLACKS},
+    state::State,
+};
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const LABEL: &str = "apiserver.kubernetes.io/identity";
@@ -35,12 +39,14 @@ pub struct MasterAddress {
 /// is judged by this master's own monotonic clock, so wall clocks may differ.
 pub struct Masters {
     env: Env,
+    kv: Arc<dyn EtcdKv>,
     name: String,
     address: Option<String>,
     /// Lease name: the renewal last seen, and when it was first seen.
     seen: BTreeMap<String, (String, Instant)>,
     /// The answer to the last renewal. No other writes this Lease, so it is read only after a failure.
     own: Option<Value>,
+    renewal_due: Instant,
     all_authorize_nodes: bool,
     all_authorize_ingress: bool,
     own_write_keys: String,
@@ -52,10 +58,12 @@ impl Masters {
         let config = &state.config;
         Self {
             env: state.env.clone(),
+            kv: state.kv.clone(),
             name: config.name.clone(),
             address: Some(format!("{}:{}", config.advertise_host, config.advertise_port)),
             seen: BTreeMap::new(),
             own: None,
+            renewal_due: state.env.now(),
             all_authorize_nodes: false,
             all_authorize_ingress: false,
             own_write_keys: json!(config.encryption.write_keys()).to_string(),
@@ -65,14 +73,20 @@ impl Masters {
 
     /// Leaves the address out of further renewals, so that every master takes it out of the `kubernetes` Service.
     pub fn withdraw_address(&mut self) {
-        self.address = None;
+        (self.address, self.renewal_due) = (None, self.env.now());
     }
 
-    /// Renews this master's lease, and makes it if it is not there.
+    /// Renews this master's lease if that is due, and makes it if it is not there.
     ///
     /// # Errors
     /// The API's.
     pub async fn renew(&mut self, caller: &ApiCaller) -> ApiResult<()> {
+        if self.own.is_some() && self.env.now() < self.renewal_due {
+            return Ok(());
+        }
+        // All masters renew in the same round, so that their writes share a sync. A round may begin a little early.
+        let pause = self.env.aligned(IDENTITY_RENEWAL_INTERVAL, IDENTITY_RENEWAL_INTERVAL);
+        self.renewal_due = self.env.now() + pause.saturating_sub(IDENTITY_INTERVAL / 4);
         let name = format!("apiserver-{}", self.name);
         let path = format!("{LEASES}/{name}");
         let renewed = meta::now_micro_time(self.env.wall_now());
@@ -90,6 +104,8 @@ impl Masters {
             meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
             return caller.create(LEASES, &lease).await.map(|_| ());
         };
+        // One empty entry removes them all. They would be over a third of each write.
+        lease["metadata"]["managedFields"] = json!([{}]);
         lease["spec"]["renewTime"] = json!(renewed);
         lease["spec"]["leaseDurationSeconds"] = json!(IDENTITY_TTL_S);
         meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
@@ -112,6 +128,7 @@ impl Masters {
         let leases: Vec<&Value> = list["items"].as_array().into_iter().flatten().collect();
         let now = self.env.now();
         self.seen.retain(|name, _| leases.iter().any(|l| meta::name(l) == name));
+        let ttl = Duration::from_secs(IDENTITY_TTL_S.unsigned_abs()).max(IDENTITY_TTL_SLACKS * self.kv.slack());
         let mut live = Vec::new();
         self.all_authorize_nodes = !leases.is_empty();
         self.all_authorize_ingress = !leases.is_empty();
@@ -122,7 +139,6 @@ impl Masters {
             if seen.0 != renewed {
                 *seen = (renewed.to_owned(), now);
             }
-            let ttl = Duration::from_secs(u64::try_from(IDENTITY_TTL_S).unwrap_or(0));
             if now - seen.1 <= ttl {
                 live.extend(meta::annotation(lease, ADDRESS).and_then(parse_address));
                 self.all_authorize_nodes &= meta::annotation(lease, NODE_AUTHORIZER) == Some("true");

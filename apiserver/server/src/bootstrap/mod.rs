@@ -96,6 +96,7 @@ async fn repair(state: &State, caller: &ApiCaller) -> ApiResult<()> {
 
 async fn identity_loop(state: &State, caller: &ApiCaller) {
     let mut masters = identity::Masters::new(state);
+    let mut publisher = endpoints::Publisher::new(state.env.now());
     let (mut no_old_proxy_for, mut pause) = (Duration::ZERO, Duration::ZERO);
     loop {
         let is_leaving = state.drain.has_begun();
@@ -108,7 +109,7 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
         match masters.live(caller).await {
             Ok(live) => {
                 state.write_keys.send_replace(masters.write_keys().to_vec());
-                if let Err(error) = endpoints::publish(caller, &live).await {
+                if let Err(error) = publisher.keep(caller, live, state.env.now()).await {
                     tracing::info!(%error, "the endpoints of the Service kubernetes were not written");
                 }
                 if masters.all_authorize_nodes() {
@@ -131,7 +132,6 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
             }
             Err(error) => tracing::info!(%error, "identity leases cannot be read"),
         }
-        // All masters renew at once, so that their writes share a sync.
         pause = state.env.aligned(IDENTITY_INTERVAL, IDENTITY_INTERVAL);
         tokio::select! {
             biased;

@@ -1,4 +1,4 @@
-use futures::{stream, StreamExt, TryStreamExt};
+use futures::{future::try_join_all, stream, StreamExt, TryStreamExt};
 use keelstone_access::authz::{bootstrap_objects, BootstrapObject};
 use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Value};
@@ -19,12 +19,10 @@ const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 /// # Errors
 /// The first Status that is not "already there".
 pub async fn ensure(caller: &ApiCaller, config: &ApiServerConfig) -> ApiResult<()> {
-    for name in NAMESPACES {
-        if caller.read(&format!("/api/v1/namespaces/{name}")).await?.is_none() {
-            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
-            create(caller, "/api/v1/namespaces", &namespace).await?;
-        }
-    }
+    // Writes that are sent together share a sync, which takes seconds on a slow disk.
+    let namespaces =
+        NAMESPACES.map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
+    ensure_created(caller, "/api/v1/namespaces", &namespaces).await?;
     let roles = bootstrap_objects().into_iter().chain(node_services::roles());
     let ensured = roles.map(|wanted| async move { ensure_role(caller, &wanted).await });
     stream::iter(ensured).buffer_unordered(BOOTSTRAP_WRITES_MAX).try_collect::<()>().await?;
@@ -35,6 +33,18 @@ pub async fn ensure(caller: &ApiCaller, config: &ApiServerConfig) -> ApiResult<(
     }
     storage::ensure_class(caller).await?;
     node_services::ensure_dns(caller, config.service_cidr).await
+}
+
+/// Creates those of a few objects that the collection at `path` lacks.
+pub(super) async fn ensure_created(caller: &ApiCaller, path: &str, objects: &[Value]) -> ApiResult<()> {
+    try_join_all(objects.iter().map(|object| create_if_missing(caller, path, object))).await.map(drop)
+}
+
+async fn create_if_missing(caller: &ApiCaller, path: &str, object: &Value) -> ApiResult<()> {
+    match caller.read(&format!("{path}/{}", meta::name(object))).await? {
+        Some(_) => Ok(()),
+        None => create(caller, path, object).await,
+    }
 }
 
 /// Creates an object; that another master was faster is as good.

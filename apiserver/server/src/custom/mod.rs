@@ -152,7 +152,7 @@ impl Definitions {
         if until().is_some_and(|until| state.env.now() < until) {
             return self.settle(state).await;
         }
-        let is_fresh = timeout(DEFINITIONS_WAIT, self.catch_up(state)).await.unwrap_or(false);
+        let is_fresh = timeout(DEFINITIONS_WAIT.max(state.kv.slack()), self.catch_up(state)).await.unwrap_or(false);
         *until() = (!is_fresh).then(|| state.env.now() + DEFINITIONS_PAUSE);
     }
 

@@ -1,6 +1,7 @@
 //! The schemas and levels that every cluster has: created when they are missing, and kept as they are made unless an
 //! operator keeps them.
 
+use futures::future::try_join_all;
 use keelstone_machinery::{meta, status::ApiResult};
 use keelstone_resources::{default_flow_objects, FlowObject};
 use serde_json::Value;
@@ -19,8 +20,14 @@ const AUTOUPDATE: &str = "apf.kubernetes.io/autoupdate-spec";
 /// The first Status that does not only say that another master was faster.
 pub async fn ensure(caller: &ApiCaller) -> ApiResult<()> {
     let defaults = default_flow_objects();
-    for wanted in &defaults {
-        ensure_one(caller, wanted).await?;
+    // Levels first, so that no schema names a missing one.
+    for resource in [LEVELS, SCHEMAS] {
+        let ensured: Vec<_> = defaults
+            .iter()
+            .filter(|wanted| wanted.resource == resource)
+            .map(|wanted| ensure_one(caller, wanted))
+            .collect();
+        try_join_all(ensured).await?;
     }
     for resource in [LEVELS, SCHEMAS] {
         let list = caller.read(&path(resource, "")).await?.unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{admin, TestServer, TOKEN_KEY};
+use crate::support::{admin, slow::SlowKv, start_on, TestServer, TOKEN_KEY};
 use bytes::Bytes;
 use http::Request;
 use keelstone_apiserver::{ApiServer, ApiServerConfig, ServiceCidr};
@@ -116,4 +116,26 @@ async fn a_stopped_master_leaves_the_kubernetes_service() {
     let slices = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices";
     let (_, slices) = ask(&masters[1], "GET", slices, &Value::Null).await;
     assert_eq!(slices["items"].as_array().map(Vec::len), Some(1), "{slices}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn masters_on_a_slow_store_become_ready_take_writes_and_stay_in_the_kubernetes_service() {
+    let (kv, write_time) = (MemoryKv::new(), std::time::Duration::from_secs(9));
+    let start = async |number: u8| {
+        let name = |config: &mut ApiServerConfig| {
+            (config.name, config.advertise_host) = (format!("m{number}"), format!("10.0.0.{number}"));
+            config.advertise_port = 6443;
+        };
+        TestServer { running: start_on(Env::os(), SlowKv::new(kv.clone(), "", write_time), name).await, kv: kv.clone() }
+    };
+    let both = tokio::time::timeout(25 * write_time, async { tokio::join!(start(1), start(2)) }).await;
+    let (master, _other) = both.expect("the first objects are written in batches");
+    master.create("/api/v1/namespaces/default/configmaps", &json!({"metadata": {"name": "a"}})).await;
+    tokio::time::sleep(5 * write_time).await;
+    let endpoints =
+        async || ask(&master, "GET", "/api/v1/namespaces/default/endpoints/kubernetes", &Value::Null).await.1;
+    let first = endpoints().await;
+    assert_eq!(first["subsets"][0]["addresses"], json!([{"ip": "10.0.0.1"}, {"ip": "10.0.0.2"}]));
+    tokio::time::sleep(10 * write_time).await;
+    assert_eq!(endpoints().await, first);
 }

@@ -44,6 +44,15 @@ impl SlowKv {
 
 #[async_trait]
 impl EtcdKv for SlowKv {
+    fn slack(&self) -> Duration {
+        // Only a store that is slow for all keys knows it.
+        if self.prefix.is_empty() {
+            self.write_time
+        } else {
+            Duration::ZERO
+        }
+    }
+
     async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, KvError> {
         if request.compare.iter().any(|compare| compare.key.starts_with(self.prefix.as_bytes())) {
             sleep(self.write_time).await;

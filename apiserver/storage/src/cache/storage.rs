@@ -7,11 +7,11 @@ use keelstone_machinery::{
     status::{ApiResult, ApiStatus},
 };
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use super::{feed::Shared, resource::ResourceCache, watch};
 use crate::{
-    constants::{FRESHNESS_WAIT, OPERATION_TIMEOUT, UNDECRYPTABLE_OBJECTS_MAX},
+    constants::{ATTEMPT_SLACKS, FRESHNESS_WAIT, UNDECRYPTABLE_OBJECTS_MAX},
     continue_token::ContinueToken,
     error::{too_large_resource_version, too_old_resource_version, StoreError},
     etcd::EtcdStorage,
@@ -72,7 +72,8 @@ impl CachedStorage {
     async fn reached(&self, revision: i64) -> bool {
         let mut known = self.shared.revision.subscribe();
         let wait = known.wait_for(|known| *known >= revision);
-        let reached = matches!(timeout(FRESHNESS_WAIT, wait).await, Ok(Ok(_)));
+        let limit = FRESHNESS_WAIT.max(ATTEMPT_SLACKS * self.shared.access.kv().slack());
+        let reached = matches!(timeout(limit, wait).await, Ok(Ok(_)));
         reached && self.cache.read().current()
     }
 
@@ -215,7 +216,7 @@ impl Storage for CachedStorage {
 impl CachedStorage {
     /// Applies one time-out to all calls of the store that `work` makes.
     async fn bounded<T>(&self, work: impl std::future::Future<Output = ApiResult<T>> + Send) -> ApiResult<T> {
-        match timeout(OPERATION_TIMEOUT, work).await {
+        match timeout_at(self.shared.access.deadline().instant(), work).await {
             Ok(result) => result,
             Err(_) => Err(StoreError::Unavailable("no answer in time".into()).to_status()),
         }

@@ -5,6 +5,8 @@ use keelstone_client::Client;
 use keelstone_env::Env;
 use tokio::time::Instant;
 
+use crate::constants::OTHERS_WRITE_SLACKS;
+
 /// The wall clock in whole seconds, as the API keeps times.
 pub fn now(env: &Env) -> Timestamp {
     let since = env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -15,6 +17,11 @@ pub fn now(env: &Env) -> Timestamp {
 /// nobody could report, so the wait begins again at the end of the outage, as it would under a new leader.
 pub(crate) fn counted_from(client: &Client, since: Instant) -> Instant {
     client.guard().and_then(|guard| guard.stable_since()).map_or(since, |stable| stable.max(since))
+}
+
+/// The time to wait for a write of somebody else: `usual`, or longer while the store's hardware is slow.
+pub(crate) fn wait_for_others(client: &Client, usual: Duration) -> Duration {
+    client.guard().map_or(usual, |guard| usual.max(OTHERS_WRITE_SLACKS * guard.slack()))
 }
 
 /// The time from `earlier` to `later`; zero if it is not later.

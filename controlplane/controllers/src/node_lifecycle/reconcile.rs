@@ -199,7 +199,7 @@ impl NodeLifecycle {
             Ready::Missing => self.config.startup_grace_period,
             _ => self.config.grace_period,
         };
-        now > clock::counted_from(&self.client, heartbeats.at) + grace
+        now > clock::counted_from(&self.client, heartbeats.at) + clock::wait_for_others(&self.client, grace)
     }
 
     /// Marks a silent node, unless its lease or status, read past the cache, shows that it lives; those newer

@@ -138,7 +138,9 @@ impl ResourceQuotaController {
         };
         high.insert(key.to_owned(), (version.to_owned(), since));
         let waited = clock::counted_from(&self.client, since).elapsed();
-        Duration::from_millis(QUOTA_SETTLE_MS).checked_sub(waited).filter(|rest| !rest.is_zero())
+        clock::wait_for_others(&self.client, Duration::from_millis(QUOTA_SETTLE_MS))
+            .checked_sub(waited)
+            .filter(|rest| !rest.is_zero())
     }
 }
 

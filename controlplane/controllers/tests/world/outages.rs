@@ -15,8 +15,8 @@ use crate::support::World;
 /// Longer than every wait in these tests.
 const OUTAGE: Duration = Duration::from_secs(90);
 
-/// The guard of a leader whose last gap ended at this time; `None` during a gap.
-struct Gaps(Mutex<Option<Instant>>);
+/// The guard of a leader whose last gap ended at this time; `None` during a gap. The second value is the store's slack.
+struct Gaps(Mutex<Option<Instant>>, Mutex<Duration>);
 
 impl WriteGuard for Gaps {
     fn check(&self) -> ClientResult<()> {
@@ -33,6 +33,10 @@ impl WriteGuard for Gaps {
 
     fn stable_since(&self) -> Option<Instant> {
         Some(self.0.lock().unwrap().unwrap_or_else(Instant::now))
+    }
+
+    fn slack(&self) -> Duration {
+        *self.1.lock().unwrap()
     }
 }
 
@@ -52,7 +56,7 @@ impl Gaps {
 /// Two ready nodes, and a pod on `w1` that tolerates taints for a minute.
 async fn start() -> (World, Arc<Gaps>) {
     let world = World::start().await;
-    let gaps = Arc::new(Gaps(Mutex::new(Some(Instant::now()))));
+    let gaps = Arc::new(Gaps(Mutex::new(Some(Instant::now())), Mutex::default()));
     let guard = gaps.clone();
     world.node("w1").await;
     world.node("w2").await;
@@ -77,6 +81,15 @@ async fn a_node_gets_its_whole_grace_period_after_an_outage() {
     world.kill_node("w1");
     let is_ready = async || world.get("nodes", "", "w1").await.unwrap()["status"]["conditions"][0]["status"] == "True";
     gaps.outage_delays(50, is_ready).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_store_extends_the_grace_period() {
+    let (world, gaps) = start().await;
+    *gaps.1.lock().unwrap() = Duration::from_secs(20);
+    world.kill_node("w1");
+    let is_ready = async || world.get("nodes", "", "w1").await.unwrap()["status"]["conditions"][0]["status"] == "True";
+    gaps.outage_delays(100, is_ready).await;
 }
 
 #[tokio::test(start_paused = true)]
