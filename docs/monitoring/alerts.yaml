@@ -36,8 +36,29 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.master }} ends soon and has not been renewed.
           description: "`keelstone status` names the file."
+      - alert: KeelstoneSlowDisk
+        expr: max by (cluster, master) (keelstone_cluster_problem{reason="SlowDisk"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.master }} takes long for each fsync.
+          description: "Writes and fail-overs take longer. `keelstone status` shows the time, and `iostat -x 1` on the master its load."
+      - alert: KeelstoneSlowLink
+        expr: max by (cluster, master) (keelstone_cluster_problem{reason="SlowLink"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Round trips between {{ $labels.master }} and other masters take long.
+          description: "Writes and fail-overs take longer. `keelstone status` shows the links and their times."
+      - alert: KeelstoneFollowerLagging
+        expr: max by (cluster, master) (keelstone_cluster_problem{reason="MasterBehind"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The store of {{ $labels.master }} does not keep up with the leader.
+          description: "If another master fails, writes wait until it has caught up. Check its disk and its bandwidth."
       - alert: KeelstoneProblem
-        expr: max by (cluster, master, reason) (keelstone_cluster_problem{reason!~"QuorumLost|BackupFailing|UploadFailing|CertificateEnding"})
+        expr: max by (cluster, master, reason) (keelstone_cluster_problem{reason!~"QuorumLost|BackupFailing|UploadFailing|CertificateEnding|SlowDisk|SlowLink|MasterBehind"})
         for: 1m
         labels: {severity: warning}
         annotations:

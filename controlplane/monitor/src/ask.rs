@@ -10,7 +10,7 @@ use keelstone_status::{ClusterStatus, Health};
 use serde_json::Value;
 use tokio::time::{timeout_at, Instant};
 
-use crate::constants::{ANSWER_BYTES_MAX, ASK_TIME_MAX, BETTER_VIEW_TIME, VIEW_TIME_MAX};
+use crate::constants::{ANSWER_BYTES_MAX, ASK_TIME_MAX, BETTER_VIEW_TIME, FIRST_VIEW_TIME_MAX, VIEW_TIME_MAX};
 
 const STATUS_PATH: &str = "/statusz/cluster";
 /// From the cache, which needs no quorum; as a [`TABLE`], only the columns of `kubectl get`.
@@ -50,8 +50,10 @@ impl Server for TcpTransport {
 /// # Errors
 /// If no server gives a status.
 pub async fn ask(servers: &[impl Server]) -> Result<ClusterStatus, String> {
-    let deadline = Instant::now() + ASK_TIME_MAX;
+    let begun = Instant::now();
     let (mut status, server) = best_view(servers).await?;
+    // A view that has taken so long has come over a slow network, as the nodes will.
+    let deadline = if begun.elapsed() < ASK_TIME_MAX { begun } else { Instant::now() } + ASK_TIME_MAX;
     let nodes = read(server, NODES_PATH, TABLE, deadline).await.ok();
     if let Some(table) = nodes.and_then(|body| serde_json::from_slice::<Value>(&body).ok()) {
         let rows = table["rows"].as_array().into_iter().flatten().map(|row| &row["cells"]);
@@ -65,7 +67,8 @@ pub async fn ask(servers: &[impl Server]) -> Result<ClusterStatus, String> {
 /// # Errors
 /// If no server gives a status.
 pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), String> {
-    let end = Instant::now() + VIEW_TIME_MAX;
+    let begun = Instant::now();
+    let end = begun + FIRST_VIEW_TIME_MAX;
     let mut answers = FuturesUnordered::new();
     for server in servers {
         answers.push(async move { (view_of(server, end).await, server) });
@@ -79,6 +82,7 @@ pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), 
             Ok(view) => {
                 views.push(view);
                 sources.push(server);
+                deadline = deadline.min((begun + VIEW_TIME_MAX).max(Instant::now() + BETTER_VIEW_TIME));
             }
             Err(error) => errors.push(error),
         }

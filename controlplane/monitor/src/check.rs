@@ -2,12 +2,13 @@
 
 use std::{future::Future, time::Duration};
 
+use keelstone_env::Env;
 use tokio::{
     sync::{watch, Notify},
     time::{timeout, Instant},
 };
 
-use crate::constants::{CHECK_INTERVAL, CHECK_RETRY_INTERVAL, CHECK_TIME_MAX};
+use crate::constants::{CHECK_INTERVAL, CHECK_RETRY_INTERVAL, CHECK_SLACKS, CHECK_TIME_MAX};
 
 #[derive(Default)]
 pub struct Check {
@@ -24,12 +25,19 @@ struct State {
 }
 
 impl Check {
-    pub async fn run<F: Future<Output = Result<(), String>>>(&self, round: impl Fn() -> F) {
+    /// `slack` returns that of the store.
+    pub async fn run<F>(&self, env: &Env, slack: impl Fn() -> Duration, round: impl Fn() -> F)
+    where
+        F: Future<Output = Result<(), String>>,
+    {
         loop {
             self.mark_started();
-            let late = |_| Some(format!("no answer within {} s", CHECK_TIME_MAX.as_secs()));
-            let error = timeout(CHECK_TIME_MAX, round()).await.map_or_else(late, Result::err);
-            let pause = if error.is_some() { CHECK_RETRY_INTERVAL } else { CHECK_INTERVAL };
+            let limit = CHECK_TIME_MAX.max(CHECK_SLACKS * slack());
+            let late = |_| Some(format!("no answer within {} s", limit.as_secs()));
+            let error = timeout(limit, round()).await.map_or_else(late, Result::err);
+            // Aligned, so that the test writes of all masters share a sync.
+            let pause =
+                if error.is_some() { CHECK_RETRY_INTERVAL } else { env.aligned(CHECK_INTERVAL, CHECK_INTERVAL) };
             self.state.send_replace(State { error, started: None });
             let _ = timeout(pause, self.wanted.notified()).await;
         }
@@ -93,10 +101,11 @@ mod tests {
             sleep(second).await;
             assert_eq!((check.outcome().0, rounds.load(Relaxed)), (None, 3));
             sleep(CHECK_INTERVAL).await;
-            assert_eq!(rounds.load(Relaxed), 4);
+            assert!((4..=5).contains(&rounds.load(Relaxed)), "alignment shortens a pause by half at most");
         };
+        let env = Env::os();
         tokio::select! {
-            () = check.run(round) => unreachable!(),
+            () = check.run(&env, Duration::default, round) => unreachable!(),
             () = test => {}
         }
     }

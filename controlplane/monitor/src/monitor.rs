@@ -3,6 +3,7 @@
 use std::{
     ops::RangeInclusive,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -20,11 +21,13 @@ use keelstone_status::{ClusterStatus, Health, Observation, Reason, Role};
 use serde_json::{json, Value};
 use tokio::{
     task::JoinHandle,
-    time::{sleep, timeout_at, Instant},
+    time::{timeout_at, Instant},
 };
 
 use crate::{
-    constants::{ANSWER_TIME_MAX, FILES_INTERVAL, POLL_INTERVAL, STATUS_REUSE_TIME},
+    constants::{
+        ANSWER_ROUND_TRIPS, ANSWER_TIME_MAX, FILES_INTERVAL, POLL_INTERVAL, SLOW_ANSWER_TIME_MAX, STATUS_REUSE_TIME,
+    },
     nodes,
     report::{test_write, Reporter},
     tell::{metrics, Teller},
@@ -65,7 +68,7 @@ pub async fn start(env: &Env, options: Options, master: &Master) -> Monitor {
             teller.tell(&status);
             // Whether the others can write decides between `Degraded` and `Unavailable`.
             test_writes = status.problems.iter().any(|problem| problem.reason == Reason::MasterCannotWrite);
-            sleep(POLL_INTERVAL).await;
+            observer.reporter.env.next_tick(POLL_INTERVAL).await;
         }
     }));
     Monitor(tasks)
@@ -77,20 +80,21 @@ fn start_checks(reporter: &Arc<Reporter>, master: &Master) -> Vec<JoinHandle<()>
     vec![
         reporter.env.spawn(async move {
             loop {
-                sleep(FILES_INTERVAL).await;
+                files.env.next_tick(FILES_INTERVAL).await;
                 files.read_files().await;
             }
         }),
         reporter.env.spawn(async move {
             let kv = &*kv;
-            writes.writes.run(move || async move { test_write(kv).await.map_err(|error| error.to_string()) }).await;
+            let round = move || async move { test_write(kv).await.map_err(|error| error.to_string()) };
+            writes.writes.run(&writes.env, || writes.store.slack(), round).await;
         }),
         reporter.env.spawn(async move {
             let round = || {
                 let failed = failed_checks();
                 async move { Some(failed.await).filter(|all| !all.is_empty()).map_or(Ok(()), |all| Err(all.join("; "))) }
             };
-            readiness.readiness.run(round).await;
+            readiness.readiness.run(&readiness.env, Duration::default, round).await;
         }),
     ]
 }
@@ -143,7 +147,9 @@ impl Observer {
         if test_writes {
             own.writes.request();
         }
-        let mut answers = own.raft.survey(ANSWER_TIME_MAX).await;
+        let slowest = own.store.slowness().round_trips.into_values().max().unwrap_or_default();
+        let mut answers =
+            own.raft.survey((ANSWER_ROUND_TRIPS * slowest).clamp(ANSWER_TIME_MAX, SLOW_ANSWER_TIME_MAX)).await;
         let survey_ms = asked_ms..=own.unix_ms();
         // Without a leader the checks would only delay the news of that.
         if own.raft.status().leader.and_then(|id| answers.get(&id)).is_some_and(Result::is_ok) {

@@ -22,6 +22,8 @@ pub struct Options {
     pub installation: Installation,
     /// The settings that must be the same on all masters, by their flags. All who may read the status see the values.
     pub settings: BTreeMap<String, String>,
+    /// More of them, from files that the master reads again while it runs. It may block.
+    pub followed_settings: Probe<BTreeMap<String, String>>,
     /// The directory whose `.crt` files must not expire.
     pub pki_dir: Option<PathBuf>,
     pub token_keys: Option<watch::Receiver<Arc<TokenKeys>>>,
@@ -43,6 +45,7 @@ impl Options {
             advertise_host: config.api.advertise_host.clone(),
             installation: Installation::default(),
             settings: shared_settings(config),
+            followed_settings: Arc::new(BTreeMap::new),
             pki_dir: None,
             token_keys: None,
             machines: Arc::new(|| None),
@@ -66,8 +69,7 @@ fn shared_settings(config: &MasterConfig) -> BTreeMap<String, String> {
         ("encryption-provider-config", format!("digest {}", api.encryption.digest())),
         ("load-balancer-range", balancer_ranges.join(",")),
         ("load-balancer-class", balancer.class.clone().unwrap_or_default()),
-        ("heartbeat-interval", store.timing.heartbeat.as_millis().to_string()),
-        ("election-timeout", store.timing.election_timeout().as_millis().to_string()),
+        ("default-toleration-s", api.admission.unreachable_toleration_s.to_string()),
         ("history-retention", format!("{}s", store.history_retention.unwrap_or_default().as_secs())),
     ];
     settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()

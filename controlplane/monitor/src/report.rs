@@ -1,6 +1,7 @@
 //! Makes a master's report of itself.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, UNIX_EPOCH},
@@ -10,7 +11,7 @@ use keelstone_env::{bug::LifecycleBug, Disk, Env};
 use keelstone_etcd_api::pb;
 use keelstone_master::Master;
 use keelstone_raft::RaftNode;
-use keelstone_status::{Backup, Certificate, Report, WriteTest};
+use keelstone_status::{Backup, Certificate, Pace, Report, WriteTest};
 use keelstone_store_client::{EtcdKv, KvError};
 use keelstone_store_server::StoreGauges;
 use tokio::time::Instant;
@@ -37,6 +38,7 @@ struct Files {
     disk_free_bytes: Option<u64>,
     /// The certificate that expires first: the end and the start of its validity in seconds since 1970, and its file.
     certificate: Option<(i64, i64, String)>,
+    settings: BTreeMap<String, String>,
 }
 
 impl Reporter {
@@ -62,9 +64,10 @@ impl Reporter {
 
     pub async fn read_files(&self) {
         let (disk, pki_dir) = (self.env.disk().clone(), self.options.pki_dir.clone());
-        let free_bytes = self.options.disk_free_bytes.clone();
+        let (free_bytes, settings) = (self.options.disk_free_bytes.clone(), self.options.followed_settings.clone());
         let read = move || Files {
             disk_free_bytes: free_bytes(),
+            settings: settings(),
             certificate: pki_dir.and_then(|dir| first_to_expire(&*disk, &dir)),
         };
         let files = self.env.offload(read).await;
@@ -84,7 +87,6 @@ impl Reporter {
         report.address.clone_from(&self.address);
         report.uptime_seconds = self.started.elapsed().as_secs();
         [report.leads_scheduler, report.leads_controllers] = (self.leadership)();
-        report.too_distant = self.raft.is_too_distant();
         (report.store_bytes, report.quota_bytes) = self.store.space();
         report.disk_free_bytes = files.disk_free_bytes;
         (report.writes, report.write_seconds) = (writes, write_time.as_secs_f64());
@@ -102,9 +104,22 @@ impl Reporter {
             Some(write_test(self.writes.outcome())).filter(|_| !LifecycleBug::UntestedWrites.is_planted());
         if !LifecycleBug::UncomparedSettings.is_planted() {
             report.settings.clone_from(&self.options.settings);
+            report.settings.extend(files.settings);
         }
         report.token_keys = self.token_key_ids();
+        report.pace = self.pace();
         report
+    }
+
+    fn pace(&self) -> Pace {
+        let (mut pace, slowness, members) = (Pace::default(), self.store.slowness(), self.raft.status().members);
+        let name = |id| members.get(&id).map(|member| member.name.clone());
+        (pace.sync_ms, pace.slack_ms) = (millis(self.raft.pace().sync), millis(self.store.slack()));
+        pace.slow_sync_ms = slowness.sync.map(millis);
+        pace.slow_round_trips_ms =
+            slowness.round_trips.into_iter().filter_map(|(id, took)| Some((name(id)?, millis(took)))).collect();
+        pace.lags = slowness.lags.into_iter().filter_map(|(id, entries)| Some((name(id)?, entries))).collect();
+        pace
     }
 
     fn token_key_ids(&self) -> Vec<String> {
@@ -116,8 +131,12 @@ impl Reporter {
 fn write_test((error, waiting): (Option<String>, Duration)) -> WriteTest {
     let mut test = WriteTest::default();
     test.error = error;
-    test.waiting_ms = u64::try_from(waiting.as_millis()).unwrap_or(u64::MAX);
+    test.waiting_ms = millis(waiting);
     test
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Takes the whole path of a write: quota, log, quorum and state machine. It changes no key and makes no revision, because

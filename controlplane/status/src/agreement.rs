@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{constants::CLOCK_OFFSET_MS_MAX, text::period, ClusterStatus, Master, Problem, Reason, Report};
+use crate::{constants::CLOCK_OFFSET_MS_MAX, text::rounded_period, ClusterStatus, Master, Problem, Reason, Report};
 
 const ENCRYPTION: &str = "encryption-provider-config";
 
@@ -105,7 +105,7 @@ fn of_clocks(masters: &[Master]) -> Vec<Problem> {
     let clocks: Vec<_> = masters.iter().filter_map(|master| Some((&master.name, master.clock_offset_ms?))).collect();
     let problem = |(&(name, own_ms), &(other, other_ms)): (&(&String, i64), &(&String, i64))| {
         let direction = if own_ms > other_ms { "ahead of" } else { "behind" };
-        let offset = period(own_ms.abs_diff(other_ms) / 1_000);
+        let offset = rounded_period(own_ms.abs_diff(other_ms));
         Problem {
             reason: Reason::ClocksDiffer,
             master: name.clone(),

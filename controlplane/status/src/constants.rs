@@ -17,5 +17,9 @@ pub const CLOCK_OFFSET_MS_MAX: u64 = 5_000;
 /// A master does not count as able to write while its test write has waited longer. It is less than the time that a master
 /// takes for a status, so that a write which hangs shows in the first one.
 pub const WRITE_WAIT_MS_MAX: u64 = 700;
+/// While a slow disk or link is named, a test write may also wait for this multiple of its master's slack.
+pub(crate) const WRITE_WAIT_SLACKS: u64 = 3;
+/// A single sync of this length is mentioned with a problem that it may have caused.
+pub(crate) const SYNC_MS_NOTABLE: u64 = 200;
 /// Of more nodes with one problem, the rest are only counted.
 pub const NODES_NAMED_MAX: usize = 10;

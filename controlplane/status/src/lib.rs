@@ -10,11 +10,12 @@ pub mod constants;
 mod nodes;
 mod problems;
 mod report;
+mod slow;
 mod text;
 
 pub use changes::{Change, Changes};
 pub use cluster::{ClusterStatus, Health, Installation, Master, Nodes, Observation, Role};
 pub use nodes::NodeFacts;
 pub use problems::{Problem, Reason};
-pub use report::{Backup, Certificate, Report, WriteTest};
+pub use report::{Backup, Certificate, Pace, Report, WriteTest};
 pub use text::table;

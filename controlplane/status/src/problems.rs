@@ -5,11 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::{
     commands::shell_word,
     constants::{
-        BACKUP_AGE_S_MAX, CERTIFICATE_LEFT_PERCENT_MIN, CERTIFICATE_LEFT_S_MIN, DISK_FREE_BYTES_MIN, LAG_ENTRIES_MAX,
-        QUOTA_PERCENT_MAX, UPLOAD_AGE_S_MAX, WRITE_WAIT_MS_MAX,
+        BACKUP_AGE_S_MAX, CERTIFICATE_LEFT_PERCENT_MIN, CERTIFICATE_LEFT_S_MIN, DISK_FREE_BYTES_MIN, QUOTA_PERCENT_MAX,
+        UPLOAD_AGE_S_MAX, WRITE_WAIT_MS_MAX, WRITE_WAIT_SLACKS,
     },
+    slow,
     text::{bytes, ends, period},
-    Backup, ClusterStatus, Health, Installation, Master, Report, WriteTest,
+    Backup, ClusterStatus, Health, Installation, Master, Report,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,7 @@ pub enum Reason {
     TwoClusters,
     QuorumLost,
     NoLeader,
+    /// Only a leader of release 0.2.0 has it.
     NetworkTooSlow,
     StoreFull,
     WritesFailing,
@@ -40,6 +42,8 @@ pub enum Reason {
     MasterNotReady,
     SettingsDiffer,
     ClocksDiffer,
+    SlowDisk,
+    SlowLink,
     MasterBehind,
     StoreNearlyFull,
     DiskNearlyFull,
@@ -77,35 +81,46 @@ pub(crate) fn of_masters(status: &ClusterStatus, installation: &Installation) ->
             of_report(&master.name, report, installation, &mut add);
         }
     }
-    // Otherwise the cause of failed writes and of masters that are not ready is already named.
-    if problems.iter().all(|problem| problem.reason.health() != Health::Unavailable) {
-        problems.extend(of_writes(status, installation));
+    problems.extend(slow::problems(status, installation));
+    // In an outage, the cause of failed writes and of masters that are not ready is already named.
+    let is_available =
+        |problems: &[Problem]| problems.iter().all(|problem| problem.reason.health() != Health::Unavailable);
+    if is_available(&problems) {
+        let is_slow = problems.iter().any(|problem| matches!(problem.reason, Reason::SlowDisk | Reason::SlowLink));
+        problems.extend(of_writes(status, is_slow, installation));
+    }
+    if is_available(&problems) {
         problems.extend(status.masters.iter().filter_map(|master| of_readiness(master, installation)));
     }
     problems
 }
 
-fn of_writes(status: &ClusterStatus, installation: &Installation) -> Vec<Problem> {
+fn of_writes(status: &ClusterStatus, is_slow: bool, installation: &Installation) -> Vec<Problem> {
     // A learner accepts no writes.
     let voters = status.masters.iter().filter(|master| master.votes);
-    let tests: Vec<(&Master, &WriteTest)> =
-        voters.filter_map(|master| Some((master, master.report.as_ref()?.write_test.as_ref()?))).collect();
-    let failure = |test: &WriteTest| {
-        let is_late = test.waiting_ms > WRITE_WAIT_MS_MAX;
+    let reports = voters.filter_map(|master| Some((master, master.report.as_ref()?)));
+    let tests: Vec<(&Master, &Report)> = reports.filter(|(_, report)| report.write_test.is_some()).collect();
+    let causes = slow::causes(status);
+    let failure = |report: &Report| {
+        let test = report.write_test.as_ref()?;
+        // Only a named cause excuses a write, so that a cluster whose writes wait is never healthy.
+        let excused_ms = if is_slow { report.pace.slack_ms.saturating_mul(WRITE_WAIT_SLACKS) } else { 0 };
+        let is_late = test.waiting_ms.saturating_sub(excused_ms) > WRITE_WAIT_MS_MAX;
         test.error.clone().or_else(|| is_late.then(|| format!("no answer after {} ms", test.waiting_ms)))
     };
     let advice = |name: &str| {
         format!("Free up space on any master whose disk is full (`df -h`). If none is, {}.", installation.log(name))
     };
     // Slow writes alone are no outage.
-    let first_error = tests.iter().find_map(|(master, test)| Some((&master.name, test.error.as_ref()?)));
-    if let Some((name, error)) = first_error.filter(|_| tests.iter().all(|(_, test)| failure(test).is_some())) {
-        let message = format!("no master can write; at {name}: {error}");
+    let first_error =
+        tests.iter().find_map(|(master, report)| Some((&master.name, report.write_test.as_ref()?.error.as_ref()?)));
+    if let Some((name, error)) = first_error.filter(|_| tests.iter().all(|(_, report)| failure(report).is_some())) {
+        let message = format!("no master can write; at {name}: {error}{causes}");
         return vec![Problem { reason: Reason::WritesFailing, master: String::new(), message, advice: advice(name) }];
     }
-    let of_master = |(master, test): &(&Master, &WriteTest)| {
-        let (name, why) = (&master.name, failure(test)?);
-        let message = format!("{name} cannot write: {why}");
+    let of_master = |(master, report): &(&Master, &Report)| {
+        let (name, why) = (&master.name, failure(report)?);
+        let message = format!("{name} cannot write: {why}{causes}");
         Some(Problem { reason: Reason::MasterCannotWrite, master: name.clone(), message, advice: advice(name) })
     };
     tests.iter().filter_map(of_master).collect()
@@ -137,8 +152,10 @@ fn of_quorum(status: &ClusterStatus, installation: &Installation) -> Option<Prob
             ),
         )
     } else if status.store_leader.is_none() {
-        let advice = format!("An election takes about a second. If it lasts, {}.", installation.log(&status.observer));
-        (Reason::NoLeader, "the store has no leader".to_owned(), advice)
+        let causes = slow::causes(status);
+        let time = if causes.is_empty() { "about a second" } else { "several fsyncs and round trips" };
+        let advice = format!("An election takes {time}. If it lasts, {}.", installation.log(&status.observer));
+        (Reason::NoLeader, format!("the store has no leader{causes}"), advice)
     } else {
         return None;
     };
@@ -175,13 +192,6 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
         let cause = tls_error.map(|error| format!(" ({error})")).unwrap_or_default();
         add(Reason::MasterLost, format!("{name} does not answer{cause}{outlook}"), advice);
     }
-    if master.lag > LAG_ENTRIES_MAX {
-        let advice = format!(
-            "It catches up by itself. If the lag grows, check its disk and network, and {}.",
-            installation.log(name)
-        );
-        add(Reason::MasterBehind, format!("{name} is {} entries behind", master.lag), advice);
-    }
     if master.alarms.iter().any(|alarm| alarm == "NOSPACE") {
         let advice = "Delete objects with `kubectl delete`; the alarm ends by itself after the next compaction.";
         add(
@@ -199,8 +209,9 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
 
 fn of_report(name: &str, report: &Report, installation: &Installation, add: Add) {
     if report.too_distant {
-        let advice = "A nearer master takes over, if there is one. `ping` between masters must show less than a third \
-                      of --election-timeout: 200 ms by default.";
+        let advice =
+            "Upgrade the masters: later releases adapt to the network. Until then, raise --election-timeout on \
+                      all of them above three times what `ping` between them shows.";
         let message = format!("the others answer the leader {name} too late: nothing can be changed");
         add(Reason::NetworkTooSlow, message, advice.into());
     }

@@ -15,7 +15,7 @@ pub struct Report {
     pub uptime_seconds: u64,
     pub leads_scheduler: bool,
     pub leads_controllers: bool,
-    /// It leads the store, and the round trip to a quorum is too long for writes.
+    /// It leads the store, and the round trip to a quorum is too long for writes. Only release 0.2.0 has such a limit.
     pub too_distant: bool,
     pub store_bytes: u64,
     /// 0: no quota.
@@ -40,6 +40,24 @@ pub struct Report {
     pub settings: BTreeMap<String, String>,
     /// The ids of the keys whose service account tokens it accepts. It signs with the first.
     pub token_keys: Vec<String>,
+    pub pace: Pace,
+}
+
+/// How fast a master finds its disk, its links and its followers. Its store decides what counts as slow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Pace {
+    /// The last sync of its log, or the one in progress.
+    pub sync_ms: u64,
+    /// By how much slow hardware has extended its election time-out; about the time of a write then.
+    pub slack_ms: u64,
+    /// Its typical sync, if that has been slow for some time.
+    pub slow_sync_ms: Option<u64>,
+    /// The typical round trip of each link that has been slow for some time, by the master at its other end.
+    pub slow_round_trips_ms: BTreeMap<String, u64>,
+    /// If it leads: the entries that each follower lacks which has been behind for some time.
+    pub lags: BTreeMap<String, u64>,
 }
 
 /// The outcome of a write that goes through the store's log and changes nothing.

@@ -92,12 +92,23 @@ pub(crate) fn bytes(count: u64) -> String {
     }
 }
 
+/// Rounded down, as an age or the time that is left.
 pub(crate) fn period(seconds: u64) -> String {
+    let (unit_s, name) = unit(seconds);
+    format!("{} {name}", seconds / unit_s)
+}
+
+/// Rounded to the nearest, for a measurement that may be a little short.
+pub(crate) fn rounded_period(ms: u64) -> String {
+    period(ms.saturating_add(unit(ms / 1_000).0 * 500) / 1_000)
+}
+
+fn unit(seconds: u64) -> (u64, &'static str) {
     match seconds {
-        ..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
+        ..120 => (1, "s"),
+        120..7_200 => (60, "min"),
+        7_200..172_800 => (3_600, "h"),
+        _ => (86_400, "days"),
     }
 }
 

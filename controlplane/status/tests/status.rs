@@ -48,7 +48,7 @@ fn disagreeing() -> ClusterStatus {
     let odd = json!({"settings": settings("10.43.0.0/16", "digest 2"), "tokenKeys": ["b"], "notReady": "cannot decrypt",
         "writeTest": {"waitingMs": 800}});
     let mut masters = vec![master("m1", usual.clone()), master("m2", usual), master("m3", odd), down("m4"), down("m5")];
-    for (master, offset_ms) in masters.iter_mut().zip([0, 0, 3 * 3_600_000]) {
+    for (master, offset_ms) in masters.iter_mut().zip([0, 0, 3 * 3_600_000 - 2]) {
         master.clock_offset_ms = Some(offset_ms);
     }
     masters[3].error = Some("invalid peer certificate: UnknownIssuer".into());
@@ -57,8 +57,20 @@ fn disagreeing() -> ClusterStatus {
 }
 
 fn with_full_disks() -> ClusterStatus {
-    let full = json!({"diskFreeBytes": 0, "writeTest": {"error": "etcdserver: mvcc: database space exceeded"}});
+    let full = json!({"diskFreeBytes": 0, "writeTest": {"error": "etcdserver: mvcc: database space exceeded"},
+        "notReady": "etcd: the store has no leader"});
     status(Installation::Init, "m2", vec![master("m2", full)])
+}
+
+/// The disk of m1 is slow, m3 is far from the others and behind, and a write takes seconds.
+fn on_slow_hardware(leader: &str) -> ClusterStatus {
+    let paces = [
+        json!({"slowSyncMs": 1_200, "slackMs": 3_000, "slowRoundTripsMs": {"m3": 410}, "lags": {"m3": 40}}),
+        json!({"slackMs": 3_000, "slowRoundTripsMs": {"m3": 400}}),
+        json!({"slackMs": 3_000, "slowRoundTripsMs": {"m1": 400, "m2": 400}}),
+    ];
+    let slow = |(pace, name)| master(name, json!({"pace": pace, "writeTest": {"waitingMs": 3_600}}));
+    status(Installation::Init, leader, paces.into_iter().zip(["m1", "m2", "m3"]).map(slow).collect())
 }
 
 fn with_odd_nodes() -> ClusterStatus {
@@ -115,7 +127,11 @@ fn the_text_names_each_problem_and_its_next_command() {
     slow.add_faults(&["packets from m1 to m2 take 300 ms longer"], &Installation::Up("run".into()));
     let all =
         [healthy, without("m2", &["m1"]), without("m1", &["m1"]), without("m2", &["m1", "m3"]), ailing, full, slow];
-    let all = [all.to_vec(), vec![disagreeing(), with_full_disks(), with_odd_nodes()]].concat();
+    let all = [
+        all.to_vec(),
+        vec![disagreeing(), with_full_disks(), with_odd_nodes(), on_slow_hardware("m1"), on_slow_hardware("")],
+    ]
+    .concat();
     let text = all.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n===\n\n");
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/status.txt");
     if std::env::var_os("UPDATE").is_some() {
@@ -163,6 +179,16 @@ fn each_problem_begins_at_its_threshold() {
         assert_eq!((reasons(json!({field: well})), reasons(json!({field: ill}))), (vec![], vec![reason]), "{field}");
     }
     assert_eq!(reasons(json!({"uptimeSeconds": 5, "backup": age(86_400)})), []);
+}
+
+#[test]
+fn only_a_named_cause_excuses_a_slow_write_and_only_for_a_while() {
+    let waiting = |pace: Value, ms: u64| reasons(json!({"pace": pace, "writeTest": {"waitingMs": ms}}));
+    let slow = json!({"slackMs": 1_000, "slowSyncMs": 500});
+    assert_eq!(waiting(json!({"slackMs": 1_000}), 701), [Reason::MasterCannotWrite]);
+    assert_eq!(waiting(slow.clone(), 3_700), [Reason::SlowDisk]);
+    assert_eq!(waiting(slow, 3_701), [Reason::MasterCannotWrite, Reason::SlowDisk]);
+    assert_eq!(waiting(json!({"syncMs": 5_000}), 0), [], "one slow sync");
 }
 
 /// The changes after each of the statuses.

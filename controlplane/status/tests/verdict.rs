@@ -1,6 +1,6 @@
 //! The verdict on random clusters, compared with what is true of them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_status::{constants::*, *};
 use proptest::{collection::vec, prelude::*, sample::select};
@@ -12,6 +12,9 @@ struct Truth {
     presence: Presence,
     writes: Writes,
     is_ready: bool,
+    has_slow_disk: bool,
+    /// It finds its links to all others slow, which they have not noticed yet.
+    is_distant: bool,
     clock_ms: i64,
     issuer: &'static str,
     encryption: &'static str,
@@ -45,30 +48,37 @@ fn truth() -> impl Strategy<Value = Truth> {
     let facts = (
         mostly(Current, &[Older, Down, OutdatedCa, OtherCluster]),
         mostly(Writes::Succeed, &[Writes::Hang, Writes::Fail]),
-        mostly(true, &[false]),
+        (mostly(true, &[false]), mostly(false, &[true]), mostly(false, &[true])),
         mostly(0, &[limit_ms, limit_ms + 1, -1, -3_600_000, i64::MIN]),
         mostly("a", &["b", "c"]),
         mostly("key 1", &["key 2"]),
         mostly::<&'static [&'static str]>(&["old", "new"], &[&["new", "old"], &["old"], &["new"]]),
     );
-    facts.prop_map(|(presence, writes, is_ready, clock_ms, issuer, encryption, token_keys)| Truth {
-        presence,
-        writes,
-        is_ready,
-        clock_ms,
-        issuer,
-        encryption,
-        token_keys,
-    })
+    facts.prop_map(
+        |(presence, writes, (is_ready, has_slow_disk, is_distant), clock_ms, issuer, encryption, token_keys)| Truth {
+            presence,
+            writes,
+            is_ready,
+            has_slow_disk,
+            is_distant,
+            clock_ms,
+            issuer,
+            encryption,
+            token_keys,
+        },
+    )
 }
 
 fn master(number: usize, truth: &Truth) -> Master {
     let waiting_ms = WRITE_WAIT_MS_MAX + u64::from(truth.writes == Writes::Hang);
+    let others = (0..5).filter(|other| truth.is_distant && *other != number);
+    let round_trips: BTreeMap<_, _> = others.map(|other| (format!("m{other}"), 300)).collect();
     let mut master = match truth.presence {
         Presence::Current => json!({"role": "follower", "clockOffsetMs": truth.clock_ms, "report": {
             "clusterId": "1", "notReady": (!truth.is_ready).then_some("cannot decrypt"), "tokenKeys": truth.token_keys,
             "writeTest": {"error": (truth.writes == Writes::Fail).then_some("no space"), "waitingMs": waiting_ms},
             "settings": {"service-account-issuer": truth.issuer, "encryption-provider-config": truth.encryption},
+            "pace": {"slowSyncMs": truth.has_slow_disk.then_some(300), "slowRoundTripsMs": round_trips},
         }}),
         Presence::Older => json!({"role": "follower", "report": {"version": "0.2.0"}}),
         Presence::Down => json!({"error": "Connection refused"}),
@@ -101,7 +111,8 @@ fn is_healthy(cluster: &[Truth]) -> bool {
             && a.token_keys.contains(&b.token_keys[0])
     };
     let is_well = |a: &Truth| a.writes == Writes::Succeed && a.is_ready && current(cluster).all(|b| agree(a, b));
-    answering(cluster) == cluster.len() && current(cluster).all(is_well)
+    let is_fast = |a: &Truth| !a.has_slow_disk && (!a.is_distant || cluster.len() == 1);
+    answering(cluster) == cluster.len() && current(cluster).all(|a| is_well(a) && is_fast(a))
 }
 
 /// Does what the advice says, to the master that the problem names.
@@ -116,6 +127,8 @@ fn follow(problem: &Problem, cluster: &mut [Truth]) {
             Reason::SettingsDiffer => (truth.issuer, truth.encryption, truth.token_keys) = ("a", "key 1", &["old"]),
             _ if named != Some(number) => {}
             Reason::MasterCannotWrite => truth.writes = Writes::Succeed,
+            Reason::SlowDisk => truth.has_slow_disk = false,
+            Reason::SlowLink => truth.is_distant = false,
             Reason::MasterNotReady => truth.is_ready = true,
             // A restart does not help against an outdated CA.
             Reason::MasterLost if problem.advice.contains("restart") == (truth.presence == Presence::Down) => {
@@ -150,14 +163,16 @@ proptest! {
         // Metrics and events tell problems apart by these two.
         let keys: BTreeSet<_> = status.problems.iter().map(|problem| (problem.reason, &problem.master)).collect();
         prop_assert_eq!(keys.len(), status.problems.len());
+        let has = |reason| status.problems.iter().any(|problem| problem.reason == reason);
+        prop_assert!(status.health != Health::Unavailable || !has(Reason::MasterNotReady));
         prop_assert!(!status.to_string().contains("reset"));
         prop_assert_eq!(&serde_json::from_value::<ClusterStatus>(json!(status)).unwrap(), &status);
     }
 
     #[test]
     fn following_the_advice_ends_the_problems(mut cluster in vec(truth(), 1..=5)) {
-        // A second cluster is stopped, its masters return, and then they turn out to disagree.
-        for _ in 0..4 {
+        // A second cluster is stopped, its masters return, and then they turn out to fail writes, and not to be ready.
+        for _ in 0..5 {
             status(&cluster).problems.iter().for_each(|problem| follow(problem, &mut cluster));
         }
         prop_assert_eq!(status(&cluster).problems, []);
@@ -166,11 +181,12 @@ proptest! {
     #[test]
     fn a_single_master_that_differs_is_the_one_named(count in 3..=5_usize, odd in 0..3_usize) {
         let (presence, writes) = (Presence::Current, Writes::Succeed);
-        let usual = Truth { presence, writes, is_ready: true, clock_ms: 0, issuer: "a", encryption: "", token_keys: &["a"] };
+        let usual = Truth { presence, writes, is_ready: true, has_slow_disk: false, is_distant: false, clock_ms: 0, issuer: "a", encryption: "", token_keys: &["a"] };
         let mut cluster = vec![usual; count];
         (cluster[odd].clock_ms, cluster[odd].issuer, cluster[odd].token_keys) = (60_000, "b", &["b"]);
+        cluster[odd].is_distant = true;
         let named: Vec<_> = status(&cluster).problems.into_iter().map(|problem| (problem.reason, problem.master)).collect();
-        prop_assert_eq!(named, [Reason::SettingsDiffer, Reason::ClocksDiffer].map(|reason| (reason, format!("m{odd}"))));
+        prop_assert_eq!(named, [Reason::SettingsDiffer, Reason::ClocksDiffer, Reason::SlowLink].map(|reason| (reason, format!("m{odd}"))));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The flags of kube-apiserver that configure authentication, authorization and admission.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -16,7 +17,7 @@ use keelstone_access::{
 use keelstone_apiserver::{ApiServerConfig, HttpsProxy, TokenWebhookConfig};
 
 use super::{duration, read};
-use crate::failure::Failure;
+use crate::{failure::Failure, status::settings};
 
 const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
 /// These are always on. Configurations for kube-apiserver often name them all the same.
@@ -110,6 +111,29 @@ impl AccessArguments {
         config.admission.deny_service_external_ips =
             self.enable_admission_plugins.iter().any(|name| name == DENY_EXTERNAL_IPS);
         Ok(())
+    }
+
+    /// The flags that masters compare, after [`AccessArguments::apply`]. A webhook's kubeconfig may differ between masters.
+    pub fn shared(&self, config: &ApiServerConfig) -> [(&'static str, String); 6] {
+        let set = |file: &Option<PathBuf>| if file.is_some() { "set" } else { "" }.to_owned();
+        let plugins = if config.admission.deny_service_external_ips { DENY_EXTERNAL_IPS } else { "" };
+        [
+            ("token-auth-file", settings::of_token_users(&config.static_tokens)),
+            ("enable-bootstrap-token-auth", self.enable_bootstrap_token_auth.to_string()),
+            ("authentication-token-webhook-config-file", set(&self.authentication_token_webhook_config_file)),
+            ("authorization-mode", self.authorization_mode.join(",")),
+            ("authorization-webhook-config-file", set(&self.authorization_webhook_config_file)),
+            ("enable-admission-plugins", plugins.to_owned()),
+        ]
+    }
+
+    /// Returns a function that reads the compared files which the API server follows while it runs.
+    pub fn shared_files(&self) -> impl Fn() -> BTreeMap<String, String> + Send + Sync + 'static {
+        let files = [
+            ("authentication-config", self.authentication_config.clone()),
+            ("authorization-config", self.authorization_config.clone()),
+        ];
+        move || files.iter().map(|(flag, file)| ((*flag).to_owned(), settings::of_yaml(file.as_deref()))).collect()
     }
 }
 

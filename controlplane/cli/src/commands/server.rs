@@ -27,7 +27,11 @@ use super::{
     store_ended,
     tokens::TokenArguments,
 };
-use crate::{failure::Failure, skew, status::monitor};
+use crate::{
+    failure::Failure,
+    skew,
+    status::{monitor, settings},
+};
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
@@ -70,11 +74,11 @@ pub struct ServerArguments {
     /// 'existing' for a master that joins a running cluster or replaces a dead one; read only at the first start.
     #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
     initial_cluster_state: String,
-    /// The time between the heartbeats of the store's leader, in milliseconds; the same on all masters.
+    /// The least time between the heartbeats of the store's leader, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().heartbeat))]
     heartbeat_interval: u64,
-    /// The time after which a silent leader of the store is replaced, in milliseconds; the same on all masters. Disks that
-    /// take 200 ms or more for a sync need six times their slowest sync.
+    /// The least time after which a silent leader of the store is replaced, in milliseconds. Slow disks and links
+    /// extend it automatically, and `keelstone status` names those that take a third of it.
     #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().election_timeout()))]
     election_timeout: u64,
     /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
@@ -120,7 +124,7 @@ pub struct ServerArguments {
     /// The time-out of one renewal of the lease, in seconds.
     #[arg(long, default_value_t = 10)]
     leader_elect_renew_deadline_s: u64,
-    /// The interval between attempts to acquire or renew the lease, in seconds.
+    /// The interval between attempts to acquire or renew the lease, in seconds; up to twice that after a renewal.
     #[arg(long, default_value_t = 2)]
     leader_elect_retry_s: u64,
     /// An AdmissionConfiguration file, as for kube-apiserver (docs/guides/pod-security.md).
@@ -184,7 +188,8 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let masters = config.masters.clone();
     let mut monitoring = monitor::options(&config, &arguments.data_dir, &arguments.pki_dir, faults);
-    monitoring.settings.extend(shared_flags(&arguments));
+    monitoring.settings.extend(shared_flags(&arguments, &config));
+    monitoring.followed_settings = Arc::new(arguments.access.shared_files());
     monitoring.token_keys = Some(token_keys.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
     let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
@@ -232,11 +237,17 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     ended
 }
 
-/// The flags that must be the same on all masters and are not in a [`MasterConfig`].
-fn shared_flags(arguments: &ServerArguments) -> [(String, String); 2] {
+/// The flags that must be the same on all masters and that the monitor does not take from a [`MasterConfig`].
+fn shared_flags(arguments: &ServerArguments, config: &MasterConfig) -> BTreeMap<String, String> {
     let pods: Vec<String> = arguments.node_ipam.cluster_cidr().iter().map(ToString::to_string).collect();
     let virtual_ip = arguments.virtual_ip.map(|address| address.to_string()).unwrap_or_default();
-    [("cluster-cidr".into(), pods.join(",")), ("virtual-ip".into(), virtual_ip)]
+    let own = [
+        ("cluster-cidr", pods.join(",")),
+        ("virtual-ip", virtual_ip),
+        ("scheduler-config", settings::of_yaml(arguments.scheduler_config.as_deref())),
+        ("admission-control-config-file", settings::of_admission(arguments.admission_control_config_file.as_deref())),
+    ];
+    own.into_iter().chain(arguments.access.shared(&config.api)).map(|(flag, value)| (flag.to_owned(), value)).collect()
 }
 
 /// The member's tasks get threads of their own, for as long as the process lives. Behind the thousands of tasks of an

@@ -5,3 +5,4 @@ pub mod command;
 pub mod dashboard;
 pub mod monitor;
 mod servers;
+pub mod settings;

@@ -121,8 +121,20 @@ fn a_master_with_other_settings_and_nodes_with_one_range_are_named() {
     let cluster = Cluster::up_in(TempDir::new().unwrap());
     let arguments = cluster.arguments("m3");
     cluster.kill(&["m3"]);
-    let odd = Running::start(&[words(&arguments), vec!["--service-account-issuer=https://other.example"]].concat());
+    let files = [
+        ("admission-control-config-file", "apiserver.config.k8s.io/v1", "AdmissionConfiguration"),
+        ("authentication-config", "apiserver.config.k8s.io/v1", "AuthenticationConfiguration"),
+        ("scheduler-config", "kubescheduler.config.k8s.io/v1", "KubeSchedulerConfiguration"),
+    ];
+    let mut flags = vec!["--service-account-issuer=https://other.example".to_owned()];
+    for (flag, version, kind) in files {
+        fs::write(cluster.path(flag), json!({"apiVersion": version, "kind": kind}).to_string()).unwrap();
+        flags.push(format!("--{flag}={}", cluster.path(flag).display()));
+    }
+    let odd = Running::start(&[words(&arguments), flags.iter().map(String::as_str).collect()].concat());
     assert_eq!(wait_for_problems(&cluster, &["SettingsDiffer m3"]), 3);
+    let said = status(&cluster.path("kubeconfig").display().to_string()).1["problems"].to_string();
+    assert!(flags.iter().all(|flag| said.contains(flag.split('=').next().unwrap())), "{said}");
     drop(odd);
     let _usual = Running::start(&words(&arguments));
     assert_eq!(wait_for_problems(&cluster, &[]), 0);

@@ -11,9 +11,13 @@ use std::{
 };
 
 use keelstone_metrics::{Histogram, Scrape};
+use tokio::sync::watch;
 use tonic::Code;
 
-use crate::{constants::DURATION_BUCKETS_S, health_checks::HealthChecks, listeners::method::Method, metered::Meters};
+use crate::{
+    constants::DURATION_BUCKETS_S, health_checks::HealthChecks, listeners::method::Method, members::slowness::Slowness,
+    metered::Meters,
+};
 
 /// Codes of gRPC, `Ok` to `Unauthenticated`.
 const CODES: usize = 17;
@@ -58,6 +62,7 @@ pub(crate) struct Metrics {
     pub health_failures: AtomicU64,
     pub checks: HealthChecks,
     pub meters: Arc<Meters>,
+    pub slowness: watch::Sender<Slowness>,
 }
 
 impl Metrics {
@@ -79,6 +84,7 @@ impl Metrics {
             health_failures: AtomicU64::new(0),
             checks: HealthChecks::default(),
             meters,
+            slowness: watch::Sender::default(),
         }
     }
 

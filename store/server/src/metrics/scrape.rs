@@ -15,6 +15,7 @@ pub(crate) fn metrics(member: &Member) -> String {
     let mut scrape = Scrape::default();
     let status = member.status();
     raft(&mut scrape, member, &status);
+    pace(&mut scrape, member);
     state(&mut scrape, member);
     watches(&mut scrape, member);
     backup(&mut scrape, member);
@@ -47,6 +48,17 @@ fn raft(scrape: &mut Scrape, member: &Member, status: &RaftStatus) {
         ("etcd_server_slow_apply_total", "Batches that took more than 100 ms to apply.", &own.meters.slow_applies),
     ] {
         scrape.counter(name, help).value(count);
+    }
+}
+
+fn pace(scrape: &mut Scrape, member: &Member) {
+    let pace = member.raft.pace();
+    let help = "The election time-out in use, which slow disks and links extend.";
+    scrape.gauge("keelstone_store_election_timeout_seconds", help).value(pace.election_timeout.as_secs_f64());
+    let lags =
+        scrape.gauge("keelstone_store_follower_lag_entries", "Entries of this leader's log that a follower lacks.");
+    for (id, follower) in &pace.followers {
+        lags.sample(&[("To", &format!("{id:x}"))], follower.lag_entries);
     }
 }
 
@@ -89,9 +101,10 @@ fn backup(scrape: &mut Scrape, member: &Member) {
 
 fn identity(scrape: &mut Scrape, member: &Member) {
     let id = format!("{:x}", member.member_id);
+    let major_minor = CLUSTER_VERSION.rsplit_once('.').map_or(CLUSTER_VERSION, |(start, _)| start);
     for (name, label, value) in [
         ("etcd_server_version", "server_version", ETCD_VERSION),
-        ("etcd_cluster_version", "cluster_version", CLUSTER_VERSION),
+        ("etcd_cluster_version", "cluster_version", major_minor),
         ("etcd_server_id", "server_id", id.as_str()),
     ] {
         scrape.gauge(name, "What is running, in the label.").sample(&[(label, value)], 1.0);
