@@ -57,10 +57,12 @@ impl Core {
 
     /// A member that would commit a write in a fraction of this one's time.
     async fn nearer_heir(&self) -> Option<u64> {
-        let own = self.peers.pacer.cluster();
+        let pacer = &self.peers.pacer;
         for (id, _) in self.heirs() {
             let Some(round_trip) = self.quorum_round_trip_of(id).await else { continue };
-            if (round_trip + self.peers.pacer.of_follower(id).sync) * FASTER_RATIO < own.round_trip + own.sync {
+            // Measured afterwards, or a network that has just recovered would count for the other member alone.
+            let own = self.quorum_round_trip().await?.min(pacer.cluster().round_trip);
+            if (round_trip + pacer.of_follower(id).sync) * FASTER_RATIO < own + pacer.cluster().sync {
                 return Some(id);
             }
         }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_etcd_api::ApiError;
-use keelstone_raft::{lock_data_dir, Limits, RaftError, Timing};
+use keelstone_raft::{constants::FEATURE_LEVEL, lock_data_dir, Limits, RaftError, Timing};
 
 use crate::{
     faults::Faults,
@@ -55,7 +55,7 @@ fn a_leader_keeps_its_place_when_all_disks_are_slow() {
     let leader = cluster.leader();
     let node = cluster.member(leader).node();
     // A write in progress while the disks become slow would find only some of them slow.
-    eventually("all members have published their levels", || node.status().feature_level > 0);
+    eventually("all members have published their levels", || node.status().feature_level == FEATURE_LEVEL);
     cluster.put_surely(leader, "before", "x");
     cluster.converge();
     let term = node.status().term;
