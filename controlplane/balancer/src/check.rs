@@ -26,11 +26,15 @@ const STEP_MS: u64 = 50;
 /// A handshake costs more than many checks, but only a new connection shows that a master still accepts them.
 const CHECKS_PER_CONNECTION_MAX: u32 = 10;
 
-/// Keeps the health of `master` up to date.
+/// Keeps the health of `master` up to date while the balancer has clients.
 pub async fn forever(masters: Arc<Masters>, tls: Arc<dyn TlsConnector>, master: String) {
-    let mut checker =
-        Checker { masters: &masters, master: &master, monitor: Monitor::new(), is_foreign: false, kept: None };
+    let (monitor, logged) = (Monitor::new(), Health::Silent);
+    let mut checker = Checker { masters: &masters, master: &master, monitor, logged, is_foreign: false, kept: None };
     loop {
+        if masters.clients.is_paused() {
+            checker.forget();
+            masters.clients.resumed().await;
+        }
         // The last answer is no sign of life during this check.
         masters.heard[&master].store(false, Ordering::Relaxed);
         match checker.ask(&*tls).await {
@@ -54,6 +58,7 @@ struct Checker<'a> {
     masters: &'a Masters,
     master: &'a str,
     monitor: Monitor,
+    logged: Health,
     is_foreign: bool,
     /// The connection on which the master was last ready, and the number of checks on it.
     kept: Option<(BoxedIo, u32)>,
@@ -118,14 +123,22 @@ impl Checker<'_> {
         self.publish();
     }
 
-    fn publish(&self) {
+    /// What is known of the master would be out of date after a pause.
+    fn forget(&mut self) {
+        (self.monitor, self.kept) = (Monitor::new(), None);
+        self.share();
+    }
+
+    fn publish(&mut self) {
+        let health = self.share();
+        if std::mem::replace(&mut self.logged, health) != health {
+            tracing::info!(master = %self.master, ?health, "a master's health changed");
+        }
+    }
+
+    fn share(&self) -> Health {
         let health = if self.is_foreign { Health::Foreign } else { self.monitor.health };
-        self.masters.healths.send_if_modified(|all| {
-            let is_new = all.insert(self.master.to_owned(), health) != Some(health);
-            if is_new {
-                tracing::info!(master = %self.master, ?health, "a master's health changed");
-            }
-            is_new
-        });
+        self.masters.healths.send_if_modified(|all| all.insert(self.master.to_owned(), health) != Some(health));
+        health
     }
 }

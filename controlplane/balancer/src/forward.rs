@@ -9,7 +9,7 @@ use std::{io, sync::Arc, time::Duration};
 use keelstone_env::BoxedIo;
 use tokio::{
     io::{copy_bidirectional, AsyncReadExt, AsyncWriteExt},
-    time::sleep,
+    time::{sleep, timeout_at},
 };
 
 use super::{
@@ -28,6 +28,9 @@ const UNREADY_GRACE: Duration = CHECK_INTERVAL.saturating_mul(2);
 
 /// Joins `client` to a master until either side ends the connection or the master is outlived.
 pub async fn forward(masters: Arc<Masters>, mut client: BoxedIo, turn: usize) {
+    let open = masters.clients.enter();
+    let has_ready = |all: &Healths| all.values().any(|health| *health == Health::Ready);
+    let _ = timeout_at(open.checked_by, masters.healths.subscribe().wait_for(has_ready)).await;
     let Some((master, mut server)) = choose(&masters, &mut client, turn).await else { return };
     tokio::select! {
         biased;

@@ -4,6 +4,7 @@
 //! of another cluster than most masters gets no connection.
 
 mod check;
+mod clients;
 mod forward;
 mod health;
 #[cfg(test)]
@@ -24,7 +25,10 @@ use keelstone_probe::split;
 use tokio::{sync::watch, time::timeout};
 use tokio_util::io::InspectReader;
 
-use self::health::{Clusters, Health, Healths};
+use self::{
+    clients::Clients,
+    health::{Clusters, Health, Healths},
+};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -59,6 +63,7 @@ struct Masters {
     net: Arc<dyn Net>,
     healths: watch::Sender<Healths>,
     clusters: Clusters,
+    clients: Clients,
     /// For each master, whether it has sent a byte, on any connection, since its check last asked.
     heard: BTreeMap<String, Arc<AtomicBool>>,
 }
@@ -69,6 +74,7 @@ impl Masters {
             net,
             healths: watch::Sender::new(addresses.iter().map(|master| (master.clone(), Health::Silent)).collect()),
             clusters: Clusters::new(addresses),
+            clients: Clients::new(),
             heard: addresses.iter().map(|master| (master.clone(), Arc::default())).collect(),
         }
     }

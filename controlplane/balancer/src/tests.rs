@@ -138,6 +138,26 @@ async fn a_new_connection_passes_a_master_that_has_just_gone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn without_clients_no_master_is_checked_and_the_next_client_still_gets_a_ready_one() {
+    use Condition::{Dying, Frozen, Refusing, Stopping, Unreachable, Unready};
+    for condition in [Unready, Stopping, Frozen, Unreachable, Refusing, Dying] {
+        let balancer = Balancer::start().await;
+        drop(balancer.connect().await);
+        sleep(clients::PAUSE_AFTER + check::CHECK_INTERVAL).await;
+        balancer.masters.heard["a:1"].store(false, Ordering::Relaxed);
+        sleep(MINUTE).await;
+        assert!(!balancer.masters.heard["a:1"].load(Ordering::Relaxed), "a check was answered");
+        balancer.set(condition);
+        let began = Instant::now();
+        let (mut client, master) = balancer.connect().await;
+        assert_eq!((master, began.elapsed()), ('b', Duration::ZERO), "{condition:?}");
+        balancer.set(Condition::Ready);
+        assert_eq!(cut_after_ms(&mut client, MINUTE).await, None);
+        assert_eq!(balancer.connect().await.1, 'a', "checks go on while a connection is open");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn open_connections_are_cut_by_what_is_known_of_their_master() {
     for (condition, expected_ms) in [
         (Condition::Unready, Some(800)),
