@@ -37,5 +37,7 @@ pub const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A write is looked for from where the last one with the same two bytes in front was put: rows of one kind are written in
 /// order, and some kinds only ever grow at their end. (An option that has no function of its own.)
 pub const INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.2";
+/// The blocks of a deleted file leave the cache with it. Otherwise they fill all of it in time, however small the store is.
+pub(crate) const UNCACHE_DELETED_FILES: &str = "uncache_aggressiveness=300";
 /// The keys of a page share buffers of this size. Values do not: a watcher keeps few of a page, and each would hold a buffer.
 pub const PAGE_CHUNK_BYTES: usize = 4 << 10;

@@ -270,3 +270,32 @@ impl Engine for RocksEngine {
         Ok((on_disk + memory, live + memory))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_of_a_small_store_stays_small() {
+        const ROWS: u32 = 200;
+        const ROW_BYTES: u32 = 1_000;
+        let root = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(root.path(), RocksOptions::default()).unwrap();
+        for round in 0..10 {
+            let mut batch = Batch::default();
+            for row in 0..ROWS {
+                batch.put(Column::Revisions, row.to_be_bytes().to_vec(), vec![round; ROW_BYTES as usize]);
+            }
+            engine.write(batch).unwrap();
+            engine.flush().unwrap();
+            engine.reclaim().unwrap();
+            for row in 0..ROWS {
+                assert!(engine.get(Column::Revisions, &row.to_be_bytes()).unwrap().is_some());
+            }
+        }
+        // All columns share the cache, and each reports all of it.
+        let cached = engine.property("rocksdb.block-cache-usage").unwrap() / Column::ALL.len() as u64;
+        let live = u64::from(ROWS * ROW_BYTES);
+        assert!((live..3 * live).contains(&cached), "{cached} bytes are cached");
+    }
+}

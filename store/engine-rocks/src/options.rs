@@ -71,7 +71,8 @@ impl RocksOptions {
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         table.set_partition_filters(true);
         table.set_pin_top_level_index_and_filter(true);
-        let mut options = Options::default().get_options_from_string(constants::INSERT_HINTS).map_err(error)?;
+        let by_name = [constants::INSERT_HINTS, constants::UNCACHE_DELETED_FILES].join(";");
+        let mut options = Options::default().get_options_from_string(by_name).map_err(error)?;
         options.set_block_based_table_factory(&table);
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_write_buffer_size(self.write_buffer_bytes / 2);
