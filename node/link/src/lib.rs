@@ -2,6 +2,8 @@
 //! late as asked and in their order. The chaos bed and `keelstone fault` use it.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it makes devices of the kernel
 
+mod uplink;
+
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Write},
@@ -19,6 +21,8 @@ use tokio::{
     task::JoinHandle,
     time::{sleep_until, Instant},
 };
+
+pub use uplink::Uplink;
 
 /// Frames that wait in a delayed link; more are dropped, as by a full queue of a router.
 pub const LINK_FRAMES_MAX: usize = 4_096;
@@ -46,6 +50,7 @@ impl Delay {
 #[derive(Debug)]
 pub struct Link {
     tasks: Vec<JoinHandle<()>>,
+    uplink: Uplink,
 }
 
 impl Drop for Link {
@@ -64,8 +69,10 @@ impl Link {
     /// There is no /dev/net/tun, or no right to it.
     pub fn make(host_side: &str, bridge_side: &str, delay: &Delay) -> io::Result<Self> {
         let (host, bridge) = (Arc::new(tap(host_side)?), Arc::new(tap(bridge_side)?));
-        let tasks = [carry(host.clone(), bridge.clone(), delay.clone()), carry(bridge, host, delay.clone())];
-        Ok(Self { tasks: tasks.into_iter().flatten().collect() })
+        let uplink = Uplink::default();
+        let outgoing = carry(host.clone(), bridge.clone(), delay.clone(), uplink.clone());
+        let incoming = carry(bridge, host, delay.clone(), Uplink::default());
+        Ok(Self { tasks: outgoing.into_iter().chain(incoming).collect(), uplink })
     }
 
     /// Makes one device, which receives each frame that was sent to it once the delay has passed.
@@ -73,8 +80,13 @@ impl Link {
     /// # Errors
     /// As [`Link::make`].
     pub fn loopback(name: &str, delay: &Delay) -> io::Result<Self> {
-        let device = Arc::new(tap(name)?);
-        Ok(Self { tasks: carry(device.clone(), device, delay.clone()).into() })
+        let (device, uplink) = (Arc::new(tap(name)?), Uplink::default());
+        Ok(Self { tasks: carry(device.clone(), device, delay.clone(), uplink.clone()).into(), uplink })
+    }
+
+    /// The jitter and the bandwidth of the frames that leave the host.
+    pub fn uplink(&self) -> &Uplink {
+        &self.uplink
     }
 }
 
@@ -95,7 +107,7 @@ fn tap(name: &str) -> io::Result<AsyncFd<File>> {
 }
 
 /// Two tasks: one reads and stamps, one waits and writes.
-fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay) -> [JoinHandle<()>; 2] {
+fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay, uplink: Uplink) -> [JoinHandle<()>; 2] {
     let (sender, mut receiver) = mpsc::channel::<(Instant, Vec<u8>)>(LINK_FRAMES_MAX);
     let read = tokio::spawn(async move {
         let mut frame = vec![0; FRAME_BYTES_MAX];
@@ -103,7 +115,9 @@ fn carry(from: Arc<AsyncFd<File>>, to: Arc<AsyncFd<File>>, delay: Delay) -> [Joi
             let Ok(mut ready) = from.readable().await else { return };
             // Errors of a device that is down pass.
             if let Ok(Ok(length)) = ready.try_io(|fd| fd.get_ref().read(&mut frame)) {
-                let _ = sender.try_send((Instant::now() + delay.get(), frame[..length].to_vec()));
+                if let Some(sent) = uplink.admit(Instant::now(), length) {
+                    let _ = sender.try_send((sent + delay.get(), frame[..length].to_vec()));
+                }
             }
         }
     });

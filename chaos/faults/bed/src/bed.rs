@@ -18,7 +18,7 @@ use crate::{
     host::Host,
     isolation::require,
     mounts::Mounts,
-    shell, Failure, Outcome,
+    shell, tool, Failure, Outcome,
 };
 
 /// The optional equipment of the hosts.
@@ -79,6 +79,25 @@ impl Bed {
 
     pub fn addresses(&self) -> Vec<Ipv4Addr> {
         self.hosts.iter().map(|h| h.address).collect()
+    }
+
+    /// Gives the clients a second cable to each host. It bypasses the bridge, so that the faults of the network affect
+    /// only the traffic between hosts.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn connect_clients_directly(&self) -> Outcome<()> {
+        let routes = (0..u32::from(CLIENTS_MAX)).map(|i| format!("route add {} dev clients\n", client_address(i)));
+        let inside = format!("link set clients up\n{}", routes.collect::<String>());
+        for (i, host) in self.hosts.iter().enumerate() {
+            let (name, address) = (&host.name, host.address);
+            let outside = format!(
+                "link add direct{i} up type veth peer name clients netns {name}\nroute add {address} dev direct{i}\n"
+            );
+            tool(&["ip", "-batch", "-"], Some(&outside))?;
+            tool(&["ip", "-n", name, "-batch", "-"], Some(&inside))?;
+        }
+        Ok(())
     }
 
     /// Sets a host's port on the bridge up or down.
@@ -158,7 +177,7 @@ fn make_host(work: &Path, run: &Path, name: &str, i: usize, options: BedOptions)
         delay,
         clock: clock::library().filter(|_| options.clocks).map(|library| (library, clock_file)),
         mounts: None,
-        _link: link,
+        link,
         process: Mutex::new(None),
     })
 }

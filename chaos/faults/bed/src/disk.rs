@@ -39,16 +39,17 @@ impl Disk {
         shell(&["mount", "-o", "loop", &self.image.to_string_lossy(), &self.mount.to_string_lossy()]).map(drop)
     }
 
-    /// Fills the filesystem but for [`FULL_LEFT_BYTES`].
+    /// Fills the filesystem but for [`FULL_LEFT_BYTES`]. Another call also takes the space that was freed since.
     ///
     /// # Errors
     /// The free space cannot be told, or the file that fills it cannot be made.
     pub fn fill(&self) -> Outcome<()> {
         let free = nix::sys::statvfs::statvfs(&self.mount).map_err(std::io::Error::from)?;
         let free_bytes = free.blocks_available() * free.fragment_size();
-        let file = File::create(self.mount.join(BALLAST))?;
+        let file = File::options().create(true).append(true).open(self.mount.join(BALLAST))?;
+        let end = i64::try_from(file.metadata()?.len()).unwrap_or(i64::MAX);
         let length = i64::try_from(free_bytes.saturating_sub(FULL_LEFT_BYTES)).unwrap_or(i64::MAX);
-        match nix::fcntl::posix_fallocate(&file, 0, length.max(1)) {
+        match nix::fcntl::posix_fallocate(&file, end, length.max(1)) {
             // The host's process has taken some of the space meanwhile, and the file has the rest.
             Ok(()) | Err(nix::errno::Errno::ENOSPC) => Ok(()),
             Err(error) => Err(std::io::Error::from(error).into()),

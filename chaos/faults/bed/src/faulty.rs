@@ -21,7 +21,7 @@ use fuser::{
     ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 
-use crate::{Failure, Outcome};
+use crate::{constants::POLL, Failure, Outcome};
 
 /// Names are looked up each time: the folder behind changes without this filesystem, when it loses power.
 const TTL: Duration = Duration::ZERO;
@@ -33,6 +33,7 @@ pub struct Trouble(Arc<Wrong>);
 #[derive(Debug, Default)]
 struct Wrong {
     sync_delay_us: AtomicU64,
+    sync_hangs: AtomicBool,
     sync_fails: AtomicBool,
     write_fails: AtomicBool,
 }
@@ -41,6 +42,11 @@ impl Trouble {
     /// Every sync takes so much longer.
     pub fn slow_syncs(&self, delay: Duration) {
         self.0.sync_delay_us.store(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// No sync returns until [`Trouble::over`].
+    pub fn hang_syncs(&self) {
+        self.0.sync_hangs.store(true, Ordering::Relaxed);
     }
 
     /// Syncs, and writes too if asked for, end with EIO and do nothing.
@@ -52,6 +58,7 @@ impl Trouble {
     /// Nothing is wrong any more.
     pub fn over(&self) {
         self.slow_syncs(Duration::ZERO);
+        self.0.sync_hangs.store(false, Ordering::Relaxed);
         self.fail(false, false);
     }
 }
@@ -154,6 +161,9 @@ impl Passing {
         let wrong = self.trouble.0.clone();
         std::thread::spawn(move || {
             std::thread::sleep(Duration::from_micros(wrong.sync_delay_us.load(Ordering::Relaxed)));
+            while wrong.sync_hangs.load(Ordering::Relaxed) {
+                std::thread::sleep(POLL);
+            }
             if wrong.sync_fails.load(Ordering::Relaxed) {
                 return reply.error(Errno::EIO);
             }

@@ -15,7 +15,7 @@ use nix::{
 };
 use tokio::process::{Child, Command};
 
-use keelstone_link::{Delay, Link};
+use keelstone_link::{Delay, Link, Uplink};
 
 use crate::{
     clock,
@@ -52,13 +52,18 @@ pub struct Host {
     /// Its view of the run's mounts, if it does not see all of them.
     pub(crate) mounts: Option<Mounts>,
     /// Carries its frames for as long as it exists.
-    pub(crate) _link: Option<Link>,
+    pub(crate) link: Option<Link>,
     pub(crate) process: Mutex<Option<Child>>,
 }
 
 impl Host {
     fn process(&self) -> MutexGuard<'_, Option<Child>> {
         self.process.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The jitter and the bandwidth of its outgoing packets, if its cable can be slow.
+    pub fn uplink(&self) -> Option<&Uplink> {
+        self.link.as_ref().map(Link::uplink)
     }
 
     /// Starts a process; it must not run yet.

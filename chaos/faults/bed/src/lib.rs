@@ -8,6 +8,7 @@
 
 mod bed;
 pub mod clock;
+mod connections;
 pub mod constants;
 mod disk;
 mod failure;
@@ -16,6 +17,7 @@ mod firewall;
 mod host;
 pub mod interrupt;
 pub mod isolation;
+mod limits;
 mod mounts;
 mod shell;
 mod work;
@@ -26,6 +28,7 @@ pub use failure::{Failure, Outcome};
 pub use faulty::{FaultyDisk, Trouble};
 pub use firewall::{between, Firewall, Pair};
 pub use host::{Host, Launch};
-pub use keelstone_link::Delay;
+pub use keelstone_link::{Delay, Uplink};
+pub use limits::MemoryLimit;
 pub use shell::{found, shell, tool};
 pub use work::{sweep, Work};

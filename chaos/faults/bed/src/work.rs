@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::Outcome;
+use crate::{shell, Outcome};
 
 /// A run's folder, named `<pid>-<start time of the process in ticks>`; removed when this is dropped.
 #[derive(Debug)]
@@ -33,6 +33,15 @@ impl Work {
         &self.0
     }
 
+    /// Mounts a tmpfs on the directory, so that the load on the machine's disk does not affect the run. Call it inside
+    /// [`crate::isolation::enter`].
+    ///
+    /// # Errors
+    /// No right to mount.
+    pub fn keep_in_memory(&self) -> Outcome<()> {
+        shell(&["mount", "-t", "tmpfs", "work", &self.0.to_string_lossy()]).map(drop)
+    }
+
     /// Keeps the folder: the process is replaced by one that takes it over.
     pub fn hand_over(mut self) -> PathBuf {
         std::mem::take(&mut self.0)
@@ -42,6 +51,8 @@ impl Work {
 impl Drop for Work {
     fn drop(&mut self) {
         if !self.0.as_os_str().is_empty() {
+            // This fails unless it was kept in memory.
+            let _ = nix::mount::umount2(&self.0, nix::mount::MntFlags::MNT_DETACH);
             let _ = fs::remove_dir_all(&self.0);
         }
     }
