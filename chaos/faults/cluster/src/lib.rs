@@ -16,4 +16,5 @@ mod windows;
 pub mod workloads;
 
 pub use api::{read_by_list, revision, Api};
+pub use pki::Pki;
 pub use target::{Timings, WholeTarget};

@@ -2,7 +2,7 @@
 
 use keelstone_chaos_bed::{Failure, Outcome};
 use keelstone_checkers::Event;
-use keelstone_etcd_api::pb;
+use keelstone_etcd_api::{mvccpb, pb};
 use keelstone_workloads::requests::{put, revision};
 use serde::Serialize;
 use serde_json::json;
@@ -13,7 +13,6 @@ use crate::{
     etcd_client::{EtcdClient, Reply},
     record::{Class, Line, Recorder},
     retry::Retry,
-    workloads::watch_event,
 };
 
 /// The source of these lines.
@@ -21,18 +20,21 @@ pub const STORE: &str = "store";
 /// The last key that is written: every log ends with it.
 pub const LAST: &str = "zz-last";
 
+/// Turns a change into the form in which the history keeps it.
+type Convert = fn(&mvccpb::Event) -> Event;
+
 /// Records the log and the hash of each member.
 ///
 /// # Errors
 /// A member that does not tell, although all faults are over: it has broken its promise. [`Failure::Impossible`] only if what
 /// it should tell is compacted.
-pub async fn record(cluster: &Cluster, recorder: &Recorder) -> Outcome<()> {
+pub async fn record(cluster: &Cluster, recorder: &Recorder, convert: Convert) -> Outcome<()> {
     let names = cluster.names();
     let last = marker(cluster, &names).await?;
     let mut from = Start::Beginning;
     for name in &names {
         let start_us = recorder.now_us();
-        let events = log(cluster, name, last, &mut from).await?;
+        let events = log(cluster, name, last, &mut from, convert).await?;
         add(recorder, name, "log", start_us, &events);
         let start_us = recorder.now_us();
         let hash = hash(cluster, name, last).await?;
@@ -85,9 +87,9 @@ enum Start {
 }
 
 /// Every change to `last`, by a watch; what was compacted away is replaced by the state that was left.
-async fn log(cluster: &Cluster, name: &str, last: i64, from: &mut Start) -> Outcome<Vec<Event>> {
+async fn log(cluster: &Cluster, name: &str, last: i64, from: &mut Start, convert: Convert) -> Outcome<Vec<Event>> {
     if matches!(from, Start::Beginning) {
-        match changes(cluster, name, 1, last).await? {
+        match changes(cluster, name, 1, last, convert).await? {
             Read::All(events) => return Ok(events),
             Read::Compacted(revision) => *from = Start::Compacted(revision),
         }
@@ -105,13 +107,10 @@ async fn log(cluster: &Cluster, name: &str, last: i64, from: &mut Start) -> Outc
             }
         }
     };
-    let there = state.kvs.into_iter().map(|kv| {
-        let put = keelstone_etcd_api::mvccpb::Event { kv: Some(kv), ..Default::default() };
-        watch_event(&put)
-    });
+    let there = state.kvs.into_iter().map(|kv| convert(&mvccpb::Event { kv: Some(kv), ..Default::default() }));
     let mut events: Vec<Event> = there.collect();
     events.sort();
-    match changes(cluster, name, at + 1, last).await? {
+    match changes(cluster, name, at + 1, last, convert).await? {
         Read::All(rest) => events.extend(rest),
         Read::Compacted(_) => return Err(Failure::impossible(format!("the log of {name} is compacted meanwhile"))),
     }
@@ -123,10 +122,10 @@ enum Read {
     Compacted(i64),
 }
 
-async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64) -> Outcome<Read> {
+async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64, convert: Convert) -> Outcome<Read> {
     let retry = Retry::begin();
     loop {
-        match watched(patient(cluster, name)?, from, last).await {
+        match watched(patient(cluster, name)?, from, last, convert).await {
             Ok(read) => return Ok(read),
             Err(said) => retry.again(&format!("{name} does not tell its log: {said}")).await?,
         }
@@ -134,7 +133,7 @@ async fn changes(cluster: &Cluster, name: &str, from: i64, last: i64) -> Outcome
 }
 
 /// One watch. A stream that stays open and silent uses up all patience.
-async fn watched(mut client: EtcdClient, from: i64, last: i64) -> Result<Read, String> {
+async fn watched(mut client: EtcdClient, from: i64, last: i64, convert: Convert) -> Result<Read, String> {
     let create = pb::WatchCreateRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
@@ -153,7 +152,7 @@ async fn watched(mut client: EtcdClient, from: i64, last: i64) -> Result<Read, S
         if answer.canceled {
             return Err(format!("the watch ended: {}", answer.cancel_reason));
         }
-        events.extend(answer.events.iter().map(watch_event));
+        events.extend(answer.events.iter().map(convert));
     }
     // A lease may have ended since.
     events.retain(|e| e.revision <= last);

@@ -22,7 +22,7 @@ pub mod verdict;
 pub mod workloads;
 
 pub use cluster::Cluster;
-pub use ending::STORE;
+pub use ending::{record as record_ending, STORE};
 pub use etcd_client::{dial, EtcdClient, Reply};
 pub use record::{Class, Line, Recorder};
 pub use run::{history_file, run, run_paced, Options, Recorded};

@@ -22,7 +22,7 @@ use crate::{
     schedule::{Planned, Schedule},
     strikes::{start_ended, strike},
     target::Target,
-    workloads::{Actor, Workload},
+    workloads::{watch_event, Actor, Workload},
 };
 
 /// How a run is made.
@@ -101,7 +101,7 @@ pub async fn run_paced(options: &Options, pause: Duration) -> Outcome<Recorded> 
         for (workload, mut actor) in actors {
             workload.finish(&mut actor).await?;
         }
-        ending::record(&cluster, &recorder).await?;
+        ending::record(&cluster, &recorder, watch_event).await?;
     }
     let lines = recorder.lines()?;
     healed?;

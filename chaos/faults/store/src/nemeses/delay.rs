@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
-use rand::Rng;
 
-use super::{dice, resolve, Harm, Nemesis};
+use super::{one_or_all, resolve, Harm, Nemesis};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Debug)]
@@ -26,8 +25,9 @@ impl Nemesis for Delay {
     }
 
     async fn start(&self, cluster: &Cluster, fault: &Fault) -> Outcome<Harm> {
-        let delay = Duration::from_millis(dice(fault).random_range(20..400));
-        let hosts = resolve(cluster, fault.victim).await;
+        // Between two slow cables a round trip takes four delays: 200 to 600 ms.
+        let (victim, delay_ms) = one_or_all(fault, 20..400, 50..150);
+        let (hosts, delay) = (resolve(cluster, victim).await, Duration::from_millis(delay_ms));
         for host in &hosts {
             if let Some(cable) = &cluster.host(host)?.delay {
                 cable.set(delay);
@@ -56,8 +56,8 @@ impl Nemesis for Rate {
     }
 
     async fn start(&self, cluster: &Cluster, fault: &Fault) -> Outcome<Harm> {
-        let kbit = dice(fault).random_range(100..1_000).to_string() + "kbit";
-        let hosts = resolve(cluster, fault.victim).await;
+        let (victim, kbit) = one_or_all(fault, 100..1_000, 1_000..10_000);
+        let (hosts, kbit) = (resolve(cluster, victim).await, format!("{kbit}kbit"));
         for host in &hosts {
             let queue = ["tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", &kbit];
             cluster.host(host)?.inside(&[&queue[..], &["burst", "8kb", "latency", "400ms"]].concat())?;

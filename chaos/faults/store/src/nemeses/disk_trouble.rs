@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::Outcome;
-use rand::Rng;
 
-use super::{dice, resolve, Harm, Nemesis};
+use super::{one_or_all, resolve, Harm, Nemesis};
 use crate::{cluster::Cluster, schedule::Fault};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +40,11 @@ impl Nemesis for DiskTrouble {
     }
 
     async fn start(&self, cluster: &Cluster, fault: &Fault) -> Outcome<Harm> {
-        let hosts = resolve(cluster, fault.victim).await;
-        let delay = Duration::from_millis(dice(fault).random_range(50..1_000));
+        let (victim, delay_ms) = match self.trouble {
+            Trouble::SlowSync => one_or_all(fault, 50..1_000, 200..2_000),
+            Trouble::SyncFails | Trouble::WriteFails => (fault.victim, 0),
+        };
+        let (hosts, delay) = (resolve(cluster, victim).await, Duration::from_millis(delay_ms));
         for name in &hosts {
             let Some(faulty) = &cluster.host(name)?.faulty else { continue };
             match self.trouble {

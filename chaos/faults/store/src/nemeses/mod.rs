@@ -17,6 +17,7 @@ mod restart;
 
 use std::{
     fmt::Debug,
+    ops::Range,
     path::PathBuf,
     sync::Arc,
     time::{Duration, SystemTime},
@@ -24,7 +25,7 @@ use std::{
 
 use async_trait::async_trait;
 use keelstone_chaos_bed::{Failure, Outcome};
-use rand::{rngs::SmallRng, SeedableRng};
+use rand::{rngs::SmallRng, Rng, SeedableRng};
 
 use crate::{
     cluster::Cluster,
@@ -190,6 +191,16 @@ pub async fn resolve(cluster: &Cluster, victim: Victim) -> Vec<String> {
             let followers: Vec<String> = names.into_iter().filter(|n| *n != leader).collect();
             vec![followers[i % followers.len().max(1)].clone()]
         }
+    }
+}
+
+/// The victim and the strength of a fault that slows members down. Half of these faults strike all members, because a
+/// quorum can do without one slow member.
+fn one_or_all(fault: &Fault, of_one: Range<u64>, of_all: Range<u64>) -> (Victim, u64) {
+    let mut rng = dice(fault);
+    match rng.random() {
+        true => (Victim::Everyone, rng.random_range(of_all)),
+        false => (fault.victim, rng.random_range(of_one)),
     }
 }
 
