@@ -53,8 +53,6 @@ pub const LOG_FILES_MAX: usize = 5;
 pub(crate) const FILE_NAME_BYTES_MAX: usize = 255;
 /// The pause before the limits of all pods together are set again after a failure.
 pub(crate) const PODS_CGROUP_RETRY_S: u64 = 5;
-/// HTTP/2's largest frame unless a server allows more. A device plug-in that sends a larger one loses its connection.
-pub(crate) const HTTP2_FRAME_BYTES_MAX: usize = 16 << 10;
 /// How often the sizes of logs are checked for rotation.
 pub const LOG_POLL_S: u64 = 10;
 /// The first back-off before the start of a sandbox is retried; doubles with each failure.

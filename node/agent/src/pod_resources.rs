@@ -63,7 +63,7 @@ pub async fn serve_forever(shared: Arc<Shared>) {
     let dir = shared.csi.paths.dir().join(FOLDER);
     loop {
         let served = async {
-            let incoming = devices::listen(&shared.env, &dir)?;
+            let incoming = devices::listen(&dir)?;
             let server = Server::builder().add_service(PodResourcesListerServer::new(Lister(shared.clone())));
             server.serve_with_incoming(incoming).await.map_err(std::io::Error::other)
         };

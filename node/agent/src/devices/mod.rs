@@ -1,7 +1,6 @@
 //! Devices of the node that plug-ins offer to containers (graphics processors, network cards) under names of their own, which
 //! pods ask for as they ask for memory.
 
-mod authority;
 mod given;
 mod register;
 

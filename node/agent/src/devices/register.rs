@@ -12,16 +12,16 @@ use std::{
 };
 
 use futures::Stream;
-use keelstone_env::Env;
+use keelstone_http2::AnyAuthority;
 use keelstone_plugin_api::device::{
     device_plugin_client::DevicePluginClient,
     registration_server::{Registration, RegistrationServer},
     DevicePluginOptions, Empty, RegisterRequest,
 };
-use tokio::{io::DuplexStream, net::UnixListener};
+use tokio::net::{UnixListener, UnixStream};
 use tonic::{transport::Server, Request, Response, Status};
 
-use super::{authority, call, Plugin};
+use super::{call, Plugin};
 use crate::{agent::Shared, constants::PLUGIN_RETRY_S_MAX, socket};
 
 const FOLDER: &str = "device-plugins";
@@ -123,7 +123,7 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
 
 /// Listens at the node's socket in a folder. Some plug-ins register again when that is made anew, others when their own has gone: so all
 /// sockets of the folder are removed.
-pub fn listen(env: &Env, dir: &Path) -> io::Result<impl Stream<Item = io::Result<DuplexStream>>> {
+pub fn listen(dir: &Path) -> io::Result<impl Stream<Item = io::Result<AnyAuthority<UnixStream>>>> {
     fs::create_dir_all(dir)?;
     for entry in fs::read_dir(dir)?.flatten() {
         if entry.file_name() == SOCKET || entry.file_type().is_ok_and(|kind| kind.is_socket()) {
@@ -132,10 +132,10 @@ pub fn listen(env: &Env, dir: &Path) -> io::Result<impl Stream<Item = io::Result
         }
     }
     let (path, _open) = socket::short(&dir.join(SOCKET))?;
-    let (listener, env) = (UnixListener::bind(path)?, env.clone());
+    let listener = UnixListener::bind(path)?;
     Ok(async_stream::stream! {
         loop {
-            yield listener.accept().await.map(|(stream, _)| authority::mended(&env, stream));
+            yield listener.accept().await.map(|(stream, _)| AnyAuthority::new(stream));
         }
     })
 }
@@ -143,7 +143,7 @@ pub fn listen(env: &Env, dir: &Path) -> io::Result<impl Stream<Item = io::Result
 pub async fn serve_forever(shared: Arc<Shared>) {
     let dir = shared.csi.paths.dir().join(FOLDER);
     loop {
-        match listen(&shared.env, &dir) {
+        match listen(&dir) {
             Ok(incoming) => {
                 let door = Door { shared: shared.clone(), dir: dir.clone() };
                 let served = Server::builder().add_service(RegistrationServer::new(door)).serve_with_incoming(incoming);

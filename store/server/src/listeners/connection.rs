@@ -4,6 +4,7 @@ use http::{Request, Response};
 use hyper::{body::Incoming, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use keelstone_env::{one_task, Calls, GrpcStream};
+use keelstone_http2::AnyAuthority;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
@@ -22,7 +23,7 @@ pub(crate) async fn serve<S>(
     let (io, calls, turns) = one_task(stream.into_io());
     let service = service(&calls);
     let builder = builder(calls);
-    let mut connection = turns.run(builder.serve_connection(TokioIo::new(io), service));
+    let mut connection = turns.run(builder.serve_connection(TokioIo::new(AnyAuthority::new(io)), service));
     let served = tokio::select! {
         biased;
         served = &mut connection => served,

@@ -8,6 +8,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use keelstone_env::Env;
 use keelstone_etcd_api::pb;
 use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
 use crate::common::{get, put, Cluster};
@@ -122,5 +123,47 @@ async fn what_is_no_call_is_refused_and_changes_nothing() {
     let unknown = call(&address, "Nonsense", whole(&put("a", "one"))).await;
     assert_eq!(unknown.code, Code::Unimplemented);
     assert_eq!(cluster.members[0].as_ref().unwrap().kv().range(get("a")).await.unwrap().count, 0);
+    cluster.stop_all().await;
+}
+
+/// No client library of Rust sends these, so the frames are written by hand.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_authority_that_is_no_address_is_ignored() {
+    const DATA: u8 = 0;
+    const HEADERS: u8 = 1;
+    const RESET: u8 = 3;
+    const SETTINGS: u8 = 4;
+    let frame = |kind, flags, stream, payload: &[u8]| {
+        [&u32::try_from(payload.len()).unwrap().to_be_bytes()[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
+    };
+    let string = |text: &str| [&[u8::try_from(text.len()).unwrap()][..], text.as_bytes()].concat();
+    let cluster = Cluster::start(1).await;
+    let (host, port) = cluster.members[0].as_ref().unwrap().client_address().rsplit_once(':').unwrap();
+    let of_c_core = [vec![0x40], string(":authority"), string("127.0.0.1:2379,127.0.0.2:2379")].concat();
+    let of_go_client = [vec![0x41], string("#initially=[127.0.0.1:2379]")].concat();
+    for authority in [of_c_core, of_go_client] {
+        let mut io = Env::os().net().connect(host, port.parse().unwrap()).await.unwrap();
+        io.write_all(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(SETTINGS, 0, 0, &[])].concat())
+            .await
+            .unwrap();
+        // The second call refers to the first one's field by its number.
+        for (stream, authority) in [(1, authority), (3, vec![0xbe])] {
+            let (path, content_type) = (string("/etcdserverpb.KV/Range"), string("application/grpc"));
+            let fields = [vec![0x83, 0x86, 0x04], path, authority, vec![0x0f, 0x10], content_type].concat();
+            let call = [frame(HEADERS, 4, stream, &fields), frame(DATA, 1, stream, &framed(&get("a")))].concat();
+            io.write_all(&call).await.unwrap();
+            let answer = loop {
+                let mut head = [0; 9];
+                io.read_exact(&mut head).await.unwrap();
+                let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+                io.read_exact(&mut payload).await.unwrap();
+                assert_ne!(head[3], RESET, "the call is refused");
+                if (head[3], head[8]) == (DATA, stream) {
+                    break payload;
+                }
+            };
+            assert_eq!(pb::RangeResponse::decode(&answer[5..]).unwrap().header.unwrap().revision, 1);
+        }
+    }
     cluster.stop_all().await;
 }
