@@ -87,7 +87,8 @@ struct Session {
 /// A progress request waits for every watch of the stream.
 struct ProgressRound {
     waiting: BTreeSet<i64>,
-    revision: i64,
+    /// The lowest so far; `None` is lower than all, and is not answered.
+    revision: Option<i64>,
 }
 
 impl Session {
@@ -197,6 +198,7 @@ impl Session {
             access,
             fragment: request.fragment,
             control,
+            start_revision: request.start_revision,
             out: self.out.clone(),
             reports: self.reports.clone(),
         };
@@ -246,7 +248,7 @@ impl Session {
         if self.watches.is_empty() {
             return;
         }
-        self.round = Some(ProgressRound { waiting: self.watches.keys().copied().collect(), revision: i64::MAX });
+        self.round = Some(ProgressRound { waiting: self.watches.keys().copied().collect(), revision: Some(i64::MAX) });
         self.watches.values().for_each(|control| control.progress.notify_one());
     }
 
@@ -258,7 +260,7 @@ impl Session {
         }
         let revision = round.revision;
         self.round = None;
-        if revision != i64::MAX {
+        if let Some(revision) = revision.filter(|revision| *revision != i64::MAX) {
             self.send(self.response(revision, NO_WATCH_ID)).await;
         }
         if std::mem::take(&mut self.round_again) {

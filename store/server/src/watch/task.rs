@@ -26,8 +26,8 @@ use crate::{constants::WATCH_FRAGMENT_BYTES, member::Member};
 /// A message from a watch to its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Report {
-    /// Everything up to `revision` is in the stream's queue.
-    Progress { id: i64, revision: i64 },
+    /// Everything up to `revision` is in the stream's queue; `None` while this member has not reached the watch's start.
+    Progress { id: i64, revision: Option<i64> },
     /// The watch is over; its last response is in the queue.
     Ended { id: i64 },
 }
@@ -47,6 +47,7 @@ pub(super) struct WatchTask {
     pub member: Arc<Member>,
     pub id: i64,
     pub watcher: Watcher,
+    pub start_revision: i64,
     pub access: WatchAccess,
     pub fragment: bool,
     pub control: Control,
@@ -113,11 +114,14 @@ impl WatchTask {
                 }
                 Ok(Some((WatchBatch::Progress { revision }, _))) => {
                     fault::pause(Point::WatchProgress).await;
-                    if std::mem::take(&mut tick_asked) && !self.send(self.response(revision)).await {
+                    // A client resumes after the last revision that it was told. On a member that lags, an earlier one
+                    // than the start would take it back, and it would get events twice.
+                    let has_started = revision + 1 >= self.start_revision;
+                    if std::mem::take(&mut tick_asked) && has_started && !self.send(self.response(revision)).await {
                         return;
                     }
                     if std::mem::take(&mut session_asked) {
-                        let report = Report::Progress { id: self.id, revision };
+                        let report = Report::Progress { id: self.id, revision: has_started.then_some(revision) };
                         if self.reports.send(report).await.is_err() {
                             return;
                         }

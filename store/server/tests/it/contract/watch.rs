@@ -173,6 +173,22 @@ rows! {
         }
         Err("it never reached the revision".into())
     }
+    "progress request: no answer names a revision before a watch's start" => |client| {
+        let start_revision = client.put("elsewhere", "1").await? + 5;
+        let mut stream = client.watch().await?;
+        stream.create(pb::WatchCreateRequest { start_revision, ..on("w12") }).await?;
+        loop {
+            stream.send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})).await?;
+            if client.put("elsewhere", "1").await? >= start_revision {
+                break;
+            }
+        }
+        // In case the stream's member lags, and has answered none of them.
+        client.put("w12", "1").await?;
+        let answer = stream.next().await?;
+        holds!(answer.header.unwrap_or_default().revision + 1 >= start_revision, answer, start_revision);
+        Ok(())
+    }
     "all changes of one transaction come in one response" => |client| {
         let mut stream = client.watch().await?;
         stream.create(below("w13/")).await?;
