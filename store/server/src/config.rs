@@ -49,6 +49,16 @@ pub struct MoreListener {
     pub metrics_only: bool,
 }
 
+/// Behaviour of etcd that a member has only when etcd's flags ask for it; a master's member has none of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoreOptions {
+    /// Refuse to add or remove a member unless enough voters have been connected for some seconds.
+    pub strict_reconfig_check: bool,
+    /// Accept any certificate from the members that this one calls; the client side of `peer_tls` is not used.
+    pub unverified_peers: bool,
+}
+
 /// How one member of the store runs.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
@@ -90,7 +100,7 @@ pub struct StoreConfig {
     pub peer_tls_files: Option<TlsFiles>,
     /// The files for the client side of `peer_tls` alone, if it shows another certificate.
     pub peer_client_tls_files: Option<TlsFiles>,
-    /// Learners that have caught up become voters by themselves.
+    /// Also promote the members that were added as learners, once they have caught up. Those added as voters always are.
     pub promote_learners: bool,
     /// The feature level that this member reports: that of this release, except in tests of upgrades.
     pub feature_level: u32,
@@ -147,7 +157,7 @@ impl StoreConfig {
             client_tls_files: None,
             peer_tls_files: None,
             peer_client_tls_files: None,
-            promote_learners: true,
+            promote_learners: false,
             feature_level: keelstone_raft::constants::FEATURE_LEVEL,
             timing: Timing::default(),
             limits: Limits::default(),

@@ -75,7 +75,9 @@ pub const CONNECTIONS_MAX: usize = 16_384;
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 4_096;
 pub const HTTP2_STREAM_WINDOW_BYTES: u32 = 2 << 20;
 pub const HTTP2_CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+#[deprecated(since = "0.3.0", note = "the windows between members follow the link")]
 pub const PEER_STREAM_WINDOW_BYTES: u32 = 8 << 20;
+#[deprecated(since = "0.3.0", note = "the windows between members follow the link")]
 pub const PEER_CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// A connection whose other side does not answer a ping for `interval + timeout` is closed.
 pub const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(10);
@@ -180,3 +182,13 @@ pub(crate) const CLOCK_UNIX_MS_MIN: u64 = 1_767_225_600_000;
 pub(crate) const BACKUP_CONFIRM_TIME_MAX: Duration = Duration::from_secs(1);
 /// A restored cluster starts at least so far above every known revision. The clock takes a second to count as far.
 pub(crate) const RESTORE_REVISIONS_MIN: i64 = 1_000_000;
+/// How long a voter must have been connected to count in the strict check of membership changes; as in etcd.
+pub(crate) const STEADY_AFTER: Duration = Duration::from_secs(5);
+/// How long `Defragment` waits for the space; the work then goes on after the answer. etcdctl waits for 5 s.
+pub(crate) const DEFRAGMENT_WAIT_MAX: Duration = Duration::from_secs(3);
+/// For this long after the start of a defragmentation, only an operator clears the NOSPACE alarm.
+pub(crate) const DISARM_GRACE: Duration = Duration::from_secs(2);
+/// Answers to `HashKV` that a member remembers; at the limit it forgets the oldest.
+pub(crate) const HASHES_REMEMBERED_MAX: usize = 10;
+/// The largest `--self-signed-cert-validity`; more is refused. The dates of a certificate end with the year 9999.
+pub(crate) const SELF_SIGNED_YEARS_MAX: u32 = 1_000;

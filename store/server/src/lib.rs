@@ -28,7 +28,7 @@ mod store_server;
 mod upkeep;
 mod watch;
 
-pub use config::{InitialMember, MoreListener, PeerTls, StoreConfig};
+pub use config::{InitialMember, MoreListener, PeerTls, StoreConfig, StoreOptions};
 pub use error::StoreError;
 pub use gauges::StoreGauges;
 #[cfg(feature = "rocks")]
@@ -37,6 +37,7 @@ pub use keelstone_raft::{has_log, DataOwner, Recovery, Timing};
 pub use members::member_admin::{AddedMember, MemberAdmin};
 pub use members::recovery::{plan_recovery, recover};
 pub use members::restore::{restore_member, Restore, Restored};
+pub use members::slowness::Slowness;
 pub use members::state_folder::{log_dir, StateFolder};
 pub use running::RunningStore;
 pub use store_server::StoreServer;

@@ -13,14 +13,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     auth::{Authenticator, Credentials},
-    constants::APPLY_LAG_ENTRIES_MAX,
+    constants::{APPLY_LAG_ENTRIES_MAX, REQUEST_GRACE},
     coordination::Waiting,
     listeners::{
         admission::{Admission, Admitted},
         method::{Method, Need},
     },
+    members::reconfig_check::ReconfigCheck,
     metered::Meters,
     metrics::Metrics,
+    ops::told_hashes::ToldHashes,
+    upkeep::space::OwnAlarm,
 };
 
 /// The part of a configuration that the services need.
@@ -34,6 +37,7 @@ pub(crate) struct ServiceLimits {
     pub quota_bytes: u64,
     pub history_retention: Option<Duration>,
     pub watch_progress_interval: Duration,
+    pub strict_reconfig_check: bool,
 }
 
 /// One running member, as its services see it: the state machine, the log and the bounds. The operations
@@ -64,6 +68,11 @@ pub(crate) struct Member {
     pub compaction: Mutex<()>,
     /// Held while disk space is reclaimed.
     pub reclaiming: Arc<Mutex<()>>,
+    /// Held from a measurement of the space until the alarm follows it.
+    pub own_alarm: Mutex<OwnAlarm>,
+    pub told_hashes: ToldHashes,
+    /// `None` while the check is off.
+    pub reconfig_check: Option<ReconfigCheck>,
     status: watch::Receiver<RaftStatus>,
     alarms: watch::Receiver<Vec<pb::AlarmMember>>,
     /// False once no quorum has answered for a while; see [`crate::quorum`].
@@ -80,6 +89,7 @@ impl Member {
         (meters, auth): (Arc<Meters>, Authenticator),
     ) -> Self {
         let (status, alarms) = (raft.status_watch(), mvcc.alarm_changes());
+        let reconfig_check = limits.strict_reconfig_check.then(|| ReconfigCheck::new(env.now()));
         Self {
             env,
             mvcc,
@@ -98,6 +108,9 @@ impl Member {
             backup: std::sync::Mutex::default(),
             compaction: Mutex::default(),
             reclaiming: Arc::default(),
+            own_alarm: Mutex::default(),
+            told_hashes: ToldHashes::default(),
+            reconfig_check,
             status,
             alarms,
             quorum: watch::Sender::new(true),
@@ -265,7 +278,7 @@ impl Member {
         work: impl Future<Output = Result<T, RaftError>>,
         late: impl FnOnce() -> RaftError,
     ) -> Result<T, RaftError> {
-        match tokio::time::timeout(self.limits.request_time_max, work).await {
+        match tokio::time::timeout(self.raft.request_timeout() + REQUEST_GRACE, work).await {
             Ok(result) => result,
             Err(_) => Err(late()),
         }

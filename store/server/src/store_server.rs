@@ -9,13 +9,13 @@ use crate::{
     auth::Authenticator,
     constants::*,
     grpc::Services,
-    listeners::{client_listener::ClientListener, peer_listener},
+    listeners::{client_listener::ClientListener, peer_listener, ports},
     member::{Member, ServiceLimits},
-    members::{identity, peer_probe, quorum, replaced_state},
+    members::{identity, peer_probe, quorum, replaced_state, unverified},
     metered::{MeteredEngine, MeteredListener, MeteredNet, Meters},
     running::RunningStore,
     upkeep::{auto_compaction, retention, space},
-    StoreConfig, StoreError,
+    StoreConfig, StoreError, StoreOptions,
 };
 
 /// Starts members of the store.
@@ -29,31 +29,43 @@ impl StoreServer {
     /// If the configuration is wrong, an address cannot be listened on, TLS material cannot be used, or what
     /// lies on the disk is damaged.
     pub async fn start(env: Env, config: StoreConfig, engine: Arc<dyn Engine>) -> Result<RunningStore, StoreError> {
+        Self::start_with(env, config, engine, &StoreOptions::default()).await
+    }
+
+    /// As [`StoreServer::start`], with `options`.
+    ///
+    /// # Errors
+    /// As [`StoreServer::start`].
+    pub async fn start_with(
+        mut env: Env,
+        mut config: StoreConfig,
+        engine: Arc<dyn Engine>,
+        options: &StoreOptions,
+    ) -> Result<RunningStore, StoreError> {
         let meters = Arc::<Meters>::default();
         let engine: Arc<dyn Engine> = Arc::new(MeteredEngine { engine, meters: Arc::clone(&meters) });
-        let identity = identity::resolve(&env, &config).await?;
         let tls = TlsSides::prepare(&env, &config)?;
-        let auth = Authenticator::new(&env, &config)?;
-        let client = listen(&env, &config.listen_client).await?;
-        let peer = listen(&env, &config.listen_peer).await?;
-        let metrics = match &config.listen_metrics {
-            Some(address) => Some(listen(&env, address).await?),
-            None => None,
-        };
-        let mut more = Vec::new();
-        for wanted in &config.more_listeners {
-            more.push((wanted.clone(), listen(&env, &wanted.address).await?));
+        if options.unverified_peers {
+            (config.peer_tls, config.peer_tls_files) = (None, None);
+            env = unverified::calling_with_tls(&env)?;
         }
-        let (client_address, client_port) = (client.address(), client.port());
+        let identity = identity::resolve(&env, &config).await?;
+        let auth = Authenticator::new(&env, &config)?;
+        let mut clients = Vec::new();
+        for port in ports::of(&config) {
+            clients.push((listen(&env, &port.address).await?, port));
+        }
+        let peer = listen(&env, &config.listen_peer).await?;
+        let (client_address, client_port) = (clients[0].0.address(), clients[0].0.port());
         let peer_address = peer.address();
 
-        let options = MvccOptions {
+        let mvcc_options = MvccOptions {
             env: Some(env.clone()),
             quota_bytes: config.quota_bytes,
             watch_window_events_max: config.watch_window_events_max,
             watch_batch_events_max: config.watch_batch_events_max,
         };
-        let opened = env.offload(move || Mvcc::open(engine, options)).await;
+        let opened = env.offload(move || Mvcc::open(engine, mvcc_options)).await;
         let mvcc = Arc::new(opened.map_err(|error| noted(&env, &config, error.is_damage(), error.into()))?);
         let mut raft_config =
             RaftConfig::new(identity.member_id, identity.cluster_id, &config.data_dir, identity.members.clone());
@@ -76,23 +88,18 @@ impl StoreServer {
 
         let ids = (identity.cluster_id, identity.member_id);
         let counted = (Arc::clone(&meters), auth);
-        let member = Arc::new(Member::new(env.clone(), mvcc, raft, ids, limits(&config), counted));
+        let member = Arc::new(Member::new(env.clone(), mvcc, raft, ids, limits(&config, options), counted));
 
         let counted = |listener| Box::new(MeteredListener { listener, traffic: Arc::clone(&meters.clients) });
         let services = Services::new(Arc::clone(&member));
         let mut serving = Vec::new();
         let listener = ClientListener::new(Arc::clone(&member), Some(services.clone()));
-        let client_tls = tls.client.clone().filter(|_| config.listen_client_tls);
-        serving.push(env.spawn(listener.clone().run(counted(client), client_tls)));
-        if let Some(metrics) = metrics {
-            serving.push(env.spawn(ClientListener::new(Arc::clone(&member), None).run(metrics, None)));
-        }
-        for (wanted, bound) in more {
-            let listener = match wanted.metrics_only {
-                true => ClientListener::new(Arc::clone(&member), None),
-                false => listener.clone(),
-            };
-            serving.push(env.spawn(listener.run(counted(bound), tls.client.clone().filter(|_| wanted.tls))));
+        for (bound, port) in clients {
+            let tls = port.acceptor(tls.client.as_ref());
+            serving.push(match port.metrics_only {
+                true => env.spawn(ClientListener::new(Arc::clone(&member), None).run(bound, tls)),
+                false => env.spawn(listener.clone().run(counted(bound), tls)),
+            });
         }
         let peer = Box::new(MeteredListener { listener: peer, traffic: Arc::clone(&meters.peers) });
         let peer_server = peer_listener::serve(&env, &member, peer, tls.peer_server, config.non_member_names.clone());
@@ -163,7 +170,7 @@ async fn listen(env: &Env, address: &str) -> Result<Box<dyn Listener>, StoreErro
     bound.map_err(|cause| StoreError::Listen { address: address.to_owned(), cause })
 }
 
-fn limits(config: &StoreConfig) -> ServiceLimits {
+fn limits(config: &StoreConfig, options: &StoreOptions) -> ServiceLimits {
     ServiceLimits {
         // The log's own bound comes first; this one is for what waits outside of it.
         request_time_max: config.request_time_max() + REQUEST_GRACE,
@@ -174,6 +181,7 @@ fn limits(config: &StoreConfig) -> ServiceLimits {
         quota_bytes: config.quota_bytes,
         history_retention: config.history_retention,
         watch_progress_interval: config.watch_progress_interval,
+        strict_reconfig_check: options.strict_reconfig_check,
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod notify;
 mod run;
+mod self_signed;
+mod unix_sockets;
 mod wal_dir;
 mod zap;
 

@@ -8,12 +8,12 @@ use std::{
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::{ClientTls, Env, ServerTls};
 use keelstone_store_server::{
-    flags::{self, Command, FlagsError, LogSettings, Settings, TlsFiles},
+    flags::{self, Command, FlagsError, LogSettings, MoreSettings, Settings, TlsFiles},
     DataOwner, PeerTls, StoreServer,
 };
 use tracing_subscriber::{fmt::writer::BoxMakeWriter, EnvFilter};
 
-use super::{notify, wal_dir, zap::ZapLines};
+use super::{notify, self_signed, unix_sockets, wal_dir, zap::ZapLines};
 use crate::{
     commands::{asked_to_stop, read, stop_within, store::open_state, store_ended},
     failure::Failure,
@@ -30,16 +30,17 @@ const FEATURE_LEVEL: &str = "KEELSTONE_FEATURE_LEVEL";
 pub fn run(arguments: &[String]) -> u8 {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let settings = match flags::parse(arguments, &variables.collect(), |path| std::fs::read_to_string(path)) {
-        Ok(Command::Help) => {
+    let (settings, more) = match flags::parse_all(arguments, &variables.collect(), |path| std::fs::read_to_string(path))
+    {
+        Ok((Command::Help, _)) => {
             print!("{}", flags::help());
             return 0;
         }
-        Ok(Command::Version) => {
+        Ok((Command::Version, _)) => {
             print!("{}", flags::version());
             return 0;
         }
-        Ok(Command::Run(settings)) => *settings,
+        Ok((Command::Run(settings), more)) => (*settings, more),
         Err(FlagsError::Usage(text)) => {
             eprint!("{text}\n{}", flags::help());
             return EXIT_USAGE;
@@ -54,7 +55,7 @@ pub fn run(arguments: &[String]) -> u8 {
         eprintln!("etcd: the log cannot be written: {error}");
         return EXIT_FAILED;
     }
-    match crate::runtime::serve(serve(settings)) {
+    match crate::runtime::serve(serve(settings, more)) {
         Ok(()) => 0,
         Err(Failure::Usage(error) | Failure::Failed(error)) => {
             tracing::error!(error = %error, "failed to start etcd");
@@ -63,7 +64,7 @@ pub fn run(arguments: &[String]) -> u8 {
     }
 }
 
-async fn serve(settings: Settings) -> Result<(), Failure> {
+async fn serve(settings: Settings, more: MoreSettings) -> Result<(), Failure> {
     for note in &settings.notes {
         tracing::warn!("{note}");
     }
@@ -72,7 +73,7 @@ async fn serve(settings: Settings) -> Result<(), Failure> {
         let text = format!("{} holds data of etcd itself; it can come here by a snapshot alone", data_dir.display());
         return Err(Failure::Failed(text));
     }
-    let env = Env::os();
+    let env = unix_sockets::added_to(&Env::os(), &settings.store);
     let has_data = DataOwner::read(&env, data_dir)?.is_some();
     if let Some(error) = settings.initial_cluster_error.filter(|_| !has_data) {
         return Err(error.into());
@@ -81,9 +82,10 @@ async fn serve(settings: Settings) -> Result<(), Failure> {
         wal_dir::link(data_dir, dir, has_data)?;
     }
     let (state, engine) = open_state(&env, data_dir, &settings.store, RocksOptions::default()).await?;
+    more.self_signed.iter().try_for_each(|wanted| self_signed::ensure(&env, wanted))?;
     let mut config = settings.store;
     config.client_tls = server_tls(&settings.client_tls)?;
-    config.peer_tls = peer_tls(&settings.peer_tls)?;
+    config.peer_tls = peer_tls(&settings.peer_tls, more.store.unverified_peers)?;
     config.client_tls_files = Some(followed(&settings.client_tls, &settings.client_tls.identity));
     config.peer_tls_files = Some(followed(&settings.peer_tls, &settings.peer_tls.identity));
     if settings.peer_tls.client_identity.is_some() {
@@ -92,12 +94,12 @@ async fn serve(settings: Settings) -> Result<(), Failure> {
     if let Some(level) = std::env::var(FEATURE_LEVEL).ok().and_then(|level| level.parse().ok()) {
         config.feature_level = level;
     }
-    let store = StoreServer::start(env, config, engine).await?;
+    let store = StoreServer::start_with(env, config, engine, &more.store).await?;
     state.discard_damaged().await;
     let stop = asked_to_stop();
     tokio::pin!(stop);
     let served = async {
-        store.wait_for_leader().await;
+        store.wait_until_ready().await;
         tracing::info!(address = store.client_address(), "ready to serve client requests");
         if let Err(error) = notify::ready() {
             tracing::error!(%error, "failed to notify systemd for readiness");
@@ -132,8 +134,11 @@ fn followed(files: &TlsFiles, identity: &Option<(PathBuf, PathBuf)>) -> keelston
     keelstone_env::TlsFiles { certificate, key, ca: files.trusted_ca.clone() }
 }
 
-fn peer_tls(files: &TlsFiles) -> Result<Option<PeerTls>, Failure> {
+fn peer_tls(files: &TlsFiles, is_unverified: bool) -> Result<Option<PeerTls>, Failure> {
     let Some(server) = server_tls(files)? else { return Ok(None) };
+    if is_unverified {
+        return Ok(Some(PeerTls { server, client: ClientTls::default() }));
+    }
     let Some(ca) = server.client_ca.clone() else {
         return Err(Failure::Usage("--peer-cert-file needs --peer-trusted-ca-file".into()));
     };

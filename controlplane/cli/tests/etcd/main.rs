@@ -166,3 +166,38 @@ fn three_members_lose_one_and_go_on() {
         assert!(member.terminate().success());
     }
 }
+
+#[test]
+fn members_on_sockets_make_their_own_certificates() {
+    let (dir, ports) = (TempDir::new().unwrap(), free_ports(2));
+    let socket = |i: usize| format!("unix://{}/client{i}", dir.path().display());
+    let start = |i: usize| {
+        let clients = format!("https://127.0.0.1:{0},http://127.0.0.1:{0},{1}", ports[i], socket(i));
+        let peer = format!("unixs://peer:{i}");
+        let mut command = with(dir.path(), &["--name", &format!("m{i}"), "--auto-tls", "--peer-auto-tls"]);
+        command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
+        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        command.args(["--initial-cluster", "m0=unixs://peer:0,m1=unixs://peer:1"]);
+        Member::start(command, dir.path(), &format!("m{i}"))
+    };
+    let [first, second] = [0, 1].map(start);
+    first.wait_until_ready();
+    second.wait_until_ready();
+    let certificate = dir.path().join("m0.etcd/fixtures/client/cert.pem");
+    let made = std::fs::read(&certificate).unwrap();
+    // It is killed, and finds its sockets and certificates again.
+    drop(first);
+    let first = start(0);
+    first.wait_until_ready();
+    assert_eq!(std::fs::read(&certificate).unwrap(), made);
+    let Some(secure) = Ctl::find(&[format!("https://127.0.0.1:{}", ports[0])]) else { return };
+    assert_eq!(secure.with(&[format!("--cacert={}", certificate.display())]).run(&["put", "a", "1"]), "OK\n");
+    for endpoint in [format!("http://127.0.0.1:{}", ports[0]), socket(1)] {
+        assert_eq!(Ctl::find(&[endpoint]).unwrap().run(&["get", "a"]), "a\n1\n");
+    }
+    // Neither a socket in use nor another file is replaced.
+    for url in [socket(1), format!("unix://{}", certificate.display())] {
+        let (code, text) = output(with(dir.path(), &["--listen-client-urls", &url, "--advertise-client-urls", &url]));
+        assert!(code == 1 && text.contains("in use"), "{text}");
+    }
+}

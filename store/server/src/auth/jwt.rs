@@ -153,6 +153,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_public_key_may_be_a_certificate() {
+        let env = Env::os();
+        for method in ["RS256", "ES256", "EdDSA"] {
+            let dir = tempfile::TempDir::new().unwrap();
+            let Some((private, public)) = keys(dir.path(), method) else { continue };
+            let pair = rcgen::KeyPair::from_pem(&std::fs::read_to_string(&private).unwrap()).unwrap();
+            std::fs::write(&public, rcgen::CertificateParams::default().self_signed(&pair).unwrap().pem()).unwrap();
+            let signing = tokens(&env, &format!("jwt,sign-method={method},priv-key={private}")).unwrap();
+            let checking = tokens(&env, &format!("jwt,sign-method={method},pub-key={public}")).unwrap();
+            assert_eq!(checking.verify(&env, &signing.issue(&env, &caller()).unwrap()), Some(caller()), "{method}");
+            let refused = tokens(&env, &format!("jwt,sign-method={method},pub-key={private}")).err().unwrap();
+            assert!(refused.to_string().contains("neither a public key nor a certificate"), "{refused}");
+        }
+    }
+
     proptest::proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 

@@ -3,7 +3,7 @@ use p256::{
         signature::{Signer, Verifier},
         Signature as EcSignature, SigningKey, VerifyingKey,
     },
-    pkcs8::{DecodePrivateKey, DecodePublicKey},
+    pkcs8::DecodePrivateKey,
     SecretKey,
 };
 use ring::{
@@ -11,8 +11,8 @@ use ring::{
     rand::SystemRandom,
     signature::{self, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, RsaParameters, UnparsedPublicKey},
 };
-use rustls_pki_types::{pem::PemObject, PrivateKeyDer, SubjectPublicKeyInfoDer};
-use x509_parser::{prelude::FromDer, x509::SubjectPublicKeyInfo};
+use rustls_pki_types::{pem::PemObject, PrivateKeyDer};
+use x509_parser::{pem::Pem, prelude::FromDer, x509::SubjectPublicKeyInfo};
 
 use super::token_options::invalid;
 use crate::StoreError;
@@ -139,8 +139,7 @@ fn ec(public: Option<&[u8]>, private: Option<&[u8]>) -> Result<Kind, StoreError>
     };
     let private = private.map(read).transpose()?;
     let read_public = |pem: &[u8]| {
-        let pem = std::str::from_utf8(pem).map_err(invalid)?;
-        VerifyingKey::from_public_key_pem(pem).map_err(|error| invalid(format!("pub-key: {error}")))
+        VerifyingKey::from_sec1_bytes(&bare_public_key(pem)?).map_err(|_| invalid("pub-key is not of the curve P-256"))
     };
     let public = public.map(read_public).transpose()?;
     let of_private = private.as_ref().map(|private| *private.verifying_key());
@@ -150,12 +149,20 @@ fn ec(public: Option<&[u8]>, private: Option<&[u8]>) -> Result<Kind, StoreError>
 
 /// The bare public key of a PEM text, which must be that of the pair, if both are there.
 fn public_bytes(pem: Option<&[u8]>, of_pair: Option<Vec<u8>>) -> Result<Vec<u8>, StoreError> {
-    let read = |pem: &[u8]| {
-        let der = SubjectPublicKeyInfoDer::from_pem_slice(pem).map_err(invalid)?;
-        let (_, info) = SubjectPublicKeyInfo::from_der(&der).map_err(invalid)?;
-        Ok::<_, StoreError>(info.subject_public_key.data.to_vec())
+    together(pem.map(bare_public_key).transpose()?, of_pair)
+}
+
+/// The first public key in a PEM text, alone or in a certificate. Only the key of a certificate matters, as in etcd.
+fn bare_public_key(pem: &[u8]) -> Result<Vec<u8>, StoreError> {
+    let bare = |info: &SubjectPublicKeyInfo<'_>| info.subject_public_key.data.to_vec();
+    let key = |block: Pem| match block.label.as_str() {
+        "PUBLIC KEY" => SubjectPublicKeyInfo::from_der(&block.contents).ok().map(|(_, info)| bare(&info)),
+        "CERTIFICATE" => block.parse_x509().ok().map(|certificate| bare(certificate.public_key())),
+        "RSA PUBLIC KEY" => Some(block.contents.clone()),
+        _ => None,
     };
-    together(pem.map(read).transpose()?, of_pair)
+    let found = Pem::iter_from_buffer(pem).map_while(Result::ok).find_map(key);
+    found.ok_or_else(|| invalid("pub-key holds neither a public key nor a certificate in PEM"))
 }
 
 fn together<T: PartialEq>(public: Option<T>, of_private: Option<T>) -> Result<T, StoreError> {

@@ -4,6 +4,7 @@
 pub(crate) mod duration;
 mod error;
 mod file;
+mod more;
 mod read;
 mod settings;
 pub mod table;
@@ -15,6 +16,8 @@ use std::{collections::BTreeMap, io, path::Path};
 
 pub use duration::parse as parse_duration;
 pub use error::FlagsError;
+pub use more::{MoreSettings, SelfSigned};
+pub use read::UNIX_PREFIX;
 pub use settings::{election_timing, LogSettings, Settings, TlsFiles};
 pub use text::{help, version};
 
@@ -35,9 +38,21 @@ pub fn parse(
     variables: &BTreeMap<String, String>,
     read_file: impl Fn(&Path) -> io::Result<String>,
 ) -> Result<Command, FlagsError> {
+    parse_all(arguments, variables, read_file).map(|(command, _)| command)
+}
+
+/// As [`parse`], with the settings that a [`Command`] does not hold.
+///
+/// # Errors
+/// See [`FlagsError`].
+pub fn parse_all(
+    arguments: &[String],
+    variables: &BTreeMap<String, String>,
+    read_file: impl Fn(&Path) -> io::Result<String>,
+) -> Result<(Command, MoreSettings), FlagsError> {
     let mut given = match read::command_line(arguments)? {
-        read::Action::Help => return Ok(Command::Help),
-        read::Action::Version => return Ok(Command::Version),
+        read::Action::Help => return Ok((Command::Help, MoreSettings::default())),
+        read::Action::Version => return Ok((Command::Version, MoreSettings::default())),
         read::Action::Run(given) => given,
     };
     let config_file = given.get("config-file").or_else(|| variables.get("ETCD_CONFIG_FILE")).cloned();
@@ -49,12 +64,12 @@ pub fn parse(
         if !unknown.is_empty() {
             settings.notes.push(format!("keys in {path} that mean nothing: {}", unknown.join(", ")));
         }
-        return Ok(Command::Run(Box::new(settings)));
+        return Ok((Command::Run(Box::new(settings)), MoreSettings::from_flags(&in_file)?));
     }
     let unknown = read::environment(&mut given, variables)?;
     let mut settings = Settings::from_flags(&given)?;
     if !unknown.is_empty() {
         settings.notes.push(format!("unrecognized environment variables: {}", unknown.join(", ")));
     }
-    Ok(Command::Run(Box::new(settings)))
+    Ok((Command::Run(Box::new(settings)), MoreSettings::from_flags(&given)?))
 }

@@ -112,13 +112,16 @@ pub(super) fn boolean(value: &str) -> Option<bool> {
     }
 }
 
+/// Begins the address of a listener on a Unix socket. The caller's `Net` must know it.
+pub const UNIX_PREFIX: &str = "unix:";
+
 /// A listener or an address of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
     /// As it was given, without a slash at the end.
     pub text: String,
     pub tls: bool,
-    /// `host:port`
+    /// `host:port`, or a socket's path after [`UNIX_PREFIX`].
     pub address: String,
 }
 
@@ -128,11 +131,17 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, String> {
 }
 
 fn url(text: &str) -> Result<Url, String> {
+    if let Some((scheme @ ("unix" | "unixs"), path)) = text.split_once("://") {
+        if path.is_empty() {
+            return Err(format!("URL has no path of a socket: {text}"));
+        }
+        return Ok(Url { text: text.to_owned(), tls: scheme == "unixs", address: format!("{UNIX_PREFIX}{path}") });
+    }
     let uri: http::Uri = text.parse().map_err(|error| format!("{error}: {text}"))?;
     let tls = match uri.scheme_str() {
         Some("http") => false,
         Some("https") => true,
-        _ => return Err(format!("URL scheme must be http or https: {text}")),
+        _ => return Err(format!("URL scheme must be http, https, unix, or unixs: {text}")),
     };
     if !matches!(uri.path(), "" | "/") {
         return Err(format!("URL must not contain a path: {text}"));

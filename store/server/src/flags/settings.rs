@@ -6,6 +6,7 @@ use keelstone_env::TlsVersion;
 use super::{
     duration,
     error::FlagsError,
+    more::self_signed,
     read::{boolean, urls, Url},
     table::{self, Effect},
 };
@@ -58,7 +59,7 @@ pub struct LogSettings {
 }
 
 /// The flags' texts, the defaults where nothing was given.
-struct Values<'a>(&'a BTreeMap<&'static str, String>);
+pub(super) struct Values<'a>(pub &'a BTreeMap<&'static str, String>);
 
 impl Values<'_> {
     fn given(&self, name: &str) -> bool {
@@ -69,7 +70,7 @@ impl Values<'_> {
         self.0.get(name).map_or_else(|| table::find(name).map_or("", |flag| flag.default), String::as_str)
     }
 
-    fn number(&self, name: &str) -> u64 {
+    pub fn number(&self, name: &str) -> u64 {
         // A given value was parsed once already, when the flags were read.
         self.text(name).parse().unwrap_or_default()
     }
@@ -78,15 +79,19 @@ impl Values<'_> {
         usize::try_from(self.number(name)).unwrap_or(usize::MAX)
     }
 
-    fn switch(&self, name: &str) -> bool {
+    pub fn switch(&self, name: &str) -> bool {
         boolean(self.text(name)).unwrap_or_default()
     }
 
-    fn path(&self, name: &str) -> Option<PathBuf> {
+    pub fn path(&self, name: &str) -> Option<PathBuf> {
         Some(self.text(name)).filter(|text| !text.is_empty()).map(PathBuf::from)
     }
 
-    fn urls(&self, name: &str) -> Result<Vec<Url>, FlagsError> {
+    pub fn data_dir(&self) -> PathBuf {
+        self.path("data-dir").unwrap_or_else(|| format!("{}.etcd", self.text("name")).into())
+    }
+
+    pub fn urls(&self, name: &str) -> Result<Vec<Url>, FlagsError> {
         urls(self.text(name)).map_err(|why| FlagsError::Refused(format!("--{name}: {why}")))
     }
 
@@ -111,15 +116,11 @@ impl Settings {
             return Err(FlagsError::Refused(said.into()));
         }
         let name = values.text("name").to_owned();
-        let data_dir = match values.text("data-dir") {
-            "" => format!("{name}.etcd"),
-            dir => dir.to_owned(),
-        };
         let (members, initial_cluster_error) = match initial_cluster(&values, &name) {
             Ok(members) => (members, None),
             Err(error) => (Vec::new(), Some(error)),
         };
-        let mut store = StoreConfig::new(&name, members, data_dir);
+        let mut store = StoreConfig::new(&name, members, values.data_dir());
         store.cluster_token = values.text("initial-cluster-token").to_owned();
         store.bootstrap = values.text("initial-cluster-state") == "new";
         listeners(&values, &mut store, &mut notes)?;
@@ -216,10 +217,21 @@ fn listeners(values: &Values<'_>, store: &mut StoreConfig, notes: &mut Vec<Strin
     store.more_listeners.extend(values.urls("listen-client-http-urls")?.into_iter().map(more(false)));
     store.more_listeners.extend(values.urls("listen-metrics-urls")?.into_iter().map(more(true)));
     let with_key = values.path("cert-file").is_some() && values.path("key-file").is_some();
-    let wanted = store.listen_client_tls || store.more_listeners.iter().any(|listener| listener.tls);
-    if wanted && !with_key {
-        let text = "TLS key/cert (--cert-file, --key-file) must be provided for client urls with HTTPS scheme";
-        return Err(FlagsError::Refused(text.into()));
+    let wants_tls =
+        |metrics_only| store.more_listeners.iter().any(|more| more.tls && more.metrics_only == metrics_only);
+    if !with_key && self_signed(values, "")?.is_none() {
+        if store.listen_client_tls || wants_tls(false) {
+            let text = "TLS key/cert (--cert-file, --key-file) must be provided for client urls with HTTPS scheme";
+            return Err(FlagsError::Refused(text.into()));
+        }
+        if wants_tls(true) {
+            let text = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url";
+            return Err(FlagsError::Refused(text.into()));
+        }
+    }
+    if self_signed(values, "peer-")?.is_some() {
+        notes
+            .push("--peer-auto-tls does not authenticate members: whoever reaches the peer port can act as one".into());
     }
     store.advertise_client_urls = values.urls("advertise-client-urls")?.into_iter().map(|url| url.text).collect();
     Ok(())
@@ -327,6 +339,7 @@ fn only_tls_version(values: &Values<'_>) -> Result<Option<TlsVersion>, FlagsErro
 fn tls_files(values: &Values<'_>, prefix: &str) -> Result<TlsFiles, FlagsError> {
     let flag = |name: &str| format!("{prefix}{name}");
     let identity = key_pair(values, &flag("cert-file"), &flag("key-file"))?;
+    let identity = identity.or(self_signed(values, prefix)?.map(|made| (made.certificate, made.key)));
     let trusted_ca = values.path(&flag("trusted-ca-file"));
     let required = values.switch(&flag("client-cert-auth"));
     if required && identity.is_some() && trusted_ca.is_none() {

@@ -10,7 +10,7 @@ pub enum Kind {
     Int,
     /// As Go writes durations: `1h30m`, `100ms`.
     Duration,
-    /// Comma-separated `http(s)://host:port`.
+    /// Comma-separated `http(s)://host:port` or `unix(s)://path`.
     Urls,
     OneOf(&'static [&'static str]),
 }
@@ -128,6 +128,12 @@ const CLUSTERING: &[Flag] = &[
     used("initial-cluster-state", OneOf(&["new", "existing"]), "new", "'existing' for a member that was added."),
     used("initial-cluster-token", Text, "etcd-cluster", "Tells clusters apart that have the same URLs."),
     used("advertise-client-urls", Urls, "http://localhost:2379", "Client URLs that this member advertises."),
+    used(
+        "strict-reconfig-check",
+        Bool,
+        "true",
+        "Add and remove members only after a quorum has been connected for 5 s.",
+    ),
 ];
 
 const SECURITY: &[Flag] = &[
@@ -148,6 +154,14 @@ const SECURITY: &[Flag] = &[
     used("peer-client-key-file", Text, "", "Private key of --peer-client-cert-file."),
     used("tls-min-version", Text, "TLS1.2", "Oldest TLS version that is served: 'TLS1.2' or 'TLS1.3'."),
     used("tls-max-version", Text, "", "Newest TLS version that is served: 'TLS1.2' or 'TLS1.3'."),
+    used("auto-tls", Bool, "false", "Serve clients with a self-signed certificate, unless --cert-file is given."),
+    used(
+        "peer-auto-tls",
+        Bool,
+        "false",
+        "Encrypt between members without authenticating them, unless --peer-cert-file is given.",
+    ),
+    used("self-signed-cert-validity", Uint, "1", "Years for which a self-signed certificate is valid."),
     ignored("client-cert-file", Text, "", "nothing here connects to the client listener"),
     ignored("client-key-file", Text, "", "nothing here connects to the client listener"),
     refused("client-crl-file", Text, "", "revocation lists are not read"),
@@ -155,10 +169,7 @@ const SECURITY: &[Flag] = &[
     refused("client-cert-allowed-hostname", Text, "", "names in clients' certificates are not checked"),
     refused("peer-cert-allowed-cn", Text, "", "names in members' certificates are not checked"),
     refused("peer-cert-allowed-hostname", Text, "", "names in members' certificates are not checked"),
-    refused("auto-tls", Bool, "false", "certificates are not made here"),
-    refused("peer-auto-tls", Bool, "false", "certificates are not made here"),
     refused("cipher-suites", Text, "", "cipher suites are the TLS library's"),
-    ignored("self-signed-cert-validity", Uint, "1", "certificates are not made here"),
     ignored("peer-skip-client-san-verification", Bool, "false", "only the authority is checked"),
     ignored("experimental-peer-skip-client-san-verification", Bool, "false", "only the authority is checked"),
     refused("cors", Text, "*", "every origin is allowed"),
@@ -208,7 +219,6 @@ const OTHERS: &[Flag] = &[
     ignored("max-wals", Uint, "5", "the log keeps what lagging members need"),
     ignored("initial-election-tick-advance", Bool, "true", BUILT_IN),
     ignored("pre-vote", Bool, "true", BUILT_IN),
-    ignored("strict-reconfig-check", Bool, "true", BUILT_IN),
     ignored("backend-bbolt-freelist-type", Text, "map", BACKEND),
     ignored("backend-batch-interval", Text, "", BACKEND),
     ignored("backend-batch-limit", Uint, "0", BACKEND),

@@ -252,3 +252,40 @@ fn flags_of_our_own() {
     assert_eq!(run("--backup-dir /b").unwrap().store.backup.unwrap().keep, keelstone_backup::constants::FULLS_KEPT);
     assert_eq!(refused("--backup-dir /b --backup-keep=0"), "--backup-keep must be at least 1");
 }
+
+fn more(line: &str) -> MoreSettings {
+    let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    parse_all(&arguments, &BTreeMap::new(), no_file).unwrap().1
+}
+
+#[test]
+fn certificates_are_made_for_listeners_with_tls_that_have_none() {
+    let clients = "--auto-tls --listen-client-urls=https://[::1]:1,http://h:2 --advertise-client-urls=https://h:1";
+    let made = more(clients).self_signed.remove(0);
+    assert_eq!((&made.hosts[..], made.years), (&["::1".to_owned()][..], 1));
+    assert_eq!(made.key, Path::new("default.etcd/fixtures/client/key.pem"));
+    assert_eq!(run(clients).unwrap().client_tls.identity, Some((made.certificate, made.key)));
+    assert_eq!(more(&format!("{clients} --cert-file=c --key-file=k")).self_signed, []);
+    assert_eq!(more(&format!("{clients} --self-signed-cert-validity=1000")).self_signed[0].years, 1000);
+    for years in [0, 1001] {
+        assert!(refused(&format!("{clients} --self-signed-cert-validity={years}")).contains("must be 1 to 1000"));
+    }
+    assert!(refused(&format!("{clients} --client-cert-auth")).contains("needs --trusted-ca-file"));
+
+    let peers = "--peer-auto-tls --listen-peer-urls=https://h:1";
+    assert!(more(peers).store.unverified_peers && run(peers).unwrap().notes[0].contains("does not authenticate"));
+    assert!(!more("--peer-auto-tls").store.unverified_peers, "its listener has no TLS");
+    assert!(!more(&format!("{peers} --peer-cert-file=c --peer-key-file=k")).store.unverified_peers);
+    assert!(refused(&format!("{peers} --peer-trusted-ca-file=ca")).contains("cannot authenticate members"));
+}
+
+#[test]
+fn sockets_and_the_strict_check_are_read_as_by_etcd() {
+    let store =
+        run("--listen-client-urls=unix:///run/a --advertise-client-urls=unix:///run/a --listen-peer-urls=unix://p:1");
+    let store = store.unwrap().store;
+    assert_eq!((&*store.listen_client, &*store.listen_peer), ("unix:/run/a", "unix:p:1"));
+    assert!(refused("--listen-metrics-urls=unixs://m").contains("for metrics secure url"));
+    assert!(matches!(run("--listen-peer-urls=unix://"), Err(FlagsError::Usage(text)) if text.contains("no path")));
+    assert!(more("").store.strict_reconfig_check && !more("--strict-reconfig-check=false").store.strict_reconfig_check);
+}

@@ -19,7 +19,7 @@ impl Cluster for Services {
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
         let (credentials, request) = Credentials::split(request);
-        self.unary(Method::MemberAdd, &credentials, self.member.member_add(request)).await
+        self.unary(Method::MemberAdd, &credentials, self.member.member_add(request, &credentials)).await
     }
 
     async fn member_remove(
@@ -27,7 +27,7 @@ impl Cluster for Services {
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
         let (credentials, request) = Credentials::split(request);
-        self.unary(Method::MemberRemove, &credentials, self.member.member_remove(request)).await
+        self.unary(Method::MemberRemove, &credentials, self.member.member_remove(request, &credentials)).await
     }
 
     async fn member_update(

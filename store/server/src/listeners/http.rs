@@ -48,6 +48,7 @@ pub(crate) async fn answer(member: &Member, method: &HttpMethod, uri: &http::Uri
             });
             reply(StatusCode::OK, JSON, version.to_string())
         }
+        ("debug", Some("vars")) => reply(StatusCode::OK, JSON, variables(member).to_string()),
         ("metrics", None) => reply(StatusCode::OK, METRICS, metrics(member)),
         _ => reply(StatusCode::NOT_FOUND, TEXT, "404 page not found\n".into()),
     }
@@ -59,6 +60,19 @@ fn reply(status: StatusCode, content_type: &'static str, body: String) -> Respon
     let content_type = http::HeaderValue::from_static(content_type);
     response.headers_mut().insert(http::header::CONTENT_TYPE, content_type);
     response
+}
+
+/// Of etcd's debugging variables, the one that is not about Go's runtime.
+fn variables(member: &Member) -> serde_json::Value {
+    let status = member.status();
+    serde_json::json!({"raft.status": {
+        "id": format!("{:x}", status.id),
+        "term": status.term,
+        "commit": status.committed,
+        "lead": format!("{:x}", status.leader.unwrap_or(0)),
+        "raftState": if status.is_leader() { "StateLeader" } else { "StateFollower" },
+        "applied": status.applied,
+    }})
 }
 
 /// etcd's oldest health answer: one read, alarms, and whether there is a leader.

@@ -6,3 +6,4 @@ pub(crate) mod connection;
 pub(crate) mod http;
 pub(crate) mod method;
 pub(crate) mod peer_listener;
+pub(crate) mod ports;

@@ -133,10 +133,10 @@ async fn join(env: &Env, config: &StoreConfig) -> Result<Identity, StoreError> {
     Ok(Identity { cluster_id: found.cluster_id, member_id: found.member_id, members: found.members, forms: false })
 }
 
-/// `host:port` of an `http://` or `https://` URL without a path.
+/// `host:port` of a peer URL, which has no path. With `unix://` or `unixs://` that is the name of a socket.
 pub(crate) fn host_port(url: &str) -> Option<String> {
     let uri: http::Uri = url.parse().ok()?;
-    if !matches!(uri.scheme_str(), Some("http" | "https")) || !matches!(uri.path(), "" | "/") {
+    if !matches!(uri.scheme_str(), Some("http" | "https" | "unix" | "unixs")) || !matches!(uri.path(), "" | "/") {
         return None;
     }
     uri.port_u16()?;

@@ -7,7 +7,10 @@ use tonic::{
     Code, Request, Status,
 };
 
-use crate::{members::identity::host_port, StoreError};
+use crate::{
+    members::{identity::host_port, reconfig_check::STRICT_CHECK_HEADER},
+    StoreError,
+};
 
 type Client = ClusterClient<InterceptedService<Channel, WithToken>>;
 
@@ -17,6 +20,9 @@ struct WithToken(Option<MetadataValue<Ascii>>);
 
 impl Interceptor for WithToken {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        // The leader confirms the quorum right before voters change. etcd's waiting time on top of that could stop a
+        // replacement between its two steps.
+        request.metadata_mut().insert(STRICT_CHECK_HEADER, MetadataValue::from_static("false"));
         if let Some(token) = &self.0 {
             request.metadata_mut().insert("token", token.clone());
         }

@@ -14,11 +14,12 @@ use crate::{constants::PEER_PROBE_INTERVAL, member::Member};
 
 pub(crate) async fn run(member: Arc<Member>) {
     // From here on a disk makes the time-outs grow. An operator who expects slow hardware has raised the setting.
-    let mut judge = Judge::new(member.limits.election_max.max(Timing::default().election_timeout()) / 3);
+    let threshold = member.limits.election_max.max(Timing::default().election_timeout()) / 3;
+    let mut judge = Judge::new(threshold);
     let mut syncs = 0;
     loop {
         let others = member.raft.status().members.into_keys().filter(|id| *id != member.member_id);
-        let round_trips = join_all(others.map(|id| probe(&member, id))).await.into_iter().collect();
+        let round_trips = join_all(others.map(|id| round_trip(&member, id, threshold))).await.into_iter().collect();
         let (pace, committed) = (member.raft.pace(), member.raft.status().committed);
         // The last sync of an idle member must not count again in each round.
         let is_new = std::mem::replace(&mut syncs, pace.syncs) != pace.syncs
@@ -37,7 +38,15 @@ pub(crate) async fn run(member: Arc<Member>) {
     }
 }
 
-async fn probe(member: &Member, id: u64) -> (u64, Option<Duration>) {
+/// A slow answer is asked for again, because it may include a reconnection or a stall of either process.
+async fn round_trip(member: &Member, id: u64, threshold: Duration) -> (u64, Option<Duration>) {
+    match probe(member, id).await {
+        Some(first) if first >= threshold => (id, Some(probe(member, id).await.map_or(first, |next| next.min(first)))),
+        took => (id, took),
+    }
+}
+
+async fn probe(member: &Member, id: u64) -> Option<Duration> {
     let started = Instant::now();
     let took = member.raft.ping(id).await.ok().map(|()| started.elapsed());
     member.metrics.meters.links.note(id, took);
@@ -48,7 +57,7 @@ async fn probe(member: &Member, id: u64) -> (u64, Option<Duration>) {
     if took.is_none_or(|took| took > member.limits.election_max) && member.raft.status().is_leader() {
         member.metrics.heartbeats_failed.fetch_add(1, Relaxed);
     }
-    (id, took)
+    took
 }
 
 fn log_changes(known: &Slowness, found: &Slowness) {
@@ -62,7 +71,11 @@ fn log_changes(known: &Slowness, found: &Slowness) {
     }
     for (id, took) in found.round_trips.iter().filter(|(id, _)| !known.round_trips.contains_key(id)) {
         let (peer, round_trip_ms) = (format!("{id:x}"), took.as_millis());
-        tracing::warn!(peer, round_trip_ms, "slow link: writes and elections take longer; check the network");
+        tracing::warn!(
+            peer,
+            round_trip_ms,
+            "slow link: writes and elections take longer; check the network and the CPU"
+        );
     }
     for id in known.round_trips.keys().filter(|id| !found.round_trips.contains_key(id)) {
         tracing::info!(peer = format!("{id:x}"), "the link is no longer slow");

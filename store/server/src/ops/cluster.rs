@@ -1,7 +1,11 @@
 use keelstone_etcd_api::{pb, ApiError};
 use keelstone_raft::{MemberChange, MemberChanged, RaftError, RaftStatus};
 
-use crate::{member::Member, members::identity::host_port};
+use crate::{
+    auth::Credentials,
+    member::Member,
+    members::{identity::host_port, reconfig_check},
+};
 
 impl Member {
     pub async fn member_list(&self, request: pb::MemberListRequest) -> Result<pb::MemberListResponse, RaftError> {
@@ -25,11 +29,17 @@ impl Member {
     }
 
     /// Adds a member that is to be started afterwards. One that is to vote does so once it has caught up.
-    pub async fn member_add(&self, request: pb::MemberAddRequest) -> Result<pb::MemberAddResponse, RaftError> {
+    pub async fn member_add(
+        &self,
+        request: pb::MemberAddRequest,
+        credentials: &Credentials,
+    ) -> Result<pb::MemberAddResponse, RaftError> {
         let peer_address = address(&request.peer_ur_ls)?;
         let learner = request.is_learner;
         let peer_urls = request.peer_ur_ls;
-        let changed = self.change(MemberChange::Add { peer_urls, peer_address, learner }).await?;
+        let change = MemberChange::Add { peer_urls, peer_address, learner };
+        reconfig_check::check(self, &change, credentials).await?;
+        let changed = self.change(change).await?;
         let (header, members) = self.membership();
         // As etcd says it: the member that was asked for, on its way to a vote or not.
         let added = members.iter().find(|member| member.id == changed.id).cloned();
@@ -37,8 +47,14 @@ impl Member {
         Ok(pb::MemberAddResponse { header, member, members })
     }
 
-    pub async fn member_remove(&self, request: pb::MemberRemoveRequest) -> Result<pb::MemberRemoveResponse, RaftError> {
-        self.change(MemberChange::Remove { id: request.id }).await?;
+    pub async fn member_remove(
+        &self,
+        request: pb::MemberRemoveRequest,
+        credentials: &Credentials,
+    ) -> Result<pb::MemberRemoveResponse, RaftError> {
+        let change = MemberChange::Remove { id: request.id };
+        reconfig_check::check(self, &change, credentials).await?;
+        self.change(change).await?;
         let (header, members) = self.membership();
         Ok(pb::MemberRemoveResponse { header, members })
     }

@@ -14,7 +14,7 @@ use crate::{
     constants::{COMPACT_REST_MIN, COMPACT_REST_RATIO, COMPACT_STEP_BUDGET, WRITE_READS_BYTES_MAX},
     listeners::admission::{Admitted, Held},
     member::Member,
-    upkeep::retention,
+    upkeep::{retention, space},
 };
 
 /// Reserves memory before a response grows by that many bytes.
@@ -186,7 +186,12 @@ impl Member {
             };
             permit = self.read(permit, is_long, weigh).await?.permit;
         }
-        Ok((self.propose_for(op, credentials).await?, permit))
+        let proposed = self.propose_for(op, credentials).await;
+        if matches!(proposed, Err(RaftError::Api(ApiError::NoSpace))) {
+            // Boxed, to keep the future of each write small.
+            Box::pin(space::after_refusal(self)).await;
+        }
+        Ok((proposed?, permit))
     }
 
     pub async fn compact(

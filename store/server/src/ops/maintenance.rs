@@ -7,8 +7,11 @@ use keelstone_raft::RaftError;
 use super::kv::unexpected;
 use crate::{
     auth::Credentials,
-    constants::{CLUSTER_VERSION, DOWNGRADE_TARGET, ETCD_VERSION, LEADER_TRANSFER_TIME_MAX, STORAGE_VERSION},
+    constants::{
+        CLUSTER_VERSION, DEFRAGMENT_WAIT_MAX, DOWNGRADE_TARGET, ETCD_VERSION, LEADER_TRANSFER_TIME_MAX, STORAGE_VERSION,
+    },
     member::Member,
+    upkeep::space,
 };
 
 impl Member {
@@ -64,8 +67,8 @@ impl Member {
         }
     }
 
-    /// Begins to give back the space of what was compacted, beside traffic, and answers at once. A call while that
-    /// is going on begins nothing.
+    /// Gives back the space of what was compacted, while traffic goes on. Answers once that is done, or after
+    /// [`DEFRAGMENT_WAIT_MAX`]. A call while that is going on only waits.
     pub async fn defragment(self: &Arc<Self>) -> Result<pb::DefragmentResponse, RaftError> {
         let _permit = self.admit(0)?;
         if let Ok(alone) = Arc::clone(&self.reclaiming).try_lock_owned() {
@@ -77,29 +80,35 @@ impl Member {
                 drop(alone);
             });
         }
-        Ok(pb::DefragmentResponse { header: Some(self.header(self.mvcc.revision())) })
+        drop(tokio::time::timeout(DEFRAGMENT_WAIT_MAX, self.reclaiming.lock()).await);
+        // etcd's answer has no header.
+        Ok(pb::DefragmentResponse::default())
     }
 
     async fn reclaim(&self) -> Result<(), RaftError> {
+        space::expect_disarm(self).await;
         self.compact_physically().await?;
         let mvcc = Arc::clone(&self.mvcc);
-        let reclaimed = self.env.offload(move || mvcc.flush().and_then(|_| mvcc.reclaim())).await;
-        reclaimed.map_err(|error| RaftError::Fatal(error.to_string()))
+        // The caller's next write is checked against the new size.
+        let reclaim = move || mvcc.flush().and_then(|_| mvcc.reclaim()).and_then(|()| mvcc.refresh_in_use_bytes());
+        self.env.offload(reclaim).await.map(drop).map_err(|error| RaftError::Fatal(error.to_string()))
     }
 
     /// Folds the hash of the whole state into 32 bits.
     pub fn hash(&self) -> pb::HashResponse {
         let (_, hash) = self.mvcc.state_hash();
         let folded = u32::try_from((hash >> 32) ^ (hash & u64::from(u32::MAX))).unwrap_or(u32::MAX);
-        pb::HashResponse { header: Some(self.header(self.mvcc.revision())), hash: folded }
+        // The hash of an empty store is 0, which the gateway would leave out.
+        pb::HashResponse { header: Some(self.header(self.mvcc.revision())), hash: folded.max(1) }
     }
 
     pub async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, RaftError> {
         let _permit = self.admit(0)?;
         let mvcc = Arc::clone(&self.mvcc);
         let (hash, compact_revision, hash_revision) = self.env.offload(move || mvcc.hash_kv(request.revision)).await?;
+        let computed = pb::HashKvResponse { header: None, hash, compact_revision, hash_revision };
         let header = Some(self.header(self.mvcc.revision()));
-        Ok(pb::HashKvResponse { header, hash, compact_revision, hash_revision })
+        Ok(pb::HashKvResponse { header, ..self.told_hashes.answer(request.revision, computed) })
     }
 
     /// Whether a cluster of this version may go back to another one, as etcd judges it: by the version before its own.

@@ -7,5 +7,6 @@ mod lease;
 mod maintenance;
 mod range_stream;
 mod snapshot;
+pub(crate) mod told_hashes;
 
 pub(crate) use range_stream::StreamRefused;

@@ -19,7 +19,8 @@ pub(crate) struct SnapshotMessages {
     member: Arc<Member>,
     /// Away while it is read.
     snapshot: Option<EtcdSnapshot>,
-    revision: i64,
+    /// For the first message alone.
+    header: Option<pb::ResponseHeader>,
     remaining_bytes: u64,
     piece: Bytes,
     _permit: OwnedSemaphorePermit,
@@ -49,7 +50,7 @@ impl Member {
         let snapshot = prepared.await.map_err(failed)?;
         Ok(SnapshotMessages {
             member: Arc::clone(self),
-            revision: snapshot.revision(),
+            header: Some(self.header(snapshot.revision())),
             remaining_bytes: snapshot.file_bytes(),
             snapshot: Some(snapshot),
             piece: Bytes::new(),
@@ -78,7 +79,7 @@ impl SnapshotMessages {
         let blob = self.piece.split_to(self.piece.len().min(SNAPSHOT_CHUNK_BYTES));
         self.remaining_bytes = self.remaining_bytes.saturating_sub(blob.len() as u64);
         Ok(Some(pb::SnapshotResponse {
-            header: Some(self.member.header(self.revision)),
+            header: self.header.take(),
             remaining_bytes: self.remaining_bytes,
             blob,
             version: STORAGE_VERSION.to_owned(),

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{channel, ChannelOptions, Env};
 use keelstone_etcd_api::pb;
-use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreServer};
+use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreOptions, StoreServer};
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -77,10 +77,14 @@ impl Cluster {
 
     /// Starts a stopped member on its data and its old client port.
     pub async fn restart(&mut self, index: usize) {
+        self.restart_with(index, &StoreOptions::default()).await;
+    }
+
+    pub async fn restart_with(&mut self, index: usize, options: &StoreOptions) {
         let engine = self.engine(index);
         let env = Env::os();
         let config = &mut self.configs[index];
-        let running = StoreServer::start(env, config.clone(), Arc::new(engine)).await.unwrap();
+        let running = StoreServer::start_with(env, config.clone(), Arc::new(engine), options).await.unwrap();
         config.listen_client = running.client_address().to_owned();
         self.members[index] = Some(running);
     }

@@ -192,3 +192,16 @@ async fn a_token_is_passed_on() {
     assert_eq!(nobody.json()[0]["message"], ApiError::UserEmpty.text());
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn maintenance_answers_have_the_fields_that_scripts_look_for() {
+    let cluster = Cluster::start(1).await;
+    let address = cluster.endpoints().remove(0);
+    let ask = async |path: &str| crate::web::request(&address, "POST", path, &[], "{}", usize::MAX).await;
+    assert_eq!(ask("/v3/maintenance/defragment").await.body, "{}");
+    assert!(ask("/v3/maintenance/hash").await.json()[0]["hash"].is_number(), "also of an empty store");
+    let snapshot = ask("/v3/maintenance/snapshot").await.body;
+    assert!(snapshot.starts_with(r#"{"result":{"header":"#));
+    assert!(snapshot.lines().last().unwrap().starts_with(r#"{"result":{"blob":"#));
+    cluster.stop_all().await;
+}

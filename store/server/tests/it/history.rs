@@ -123,6 +123,26 @@ async fn the_quota_alarm_comes_and_goes_by_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_quota_alarm_is_raised_and_disarmed_as_in_etcd() {
+    let cluster = Cluster::start_with(1, |config| config.quota_bytes = 300_000).await;
+    let channel = channel(&cluster, 0).await;
+    let (mut kv, mut maintenance) = (KvClient::new(channel.clone()), MaintenanceClient::new(channel));
+    while kv.put(put("k", &"v".repeat(20_000))).await.is_ok() {}
+    let mvcc = cluster.running().next().unwrap().mvcc();
+    assert_eq!(mvcc.alarms().len(), 1, "the alarm is there before the refusal");
+    let disarm = pb::AlarmRequest { action: 2, member_id: mvcc.alarms()[0].member_id, alarm: 1 };
+    maintenance.alarm(disarm).await.unwrap();
+    tokio::time::sleep(keelstone_store_server::constants::SPACE_POLL_INTERVAL).await;
+    assert_eq!(mvcc.alarms().len(), 0, "a disarmed alarm stays off until the next write");
+    assert!(kv.put(put("k", "small")).await.is_err() && mvcc.alarms().len() == 1);
+    kv.compact(compact(mvcc.revision())).await.unwrap();
+    maintenance.defragment(pb::DefragmentRequest {}).await.unwrap();
+    maintenance.alarm(disarm).await.unwrap();
+    kv.put(put("k", "small")).await.unwrap();
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_quota_alarm_of_a_member_that_is_gone_stops_nobody() {
     let mut cluster = Cluster::start_with(3, |config| config.quota_bytes = 300_000).await;
     let mut kv = KvClient::new(channel(&cluster, 0).await);

@@ -42,6 +42,8 @@ async fn probes_version_and_metrics() {
     assert_eq!(fetch(address, "/readyz/nonsense").await.0, 404);
     assert_eq!(fetch(address, "/nonsense").await.0, 404);
     assert!(fetch(address, "/version").await.1.contains("\"etcdserver\":\"3."));
+    let variables: serde_json::Value = serde_json::from_str(&fetch(address, "/debug/vars").await.1).unwrap();
+    assert_eq!(variables["raft.status"]["lead"], format!("{:x}", member.member_id()));
     let text = fetch(address, "/metrics").await.1;
     for line in ["etcd_server_has_leader 1", "etcd_server_is_leader 1", "etcd_server_leader_changes_seen_total 1"] {
         assert!(text.contains(&format!("{line}\n")), "{line} is not in\n{text}");

@@ -8,7 +8,10 @@ use keelstone_etcd_api::{
     pb::{self, cluster_client::ClusterClient, kv_client::KvClient, maintenance_client::MaintenanceClient},
     ApiError,
 };
-use keelstone_store_server::{InitialMember, RunningStore, StoreConfig, StoreError, StoreServer};
+use keelstone_raft::constants::AUTOPILOT_INTERVAL;
+use keelstone_store_server::{
+    InitialMember, MemberAdmin, RunningStore, StoreConfig, StoreError, StoreOptions, StoreServer,
+};
 use tonic::Status;
 
 use crate::common::{dial, etcd, get, put, Cluster};
@@ -76,8 +79,8 @@ async fn a_member_joins_is_promoted_by_itself_and_is_removed() {
     let config = joining("second", &url, &added.members, dir.path());
     let second = start(config.clone()).await.unwrap();
     assert_eq!((second.member_id(), second.cluster_id()), (member.id, first.cluster_id()));
-    eventually("it votes", || first.status().voters.len() == 2).await;
-    eventually("it can be read", || second.status().leader.is_some() && !second.status().is_learner).await;
+    tokio::time::timeout(Duration::from_secs(20), second.wait_until_ready()).await.expect("it gets ready");
+    assert_eq!((second.status().voters.len(), second.mvcc().revision()), (2, 2), "it is ready once it votes");
     assert_eq!(second.kv().range(get("a")).await.unwrap().kvs[0].value, "1");
     let list = client.member_list(pb::MemberListRequest { linearizable: true }).await.unwrap().into_inner().members;
     let shown = list.iter().find(|listed| listed.id == member.id).unwrap();
@@ -106,10 +109,32 @@ async fn a_member_joins_is_promoted_by_itself_and_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_strict_check_refuses_changes_right_after_a_start() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.stop(0).await;
+    let mut options = StoreOptions::default();
+    options.strict_reconfig_check = true;
+    cluster.restart_with(0, &options).await;
+    let [strict, other] = [0, 1].map(|index| cluster.members[index].as_ref().unwrap());
+    let mut client = ClusterClient::new(dial(strict));
+    let add = pb::MemberAddRequest { peer_ur_ls: vec![free_url()], is_learner: true };
+    assert_eq!(error(client.member_add(add).await), ApiError::Unhealthy);
+    assert_eq!(
+        error(client.member_remove(pb::MemberRemoveRequest { id: other.member_id() }).await),
+        ApiError::Unhealthy
+    );
+    // The store's own tools do not wait.
+    let admin = MemberAdmin::new(&Env::os(), &[strict.client_address().to_owned()], None, None).unwrap();
+    let id = admin.add("learner", &free_url(), true).await.unwrap().id;
+    client.member_remove(pb::MemberRemoveRequest { id }).await.unwrap();
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_moves_is_reached_by_the_same_leader() {
     let (dir, old, new) = (tempfile::tempdir().unwrap(), free_url(), free_url());
     // As a learner it causes no election, after which a new leader would find it anyway.
-    let cluster = Cluster::start_with(1, |config| config.promote_learners = false).await;
+    let cluster = Cluster::start(1).await;
     let first = cluster.members[0].as_ref().unwrap();
     let mut client = ClusterClient::new(dial(first));
     let add = pb::MemberAddRequest { peer_ur_ls: vec![old.clone()], is_learner: true };
@@ -131,7 +156,7 @@ async fn a_member_that_moves_is_reached_by_the_same_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_serves_only_its_status_and_what_may_be_stale() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(1, |config| config.promote_learners = false).await;
+    let cluster = Cluster::start(1).await;
     let first = cluster.members[0].as_ref().unwrap();
     first.kv().put(put("a", "1")).await.unwrap();
     let mut client = ClusterClient::new(dial(first));
@@ -145,7 +170,9 @@ async fn a_learner_serves_only_its_status_and_what_may_be_stale() {
     assert_eq!(error(client.member_promote(pb::MemberPromoteRequest { id }).await), ApiError::LearnerNotReady);
 
     let learner = start(joining("learner", &url, &added.members, dir.path())).await.unwrap();
-    eventually("it has the data", || learner.mvcc().revision() == 2 && learner.status().is_learner).await;
+    tokio::time::timeout(Duration::from_secs(20), learner.wait_until_ready()).await.expect("it gets ready");
+    tokio::time::sleep(3 * AUTOPILOT_INTERVAL).await;
+    assert_eq!((first.status().voters.len(), learner.mvcc().revision()), (1, 2), "it has the data, and no vote");
     let mut kv = KvClient::new(dial(&learner));
     assert_eq!(error(kv.range(get("a")).await), ApiError::NotSupportedForLearner);
     assert_eq!(error(kv.put(put("a", "2")).await), ApiError::NotSupportedForLearner);

@@ -20,6 +20,7 @@ use crate::{
 /// | the previous value of a key's second event in one revision | etcd sends the value before the revision; this store sends the value before the event, as the API says |
 /// | a transaction that deletes a key and puts it with `ignore_value` or `ignore_lease` | etcd panics, and again at each start; this store writes an empty value or no lease |
 /// | the cancel reason of a watch that a compaction ended | etcd sends only the compact revision |
+/// | the hash of the compacted revision, if it was not asked for before the compaction | etcd sends the hash that it computed during the compaction; this store hashes what is left |
 /// | the remaining seconds of a lease | the two stores answer at different times |
 pub struct Pair {
     etcd: Etcd,
@@ -80,15 +81,8 @@ impl Pair {
         };
         for step in program {
             match step.at(self.own.revision) {
-                // A compaction may remove events that a lagging watch has not sent yet. The watches catch up first, so
-                // that the speed of a store makes no difference.
-                Step::Call(call @ Call::Compact(_)) => {
-                    self.settle(&mut watches).await?;
-                    if let Call::Compact(request) = &call {
-                        self.compacted.insert(request.revision);
-                    }
-                    self.compare(&call).await?;
-                }
+                Step::Call(Call::Compact(request)) => self.compact(&mut watches, request).await?,
+                Step::HashAroundCompaction => self.hash_around_compaction(&mut watches).await?,
                 Step::Call(call) => self.compare(&call).await?,
                 Step::Watch(request) => watches.create(request, &self.compacted).await?,
                 Step::Cancel(index) => self.cancel(&mut watches, index).await?,
@@ -104,6 +98,27 @@ impl Pair {
             self.compare(&Call::Revoke(pb::LeaseRevokeRequest { id: lease })).await?;
         }
         self.compare(&Call::DeleteRange(delete("\0", "\0"))).await
+    }
+
+    /// A compaction may remove events that a lagging watch has not sent yet. The watches catch up first, so that the
+    /// speed of a store makes no difference.
+    async fn compact(&mut self, watches: &mut Watches, request: pb::CompactionRequest) -> Result<(), String> {
+        self.settle(watches).await?;
+        self.compacted.insert(request.revision);
+        self.compare(&Call::Compact(request)).await
+    }
+
+    async fn hash_around_compaction(&mut self, watches: &mut Watches) -> Result<(), String> {
+        let physical = |revision| pb::CompactionRequest { revision, physical: true };
+        self.compare(&Call::Put(put("a", "first"))).await?;
+        // etcd keeps the hash of a compaction only if the one before has finished, which this one waits for.
+        self.compact(watches, physical(self.own.revision)).await?;
+        self.compare(&Call::Put(put("a", "second"))).await?;
+        self.compare(&Call::Put(put("a", "third"))).await?;
+        let revision = self.own.revision;
+        self.compare(&Call::HashKv(revision)).await?;
+        self.compact(watches, physical(revision)).await?;
+        self.compare(&Call::HashKv(revision)).await
     }
 
     /// Waits until every watch has sent all its events.

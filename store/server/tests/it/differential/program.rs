@@ -18,6 +18,8 @@ pub enum Step {
     Watch(pb::WatchCreateRequest),
     /// Cancels one of the live watches, counted around.
     Cancel(usize),
+    /// Hashes a new revision, compacts it, and hashes it again.
+    HashAroundCompaction,
 }
 
 /// The number that a relative revision stands for when `now` is the current one.
@@ -38,7 +40,7 @@ impl Step {
             Self::Call(Call::Txn(request)) => place_txn(request, now),
             Self::Call(Call::Compact(request)) => request.revision = absolute(request.revision, now),
             Self::Watch(request) => request.start_revision = absolute(request.start_revision, now),
-            Self::Call(_) | Self::Cancel(_) => {}
+            Self::Call(_) | Self::Cancel(_) | Self::HashAroundCompaction => {}
         }
         step
     }
@@ -86,6 +88,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => streamed().prop_map(|request| Step::Call(Call::RangeStream(request))),
         14 => txn(2).prop_map(|request| Step::Call(Call::Txn(request))),
         2 => compaction().prop_map(|request| Step::Call(Call::Compact(request))),
+        1 => Just(Step::HashAroundCompaction),
         6 => lease_call().prop_map(Step::Call),
         5 => watch().prop_map(Step::Watch),
         2 => (0_usize..8).prop_map(Step::Cancel),
