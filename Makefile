@@ -127,8 +127,8 @@ lint: lint-code lint-python lint-web doc ## formatting, clippy with the determin
 # Debian's programs, so that all get the same verdict.
 lint-python:
 	@$(SCRIPTS)/deps python
-	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,guide,monitoring}
-	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,guide,monitoring}
+	/usr/bin/mypy --strict --cache-dir $(CARGO_TARGET_DIR)/mypy chaos/e2e/{bed,etcd,guide,monitoring}
+	/usr/bin/flake8 --max-line-length 120 chaos/e2e/{bed,clients,etcd,guide,monitoring}
 
 WEB := controlplane/dashboard
 
@@ -344,6 +344,8 @@ endef
 chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; report in CHAOS=folder (root)
 	$(call with-kubectl,story)
 	$(call chaos-runs,180,--overlap,200)
+	$(BIN)/keelstone-chaos store --slow-links --faulty-disks --seed $(SEED) --seconds 100 --overlap --folder $(CHAOS)-slow \
+		--nemeses slow-sync,delay,rate,kill,pause
 	@# Without --faulty-disks, whose filesystem has no birth times.
 	$(BIN)/keelstone-chaos store --own-disks --seed $(SEED) --seconds 100 --folder $(CHAOS)-operator \
 		--nemeses empty-folder,old-folder,foreign-folder,start-twice,recover,restore
@@ -367,8 +369,16 @@ chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side 
 	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --beds $(BEDS) --seed $(SEED) --folder $(CHAOS)-long \
 		--revision $(REVISION) --program $(CHAOS)-long/programs/keelstone $(if $(FLAGS),-- $(FLAGS))
 
-chaos-compare: deps build-chaos ## one schedule of faults on etcd and on this store
+COMPARE ?= conditions schedule
+
+chaos-compare: deps build-chaos ## this store and etcd on slow disks and bad links, then under one schedule of faults: COMPARE="conditions schedule" FLAGS='--rows fsync' (root)
+ifneq ($(filter conditions,$(COMPARE)),)
+	@$(WITH_ETCD) && $(BIN)/keelstone-chaos conditions --etcd $$ETCD_FOLDER/etcd --revision $(REVISION) --folder $(CHAOS)-conditions $(FLAGS)
+endif
+ifneq ($(filter schedule,$(COMPARE)),)
 	@$(WITH_ETCD) && $(BIN)/keelstone-chaos compare --etcd $$ETCD_FOLDER/etcd --seed $(SEED) --folder $(CHAOS)-compare
+endif
+	@$(if $(filter-out conditions schedule,$(COMPARE)),echo 'COMPARE takes "conditions" and "schedule"' >&2; exit 2,true)
 
 # The last release; for `mixed-masters`, the last one whose leaders are not fenced.
 OLD_COMMIT := 270713b7
@@ -406,6 +416,10 @@ conformance-etcd: deps ## our API server and controllers on etcd: PROCS=4 (root,
 	@$(call programs,keelstone keelstone-conformance)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$ETCD_FOLDER/etcd \
 		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
+
+etcd-tests: deps ## etcd's own test suites on the store: FOCUS='part of a name' PROCS=4 ACCEPT=1 (root, Go)
+	@$(call programs,keelstone)
+	@chaos/e2e/etcd/run $(BIN)/keelstone $(DIR)/etcd-tests --procs $(PROCS) $(if $(FOCUS),--focus "$$FOCUS") $(if $(ACCEPT),--accept)
 
 upstream: ## asks Kubernetes' own code for the answers that our API is held against, and lists its refusals that no case reaches (Go)
 	@$(SCRIPTS)/upstream
@@ -473,6 +487,9 @@ bench-partitions: deps build-chaos $(if $(PROGRAM),,release) ## availability and
 
 bench-scale: deps build-chaos $(if $(PROGRAM),,release) ## pods a second, memory and rest beside Kubernetes: FLAGS='--masters 3 --nodes 40 --pods 3000 --baseline PROGRAM' (root, Go)
 	@$(call beside-kubernetes,scale)
+
+bench-idle: deps build-chaos $(if $(PROGRAM),,release) ## CPU, disk wear and memory of an idle cluster: FLAGS='--minutes 15 --baseline PROGRAM' (root)
+	@$(BIN)/keelstone-chaos bench idle --keelstone $(PACKED) $(FLAGS)
 
 bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
 	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture
