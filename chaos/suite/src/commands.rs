@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 use crate::{
     bench,
     cluster::Cluster,
-    cluster_run, compare, e2e, export,
+    cluster_run, compare, conditions, e2e, export,
     failure::{Failure, Outcome},
     history, long, mixed, store_run,
     story::{Length, Story},
@@ -38,6 +38,8 @@ enum Command {
     Divergence(store_run::TargetArguments),
     /// The same schedule on etcd and on this store, one after the other, and their figures beside each other.
     Compare(compare::CompareArguments),
+    /// This store and etcd on slow disks and bad links, both with their defaults: a table of the writes that succeed.
+    Conditions(conditions::Arguments),
     /// Plants defects into the history of a run that held: every one must be found.
     Planted(store_run::CheckArguments),
     /// `store` again and again with other seeds, for hours.
@@ -143,6 +145,8 @@ enum Bench {
     Scale(bench::ScaleArguments),
     /// Availability, and the staleness of reads and watches, under partitions of three masters; as charts and as CSV.
     Partitions(bench::PartitionsArguments),
+    /// CPU, disk flushes, bytes written and memory of an idle cluster, on clusters of its own.
+    Idle(bench::IdleArguments),
     /// Time from `keelstone up` of a new cluster to the first list of nodes; memory of its idle masters.
     Up,
 }
@@ -184,6 +188,7 @@ fn run(command: Command) -> Outcome<()> {
         Command::Cluster(arguments) => cluster_run::run(arguments, block_on),
         Command::Divergence(arguments) => store_run::divergence(&arguments, block_on),
         Command::Compare(arguments) => compare::run(&arguments),
+        Command::Conditions(arguments) => conditions::run(&arguments),
         Command::Planted(arguments) => store_run::planted(&arguments),
         Command::Long(arguments) => long::run(&arguments),
         Command::Check(arguments) => store_run::check(&arguments),
@@ -226,6 +231,10 @@ fn bench(arguments: BenchArguments) -> Outcome<()> {
         Some(Bench::Partitions(partitions)) => {
             let work = isolation::enter()?;
             block_on(until_interrupted(bench::partitions(&keelstone, &partitions, work.path())))
+        }
+        Some(Bench::Idle(idle)) => {
+            let work = isolation::enter()?;
+            block_on(until_interrupted(bench::idle(&keelstone, &arguments.runtime, &idle, work.path())))
         }
         Some(Bench::Up) => {
             let _work = isolation::enter()?;

@@ -6,6 +6,9 @@ use std::time::Duration;
 pub const WRITE_EVERY: Duration = Duration::from_millis(20);
 /// Reads and writes go on within this time after the leading master was killed.
 pub const FAILOVER_MAX: Duration = Duration::from_secs(3);
+/// A member is frozen for so long when that is meant as a failure. Keelstone takes a silence under 2 s for slow hardware,
+/// and lengthens its time-outs for a while.
+pub const FREEZE_TIME: Duration = Duration::from_secs(3);
 /// Without a quorum every request has ended within this time.
 pub const NO_QUORUM_ANSWER_MAX: Duration = Duration::from_secs(10);
 /// One request of the suite's own clients.

@@ -9,6 +9,7 @@ mod cluster;
 mod cluster_run;
 mod commands;
 mod compare;
+mod conditions;
 mod constants;
 mod e2e;
 mod export;

@@ -104,12 +104,8 @@ pub fn recorded(
     title: String,
     block_on: impl Fn(Work) -> Outcome<()>,
 ) -> Outcome<()> {
-    println!("== {title}");
     let folder = options.folder.clone();
-    let command = std::env::args().collect::<Vec<_>>().join(" ");
-    std::fs::write(folder.join("command.txt"), format!("{command}\n"))?;
-    let about = About { title, target: options.target.name().to_owned(), command };
-    std::fs::write(folder.join(ABOUT_FILE), serde_json::to_string(&about).unwrap_or_default())?;
+    announce(&folder, title, options.target.name())?;
     let (pause, asked_for) = (faults.pause(), faults.nemeses.clone());
     block_on(Box::pin(async move {
         let recorded = until_interrupted(chaos::run_paced(&options, pause)).await?;
@@ -120,6 +116,15 @@ pub fn recorded(
             .try_for_each(|(name, why)| keelstone_skip::check(format!("the fault {name}"), why))
             .map_err(Failure::impossible)
     }))
+}
+
+/// Prints the title of a run, and keeps it in `folder` with the command.
+pub fn announce(folder: &Path, title: String, target: &str) -> Outcome<()> {
+    println!("== {title}");
+    let command = std::env::args().collect::<Vec<_>>().join(" ");
+    std::fs::write(folder.join("command.txt"), format!("{command}\n"))?;
+    let about = About { title, target: target.to_owned(), command };
+    Ok(std::fs::write(folder.join(ABOUT_FILE), serde_json::to_string(&about).unwrap_or_default())?)
 }
 
 pub fn divergence(arguments: &TargetArguments, block_on: impl Fn(Work) -> Outcome<()>) -> Outcome<()> {
@@ -178,7 +183,8 @@ pub fn lines(arguments: &CheckArguments) -> Outcome<()> {
     Ok(())
 }
 
-fn tell(lines: &[record::Line], workloads: &[Arc<dyn workloads::Workload>], folder: &Path) -> Outcome<()> {
+/// Judges a history, prints the verdict and writes the report.
+pub fn tell(lines: &[record::Line], workloads: &[Arc<dyn workloads::Workload>], folder: &Path) -> Outcome<()> {
     let verdict = judge(lines, workloads);
     let faults = figures::faults(lines);
     println!("\n== Faults: time without an acknowledged write, and to the first one after the fault (median, max)");
@@ -212,7 +218,7 @@ fn tell(lines: &[record::Line], workloads: &[Arc<dyn workloads::Workload>], fold
     let summary = Summary::of(&about.target, &short(&about.command), lines, &verdict);
     std::fs::write(folder.join(SUMMARY_FILE), serde_json::to_string(&summary).unwrap_or_default() + "\n")?;
     std::fs::write(folder.join("report.html"), page(&about, lines, &verdict, &extras(lines)))?;
-    println!("  in {}: report.html, history.bin, schedule.json, verdict.json, logs/", folder.display());
+    println!("  in {}: report.html, history.bin, verdict.json, logs/", folder.display());
     outcome(&verdict)
 }
 

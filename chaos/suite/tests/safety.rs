@@ -94,6 +94,11 @@ fn wrong_targets_flags_and_missing_privilege_are_one_line_each() {
     one_line(&run(&["cluster", "--keelstone", "/bin/sleep", "--masters", "9"]), "1 to 5 masters");
     one_line(&run(&["cluster", "--keelstone", "/bin/sleep", "--workloads", "poetry"]), "no workload");
     one_line(&run(&["cluster", "--keelstone", "/bin/sleep", "--seconds", "3600"]), "at most 500 s");
+    let conditions = |flags: &[&str]| run(&[&["conditions", "--keelstone", "/bin/sleep"], flags].concat());
+    one_line(&conditions(&["--rows", "earthquake"]), "no row");
+    one_line(&conditions(&["--etcd", "/nowhere"]), "--etcd");
+    one_line(&conditions(&["--etcd", "/bin/sleep", "--baseline", "/nowhere"]), "--baseline");
+    one_line(&conditions(&["--rows", "jitter", "--write", "/nowhere"]), "--merge");
     one_line(&run(&["check", "/nowhere"]), "No such file");
     if root() {
         // As somebody without privileges; the program may lie where only root looks.

@@ -2,7 +2,7 @@ use std::time::{Duration, Instant};
 
 use super::Story;
 use crate::{
-    constants::{NO_QUORUM_ANSWER_MAX, SETTLE_MAX},
+    constants::{FREEZE_TIME, NO_QUORUM_ANSWER_MAX, SETTLE_MAX},
     failure::{Failure, Outcome},
     report::eventually,
     store_members,
@@ -32,6 +32,7 @@ impl Story {
         let went_on = goes_on.await;
         let gap = writer.record().longest_gap(frozen);
         let listed = self.quiet(&["get", "configmaps", "-o", "name"]).await;
+        tokio::time::sleep(FREEZE_TIME.saturating_sub(stopped.elapsed())).await;
         // Whatever was seen: it must not stay frozen.
         self.cluster.kill(&leader, &["--continue"]).await?;
         went_on?;
