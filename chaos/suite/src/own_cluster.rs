@@ -44,7 +44,7 @@ where
 }
 
 /// Prints the last lines of the parts' logs, without the INFO and DEBUG lines.
-fn show_logs(dir: &Path) {
+pub fn show_logs(dir: &Path) {
     let entries = std::fs::read_dir(dir.join("logs")).into_iter().flatten().flatten();
     for path in entries.map(|e| e.path()) {
         let text = std::fs::read_to_string(&path).unwrap_or_default();

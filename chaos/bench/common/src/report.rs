@@ -93,11 +93,13 @@ pub fn replace_table(path: &Path, command: &str, table: &str) -> Outcome<()> {
     io(format!("the chart of {what}"), std::fs::write(path.with_extension("svg"), crate::chart::chart(&text)))
 }
 
-/// `ours / theirs = ratio`
+/// `ours / theirs = ratio`, with a ratio for each other system.
 fn compare(figures: &[f64]) -> String {
     let mut text = figures.iter().map(|figure| number(*figure)).collect::<Vec<_>>().join(" / ");
-    if let [ours, theirs] = figures {
-        text.push_str(&format!(" = {:.2}", ours / theirs.max(1e-9)));
+    if let [ours, others @ ..] = figures {
+        for (at, theirs) in others.iter().enumerate() {
+            text.push_str(&format!("{} {:.2}", if at == 0 { " =" } else { "," }, ours / theirs.max(1e-9)));
+        }
     }
     text
 }
@@ -121,6 +123,12 @@ mod tests {
         table.add_failures("puts", [0, 7]);
         let text = table.text();
         assert!(text.ends_with("= 0.50 |\n\n- puts: 7 failed with b; the row counts only the others.\n"), "{text}");
+    }
+
+    #[test]
+    fn each_other_system_has_a_ratio() {
+        assert_eq!(compare(&[1.0]), "1.00");
+        assert_eq!(compare(&[1.0, 2.0, 4.0]), "1.00 / 2.00 / 4.00 = 0.50, 0.25");
     }
 
     #[test]

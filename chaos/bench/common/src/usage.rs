@@ -16,8 +16,17 @@ pub fn cpu_time(pid: u32) -> Duration {
 
 /// Resident memory in bytes; 0 if the process is gone.
 pub fn resident_bytes(pid: u32) -> u64 {
+    status_bytes(pid, "VmRSS:")
+}
+
+/// The resident memory that no file backs, so that the kernel cannot drop it; 0 if the process is gone.
+pub fn anonymous_bytes(pid: u32) -> u64 {
+    status_bytes(pid, "RssAnon:")
+}
+
+fn status_bytes(pid: u32, name: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(name));
     line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0) * 1024
 }
 
@@ -42,6 +51,7 @@ mod tests {
     fn this_process_uses_something() {
         let pid = std::process::id();
         assert!(resident_bytes(pid) > 1 << 20);
+        assert!((1..resident_bytes(pid)).contains(&anonymous_bytes(pid)));
         let before = cpu_time(pid);
         let mut sum = 0_u64;
         while cpu_time(pid) < before + Duration::from_millis(20) {

@@ -31,8 +31,8 @@ struct Flags {
     /// The binary of this store: `keelstone`, or the example `store` of keelstone-store-server.
     #[arg(long)]
     store: PathBuf,
-    /// Another binary of this store instead of etcd's: before and after a change.
-    #[arg(long, conflicts_with = "etcd")]
+    /// Another binary of this store: before and after a change.
+    #[arg(long)]
     baseline: Option<PathBuf>,
     /// etcd's binary.
     #[arg(long)]
@@ -81,16 +81,13 @@ fn main() -> ExitCode {
 
 async fn run(flags: Flags) -> Outcome<()> {
     let ours = System::keelstone("keelstone", &flags.store);
-    let other = match (&flags.etcd, &flags.baseline) {
-        (Some(etcd), _) => Some(System::etcd(etcd)),
-        (None, Some(baseline)) => Some(System::keelstone("baseline", baseline)),
-        (None, None) => None,
-    };
+    let baseline = flags.baseline.as_deref().map(|baseline| System::keelstone("baseline", baseline));
+    let etcd = flags.etcd.as_deref().map(System::etcd);
     let mut plan = Plan::new(flags.quick, &flags.only);
     plan.go_clients.clone_from(&flags.go_clients);
     plan.round_s = flags.seconds.unwrap_or(plan.round_s);
     plan.rounds = flags.rounds.unwrap_or(plan.rounds);
-    let systems: Vec<System> = std::iter::once(ours).chain(other).collect();
+    let systems: Vec<System> = std::iter::once(ours).chain(baseline).chain(etcd).collect();
     let (table, whole) = rows::measure(&systems, &plan, &flags.dir).await;
     println!("\n{}", table.text());
     if let Some(path) = &flags.write {

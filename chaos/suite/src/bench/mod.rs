@@ -3,6 +3,7 @@
 mod api;
 mod failover;
 mod failover_table;
+mod idle;
 mod losses;
 mod partitions;
 mod scale;
@@ -13,6 +14,7 @@ use std::{path::Path, time::Duration};
 pub use api::api;
 pub use failover::failover;
 pub use failover_table::{failover_table, FailoverTableArguments};
+pub use idle::{idle, IdleArguments};
 pub use losses::losses;
 pub use partitions::{partitions, PartitionsArguments};
 pub use scale::{scale, ScaleArguments};

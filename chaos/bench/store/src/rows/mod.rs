@@ -7,6 +7,7 @@ mod disturbance;
 mod failover;
 mod large;
 mod mix;
+mod small;
 mod steady;
 mod watch;
 
@@ -49,6 +50,9 @@ pub async fn measure(systems: &[System], plan: &Plan, dir: &Path) -> (Table, boo
     }
     if plan.wants("beside") {
         whole &= within(PART_TIME_MAX, "beside", beside::measure(&mut table, systems, plan, dir)).await.is_some();
+    }
+    if plan.wants("small") {
+        whole &= within(PART_TIME_MAX, "small store", small::measure(&mut table, systems, plan, dir)).await.is_some();
     }
     if plan.wants("large") || plan.wants("reclaim") {
         whole &= within(PART_TIME_MAX, "large store", large::measure(&mut table, systems, plan, dir)).await.is_some();
