@@ -87,12 +87,13 @@ impl Remote {
 
     /// The place of a folder's copy. With another key it is another place, so that what the old key opens stays.
     pub(crate) fn dir_for(&self, cluster_id: u64, master: &str, folder_id: u64) -> String {
-        let master = master.replace(|character| !is_plain(character), "_");
-        format!("{}{cluster_id:016x}/{master}-{:016x}", self.prefix, folder_id ^ self.key.id())
+        format!("{}-{:016x}", self.stem_for(cluster_id, master), folder_id ^ self.key.id())
     }
 
-    pub(crate) fn unix_ms(&self) -> u64 {
-        self.env.unix_time_s().cast_unsigned() * 1000
+    /// What the places of all copies of a master have before their last `-`.
+    pub(crate) fn stem_for(&self, cluster_id: u64, master: &str) -> String {
+        let master = master.replace(|character| !is_plain(character), "_");
+        format!("{}{cluster_id:016x}/{master}", self.prefix)
     }
 
     /// Seals and uploads an object; returns its length.
@@ -158,8 +159,10 @@ impl Remote {
         Ok(found)
     }
 
-    /// Deletes the copies that have expired by `since_unix_ms`, except `own_dir` and those that this key does not open.
-    pub(crate) async fn expire(&self, own_dir: &str, since_unix_ms: u64) -> Result<(), OffsiteError> {
+    /// Deletes the copies that have expired by `since_unix_ms`, except `own_dir`, those that this key does not open, and the
+    /// newest one of each of `stems`. These are the present masters': age does not show that a master has departed, because it
+    /// may have been switched off or cut off from the bucket.
+    pub(crate) async fn expire(&self, own_dir: &str, stems: &[String], since_unix_ms: u64) -> Result<(), OffsiteError> {
         let dirs = self.objects_by_dir().await?;
         let backups = self.open_all(&dirs).await?.backups;
         // Better learnt now than in a disaster.
@@ -171,7 +174,12 @@ impl Remote {
                  store verify` lists them: delete those that you do not need"
             );
         }
-        for (dir, objects) in dirs.iter().filter(|(dir, _)| *dir != own_dir) {
+        let newest_of = |stem: &String| {
+            let copies = dirs.iter().filter(|(dir, _)| dir.rsplit_once('-').is_some_and(|(start, _)| start == stem));
+            copies.max_by_key(|(_, objects)| modified_unix_ms(objects)).map(|(dir, _)| dir.as_str())
+        };
+        let in_use = Vec::from_iter(stems.iter().filter_map(newest_of).chain([own_dir]));
+        for (dir, objects) in dirs.iter().filter(|(dir, _)| !in_use.contains(&dir.as_str())) {
             let (manifest, pieces): (Vec<_>, Vec<_>) = objects.iter().partition(|object| is_manifest(object));
             let copy = backups.iter().find(|backup| backup.dir == *dir);
             let is_unreadable = copy.is_none() && !manifest.is_empty();

@@ -66,6 +66,7 @@ pub struct Offsite {
     /// The state that trial restores are compared with.
     mvcc: Arc<Mvcc>,
     options: OffsiteOptions,
+    masters: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     status: Mutex<Status>,
     /// An object that a trial restore found lost or damaged, until the uploads take note.
     lost: Mutex<Option<String>>,
@@ -73,7 +74,13 @@ pub struct Offsite {
 
 impl Offsite {
     pub fn new(remote: Remote, mvcc: Arc<Mvcc>, options: OffsiteOptions) -> Self {
-        Self { remote, mvcc, options, status: Mutex::default(), lost: Mutex::default() }
+        Self { remote, mvcc, options, masters: Box::new(Vec::new), status: Mutex::default(), lost: Mutex::default() }
+    }
+
+    /// The same backup, which never deletes the copies of the masters that `names` returns at that time.
+    #[must_use]
+    pub fn with_masters(self, names: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Self {
+        Self { masters: Box::new(names), ..self }
     }
 
     pub fn status(&self) -> Status {
@@ -130,7 +137,7 @@ impl Offsite {
     async fn upload(&self, dir: &str, uploader: &mut Option<Uploader>) {
         let mut complained = None;
         loop {
-            let begun_unix_ms = self.remote.unix_ms();
+            let begun_unix_ms = self.remote.env.unix_time_ms();
             let round = self.round(dir, uploader).await;
             self.note(round.as_ref().err(), &mut complained);
             if let Some(uploader) = uploader {
@@ -186,7 +193,7 @@ impl Offsite {
             return;
         }
         let last_unix_ms = self.status().trial_unix_ms;
-        let age = Duration::from_millis(self.remote.unix_ms().saturating_sub(last_unix_ms));
+        let age = Duration::from_millis(self.remote.env.unix_time_ms().saturating_sub(last_unix_ms));
         let mut pause = if last_unix_ms == 0 { Duration::ZERO } else { interval.saturating_sub(age) };
         let mut retry_pause = TRIAL_RETRY_PAUSE_MIN;
         loop {
@@ -222,7 +229,7 @@ impl Offsite {
         let keys = self.remote.try_restore(&backup, &self.options.scratch, expected).await?;
         let took = self.remote.env.now() - begun;
         tracing::info!(revision, keys, ?took, "the trial restore from the bucket equals the store");
-        let unix_ms = self.remote.unix_ms();
+        let unix_ms = self.remote.env.unix_time_ms();
         self.write_record(&Record { id, trial: Some((self.remote.url(dir), unix_ms)) }).await?;
         lock(&self.status).trial_unix_ms = unix_ms;
         Ok(())
@@ -237,8 +244,11 @@ impl Offsite {
             self.until_complete().await;
             let status = self.status();
             if status.trial_error.is_none() && (status.trial_unix_ms > 0 || self.options.trial_interval.is_zero()) {
-                let since = self.remote.unix_ms().saturating_sub(retention.as_millis().try_into().unwrap_or(u64::MAX));
-                if let Err(error) = self.remote.expire(dir, since).await {
+                let since =
+                    self.remote.env.unix_time_ms().saturating_sub(retention.as_millis().try_into().unwrap_or(u64::MAX));
+                let stem = |name: &String| self.remote.stem_for(self.options.cluster_id, name);
+                let stems = Vec::from_iter((self.masters)().iter().map(stem));
+                if let Err(error) = self.remote.expire(dir, &stems, since).await {
                     tracing::warn!(%error, "expired backups could not be deleted from the bucket");
                 }
             }

@@ -73,7 +73,7 @@ impl Uploader {
             Err(error) => return Err(error),
         };
         Ok(Self {
-            manifest: published.clone().unwrap_or_else(|| Manifest::new(cluster_id, remote.unix_ms())),
+            manifest: published.clone().unwrap_or_else(|| Manifest::new(cluster_id, remote.env.unix_time_ms())),
             revision: published.as_ref().map_or(0, latest),
             published,
             remote: remote.clone(),

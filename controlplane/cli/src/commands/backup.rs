@@ -228,7 +228,10 @@ impl Prepared<'_> {
             scratch: scratch(self.backup.dir.join("trial")),
             backup: self.backup,
         };
-        let offsite = Arc::new(Offsite::new(self.remote, Arc::clone(master.store().mvcc()), options));
+        let raft = master.store().raft().clone();
+        let masters = move || raft.status().members.values().map(|member| member.name.clone()).collect();
+        let offsite =
+            Arc::new(Offsite::new(self.remote, Arc::clone(master.store().mvcc()), options).with_masters(masters));
         let reported = Arc::clone(&offsite);
         master.api().report(move || reported.metrics());
         let stop = CancellationToken::new();

@@ -144,7 +144,9 @@ fn offsite(machine: &Machine, keys: &MasterKeys, master: &Master) -> Offsite {
         },
     };
     let remote = remote.with_trial_check(Arc::new(Trial::new(&env, vec![keys.seal.clone()])));
-    Offsite::new(remote, Arc::clone(master.store().mvcc()), options)
+    let raft = master.store().raft().clone();
+    let masters = move || raft.status().members.values().map(|member| member.name.clone()).collect();
+    Offsite::new(remote, Arc::clone(master.store().mvcc()), options).with_masters(masters)
 }
 
 fn upload(env: &Env, offsite: &Offsite) -> Backup {

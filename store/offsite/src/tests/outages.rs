@@ -28,7 +28,7 @@ async fn restore_each_step(steps: &[[bool; 3]]) {
         sleep(STEP / 2).await;
         let revision = site.put("key", "value");
         sleep(STEP / 4).await;
-        moments.push((site.remote.unix_ms(), revision, *up));
+        moments.push((site.remote.env.unix_time_ms(), revision, *up));
         sleep(STEP / 4).await;
     }
     for master in masters.into_iter().flatten() {

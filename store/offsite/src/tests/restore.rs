@@ -6,11 +6,11 @@ async fn a_moment_is_restored_from_the_files_that_hold_it() {
     let site = Site::new();
     let mut options = site.options("m1");
     (options.backup.full_interval, options.backup.segment_bytes) = (20 * SECOND, 150);
-    let (before, master, mut moments) = (site.remote.unix_ms() - 1, site.start(options), Vec::new());
+    let (before, master, mut moments) = (site.remote.env.unix_time_ms() - 1, site.start(options), Vec::new());
     for _ in 0..6 {
         let revision = site.put("key", "value");
         sleep(SETTLE).await;
-        moments.push((revision, site.remote.unix_ms() - 1_000));
+        moments.push((revision, site.remote.env.unix_time_ms() - 1_000));
     }
     master.stop().await;
     for (revision, unix_ms) in moments {
@@ -116,14 +116,14 @@ async fn only_replaced_copies_of_this_key_and_prefix_expire() {
         site.bucket.put(key, Bytes::new()).await.unwrap();
     }
     sleep(SETTLE).await;
-    let before_successor = site.remote.unix_ms();
+    let before_successor = site.remote.env.unix_time_ms();
     site.put("key", "value");
     site.back_up(site.options("successor")).await;
 
     let mut all = site.bucket.keys("");
-    site.remote.expire("", before_successor).await.unwrap();
+    site.remote.expire("", &[], before_successor).await.unwrap();
     assert_eq!(site.bucket.keys(""), all);
-    site.remote.expire("", u64::MAX).await.unwrap();
+    site.remote.expire("", &[], u64::MAX).await.unwrap();
     all.retain(|key| !departed.contains(key) && key != unfinished);
     assert_eq!(site.bucket.keys(""), all);
 }
@@ -148,6 +148,31 @@ async fn a_master_deletes_a_departed_copy_after_a_week_and_a_good_trial() {
         assert_eq!(site.bucket.keys("manifest").len(), copies);
     }
     assert_eq!(site.download(Target::Latest).await, Ok(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_master_that_has_uploaded_nothing_for_weeks_keeps_its_newest_copy() {
+    let site = Site::new();
+    let options = |name: &str, folder| OffsiteOptions { name: name.into(), ..site.options(folder) };
+    for (name, folder) in [("m2", "lost"), ("m2-b", "departed")] {
+        site.back_up(options(name, folder)).await;
+    }
+    let expired = site.bucket.keys("manifest");
+    for name in ["m2", "m1"] {
+        site.back_up(options(name, name)).await;
+    }
+    let mut kept = site.bucket.keys("manifest");
+    kept.retain(|key| !expired.contains(key));
+    assert_eq!(kept.len(), 2);
+
+    // All were switched off, and m1 is the first to upload again.
+    let later_s = site.env.unix_time_s().cast_unsigned() + 2 * DEPARTED_KEPT_MIN.as_secs();
+    let env = site.env.with_wall(Arc::new(PausedWall(site.env.now(), later_s)));
+    let upload_interval = 600 * SECOND;
+    let remote = Remote::new(&env, site.bucket.clone(), "p/", Key::parse(KEY).unwrap());
+    let offsite = Offsite::new(remote, site.mvcc.clone(), OffsiteOptions { upload_interval, ..options("m1", "m1") });
+    offsite.with_masters(|| vec!["m1".into(), "m2".into()]).run(sleep(EXPIRY_INTERVAL + 4 * upload_interval)).await;
+    assert_eq!(site.bucket.keys("manifest"), kept);
 }
 
 #[tokio::test(start_paused = true)]
