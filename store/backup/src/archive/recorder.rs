@@ -2,7 +2,7 @@ use std::{
     future::Future,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -253,7 +253,7 @@ impl Recorder {
 
     fn until_next_full(&self, last_unix_ms: Option<u64>) -> Duration {
         let Some(last) = last_unix_ms else { return self.options.full_interval };
-        let age = Duration::from_millis(self.unix_ms().saturating_sub(last));
+        let age = Duration::from_millis(self.env.unix_time_ms().saturating_sub(last));
         self.options.full_interval.saturating_sub(age)
     }
 
@@ -268,7 +268,7 @@ impl Recorder {
         self.check_owner().await?;
         let mut stream = self.source.snapshot().await?;
         let first = first_bytes(&mut stream).await?;
-        let unix_ms = self.unix_ms();
+        let unix_ms = self.env.unix_time_ms();
         // A name of its own: a write of one that was given up may still be under way.
         let incoming = self.folder.incoming(self.env.random().next_u64());
         let (folder, path) = (self.folder.clone(), incoming.clone());
@@ -360,7 +360,7 @@ impl Recorder {
     /// Writes one frame; closes the segment if it is full.
     async fn write(&self, log: &mut Log, cluster_id: u64, through: i64) -> Result<(), Broken> {
         self.check_owner().await?;
-        let unix_ms = self.unix_ms();
+        let unix_ms = self.env.unix_time_ms();
         let frame = Frame {
             through,
             unix_ms,
@@ -382,7 +382,7 @@ impl Recorder {
     /// Closes the open segment: what follows is not what comes next.
     async fn seal(&self, log: &mut Log) -> Result<(), Broken> {
         let Some(segment) = log.segment.take() else { return Ok(()) };
-        let frame = Frame { through: log.through, unix_ms: self.unix_ms(), ..Frame::default() };
+        let frame = Frame { through: log.through, unix_ms: self.env.unix_time_ms(), ..Frame::default() };
         let header = segment.header();
         self.blocking(move |folder| append(folder, Some(segment), header, frame, 0).map(drop)).await
     }
@@ -399,7 +399,7 @@ impl Recorder {
     async fn tell(&self, log: &Log, cluster_id: u64) -> Result<(), Broken> {
         let (_, store_revision) = self.source.status().await?;
         let complete = log.pending.is_empty() && log.through >= store_revision;
-        let unix_ms = self.unix_ms();
+        let unix_ms = self.env.unix_time_ms();
         let before = self.progress.borrow().clone();
         let progress = Progress {
             version: 1,
@@ -428,11 +428,6 @@ impl Recorder {
             done
         };
         Ok(self.env.offload(work).await?)
-    }
-
-    fn unix_ms(&self) -> u64 {
-        let since = self.env.wall_now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }
 }
 

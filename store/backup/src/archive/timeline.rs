@@ -52,6 +52,9 @@ impl Timeline {
         self.0.last().map(|(point, _)| point.unix_ms)
     }
 
+    /// If the clock was set back a little and showed the time twice, the first counts: that loses no more than the lag, whereas
+    /// the second may have the very write that is to be undone.
+    ///
     /// # Errors
     /// Says why no revision stands for that time.
     pub fn revision_at(&self, unix_ms: u64) -> Result<i64, String> {
@@ -60,15 +63,15 @@ impl Timeline {
             return Err(self.gap_at(unix_ms));
         };
         let revision = self.0[last].0.revision;
-        let between = &self.0[first..last];
+        let between = &self.0[first..=last];
         let is_much_later = |(point, _): &(Point, u64)| point.unix_ms > unix_ms.saturating_add(LAG_MS_MAX);
-        let earlier = between.iter().take_while(|(point, _)| point.unix_ms <= unix_ms).last();
-        match earlier.filter(|(point, _)| point.revision != revision && between.iter().any(is_much_later)) {
-            None => Ok(revision),
-            Some((earlier, _)) => Err(format!(
-                "the backup's clock was set back, and showed that time at revision {} and at revision {revision}: choose \
-                 one with --to-revision",
-                earlier.revision
+        let until_passed = between.iter().take_while(|(point, _)| point.unix_ms <= unix_ms);
+        let earlier = until_passed.last().map_or(revision, |(point, _)| point.revision);
+        match earlier != revision && between.iter().any(is_much_later) {
+            false => Ok(earlier),
+            true => Err(format!(
+                "the backup's clock was set back, and showed that time at revision {earlier} and at revision {revision}: \
+                 choose one with --to-revision"
             )),
         }
     }
@@ -148,7 +151,8 @@ mod tests {
         let behind = timeline(&[(2, 100), (3, 105), (4, 200), (5, 1), (6, 101), (7, 210)]);
         assert!(behind.revision_at(102_000).unwrap_err().contains("at revision 2 and at revision 6"));
         assert_eq!(behind.revision_at(205_000), Ok(4));
-        assert_eq!(timeline(&[(2, 100), (3, 102), (4, 101)]).revision_at(101_000), Ok(4), "a small step");
+        let small_step = timeline(&[(2, 100), (3, 102), (4, 101), (5, 103)]);
+        assert_eq!([101_000, 102_000, 103_000].map(|at| small_step.revision_at(at)), [Ok(2), Ok(4), Ok(5)]);
     }
 
     #[test]

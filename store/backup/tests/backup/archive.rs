@@ -115,16 +115,14 @@ async fn a_moment_is_what_the_backup_had_seen_by_then() {
     let mut store = Store::default();
     store.apply(&[put("a", "first", 0)]);
     catch_up(source(&store), &store, options(dir.path())).await.unwrap();
-    let unix_ms =
-        || u64::try_from(Env::os().wall_now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis()).unwrap();
     tokio::time::sleep(Duration::from_millis(5)).await;
-    let between = unix_ms();
+    let between = Env::os().unix_time_ms();
     tokio::time::sleep(Duration::from_millis(5)).await;
     store.apply(&[put("a", "second", 0)]);
     catch_up(source(&store), &store, options(dir.path())).await.unwrap();
     let value = |content: Content| content.rows.last().unwrap().kv.value.clone();
     assert_eq!(value(restored(dir.path(), Target::Time(between)).unwrap()), "first");
-    assert_eq!(value(restored(dir.path(), Target::Time(unix_ms())).unwrap()), "second");
+    assert_eq!(value(restored(dir.path(), Target::Time(Env::os().unix_time_ms())).unwrap()), "second");
     assert!(restored(dir.path(), Target::Time(1_000)).is_err());
 }
 
@@ -228,11 +226,19 @@ async fn a_store_that_went_back_is_not_mixed_with_its_backup() {
     assert_eq!(restored(dir.path(), Target::Latest).unwrap(), content(&store.mvcc));
 }
 
-/// A source whose streams break when told to.
-struct Breaking {
+/// A source whose streams break, and which is behind its cluster, when told to.
+struct Faulty {
     inner: Arc<dyn Source>,
     snapshots_break: AtomicBool,
     watches_break: AtomicBool,
+    is_current: AtomicBool,
+}
+
+impl Faulty {
+    fn new(store: &Store) -> Arc<Self> {
+        let [snapshots_break, watches_break, is_current] = [false, false, true].map(AtomicBool::new);
+        Arc::new(Self { inner: source(store), snapshots_break, watches_break, is_current })
+    }
 }
 
 fn breaking<T: Send + 'static>(
@@ -243,7 +249,7 @@ fn breaking<T: Send + 'static>(
 }
 
 #[async_trait]
-impl Source for Breaking {
+impl Source for Faulty {
     async fn status(&self) -> Result<(u64, i64), SourceError> {
         self.inner.status().await
     }
@@ -269,6 +275,10 @@ impl Source for Breaking {
     async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError> {
         self.inner.auth(known).await
     }
+
+    async fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::SeqCst)
+    }
 }
 
 #[tokio::test]
@@ -276,11 +286,9 @@ async fn broken_streams_are_taken_up_again() {
     let dir = TempDir::new().unwrap();
     let mut store = Store::default();
     store.apply(&[put("a", "1", 0)]);
-    let source: Arc<dyn Source> = Arc::new(Breaking {
-        inner: source(&store),
-        snapshots_break: AtomicBool::new(true),
-        watches_break: AtomicBool::new(true),
-    });
+    let source = Faulty::new(&store);
+    source.snapshots_break.store(true, Ordering::SeqCst);
+    source.watches_break.store(true, Ordering::SeqCst);
     catch_up(source, &store, options(dir.path())).await.unwrap();
     assert_eq!(restored(dir.path(), Target::Latest).unwrap(), content(&store.mvcc));
 }
@@ -392,43 +400,6 @@ async fn damage_that_a_moment_does_not_need_does_not_prevent_it() {
     assert_eq!(restored(dir.path(), Target::Revision(revisions[5])).unwrap(), until(&all, revisions[5]));
 }
 
-/// A member that knows whether it is behind its cluster.
-struct Lagging {
-    inner: Arc<dyn Source>,
-    is_current: AtomicBool,
-}
-
-#[async_trait]
-impl Source for Lagging {
-    async fn status(&self) -> Result<(u64, i64), SourceError> {
-        self.inner.status().await
-    }
-
-    async fn snapshot(&self) -> Result<BoxStream<'static, Result<Bytes, SourceError>>, SourceError> {
-        self.inner.snapshot().await
-    }
-
-    async fn watch(&self, start: i64) -> Result<BoxStream<'static, Result<WatchPart, SourceError>>, SourceError> {
-        self.inner.watch(start).await
-    }
-
-    async fn leases(&self) -> Result<Vec<i64>, SourceError> {
-        self.inner.leases().await
-    }
-
-    async fn lease_ttl_s(&self, id: i64) -> Result<Option<i64>, SourceError> {
-        self.inner.lease_ttl_s(id).await
-    }
-
-    async fn auth(&self, known: Option<AuthStatus>) -> Result<Option<AuthContent>, SourceError> {
-        self.inner.auth(known).await
-    }
-
-    async fn is_current(&self) -> bool {
-        self.is_current.load(Ordering::SeqCst)
-    }
-}
-
 /// Tokio's clock, from 1970 on.
 struct PausedWall(tokio::time::Instant);
 
@@ -450,7 +421,8 @@ async fn a_member_without_a_quorum_neither_fails_its_backup_nor_vouches_for_the_
 
     // After a power cut it lacks the end of its log until there is a leader.
     store.apply(&[put("a", "1", 0)]);
-    let member = Arc::new(Lagging { inner: source(&store), is_current: AtomicBool::new(false) });
+    let member = Faulty::new(&store);
+    member.is_current.store(false, Ordering::SeqCst);
     let recorder = Recorder::new(env.clone(), member.clone(), RecorderOptions::new(dir.path())).unwrap();
     let progress = recorder.progress();
     let story = async {

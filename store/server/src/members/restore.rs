@@ -1,6 +1,6 @@
 //! The data of one first member of a new cluster, from a backup.
 
-use std::{path::Path, sync::Arc, time::UNIX_EPOCH};
+use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
 use keelstone_backup::{
@@ -64,17 +64,13 @@ impl Source {
     }
 }
 
-fn unix_ms(env: &Env) -> u64 {
-    env.wall_now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-}
-
 impl Restore {
     /// Plans the restore of a moment of the backup directory `dir`.
     ///
     /// # Errors
     /// If the backup does not have that moment; the text names the times that it has.
     pub async fn plan(env: &Env, dir: &Path, target: Target) -> Result<Self, StoreError> {
-        let (folder, now) = (Folder::new(env, dir), unix_ms(env));
+        let (folder, now) = (Folder::new(env, dir), env.unix_time_ms());
         env.offload(move || {
             let survey = Survey::read(&folder)?;
             let end_unix_ms = survey.end_unix_ms().unwrap_or(0);
@@ -97,7 +93,7 @@ impl Restore {
     /// # Errors
     /// If the file is damaged, or has no checksum and `skip_hash_check` is false.
     pub async fn of_file(env: &Env, path: &Path, skip_hash_check: bool) -> Result<Self, StoreError> {
-        let (disk, path, now) = (Arc::clone(env.disk()), path.to_owned(), unix_ms(env));
+        let (disk, path, now) = (Arc::clone(env.disk()), path.to_owned(), env.unix_time_ms());
         env.offload(move || {
             let file = EtcdFile::open(&*disk, &path, skip_hash_check)?;
             let revision = file.head()?.revision;

@@ -31,16 +31,11 @@ pub(crate) async fn note_moments(member: Arc<Member>, retention: Duration) {
             Ok(_) => {}
             Err(error) => tracing::error!(%error, "the noted times cannot be read"),
         }
-        let moment = Moment { unix_ms: unix_ms(&member) };
+        let moment = Moment { unix_ms: member.env.unix_time_ms().cast_signed() };
         if let Err(error) = member.propose(Op::Moment(moment)).await {
             tracing::info!(%error, "the time of a revision was not noted");
         }
     }
-}
-
-fn unix_ms(member: &Member) -> i64 {
-    let since = member.env.wall_now().duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The part of a compaction that may be done now; `None` if all revisions that it would remove have to be kept.
@@ -62,7 +57,7 @@ pub(crate) async fn allowed(
         tracing::error!(%error, "the noted times cannot be read");
         ApiError::Corrupt
     };
-    let old_ms = unix_ms(member).saturating_sub(retention_ms);
+    let old_ms = member.env.unix_time_ms().cast_signed().saturating_sub(retention_ms);
     let kept_from = member.mvcc.revision_at(old_ms).map_err(unreadable)?;
     if bug::planted(Bug::QuietForOld) {
         let last = member.mvcc.last_moment().map_err(unreadable)?;
