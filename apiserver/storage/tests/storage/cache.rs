@@ -8,8 +8,9 @@ use keelstone_etcd_api::pb;
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_storage::{
     constants::{
-        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, OPERATION_TIMEOUT, PAGED_LISTS_MAX, PAGED_LIST_AGE_MAX,
-        PROGRESS_WATCH_TIMEOUT, REPLAY_SKIPPED_CHANGES_MAX, WATCH_PIECES_MAX, WATCH_PIECE_BYTES_MAX,
+        BOOKMARK_INTERVAL, CHANGES_BYTES_MAX, COMPACTION_INTERVAL, OPERATION_TIMEOUT, PAGED_LISTS_MAX,
+        PAGED_LIST_AGE_MAX, PROGRESS_WATCH_TIMEOUT, REPLAY_SKIPPED_CHANGES_MAX, WATCH_PIECES_MAX,
+        WATCH_PIECE_BYTES_MAX,
     },
     testing::{MemoryKv, TxnFault},
     CachedStorage, Cacher, Freshness, ListOptions, Outcome, Preconditions, Predicate, Storage, StorageConfig,
@@ -540,6 +541,25 @@ async fn only_one_of_several_servers_compacts() {
     assert_eq!(two.round().await.unwrap(), None);
     let list = |revision| ListOptions { freshness: Freshness::Exact(revision), ..ListOptions::default() };
     assert!(w.pods.list("", list(kept)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_was_suspended_does_not_make_up_for_missed_compactions() {
+    let w = world().await;
+    let compacting = Env::os().spawn(keelstone_storage::compact_forever(Env::os(), w.kv.clone()));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let before = create(&*w.pods, "a").await;
+    create(&*w.pods, "b").await;
+    let can_read = async || {
+        let key = bytes::Bytes::from_static(b"any");
+        w.kv.range(pb::RangeRequest { key, revision: before, ..Default::default() }).await.is_ok()
+    };
+    tokio::time::advance(10 * COMPACTION_INTERVAL).await;
+    tokio::time::sleep(COMPACTION_INTERVAL / 2).await;
+    assert!(can_read().await, "watches need an interval to catch up");
+    tokio::time::sleep(COMPACTION_INTERVAL).await;
+    assert!(!can_read().await);
+    compacting.abort();
 }
 
 #[tokio::test(start_paused = true)]
