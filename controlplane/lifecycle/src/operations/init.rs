@@ -20,6 +20,8 @@ use crate::{
 };
 
 const COMMAND: &str = "init";
+/// A move needs none of the cluster's flags, and works on any master. So must its repetition, which may find the move complete.
+const MOVE_COMMAND: &str = "init --address";
 /// How long a machine of the same network may take to answer.
 const NEIGHBOUR_TIME_MAX: Duration = Duration::from_millis(250);
 
@@ -40,45 +42,55 @@ pub async fn init(
     let installed = keys_of(host, Role::Master).has(RECORD).then(|| MasterKeys::installed(env)).transpose()?;
     if let Some((known, installed)) = known.as_ref().zip(installed.as_ref()) {
         let has_moved = known.machine != machine || installed.has_moved();
-        if has_moved && known.machine.name == machine.name && has_data(env)? {
-            if has_flags {
-                check_unchanged(&installed.record.settings, &founding)?;
-            }
-            return move_master(host, known, machine).await;
-        }
-        if known.command != COMMAND || known.machine != machine {
+        let moves = has_moved && known.machine.name == machine.name && has_data(env)?;
+        let is_repeated = [COMMAND, MOVE_COMMAND].contains(&known.command.as_str()) && known.machine == machine;
+        if !moves && !is_repeated {
             return Err(occupied(
                 Role::Master,
                 &format!("already, {} by `keelstone {}`", known.machine.name, known.command),
             ));
         }
-        check_unchanged(&installed.record.settings, &founding)?;
+        if has_flags || (!moves && known.command != MOVE_COMMAND) {
+            check_unchanged(&installed.record.settings, &founding)?;
+        }
+        if moves {
+            return move_master(host, &Identity { command: MOVE_COMMAND.into(), ..known.clone() }, machine).await;
+        }
     } else if let Some(address) = virtual_ip {
         check_is_free(env, address).await?;
     }
     let who = known
         .filter(|_| installed.is_some())
         .unwrap_or_else(|| Identity::new(machine, Role::Master, COMMAND, env.random()));
-    let new = Record::new(founding.clone(), &who, encryption::generate(env.random()), env.random(), env.unix_time_s())?;
     // The serial tells whether the record has ever been in a store. From then on, an empty disk must not found a cluster.
     let founded = installed.as_ref().map(|installed| &installed.record).filter(|record| record.serial > 0);
     let settings = founded.map_or(founding, |record| record.settings.clone());
-    if installed.is_none() && has_data(env)? {
-        return Err(occupied(Role::Master, "already"));
-    }
-    host.check(&settings, &who, None).await?;
     let keys = match installed {
-        Some(keys) if host.process(Role::Master).is_some() => keys,
-        Some(keys) => keys.write_files(env.unix_time_s()).map(|_| keys)?,
-        None => {
-            MasterKeys::create(env, &Role::Master.pki_dir(), &who, Seal::new(new_secret(env.random()) + "\n")?, new)?
+        Some(keys) => {
+            host.check(&settings, &who, None).await?;
+            if host.process(Role::Master).is_none() {
+                keys.write_files(env.unix_time_s())?;
+            }
+            keys
         }
+        None => create_keys(host, &settings, &who).await?,
     };
     host.install(&settings, &who)?;
     host.start(Role::Master)?;
     wait::for_master(host, &keys).await?;
     host.install(&keys.record.settings, &who)?;
     Ok(keys)
+}
+
+/// Checks that the machine can found a cluster, and writes that cluster's keys.
+async fn create_keys(host: &dyn Host, settings: &Settings, who: &Identity) -> Result<MasterKeys, Error> {
+    let (env, random) = (host.env(), host.env().random());
+    let record = Record::new(settings.clone(), who, encryption::generate(random), random, env.unix_time_s())?;
+    if has_data(env)? {
+        return Err(occupied(Role::Master, "already"));
+    }
+    host.check(settings, who, None).await?;
+    MasterKeys::create(env, &Role::Master.pki_dir(), who, Seal::new(new_secret(random) + "\n")?, record)
 }
 
 /// A repetition that quietly kept the old settings would mislead.

@@ -171,7 +171,10 @@ impl Operator {
         let init = async move |shell: &Shell| {
             operations::init(shell, &wanted, PlanRequest::default(), None, CERTIFICATE_LIFETIME_S).await.map(drop)
         };
-        self.insist(&machine, "init --address", init).await?;
+        // An operator who has lost the connection does not know that the first one succeeded.
+        for _ in 0..2 {
+            self.insist(&machine, "init --address", init.clone()).await?;
+        }
         match self.site.plan.knobs.virtual_ip {
             0 => self.rejoin_workers().await,
             _ => Ok(()),
