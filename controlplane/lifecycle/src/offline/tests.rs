@@ -9,10 +9,9 @@ use tempfile::TempDir;
 use super::{Directory, Kit, Start};
 use crate::{
     layout::ENCRYPTION,
-    pki::{subjects, Authority, Pki, DAY_S, VALID_S},
+    pki::{cluster::is_same_cluster, subjects, Authority, Pki, DAY_S, VALID_S},
     plan::{self, Imported, Machine, Plan, PlanRequest},
     record::{
-        keys::is_same_cluster,
         tests::{admit, caller, now, random, rotate, take_step, who, Master},
         Issued, Record, Revoked,
     },

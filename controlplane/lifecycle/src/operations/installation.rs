@@ -13,9 +13,9 @@ use super::wait::{self, retry};
 use crate::{
     layout::{BACKUP_DIR, REPLACED_DIR},
     master::MasterKeys,
-    pki::{subjects, Pki},
+    pki::{cluster::is_same_cluster, subjects, Pki},
     plan::Machine,
-    record::{keys::is_same_cluster, store::RECORD},
+    record::store::RECORD,
     Error, Host, Identity, Role,
 };
 

@@ -6,7 +6,7 @@ use std::{
 use keelstone_env::Env;
 use keelstone_pki::Request;
 
-use super::{authority_params, new_key, sign, Authority, PkiError, Subject, BACKDATED_S, VALID_S};
+use super::{authority_params, new_key, sign, Authority, Cluster, PkiError, Subject, VALID_S};
 
 /// A directory of keys and certificates.
 #[derive(Clone)]
@@ -29,9 +29,10 @@ impl Pki {
     /// Creates the directory, the CAs and the token key if they are missing.
     pub fn open(env: &Env, dir: &Path) -> Result<Self, PkiError> {
         let pki = Self::create(env, dir)?;
+        let cluster = Cluster::new(env.random(), env.unix_time_s());
         for authority in Authority::ALL {
             if !pki.has(&format!("{}.crt", authority.file())) {
-                pki.make_authority(authority)?;
+                pki.make_authority(authority, &cluster)?;
             }
         }
         if !pki.has("sa.key") {
@@ -89,9 +90,9 @@ impl Pki {
         self.write(&crt, &certificate)
     }
 
-    fn make_authority(&self, authority: Authority) -> Result<(), PkiError> {
+    fn make_authority(&self, authority: Authority, cluster: &Cluster) -> Result<(), PkiError> {
         let (key, file, now) = (new_key(self.env.random()), authority.file(), self.env.unix_time_s());
-        let params = authority_params(&format!("keelstone-{file}"), now - BACKDATED_S, now + VALID_S);
+        let params = authority_params(&format!("keelstone-{file}"), cluster, now + VALID_S);
         self.write(&format!("{file}.key"), &key.to_pem())?;
         self.write(&format!("{file}.crt"), &params.self_signed(&key)?.pem())
     }

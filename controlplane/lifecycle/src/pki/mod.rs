@@ -3,6 +3,7 @@
 //! a node's, opens the store and bypasses RBAC), a third for the front proxy (so that no client can speak for others at an
 //! aggregated API server), and the key that signs service account tokens.
 
+pub(crate) mod cluster;
 mod directory;
 pub mod subjects;
 mod tls;
@@ -10,10 +11,11 @@ mod tls;
 use std::{collections::BTreeSet, io, path::PathBuf};
 
 use keelstone_env::Random;
-use keelstone_pki::{AltNames, AuthorityError, P256Key, Request, RequestError, Terms};
+use keelstone_pki::{AltNames, AuthorityError, Certificate, P256Key, Request, RequestError, Terms};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyUsagePurpose};
 use time::OffsetDateTime;
 
+use self::cluster::Cluster;
 pub use self::directory::Pki;
 
 pub const DAY_S: i64 = 24 * 3_600;
@@ -87,15 +89,22 @@ impl Subject {
 
     /// Whether the first certificate of a PEM text has the names and addresses of this subject.
     pub fn is_named_in(&self, pem: &str) -> bool {
-        let first = keelstone_pki::certificates(pem.as_bytes()).into_iter().find_map(Result::ok);
-        first.is_some_and(|certificate| self.has_exactly(&certificate.alt_names))
+        first_certificate(pem).is_some_and(|certificate| self.has_exactly(&certificate.alt_names))
     }
 
     fn has_exactly(&self, names: &AltNames) -> bool {
-        let found = names.addresses.iter().map(ToString::to_string).chain(names.domains.iter().cloned());
         (names.emails.is_empty() && names.uris.is_empty())
-            && found.collect::<BTreeSet<_>>() == self.alt_names.iter().cloned().collect()
+            && hosts_of(names).collect::<BTreeSet<_>>() == self.alt_names.iter().cloned().collect()
     }
+}
+
+/// The first certificate of a PEM text: the holder's in a chain, the signer's in a bundle.
+pub(crate) fn first_certificate(pem: &str) -> Option<Certificate> {
+    keelstone_pki::certificates(pem.as_bytes()).into_iter().find_map(Result::ok)
+}
+
+fn hosts_of(names: &AltNames) -> impl Iterator<Item = String> + '_ {
+    names.domains.iter().cloned().chain(names.addresses.iter().map(ToString::to_string))
 }
 
 /// The certificate of a client, and of a server too if the request has names for one.
@@ -124,12 +133,12 @@ pub(crate) fn is_pair(certificate: &str, key: &str) -> bool {
     keelstone_pki::Authority::new(certificate, key).is_ok()
 }
 
-pub(crate) fn authority_params(common_name: &str, not_before_unix_s: i64, not_after_unix_s: i64) -> CertificateParams {
+pub(crate) fn authority_params(common_name: &str, cluster: &Cluster, not_after_unix_s: i64) -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name = name(common_name, None);
+    params.distinguished_name = name(common_name, cluster.id.as_deref());
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    (params.not_before, params.not_after) = (time_of(not_before_unix_s), time_of(not_after_unix_s));
+    (params.not_before, params.not_after) = (time_of(cluster.not_before_unix_s), time_of(not_after_unix_s));
     params
 }
 

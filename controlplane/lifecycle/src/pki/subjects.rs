@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use keelstone_access::authz::removed::{INGRESS_USER_PREFIX, WORKER_GROUP_PREFIX};
 
-use super::{Authority, Subject};
+use super::{first_certificate, hosts_of, Authority, Subject};
 
 /// The organization of the masters' server certificates.
 pub const MASTERS_GROUP: &str = "keelstone:masters";
@@ -28,9 +28,7 @@ pub fn api_names(hosts: &[String]) -> Vec<String> {
 
 /// The names and addresses in the first certificate of a PEM text.
 pub fn names_in(pem: &str) -> Vec<String> {
-    let first = keelstone_pki::certificates(pem.as_bytes()).into_iter().find_map(Result::ok);
-    let names = first.map(|certificate| certificate.alt_names).unwrap_or_default();
-    names.domains.into_iter().chain(names.addresses.iter().map(ToString::to_string)).collect()
+    first_certificate(pem).map(|certificate| hosts_of(&certificate.alt_names).collect()).unwrap_or_default()
 }
 
 /// A master's certificates as a server of the API and as a member of the store.

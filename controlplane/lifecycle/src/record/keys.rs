@@ -16,7 +16,7 @@ use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 use super::forget_expired;
 use crate::{
     hash,
-    pki::{self, Authority, PkiError, Subject, BACKDATED_S, DAY_S, LIFETIME_S_MAX, VALID_S},
+    pki::{self, cluster::Cluster, Authority, PkiError, Subject, BACKDATED_S, DAY_S, LIFETIME_S_MAX, VALID_S},
     refuse, Error,
 };
 
@@ -43,7 +43,7 @@ pub struct Issued {
 impl Issued {
     /// The first certificate of a PEM text.
     pub fn of(pem: &str) -> Option<Self> {
-        let first = certificates(pem.as_bytes()).into_iter().find_map(Result::ok)?;
+        let first = pki::first_certificate(pem)?;
         let (_, parsed) = X509Certificate::from_der(&first.der).ok()?;
         let issuer = parsed
             .issuer()
@@ -105,8 +105,9 @@ pub struct Keys {
 
 impl Keys {
     pub fn new(random: &dyn Random, now: i64) -> Result<Self, Error> {
-        let not_before_unix_s = now - BACKDATED_S;
-        let current = Generation::new(1, random, not_before_unix_s, now + VALID_S)?;
+        let cluster = Cluster::new(random, now);
+        let (current, not_before_unix_s) =
+            (Generation::new(1, random, &cluster, now + VALID_S)?, cluster.not_before_unix_s);
         let (cross_certificates, old_token_keys) = (Vec::new(), Vec::new());
         Ok(Self { step: 1, current, other: None, cross_certificates, old_token_keys, not_before_unix_s })
     }
@@ -197,7 +198,9 @@ impl Keys {
     /// Begins a rotation, unless one runs.
     pub fn begin_rotation(&mut self, random: &dyn Random, now: i64) -> Result<(), Error> {
         if self.other.is_none() {
-            self.other = Some(Generation::new(self.current.number + 1, random, self.not_before_unix_s, now + VALID_S)?);
+            let id = Cluster::of(&self.signer(Authority::Api).certificate).and_then(|cluster| cluster.id);
+            let cluster = Cluster { id, not_before_unix_s: self.not_before_unix_s };
+            self.other = Some(Generation::new(self.current.number + 1, random, &cluster, now + VALID_S)?);
             self.step += 1;
         }
         Ok(())
@@ -230,7 +233,7 @@ impl Keys {
 
     fn cross_certificate(&self, next: &Generation) -> Result<String, Error> {
         let next = &next.signers[Authority::Api as usize];
-        let Some(Ok(certificate)) = certificates(next.certificate.as_bytes()).into_iter().next() else {
+        let Some(certificate) = pki::first_certificate(&next.certificate) else {
             return refuse(format!("the certificate of {} cannot be read", next.name));
         };
         // Unique, because the key is new.
@@ -240,11 +243,10 @@ impl Keys {
 }
 
 impl Generation {
-    fn new(number: u32, random: &dyn Random, not_before_unix_s: i64, not_after_unix_s: i64) -> Result<Self, Error> {
+    fn new(number: u32, random: &dyn Random, cluster: &Cluster, not_after_unix_s: i64) -> Result<Self, Error> {
         let [api, store, front_proxy] = Authority::ALL.map(|authority| -> Result<Signer, Error> {
             let (name, key) = (format!("keelstone-{}-{number}", authority.file()), pki::new_key(random));
-            let certificate =
-                pki::authority_params(&name, not_before_unix_s, not_after_unix_s).self_signed(&key)?.pem();
+            let certificate = pki::authority_params(&name, cluster, not_after_unix_s).self_signed(&key)?.pem();
             Ok(Signer { name, certificate, key: key.to_pem(), revoked: BTreeSet::new(), crl: String::new() })
         });
         let token = pki::new_key(random);
@@ -270,13 +272,6 @@ impl Signer {
         self.crl = self.authority()?.revocation_list(&serials, now - BACKDATED_S).map_err(PkiError::from)?;
         Ok(())
     }
-}
-
-/// Whether two bundles have CAs of one cluster, perhaps of different generations. All of those begin at the same time.
-pub fn is_same_cluster(one: &str, other: &str) -> bool {
-    let start =
-        |bundle: &str| certificates(bundle.as_bytes()).into_iter().flatten().next().map(|ca| ca.not_before_unix_s);
-    start(one).is_some_and(|at| Some(at) == start(other))
 }
 
 /// Each certificate of a bundle with the hash of its public key, which is the one that kubeadm prints.

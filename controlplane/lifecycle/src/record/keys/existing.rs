@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_access::authn::TokenKeys;
-use keelstone_pki::certificates;
 use x509_parser::{pem::Pem, prelude::FromDer, revocation_list::CertificateRevocationList};
 
 use super::{Generation, Issued, Keys, Signer};
 use crate::{
-    pki::{Authority, Pki},
+    pki::{first_certificate, Authority, Pki},
     Error,
 };
 
@@ -58,8 +57,7 @@ fn read_signer(pki: &Pki, authority: Authority, now: i64) -> Result<Signer, Erro
     let [crt, key_file, crl] = ["crt", "key", "crl"].map(|ending| format!("{}.{ending}", authority.file()));
     let (text, key) = (pki.read(&crt)?, pki.read(&key_file)?);
     keelstone_pki::Authority::new(&text, &key).map_err(|why| unusable(pki, &key_file, why))?;
-    let own = certificates(text.as_bytes()).into_iter().flatten().next();
-    let own = own.ok_or_else(|| unusable(pki, &crt, "it has no certificate"))?;
+    let own = first_certificate(&text).ok_or_else(|| unusable(pki, &crt, "it has no certificate"))?;
     // A list does not say when its certificates expire.
     let issued = |serial| Issued {
         issuer: own.common_name.clone(),
