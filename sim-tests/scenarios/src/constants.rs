@@ -21,6 +21,8 @@ pub(crate) const SIMULATED_TIME_SLOW_MAX: Duration = Duration::from_secs(3_600);
 
 /// Simulated time moves in such steps; messages arrive at their ends.
 pub const TICK: Duration = Duration::from_millis(2);
+/// The step on slow hardware. Such runs are long and mostly idle, so their steps are most of their cost.
+pub(crate) const TICK_SLOW: Duration = Duration::from_millis(10);
 /// Latency of a message on a healthy link.
 pub const LATENCY_MIN: Duration = Duration::from_micros(200);
 pub const LATENCY_MAX: Duration = Duration::from_millis(4);

@@ -139,6 +139,13 @@ impl Members {
         (status.membership_index <= status.committed).then_some(status)
     }
 
+    /// The longest election time-out that a running member uses now.
+    pub fn election_timeout(&self) -> Duration {
+        let state = self.state();
+        let running = state.members.iter().filter(|(name, _)| !state.ended.contains(*name));
+        running.map(|(_, member)| member.raft.election_timeout()).max().unwrap_or_default()
+    }
+
     /// This host's process was ended.
     pub fn note_end(&self, host: &str) {
         self.state().ended.insert(host.to_owned());

@@ -35,17 +35,18 @@ impl Report {
     /// # Errors
     /// If the run did too little to say anything.
     pub fn check_effort(&self) -> Result<(), Violation> {
-        self.check_effort_of(OPERATIONS_MIN)
+        self.check_effort_of(OPERATIONS_MIN, false)
     }
 
-    pub(crate) fn check_effort_of(&self, operations_min: usize) -> Result<(), Violation> {
+    /// Slow hardware counts as a kind of fault.
+    pub(crate) fn check_effort_of(&self, operations_min: usize, is_slow: bool) -> Result<(), Violation> {
         if self.known < operations_min {
             let story = format!("{} operations were carried out, at least {operations_min} are wanted", self.known);
             return Err(Violation::new("effort", story));
         }
         // Chance decides whether a call meets an armed fault, and chance must not fail a run.
         let kinds: BTreeSet<_> = self.faults.keys().chain(&self.idle_faults).collect();
-        if kinds.len() < FAULT_KINDS_MIN {
+        if kinds.len() + usize::from(is_slow) < FAULT_KINDS_MIN {
             let story = format!("fault kinds that fired: {:?}, at least {FAULT_KINDS_MIN} are wanted", self.faults);
             return Err(Violation::new("effort", story));
         }

@@ -78,7 +78,7 @@ pub fn run(options: &Options, plan: Plan) -> std::io::Result<Ended> {
     let ended = if plan.is_case || knobs.lifecycle.is_some() {
         ended
     } else {
-        ended.and_then(|()| report.check_effort_of(plan.operations_min))
+        ended.and_then(|()| report.check_effort_of(plan.operations_min, knobs.hardware.is_slow()))
     };
     let (points, sights) = points.counts();
     report.points = points;

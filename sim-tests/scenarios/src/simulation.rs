@@ -154,7 +154,7 @@ impl Shared {
 /// turmoil as every scenario wants it.
 pub fn build<'a>(plan: &Plan) -> Sim<'a> {
     let time_max = if plan.knobs.hardware.is_slow() { SIMULATED_TIME_SLOW_MAX } else { SIMULATED_TIME_MAX };
-    build_with(plan.seed, TICK, time_max)
+    build_with(plan.seed, plan.knobs.tick(), time_max)
 }
 
 /// The same with steps of another length, and another end.

@@ -7,7 +7,10 @@ use keelstone_env::{
 use keelstone_raft::Limits;
 use keelstone_world::SeededRandom;
 
-use crate::hardware::Hardware;
+use crate::{
+    constants::{TICK, TICK_SLOW},
+    hardware::Hardware,
+};
 
 const USUAL_NODES: u64 = 3;
 const USUAL_MEMBERS: u64 = 3;
@@ -193,6 +196,15 @@ impl Knobs {
             timeouts: 0,
             timing_bug: None,
             lifecycle: None,
+        }
+    }
+
+    /// The step of simulated time.
+    pub fn tick(&self) -> Duration {
+        if self.hardware.is_slow() {
+            TICK_SLOW
+        } else {
+            TICK
         }
     }
 

@@ -4,7 +4,13 @@ use keelstone_env::Random;
 use keelstone_world::SeededRandom;
 
 use super::Plan;
-use crate::{constants::*, hardware::Hardware, member::TIMINGS_MS, stack, Scenario};
+use crate::{
+    constants::*,
+    faults::{Clock, Kind},
+    hardware::Hardware,
+    member::TIMINGS_MS,
+    stack, Scenario,
+};
 
 /// Seeds with these remainders are slow, so that even a short batch has its share in each scenario.
 const SLOW_MODULUS: u64 = 9;
@@ -24,12 +30,14 @@ pub fn draw(plan: &mut Plan) {
         return;
     }
     let random = SeededRandom::derive(plan.seed, "slow");
+    let is_slow = SLOW_REMAINDERS.contains(&(plan.seed % SLOW_MODULUS));
     if random.chance(DIFFERENT_TIMEOUTS_PERCENT) {
         plan.knobs.timeouts = 1 + random.below(TIMINGS_MS.len() as u64);
-        // Its two seconds are a promise for the default time-outs.
+        // The bounds of these checks are promises for the default time-outs.
         plan.knobs.master_loss = 0;
+        plan.knobs.node_loss *= u64::from(is_slow);
     }
-    if SLOW_REMAINDERS.contains(&(plan.seed % SLOW_MODULUS)) {
+    if is_slow {
         slow_down(plan, &random);
     }
 }
@@ -64,6 +72,7 @@ fn slow_down(plan: &mut Plan, random: &SeededRandom) {
     knobs.backlog_kib = if hardware.link_kbit_s > 0 { one_of(&[2, 4, 4, 20]) << 10 } else { 256 };
     // The backlog goes through a snapshot, or through the log.
     knobs.kept_entries = one_of(&[1, 10_000]);
+    knobs.cut_after = one_of(&[0, 1]);
     knobs.segment_bytes = SEGMENT_BYTES_MIN;
     (knobs.flush_bytes, knobs.flush_ms) = (FLUSH_BYTES_MIN, knobs.flush_ms.max(FLUSH_MS_MIN));
     // The memory engine syncs within a write, which RocksDB never does. The backlog needs the space.
@@ -73,8 +82,9 @@ fn slow_down(plan: &mut Plan, random: &SeededRandom) {
         (knobs.usual_periods, knobs.restore) = (1, 0);
         plan.workloads.retain(|name| stack::SLOW_WORKLOADS.contains(&name.as_str()));
     }
-    // The checks need all members. Faults come less often, so that elections end between some of them.
-    plan.faults.retain(|fault| !fault.kind.lasts());
+    // The checks need all members, and fast timers would gain too much in steps that long.
+    plan.faults.retain(|fault| !fault.kind.lasts() && fault.kind != Kind::Clock(Clock::FastTimers));
+    // Faults come less often, so that elections end between some of them.
     plan.faults.iter_mut().for_each(|fault| fault.at_ms += fault.at_ms * delay_ms / 2_000);
     plan.faults.retain(|fault| u128::from(fault.at_ms) < FAULTS_TIME_MAX.as_millis());
 }

@@ -13,7 +13,6 @@ use keelstone_world::{simulated_certificate, Host};
 
 use super::{workloads::addresses::BALANCER_RANGE, API_PORT, NODE_GRACE, POD_TOLERATION_S};
 use crate::{
-    constants::TICK,
     member::{self, Members},
     plan::Knobs,
     simulation::Shared,
@@ -38,8 +37,8 @@ pub struct MasterSetup {
 
 /// The software of a master's host.
 pub async fn serve(setup: MasterSetup, members: Members, shared: Shared) -> turmoil::Result {
-    let timing = setup.host.clone();
-    tokio::spawn(async move { timing.keep_time(TICK).await });
+    let (timing, tick) = (setup.host.clone(), setup.knobs.tick());
+    tokio::spawn(async move { timing.keep_time(tick).await });
     let ended = live(&setup, &members, &shared).await;
     let error = ended.err().map_or_else(|| "it ended by itself".to_owned(), |error| error.to_string());
     shared.exited(&setup.host.name, &error);

@@ -186,7 +186,8 @@ impl Scenario {
         let log = self.log.events();
         let changes = objects::changes(&log);
         // A revision is seen at the end of the step in which it was applied; what waited for it may write in the same.
-        leadership::check_writes(&leaders.writes(), &changes, |revision| self.members.time_of(revision), 2 * TICK)?;
+        let lag = 2 * self.plan.knobs.tick();
+        leadership::check_writes(&leaders.writes(), &changes, |revision| self.members.time_of(revision), lag)?;
         let fenced = fence::check(&leaders.fenced_writes(), &log, &changes)?;
         (0..fenced).for_each(|_| self.shared.saw("fenced_writes"));
         // The specs and statuses of odd objects may be anything.

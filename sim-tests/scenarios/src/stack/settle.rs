@@ -7,6 +7,7 @@ use keelstone_checkers::{objects::is_so, Violation};
 use keelstone_client::{ClientResult, DynamicObject, ListOptions, Object};
 use keelstone_controllers::node_reachability::plan::UNREACHABLE;
 use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_raft::Timing;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -15,7 +16,11 @@ use super::{
     workloads::{self, configs, garbage, namespaces, odd, web},
     Scenario,
 };
-use crate::{constants::*, simulation::Stage};
+use crate::{
+    constants::*,
+    hardware::{RECOVERY, RECOVERY_TIME},
+    simulation::Stage,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The first start, with all its bootstrap objects, takes no longer.
@@ -51,10 +56,12 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     if scenario.plan.knobs.hardware.is_slow() {
         slow::check(scenario).await?;
     } else if scenario.plan.knobs.node_loss > 0 {
+        timeouts_are_back(scenario).await?;
         node_loss::check(scenario).await?;
         settled(scenario).await?;
     }
     if scenario.plan.knobs.master_loss > 0 {
+        timeouts_are_back(scenario).await?;
         master_loss::check(scenario).await?;
         settled(scenario).await?;
     }
@@ -62,6 +69,20 @@ pub async fn settle(scenario: &Scenario) -> Result<(), Violation> {
     rest::check(scenario).await?;
     if scenario.plan.knobs.restore > 0 {
         restore::check(scenario).await?;
+    }
+    Ok(())
+}
+
+/// Faults raise the members' time-outs for a while. The bounds of fail-over hold once they are the default again.
+async fn timeouts_are_back(scenario: &Scenario) -> Result<(), Violation> {
+    let end = Instant::now() + RECOVERY_TIME;
+    while scenario.members.election_timeout() > Timing::default().election_timeout() {
+        if Instant::now() > end {
+            let timeout = scenario.members.election_timeout();
+            let story = format!("a member's election time-out is {timeout:?} after {RECOVERY_TIME:?} without faults");
+            return Err(Violation::new(RECOVERY, story));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

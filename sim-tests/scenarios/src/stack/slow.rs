@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{fault_hosts, node_loss, settle, workloads::web, Scenario};
 use crate::{
-    constants::{LIVENESS_TIME_MAX, TICK},
+    constants::LIVENESS_TIME_MAX,
     faults::{Fault, Kind, Process},
     hardware::{Hardware, PROGRESS},
     simulation::Wish,
@@ -84,7 +84,7 @@ fn strike(scenario: &Scenario, kind: Process, host: Option<String>) {
 
 async fn set_hardware(scenario: &Scenario, hardware: Hardware) {
     scenario.shared.wish(Wish::Hardware(hardware, fault_hosts()));
-    sleep(2 * TICK).await;
+    sleep(2 * scenario.plan.knobs.tick()).await;
 }
 
 /// The newest revision that a member has applied.

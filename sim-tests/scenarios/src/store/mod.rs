@@ -21,7 +21,6 @@ use keelstone_store_client::{EtcdKv, GrpcKv};
 use keelstone_workloads::requests::{delete, put};
 
 use crate::{
-    constants::TICK,
     effort::Effort,
     faults::{self, Nemesis},
     hardware::Hardware,
@@ -158,7 +157,7 @@ impl Scenario {
 
     async fn set_hardware(&self, hardware: Hardware) {
         self.clients.shared.wish(Wish::Hardware(hardware, fault_hosts(&self.clients.plan.knobs)));
-        tokio::time::sleep(2 * TICK).await;
+        tokio::time::sleep(2 * self.clients.plan.knobs.tick()).await;
     }
 
     fn kv(&self, first: u64) -> GrpcKv {

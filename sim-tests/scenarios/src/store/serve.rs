@@ -4,7 +4,6 @@ use keelstone_store_server::StoreServer;
 use keelstone_world::Host;
 
 use crate::{
-    constants::TICK,
     member::{self, Members},
     plan::Plan,
     simulation::Shared,
@@ -21,8 +20,8 @@ pub async fn serve(
     members: Members,
     shared: Shared,
 ) -> turmoil::Result {
-    let timing = host.clone();
-    tokio::spawn(async move { timing.keep_time(TICK).await });
+    let (timing, tick) = (host.clone(), plan.knobs.tick());
+    tokio::spawn(async move { timing.keep_time(tick).await });
     let ended = live(&host, &names, &plan, &members, &shared).await;
     let error = ended.err().map_or_else(|| "it ended by itself".to_owned(), |error| error.to_string());
     shared.exited(&host.name, &error);

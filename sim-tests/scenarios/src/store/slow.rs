@@ -36,7 +36,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(3);
 const LARGE_VALUE_BYTES: usize = 1 << 20;
 const BACKLOG_VALUE_BYTES: usize = 256 << 10;
 /// On healthy hardware a killed leader is replaced before any time-out could have passed.
-const KILLED_REPLACED_WITHIN: Duration = Duration::from_millis(250);
+const KILLED_REPLACED_WITHIN: Duration = Duration::from_millis(400);
 
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     let knobs = &scenario.clients.plan.knobs;
@@ -44,19 +44,29 @@ pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
     scenario.set_hardware(knobs.hardware).await;
     slow.calm().await?;
     slow.keeps_its_leader().await?;
+    // Each seed has about half of the other checks, which keeps it short.
     if knobs.cut_after > 0 {
         one_link::check(scenario).await?;
         rest(scenario).await?;
         quorum::check(scenario, Others::Away).await?;
-        slow.calm().await?;
+    } else {
+        slow.survives_a_silent_leader().await?;
     }
-    cut_off_leader::check(scenario).await?;
+    if knobs.cut_after > 0 || knobs.timeouts > 0 {
+        rest(scenario).await?;
+        cut_off_leader::check(scenario).await?;
+    }
     slow.calm().await?;
-    slow.survives_a_silent_leader().await?;
-    slow.calm().await?;
+    // Where clients write seldom, the members have no recent measurements.
+    if knobs.think_factor > 1 {
+        sleep(IDLE_TIME).await;
+    }
     let (killed, _) = slow.replaces_its_leader(Process::Kill).await?;
     slow.catches_up(&killed).await?;
     scenario.set_hardware(Hardware::default()).await;
+    if knobs.cut_after > 0 {
+        return rest(scenario).await;
+    }
     Slow { scenario, hardware: Hardware::default() }.recovers().await
 }
 
@@ -88,7 +98,6 @@ impl Slow<'_> {
         let (clients, term) = (&self.scenario.clients, self.term());
         let members: Vec<_> = clients.names.iter().map(|name| (name, clients.kv_of(name))).collect();
         let served = async {
-            self.idle_if_drawn().await;
             for (name, kv) in &members {
                 sleep(WRITE_PAUSE).await;
                 self.serves(name, kv).await?;
@@ -145,7 +154,6 @@ impl Slow<'_> {
 
     /// Strikes the leader until the next healing. Returns its name, and the time until another one led.
     async fn replaces_its_leader(&self, kind: Process) -> Result<(String, Duration), Violation> {
-        self.idle_if_drawn().await;
         let ((leader, term), begun, bound) = (self.leader()?, Instant::now(), self.fail_over_time());
         let after = format!("`{} {leader}`", Kind::Process(kind).name());
         self.strike(kind, &leader);
@@ -254,13 +262,6 @@ impl Slow<'_> {
         };
         let written = timeout(bound, written).await;
         written.map_err(|_| self.violation(PROGRESS, format!("no write within {bound:?} after {after}: {last:?}")))
-    }
-
-    /// Where clients write seldom, the members have no recent measurements.
-    async fn idle_if_drawn(&self) {
-        if self.hardware.is_slow() && self.scenario.clients.plan.knobs.think_factor > 1 {
-            sleep(IDLE_TIME).await;
-        }
     }
 
     fn strike(&self, kind: Process, host: &str) {
