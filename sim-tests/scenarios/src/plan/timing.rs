@@ -77,6 +77,8 @@ fn slow_down(plan: &mut Plan, random: &SeededRandom) {
     (knobs.flush_bytes, knobs.flush_ms) = (FLUSH_BYTES_MIN, knobs.flush_ms.max(FLUSH_MS_MIN));
     // The memory engine syncs within a write, which RocksDB never does. The backlog needs the space.
     (knobs.self_flush_one_in, knobs.quota_kib) = (0, 0);
+    // Its watchers never stop, and would read the backlog again and again: most of the run's cost.
+    plan.workloads.retain(|name| name != "watches");
     if plan.scenario == Scenario::Stack {
         // The promise is for Kubernetes' periods. Fewer workloads make up for the longer run.
         (knobs.usual_periods, knobs.restore) = (1, 0);
