@@ -208,6 +208,7 @@ impl Operator {
         const TIMES: &str = "can be restored";
         const URL: &str = "URL";
         const RUNS: &str = "disable --now";
+        const READ_FAILED: &str = "input/output error";
         let (mut prefix, mut ignore_clock) = (PREFIX.to_owned(), false);
         loop {
             let (key, place, bucket) =
@@ -235,6 +236,8 @@ impl Operator {
             match &choice.place {
                 // A power cut has rebooted the old master on this machine.
                 _ if error.contains(RUNS) && machine.process().is_some() => machine.disable(),
+                // The refusal offers the times before the file that could not be read, but the disk recovers.
+                _ if error.contains(READ_FAILED) => sleep(LAG).await,
                 _ if error.contains(CLOCK) && !ignore_clock => ignore_clock = true,
                 Place::Bucket(cluster) if prefix != *cluster => prefix.clone_from(cluster),
                 // The master may have joined after that time, or its backup of it has expired.
