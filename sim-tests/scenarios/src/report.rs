@@ -34,6 +34,7 @@ pub struct Report {
 impl Report {
     /// # Errors
     /// If the run did too little to say anything.
+    #[deprecated(since = "0.3.0", note = "each run checks the effort that its plan demands")]
     pub fn check_effort(&self) -> Result<(), Violation> {
         self.check_effort_of(OPERATIONS_MIN, false)
     }

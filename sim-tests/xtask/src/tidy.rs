@@ -48,7 +48,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("programs", &[]),
     ("link", &[]),
     ("placement", &[]),
-    ("agent", &["machinery", "pki", "client", "placement", "plugin-api", "programs"]),
+    ("agent", &["machinery", "pki", "client", "placement", "plugin-api", "programs", "http2"]),
     ("proxy", &["machinery", "client", "programs"]),
     ("dns", &["client", "programs"]),
     ("ingress", &["machinery", "client", "proxy"]),
