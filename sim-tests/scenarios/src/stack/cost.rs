@@ -23,13 +23,13 @@ const TOLERANCE: f64 = 0.08;
 
 /// For a minute at rest, and for one pod of a Deployment.
 const BUDGETS: [(Cost, f64, f64); 7] = [
-    (Cost::Requests, 1_050.0, 7.6),
-    (Cost::StoreWrites, 186.0, 5.5),
-    (Cost::StoreWriteBytes, 181_000.0, 12_100.0),
-    (Cost::StoreReads, 280.0, 3.1),
-    (Cost::ServerDecodes, 560.0, 14.2),
-    (Cost::ClientDecodes, 630.0, 16.6),
-    (Cost::DecodedBytes, 1_020_000.0, 70_000.0),
+    (Cost::Requests, 680.0, 7.6),
+    (Cost::StoreWrites, 111.0, 5.5),
+    (Cost::StoreWriteBytes, 63_000.0, 12_100.0),
+    (Cost::StoreReads, 204.0, 3.1),
+    (Cost::ServerDecodes, 333.0, 14.2),
+    (Cost::ClientDecodes, 333.0, 16.6),
+    (Cost::DecodedBytes, 367_000.0, 70_000.0),
 ];
 
 pub async fn check(scenario: &Scenario) -> Result<(), Violation> {
