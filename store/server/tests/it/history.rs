@@ -127,7 +127,10 @@ async fn the_quota_alarm_is_raised_and_disarmed_as_in_etcd() {
     let cluster = Cluster::start_with(1, |config| config.quota_bytes = 300_000).await;
     let channel = channel(&cluster, 0).await;
     let (mut kv, mut maintenance) = (KvClient::new(channel.clone()), MaintenanceClient::new(channel));
-    while kv.put(put("k", &"v".repeat(20_000))).await.is_ok() {}
+    // A large value is also refused just below the quota, which raises no alarm.
+    for bytes in [20_000, 1] {
+        while kv.put(put("k", &"v".repeat(bytes))).await.is_ok() {}
+    }
     let mvcc = cluster.running().next().unwrap().mvcc();
     assert_eq!(mvcc.alarms().len(), 1, "the alarm is there before the refusal");
     let disarm = pb::AlarmRequest { action: 2, member_id: mvcc.alarms()[0].member_id, alarm: 1 };
