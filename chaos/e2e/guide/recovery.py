@@ -346,6 +346,8 @@ def a_wrong_restore_changes_nothing() -> None:
         demand(M1.run(files).ok() == before, f"`{command}` leaves the machine as it was")
     M1.run(f"{own} --to-time {good}").ok()
     demand("after" not in kubectl(M1, "get configmaps"), "the later write is undone")
+    # Success would claim that the writes since the restore are undone too.
+    is_refused(M1, f"{own} --to-time {good}", "has finished before")
     # That was the wrong moment after all.
     M1.run("systemctl stop keelstone-server").ok()
     M1.run("keelstone restore /var/lib/keelstone/replaced/1/backup --key-file recovery.key").ok()

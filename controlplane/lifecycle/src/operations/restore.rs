@@ -31,6 +31,7 @@ use crate::{
 const SERIAL_STEP: u64 = 1_000_000;
 /// In [`RESTORE_DIR`]. It gets this name last, so it tells that the restore is prepared.
 const DATA: &str = "master";
+const STOP_IT: &str = "stop it with `systemctl disable --now keelstone-server`";
 
 #[non_exhaustive]
 #[allow(clippy::large_enum_variant, reason = "a command has one")]
@@ -82,13 +83,15 @@ pub async fn restore(host: &dyn Host, wanted: &Wanted, request: &RestoreRequest)
     let prepared = Identity::read(&staged)?.filter(is_repeated);
     // The backup may have been moved away with this machine's master. Until then, a repetition checks everything again.
     let has_prepared_data = prepared.is_some() && staged.parent().has(DATA) && known.is_some() && !has_data(env)?;
-    let is_unfinished = prepared.is_some() && prepared == known;
-    let is_in_place = !has_prepared_data
-        && known.as_ref().is_some_and(is_repeated)
-        && has_data(env)?
-        && (is_unfinished || host.process(Role::Master).is_some());
+    let is_restored = known.as_ref().is_some_and(is_repeated) && has_data(env)?;
+    let is_in_place = is_restored && prepared == known;
     if is_in_place {
-        host.say("this machine's master is from this restore; to restore again, first stop it");
+        host.say("an interrupted run of this command has restored the store already; its writes since then stay");
+    } else if is_restored && host.process(Role::Master).is_some() {
+        // Success would claim that the writes since then are undone.
+        return refuse(format!(
+            "nothing was changed: this restore has finished before, and its master runs. To restore again, {STOP_IT}"
+        ));
     } else {
         if !has_prepared_data {
             clean_up(host)?;
@@ -226,9 +229,7 @@ async fn check_masters_are_gone(host: &dyn Host, record: &Record) -> Result<(), 
     });
     match futures::future::join_all(answers).await.into_iter().find_map(Result::ok) {
         None => Ok(()),
-        Some(address) => refuse(format!(
-            "a master of this cluster still runs at {address}: stop it with `systemctl disable --now keelstone-server`"
-        )),
+        Some(address) => refuse(format!("a master of this cluster still runs at {address}: {STOP_IT}")),
     }
 }
 
