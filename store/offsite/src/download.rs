@@ -87,7 +87,8 @@ impl Remote {
         for (at, backup) in backups.iter().enumerate() {
             match self.reach_at(backup, unix_ms, scratch).await {
                 Ok(reach) => found.push((at, reach)),
-                Err(error @ OffsiteError::Request(_)) => return Err(error),
+                // Another copy may hold less.
+                Err(error) if error.says_nothing_of_the_copy() => return Err(error),
                 Err(error) => {
                     if error.lost_object().is_some() {
                         tell(&format!("warning: {error}"));
@@ -107,9 +108,9 @@ impl Remote {
         let read = move || folder.create().and_then(|()| Survey::revision_at(&folder, fulls.into_iter(), unix_ms));
         let revision = self.env.offload(read).await;
         self.remove(scratch).await?;
-        let revision = revision.map_err(|error| match backup.manifest.logs_at(unix_ms).count() {
+        let revision = revision.map_err(|error| match (&error, backup.manifest.logs_at(unix_ms).count()) {
             // Without a segment the times in the error are those of full backups, and would mislead.
-            0 => OffsiteError::refused("it has nothing of that time"),
+            (BackupError::Refused(_), 0) => OffsiteError::refused("it has nothing of that time"),
             _ => error.into(),
         })?;
         let reach = backup.manifest.reach(Target::Time(unix_ms)).filter(|reach| reach.revision >= revision);

@@ -26,6 +26,11 @@ impl OffsiteError {
         Self::Refused(what.to_string())
     }
 
+    /// Whether the network or this machine's disk has failed, and not a copy in the bucket.
+    pub(crate) fn says_nothing_of_the_copy(&self) -> bool {
+        matches!(self, Self::Request(_) | Self::Backup(BackupError::Io(_) | BackupError::File { .. }))
+    }
+
     /// The object that is lost or damaged, if that is the cause.
     pub(crate) fn lost_object(&self) -> Option<&str> {
         match self {

@@ -1,3 +1,5 @@
+use std::io;
+
 use keelstone_env::bug::LifecycleBug;
 
 use super::{
@@ -33,7 +35,13 @@ struct Covered {
     name: SegmentName,
     through: i64,
     /// Why it cannot be read beyond `through`.
-    damage: Option<String>,
+    damage: Option<Damage>,
+}
+
+struct Damage {
+    text: String,
+    /// The operating system did not deliver the bytes, so they may be intact.
+    is_read_error: bool,
 }
 
 /// What a backup directory can restore.
@@ -78,7 +86,10 @@ impl Survey {
         let mut points = Vec::new();
         for name in folder.segments()? {
             if let Some(damage) = cover(folder, name, &mut points).damage {
-                return Err(BackupError::Damaged(damage));
+                return Err(match damage.is_read_error {
+                    true => io::Error::other(damage.text).into(),
+                    false => BackupError::Damaged(damage.text),
+                });
             }
         }
         timeline(fulls, points).revision_at(unix_ms).map_err(BackupError::Refused)
@@ -97,6 +108,18 @@ impl Survey {
     /// # Errors
     /// If the moment is not covered, or needs a damaged part of the log; the text says what can be restored.
     pub fn plan(&self, target: Target) -> Result<Plan, BackupError> {
+        // Whoever settles for an earlier moment loses writes, so a read that may succeed next time is named first.
+        let read_error = self.segments.iter().flat_map(|segment| &segment.damage).find(|damage| damage.is_read_error);
+        self.plan_from_readable(target).map_err(|refusal| match read_error {
+            None => refusal,
+            Some(Damage { text, .. }) => BackupError::refused(format!(
+                "{text}. The backup may be intact: check the disk and the file's permissions, and repeat the command. \
+                 If the file stays unreadable: {refusal}"
+            )),
+        })
+    }
+
+    fn plan_from_readable(&self, target: Target) -> Result<Plan, BackupError> {
         let newest = self.fulls.last().map(|full| chain(full, &self.segments).1);
         let revision = match target {
             Target::Time(unix_ms) if !LifecycleBug::LateRestore.is_planted() => {
@@ -139,7 +162,10 @@ impl Survey {
     /// Each damage, with the last revision before it and the first one of the next segment.
     fn damages(&self) -> impl Iterator<Item = (&String, (i64, i64))> {
         let nexts = self.segments.iter().skip(1).map(|next| next.name.first_revision).chain([i64::MAX]);
-        self.segments.iter().zip(nexts).filter_map(|(own, next)| Some((own.damage.as_ref()?, (own.through, next))))
+        self.segments
+            .iter()
+            .zip(nexts)
+            .filter_map(|(own, next)| Some((&own.damage.as_ref()?.text, (own.through, next))))
     }
 
     fn refusal(&self, why: String, around_unix_ms: u64) -> BackupError {
@@ -166,7 +192,13 @@ fn cover(folder: &Folder, name: SegmentName, points: &mut Vec<Point>) -> Covered
         }
         Ok(())
     };
-    let damage = read().err().map(|error| format!("{}: {error}", name.path.display()));
+    let damage = read().err().map(|error| Damage {
+        is_read_error: matches!(error, BackupError::Io(_) | BackupError::File { .. }),
+        text: match error {
+            BackupError::File { .. } => error.to_string(),
+            _ => format!("{}: {error}", name.path.display()),
+        },
+    });
     Covered { name, through, damage }
 }
 

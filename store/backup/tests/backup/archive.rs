@@ -16,7 +16,7 @@ use futures::{stream::BoxStream, StreamExt};
 use keelstone_backup::{
     archive::{
         plan, read_progress, restore, verify, Folder, Frame, MvccSource, Recorder, RecorderOptions, SegmentReader,
-        SegmentWriter, Source, SourceError, Target, WatchPart,
+        SegmentWriter, Source, SourceError, Survey, Target, WatchPart,
     },
     etcd::{About, Epoch},
     BackupError,
@@ -398,6 +398,32 @@ async fn damage_that_a_moment_does_not_need_does_not_prevent_it() {
         assert!(said.contains(&format!("--to-revision {} does not need it", revisions[5])), "{said}");
     }
     assert_eq!(restored(dir.path(), Target::Revision(revisions[5])).unwrap(), until(&all, revisions[5]));
+}
+
+#[tokio::test]
+async fn a_file_that_cannot_be_read_is_named_before_any_earlier_moment_is_offered() {
+    let (dir, env) = (TempDir::new().unwrap(), Env::os());
+    let (folder, mut store) = (Folder::new(&env, dir.path()), Store::default());
+    for round in 0..5 {
+        store.apply(&[put("a", &format!("{round}").repeat(1_100), 0)]);
+        catch_up(source(&store), &store, options(dir.path())).await.unwrap();
+    }
+    let (last, aside) = (folder.segments().unwrap().pop().unwrap(), dir.path().join("aside"));
+    // Not even root can open a link to itself.
+    env.disk().rename(&last.path, &aside).unwrap();
+    std::os::unix::fs::symlink(&last.path, &last.path).unwrap();
+    let now_ms = env.unix_time_ms();
+    for target in [Target::Latest, Target::Time(now_ms), Target::Revision(store.mvcc.revision())] {
+        let said = restored(dir.path(), target).unwrap_err().to_string();
+        let (first, _) = said.split_once("If the file stays unreadable").expect(&said);
+        assert!(first.starts_with(last.path.to_str().unwrap()) && first.contains("repeat the command"), "{said}");
+    }
+    // A download must not take it for a damaged copy, and choose another.
+    assert!(matches!(Survey::revision_at(&folder, [].into_iter(), now_ms), Err(BackupError::Io(_))));
+    let (all, before) = (content(&store.mvcc), last.first_revision - 1);
+    assert_eq!(restored(dir.path(), Target::Revision(before)).unwrap(), until(&all, before));
+    env.disk().rename(&aside, &last.path).unwrap();
+    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
 }
 
 /// Tokio's clock, from 1970 on.

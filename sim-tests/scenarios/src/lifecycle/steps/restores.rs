@@ -208,7 +208,8 @@ impl Operator {
         const TIMES: &str = "can be restored";
         const URL: &str = "URL";
         const RUNS: &str = "disable --now";
-        const READ_FAILED: &str = "input/output error";
+        const FINISHED: &str = "has finished before";
+        const UNREAD: &str = "The backup may be intact";
         let (mut prefix, mut ignore_clock) = (PREFIX.to_owned(), false);
         loop {
             let (key, place, bucket) =
@@ -234,10 +235,11 @@ impl Operator {
             };
             let is_latest_mark = choice.time.zip(self.memory.marks.last()).is_some_and(|(a, b)| a.unix_ms >= b.unix_ms);
             match &choice.place {
+                // Only this step has typed that command, and the power went as it returned.
+                Place::Own if error.contains(FINISHED) && choice.time.is_some() => return Ok(()),
                 // A power cut has rebooted the old master on this machine.
                 _ if error.contains(RUNS) && machine.process().is_some() => machine.disable(),
-                // The refusal offers the times before the file that could not be read, but the disk recovers.
-                _ if error.contains(READ_FAILED) => sleep(LAG).await,
+                _ if error.contains(UNREAD) => sleep(LAG).await,
                 _ if error.contains(CLOCK) && !ignore_clock => ignore_clock = true,
                 Place::Bucket(cluster) if prefix != *cluster => prefix.clone_from(cluster),
                 // The master may have joined after that time, or its backup of it has expired.
