@@ -23,7 +23,7 @@ pub enum Fitness {
     Unplugged,
     /// It answers at most from memory.
     Alive,
-    /// Its API server is ready, and a quorum has just answered.
+    /// Its API server is ready, and it hears the store's leader.
     Ready,
     /// It is ready and the store's leader.
     Leader,

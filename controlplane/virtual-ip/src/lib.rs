@@ -27,8 +27,8 @@ use self::{
     listener::{Connections, WithVirtualIp},
 };
 
-/// A master whose quorum takes longer to answer counts as one without, for this round.
-const QUORUM_TIME_MAX: Duration = Duration::from_millis(500);
+/// A master whose readiness checks take longer counts as not ready, for this round.
+const READINESS_TIME_MAX: Duration = Duration::from_millis(500);
 /// The time for closed connections to tell their clients, which they can only while the address is here.
 const CLOSING_TIME: Duration = Duration::from_millis(100);
 /// The pause after the kernel has refused something.
@@ -155,12 +155,9 @@ impl VirtualIp {
 
     async fn fitness(&self, master: &Master) -> io::Result<Fitness> {
         let raft = master.store().raft();
-        // A leader that is cut off goes on calling itself one.
-        // On slow hardware the answer would come too late for the address's renewal, so readiness alone decides there: it
-        // follows the same question, which the store asks in the background.
-        let is_slow = !master.store().gauges().slack().is_zero();
-        let is_ready = async { master.api().is_ready().await && (is_slow || raft.read_index().await.is_ok()) };
-        Ok(match timeout(QUORUM_TIME_MAX, is_ready).await {
+        // A leader that is cut off goes on calling itself one, and stays ready for several election time-outs.
+        let is_ready = async { master.api().is_ready().await && raft.hears_leader() };
+        Ok(match timeout(READINESS_TIME_MAX, is_ready).await {
             Ok(true) if raft.status().is_leader() => Fitness::Leader,
             Ok(true) => Fitness::Ready,
             _ if self.kernel(FloatingAddress::has_carrier).await? => Fitness::Alive,

@@ -95,6 +95,11 @@ impl RaftNode {
         self.core().timing().election_timeout()
     }
 
+    /// Whether this member has heard its leader within the election time-out in use, or as the leader a quorum. Sends nothing.
+    pub fn hears_leader(&self) -> bool {
+        self.core().has_leader()
+    }
+
     /// The time-out of a proposal or a linearizable read that begins now.
     pub fn request_timeout(&self) -> Duration {
         self.core().timing().request_max

@@ -67,6 +67,22 @@ fn members_that_are_farther_apart_than_their_lease_take_writes_and_renew_leases(
     }
 }
 
+/// The virtual IP relies on this: two members that both think they lead would fight over it.
+#[test]
+fn on_slow_links_all_hear_the_leader_until_it_is_cut_off() {
+    let cluster = Cluster::start(3, Limits::default());
+    cluster.up().for_each(|member| member.faults.slow_links(Duration::from_millis(300)));
+    cluster.put_surely(1, "key", "value");
+    eventually("all hear the leader", || cluster.up().all(|member| member.node().hears_leader()));
+    let leader = cluster.leader();
+    let (old, others): (Vec<_>, Vec<_>) = cluster.up().partition(|member| member.id() == leader);
+    for other in &others {
+        other.faults.cut_off([old[0].port()]);
+        old[0].faults.cut_off([other.port()]);
+    }
+    eventually("the old leader misses its quorum", || !old[0].node().hears_leader());
+}
+
 #[test]
 fn a_leader_behind_a_slow_link_is_replaced() {
     let mut cluster = Cluster::start(3, Limits::default());
