@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 use keelstone_env::{bug::LifecycleBug, Disk, Env};
@@ -75,8 +75,7 @@ impl Reporter {
     }
 
     pub fn unix_ms(&self) -> i64 {
-        i64::try_from(self.env.wall_now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis())
-            .unwrap_or(i64::MAX)
+        i64::try_from(self.env.unix_time_ms()).unwrap_or(i64::MAX)
     }
 
     pub fn report(&self) -> Report {

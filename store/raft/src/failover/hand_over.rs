@@ -20,7 +20,7 @@ impl Core {
     /// Hands leadership over if that helps. Returns whether this leader should wait before it looks again.
     pub(crate) async fn hand_over_if_outdone(&self) -> bool {
         let (heir, cause) = if self.has_no_space() {
-            (self.heirs().first().map(|(id, _)| *id), "this member's disk is full")
+            (self.member_progress().heir(self.config.id), "this member's disk is full")
         } else if let Some(heir) = self.heir_with_faster_disk() {
             (Some(heir), "another member's disk is much faster")
         } else if self.peers.pacer.distant_for() > DISTANT_TIME_MAX {
@@ -37,14 +37,14 @@ impl Core {
         true
     }
 
-    fn heirs(&self) -> Vec<(u64, u64)> {
-        MemberProgress::of(self, &self.raft.metrics().borrow_watched()).heirs(self.config.id)
+    fn member_progress(&self) -> MemberProgress {
+        MemberProgress::of(self, &self.raft.metrics().borrow_watched())
     }
 
     /// A member that has synced an entry that this one is still syncing, in a fraction of the time.
     fn heir_with_faster_disk(&self) -> Option<u64> {
         let waited = Some(self.syncing_for()).filter(|waited| *waited > SLOW_WRITE_MAX)?;
-        let (heirs, metrics) = (self.heirs(), self.raft.metrics());
+        let (heirs, metrics) = (self.member_progress().heirs(self.config.id), self.raft.metrics());
         let is_faster = |(id, matched): &(u64, u64)| {
             // A follower answers a heartbeat after its syncs, so only a recent answer has the time of the one in question.
             let is_measured = has_answered(self, &metrics.borrow_watched(), *id, waited / 2);
@@ -58,7 +58,7 @@ impl Core {
     /// A member that would commit a write in a fraction of this one's time.
     async fn nearer_heir(&self) -> Option<u64> {
         let pacer = &self.peers.pacer;
-        for (id, _) in self.heirs() {
+        for (id, _) in self.member_progress().heirs(self.config.id) {
             let Some(round_trip) = self.quorum_round_trip_of(id).await else { continue };
             // Measured afterwards, or a network that has just recovered would count for the other member alone.
             let own = self.quorum_round_trip().await?.min(pacer.cluster().round_trip);

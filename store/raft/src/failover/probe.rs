@@ -16,6 +16,7 @@ use tonic::Status;
 use crate::{
     constants::LATE_ANSWER_TIME_MAX,
     core::Core,
+    members::rules,
     peer::{self, probe_response::Finding},
     transport::{client::Client, convert},
 };
@@ -39,8 +40,7 @@ impl Core {
     ) -> Option<Witnesses> {
         let (own, membership) = (self.config.id, self.logged_membership());
         let is_quorum = |witnesses: &Witnesses| {
-            let mut configs = membership.membership().get_joint_config().iter();
-            configs.all(|voters| voters.iter().filter(|id| witnesses.contains_key(id)).count() > voters.len() / 2)
+            rules::is_quorum(membership.membership().get_joint_config(), |id| witnesses.contains_key(id))
                 || bug::planted(Bug::LoneWitness)
         };
         let asked = membership.voter_ids().filter(|id| ![own, member].contains(id)).chain([own]);

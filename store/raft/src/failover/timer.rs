@@ -17,6 +17,7 @@ use super::candidacy::Candidacy;
 use crate::{
     constants::ELECTION_TIMEOUT_MAX,
     core::Core,
+    members::rules::is_quorum,
     transport::convert,
     types::{RaftState, TypeConfig, Vote},
     RaftError,
@@ -103,7 +104,7 @@ impl Core {
         let pause = || {
             let timing = self.timing();
             let spread_us = u64::try_from((timing.election_max - timing.election_min).as_micros()).unwrap_or(u64::MAX);
-            timing.election_min + Duration::from_micros(self.env.random().next_u64() % spread_us.max(1))
+            timing.election_min + Duration::from_micros(self.env.random().below(spread_us))
         };
         // A timer of its own: after a pause of this process, the heartbeats that wait in its sockets come first.
         if !self.logged_membership().voter_ids().eq([self.config.id]) {
@@ -123,12 +124,14 @@ impl Core {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().filter(|id| *id != own).collect();
         let mut answers: FuturesUnordered<_> = others.into_iter().map(|id| self.ask_pre_vote(id, &request)).collect();
         let mut granted = BTreeSet::from([own]);
-        while !voters.iter().all(|voters| voters.intersection(&granted).count() > voters.len() / 2) {
+        while !is_quorum(&voters, |id| granted.contains(id)) {
             match answers.next().await {
                 None => return Ok(None),
                 Some(Some((id, answer))) if answer.vote_granted => drop(granted.insert(id)),
                 Some(Some((_, answer))) if answer.vote.leader_id().term > before.vote.leader_id().term => {
-                    self.adopt_term(answer.vote).await?;
+                    // The member with the longest log could otherwise ask for a term that the others have left, for ever.
+                    let later = answer.vote.leader_id();
+                    self.record_vote(later.term, later.voted_for).await?;
                     return Ok(Some(false));
                 }
                 Some(_) => {}
@@ -150,14 +153,12 @@ impl Core {
         Some((id, convert::vote_response_in(answer.into_inner()).ok()?))
     }
 
-    /// Moves to a later term that a refusal has named. The member with the longest log could otherwise ask for a term that
-    /// the others have left, for ever. It counts for no candidate: only the answer to a request is a vote.
-    async fn adopt_term(&self, later: Vote) -> Result<(), RaftError> {
-        let vote = Vote::new(later.leader_id().term, later.leader_id().voted_for);
-        let mut request = VoteRequest::new(vote, self.last_log_id()?);
+    /// Moves to `term` with a vote for `candidate`, whatever lease this member's leader has. The candidate cannot count
+    /// it: only the answer to its own request is a vote.
+    pub(crate) async fn record_vote(&self, term: u64, candidate: u64) -> Result<VoteResponse<TypeConfig>, RaftError> {
+        let mut request = VoteRequest::new(Vote::new(term, candidate), self.last_log_id()?);
         request.leadership_transfer = true;
-        self.raft.vote(request).await.map_err(|_| RaftError::Stopped)?;
-        Ok(())
+        self.raft.vote(request).await.map_err(|_| RaftError::Stopped)
     }
 
     /// Says whether this member would vote for a candidate, and stores nothing.

@@ -25,6 +25,7 @@ use crate::{
     constants::WITNESS_HEDGE_DELAY,
     core::Core,
     log::log_store::saved_vote,
+    members::rules,
     peer,
     transport::convert,
     types::{LogId, RaftState, Vote},
@@ -132,7 +133,7 @@ fn check_quorum(
     }
     let follow = witnesses.iter().filter(|witness| witness.vote.leader_id() == vote.leader_id());
     let agreed: BTreeSet<u64> = follow.map(|witness| witness.member).chain([own]).collect();
-    let is_quorum = configs.iter().all(|voters| voters.intersection(&agreed).count() > voters.len() / 2);
+    let is_quorum = rules::is_quorum(configs, |id| agreed.contains(id));
     match committed {
         Some(last) if is_quorum && (is_own(last, vote) || bug::planted(Bug::ReadBeforeOwnCommit)) => {
             LeaderCheck::LedUpTo(last.index() + 1)

@@ -1,10 +1,15 @@
 //! The rules of etcd for changes of the membership, and the steps of an allowed change. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keelstone_etcd_api::ApiError;
 
 use crate::{members::features, MemberInfo};
+
+/// Whether the members that `agree` are a majority of each set of voters. There are two sets while the membership changes.
+pub(crate) fn is_quorum(configs: &[BTreeSet<u64>], agree: impl Fn(&u64) -> bool) -> bool {
+    configs.iter().all(|voters| voters.iter().filter(|id| agree(id)).count() > voters.len() / 2)
+}
 
 /// A change of the membership that somebody asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]

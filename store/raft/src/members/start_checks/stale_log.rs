@@ -6,8 +6,6 @@ use std::{
     sync::{atomic::Ordering, PoisonError},
 };
 
-use openraft::raft::VoteRequest;
-
 use crate::{
     constants::FORMATION_INTERVAL,
     core::Core,
@@ -140,14 +138,8 @@ pub(crate) async fn leave_reused_term(core: &Core, vote: &Vote) {
 }
 
 async fn vote_for_nobody(core: &Core, term: u64) -> Result<(), RaftError> {
-    let mut request = VoteRequest::new(Vote::new(term, NOBODY), core.last_log_id()?);
-    // The lease of the leader in the old folder does not count.
-    request.leadership_transfer = true;
-    match core.raft.vote(request).await {
-        Ok(answer) if answer.vote_granted => Ok(()),
-        Ok(answer) => {
-            Err(RaftError::Fatal(format!("term {term} could not be recorded beside the vote {}", answer.vote)))
-        }
-        Err(_) => Err(RaftError::Stopped),
+    match core.record_vote(term, NOBODY).await? {
+        answer if answer.vote_granted => Ok(()),
+        answer => Err(RaftError::Fatal(format!("term {term} could not be recorded after the vote {}", answer.vote))),
     }
 }
