@@ -458,10 +458,11 @@ def restore_killed(op: Operator) -> None:
     machine.run("tr a-zA-Z0-9 b-zaB-ZA1-90 <recovery.key >wrong.key").ok()
     is_refused(machine, RESTORE.replace("recovery.key", "wrong.key"))
     op.breaks_off(machine, RESTORE, 3)
-    does(machine, RESTORE)
+    result = machine.run(RESTORE)
+    demand(judge(result) or "has finished before" in result.err, "the restore finishes, or had finished")
     op.writer.check()
-    # Once more, it must not take back what has been written since.
-    tries(machine, RESTORE)
+    # Once more, it must neither take back what has been written since, nor claim to.
+    is_refused(machine, RESTORE)
 
 
 def each_command_once() -> None:
