@@ -32,7 +32,10 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     }
     if plan.masters.len().is_multiple_of(2) {
         let count = plan.masters.len();
-        paragraphs.push(format!("{count} masters survive no more losses than {}: add or remove one.\n", count - 1));
+        paragraphs.push(format!(
+            "Warning: {count} masters tolerate no more failures than {}. Add or remove a master.\n",
+            count - 1
+        ));
     }
     paragraphs.extend(leaving.iter().map(|leaving| leave(dir, change, leaving)));
     paragraphs.extend(returning.iter().map(|name| {

@@ -33,6 +33,17 @@ fn a_mistyped_folder_makes_no_second_cluster() {
 }
 
 #[test]
+fn two_masters_are_accepted_with_a_warning() {
+    let dir = TempDir::new().unwrap();
+    let cluster = dir.path().join("cluster").display().to_string();
+    let said = ok(&["machines", "--dir", &cluster, "--master", "m1=10.0.0.11", "--master", "m2=10.0.0.12"]);
+    assert!(said.contains("Warning: 2 masters tolerate no more failures than 1."), "{said}");
+    assert!(["m1", "m2"].iter().all(|master| Path::new(&cluster).join(master).join("install").is_file()));
+    let said = ok(&["machines", "--dir", &cluster, "--master", "m3=10.0.0.13"]);
+    assert!(!said.contains("Warning"), "{said}");
+}
+
+#[test]
 fn a_lost_key_is_not_made_anew() {
     for key in ["ca.crt", "encryption.yaml"] {
         let dir = TempDir::new().unwrap();

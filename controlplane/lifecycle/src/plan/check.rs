@@ -40,9 +40,6 @@ const STORE: &str = "-store";
 /// The first fault of `plan`. An overlap that `known` has too is none: that cluster runs, and must stay changeable.
 pub fn check(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
     check_machines(plan, known)?;
-    if known.is_none() && plan.masters.len() == 2 {
-        return Err("a cluster of two masters stops when either of them does: name one master or three".into());
-    }
     let accepted = known.map(overlaps).transpose()?.unwrap_or_default();
     overlaps(plan)?.into_iter().find(|overlap| !accepted.contains(overlap)).map_or(Ok(()), Err)
 }

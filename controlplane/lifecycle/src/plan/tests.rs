@@ -99,7 +99,6 @@ fn what_cannot_be_is_said() {
         (None, workers(&["m1-store=10.0.0.1"]), "cannot be the name"),
         (None, pods("10.88.1.0/24"), "no room for the pods"),
         (None, pods("10.88.1.0/25"), "too small"),
-        (None, masters(&["m1=10.0.0.1", "m2=10.0.0.2"]), "two masters"),
         (None, pods("10.96.0.0/16"), "--cluster-cidr 10.96.0.0/16 overlaps the Services' range"),
         (None, pods("10.96.128.0/20"), "overlaps the Services' range"),
         (None, pods("10.0.0.0/16"), "m1 (10.0.0.1) is in the pods' range"),
