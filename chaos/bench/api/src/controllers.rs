@@ -69,11 +69,11 @@ pub async fn compare(programs: &Programs<'_>, deployments: u64, dir: &Path) -> O
     let mut add = |name: &str, unit: &str, figure: fn(&Rest) -> f64| {
         table.add_figure(name.into(), unit, &all.iter().map(figure).collect::<Vec<_>>());
     };
-    add("until all is at rest", "s", |rest| rest.took.as_secs_f64());
+    add("until all have converged", "s", |rest| rest.took.as_secs_f64());
     add("writes, without events", "requests", |rest| rest.writes.objects as f64);
     add("events", "requests", |rest| rest.writes.events as f64);
-    add("processor time of the controllers", "s", |rest| rest.cpu.as_secs_f64());
-    add("processor time of kube-apiserver and etcd", "s", |rest| rest.servers_cpu.as_secs_f64());
+    add("CPU time of the controllers", "s", |rest| rest.cpu.as_secs_f64());
+    add("CPU time of kube-apiserver and etcd", "s", |rest| rest.servers_cpu.as_secs_f64());
     add("memory of the controllers", "MiB", |rest| rest.resident_bytes as f64 / MIB);
     Ok(table)
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! make bench-api QUICK=1      # about 2 minutes
-//! make bench-api              # everything; writes the table in docs/performance.md
+//! make bench-api              # everything; writes the table in docs/reference/benchmarks.md
 //! make bench-custom           # custom resources and their definitions
 //! make bench-controllers      # the controllers beside kube-controller-manager
 //! make bench-scheduler        # three masters beside kube-scheduler, from end to end

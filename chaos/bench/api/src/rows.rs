@@ -54,7 +54,7 @@ pub async fn measure(plane: &ControlPlane, plan: &Plan) -> Outcome<Rows> {
     let clients = Client::open_many(&plane.access, CLIENTS).await?;
     let mut rows = Rows::new();
     let mut add = |name: String, sample: Sample| {
-        eprintln!("  {name}: {:.0} us of processor time each", sample.cpu_us());
+        eprintln!("  {name}: {:.0} us of CPU time each", sample.cpu_us());
         rows.push((name, sample));
     };
     for namespace in ["single", "listed", "pods"] {

@@ -58,7 +58,7 @@ pub async fn compare(programs: &Programs<'_>, nodes: u64, pods: u64, dir: &Path)
         let per_s = both.map(|one| pods as f64 / one.took.as_secs_f64());
         table.add_figure(format!("{shape}: created and assigned"), "pods/s", &per_s);
         let cpu_ms = both.map(|one| one.cpu.as_secs_f64() * 1e3 / pods as f64);
-        table.add_figure(format!("{shape}: processor time of all servers for a pod"), "ms", &cpu_ms);
+        table.add_figure(format!("{shape}: CPU time of all servers for a pod"), "ms", &cpu_ms);
     }
     Ok(table)
 }

@@ -48,7 +48,7 @@ fn escaped(text: &str) -> String {
 mod tests {
     #[test]
     fn the_chart_of_the_docs_shows_their_tables() {
-        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/performance.md");
+        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/benchmarks.md");
         let (chart, file) = (super::chart(&std::fs::read_to_string(&page).unwrap()), page.with_extension("svg"));
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(&file, &chart).unwrap();

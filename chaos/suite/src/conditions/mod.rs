@@ -74,7 +74,7 @@ pub struct Arguments {
     /// The measured revision, for the table's first line.
     #[arg(long)]
     revision: Option<String>,
-    /// A page whose table is replaced, such as docs/performance.md.
+    /// A page whose table is replaced, such as docs/reference/benchmarks.md.
     #[arg(long)]
     write: Option<PathBuf>,
     /// Set for the process of one row on one system.

@@ -55,7 +55,7 @@ fn cell(row: Row, figures: &Figures) -> String {
     let mut failovers_ms = figures.failovers_ms.clone();
     failovers_ms.sort_unstable();
     if let Some(worst) = failovers_ms.last() {
-        parts.push(format!("fail-over {} ms (worst {worst})", failovers_ms[failovers_ms.len() / 2]));
+        parts.push(format!("failover {} ms (worst {worst})", failovers_ms[failovers_ms.len() / 2]));
     }
     parts.extend(figures.catch_up_s.map(|s| format!("catches up in {s:.0} s")));
     match figures.exits {
@@ -108,7 +108,7 @@ mod tests {
         let rows = [measured(Row(&[Condition::BacklogMb(4)]), held(1_000), Some(etcd))];
         let expected = "| condition | a | b |\n|---|---|---|\n\
             | follower 4 MB behind | 100.0 % / 0.0 s / 0; does not catch up \
-            | 99.5 % / 0.0 s / 0; fail-over 20 ms (worst 90); catches up in 24 s; 2 exits |\n\n\
+            | 99.5 % / 0.0 s / 0; failover 20 ms (worst 90); catches up in 24 s; 2 exits |\n\n\
             Keelstone misses its aims in these rows:\n\n- follower 4 MB behind: does not catch up\n";
         assert_eq!(render(&["a".into(), "b".into()], &rows), expected);
     }

@@ -63,8 +63,8 @@ pub async fn compare(contestants: &[Contestant], plan: &Plan, dir: &Path, table:
         measured.single[measured.single.len() / 2].as_secs_f64() * 1e3
     });
     add(&format!("{pods} pods at once, until all run"), "s", &|measured| measured.together.as_secs_f64());
-    add("processor time for that", "s", &|measured| measured.together_cpu.as_secs_f64());
-    add(&format!("processor time at rest with {pods} pods"), "ms/s", &|measured| {
+    add("CPU time for that", "s", &|measured| measured.together_cpu.as_secs_f64());
+    add(&format!("CPU time when idle with {pods} pods"), "ms/s", &|measured| {
         measured.idle_cpu.as_secs_f64() * 1e3 / IDLE.as_secs_f64()
     });
     add(&format!("memory with {pods} pods"), "MiB", &|measured| measured.resident_bytes as f64 / MIB);

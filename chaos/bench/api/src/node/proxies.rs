@@ -88,12 +88,12 @@ pub async fn compare(
         table.add_figure(format!("proxy: {name}"), unit, &all.iter().map(figure).collect::<Vec<_>>());
     };
     add("from the start until all Services are served", "s", &|measured| measured.complete.as_secs_f64());
-    add("processor time of the start", "s", &|measured| measured.start_cpu.as_secs_f64());
+    add("CPU time of the start", "s", &|measured| measured.start_cpu.as_secs_f64());
     add("one endpoint changes, median until traffic follows", "ms", &|measured| {
         ms(measured.changed[measured.changed.len() / 2])
     });
     add("the longest", "ms", &|measured| measured.changed.last().map_or(0.0, |time| ms(*time)));
-    add("processor time of a change", "ms", &|measured| ms(measured.change_cpu) / measured.changed.len() as f64);
+    add("CPU time of a change", "ms", &|measured| ms(measured.change_cpu) / measured.changed.len() as f64);
     add("memory", "MiB", &|measured| measured.resident_bytes as f64 / MIB);
     Ok(())
 }

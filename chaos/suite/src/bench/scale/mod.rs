@@ -184,8 +184,8 @@ impl Scale {
         let requests = self.requests().await? - requests_before;
         self.figures.extend([
             ("from Deployment to Running", "pods/s", rate),
-            ("masters' processor time for a pod", "ms", 1e3 * masters_s / pods),
-            ("nodes' processor time for a pod", "ms", 1e3 * nodes_s / pods),
+            ("masters' CPU time for a pod", "ms", 1e3 * masters_s / pods),
+            ("nodes' CPU time for a pod", "ms", 1e3 * nodes_s / pods),
             ("requests for a pod", "count", requests / pods),
             ("Events for a pod", "count", events["metadata"]["remainingItemCount"].as_f64().unwrap_or(0.0) / pods),
             ("memory of the largest master", "MB", bytes / 1e6),
@@ -230,8 +230,8 @@ impl Scale {
         sleep(length).await;
         self.tell("at rest", &before);
         let [seconds, masters_s, nodes_s] = self.since(&before);
-        self.figures.push(("masters' processor time at rest", "ms/s", 1e3 * masters_s / seconds));
-        self.figures.push(("nodes' processor time at rest", "ms/s", 1e3 * nodes_s / seconds));
+        self.figures.push(("masters' CPU time when idle", "ms/s", 1e3 * masters_s / seconds));
+        self.figures.push(("nodes' CPU time when idle", "ms/s", 1e3 * nodes_s / seconds));
     }
 
     /// The requests that all masters have answered.
@@ -294,7 +294,7 @@ impl Scale {
     fn tell(&self, what: &str, before: &Used) {
         let ([seconds, masters_s, nodes_s], mb) = (self.since(before), self.machines.resident_bytes() / 1_000_000);
         println!(
-            "scale: {what}: {seconds:.1} s; processor time: masters {masters_s:.1} s, nodes {nodes_s:.1} s; memory of the largest master {mb} MB"
+            "scale: {what}: {seconds:.1} s; CPU time: masters {masters_s:.1} s, nodes {nodes_s:.1} s; memory of the largest master {mb} MB"
         );
     }
 }
