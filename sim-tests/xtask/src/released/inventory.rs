@@ -7,6 +7,10 @@ use std::{
 
 use super::signature;
 
+/// The entry of a type whose members other crates must name completely: in a struct literal, a `match` or a trait
+/// implementation. Its signature lists those members, separated by commas.
+pub const EXHAUSTIVE: &str = "{all}";
+
 /// Names with their signatures, grouped by parent: a module, a type, a command, or `make`, `metric` and `script`.
 ///
 /// As text, a parent has one line, on which its `name` or `name signature` entries follow, separated by tabs.
@@ -41,14 +45,20 @@ impl Inventory {
         });
     }
 
-    /// The full names that `current` lacks or has with another signature, each with its problem. The contents of a
-    /// missing parent are not named one by one.
+    /// The full names that `current` lacks, has with another signature or adds to an exhaustive type, each with its
+    /// problem. The contents of a missing parent are not named one by one.
     pub fn broken_in(&self, current: &Self) -> Vec<(String, String)> {
         let mut gone = BTreeSet::new();
         let mut broken = Vec::new();
         for (parent, entries) in &self.parents {
             let separator = if parent.starts_with("keelstone_") { "::" } else { " " };
             for (name, released) in entries {
+                if name == EXHAUSTIVE {
+                    if !gone.contains(parent) {
+                        broken.extend(additions(parent, released, current.signature(parent, name)));
+                    }
+                    continue;
+                }
                 let full_name = format!("{parent}{separator}{name}");
                 match current.signature(parent, name) {
                     Some(now) if signature::matches(released, now, &current.aliases) => {}
@@ -68,6 +78,17 @@ impl Inventory {
     fn signature(&self, parent: &str, name: &str) -> Option<&String> {
         self.parents.get(parent)?.get(name)
     }
+}
+
+/// Compares two [`EXHAUSTIVE`] entries of the type `path`. Removed members are reported through their own entries.
+fn additions(path: &str, released: &str, current: Option<&String>) -> Vec<(String, String)> {
+    let Some(current) = current else {
+        return vec![(path.to_owned(), "is no longer exhaustive".to_owned())];
+    };
+    let added = current.split_terminator(',').filter(|member| !released.split(',').any(|old| old == *member));
+    added
+        .map(|member| (format!("{path}::{member}"), "is a new member that other crates must name".to_owned()))
+        .collect()
 }
 
 impl fmt::Display for Inventory {

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use syn::{ImplItem, Item, TraitItem, Type};
+use syn::{Attribute, Field, Fields, ImplItem, Item, TraitItem, Type, Visibility};
 
 use super::{
-    inventory::Inventory,
+    inventory::{Inventory, EXHAUSTIVE},
     signature,
-    workspace::{is_public, Definition, ModuleId, Target, Workspace, GLOB},
+    workspace::{is_compiled, is_public, Definition, ModuleId, Target, Workspace, GLOB},
 };
 
 /// Where the fields, variants and methods of a type with several paths are listed.
@@ -105,31 +105,61 @@ impl Lister<'_> {
 
     fn declared_members(&mut self, path: &str, (module, index): TypeId) {
         match &self.workspace.modules[module].items[index] {
-            Item::Struct(item) => {
-                for (at, field) in item.fields.iter().enumerate().filter(|(_, f)| is_public(&f.vis, &f.attrs)) {
-                    let name = field.ident.as_ref().map_or(at.to_string(), ToString::to_string);
-                    self.inventory.insert(path, &name, &signature::of_type(&field.ty));
-                }
-            }
-            Item::Enum(item) => {
-                for variant in &item.variants {
-                    self.inventory.insert(path, &variant.ident.to_string(), &signature::of_variant(&variant.fields));
-                }
-            }
-            Item::Trait(item) => {
-                for member in &item.items {
-                    match member {
-                        TraitItem::Fn(member) => self.function(path, &member.sig.ident.to_string(), &member.sig),
-                        TraitItem::Type(member) => self.inventory.insert(path, &member.ident.to_string(), ""),
-                        TraitItem::Const(member) => {
-                            self.inventory.insert(path, &member.ident.to_string(), &signature::of_type(&member.ty));
-                        }
-                        _ => {}
-                    }
-                }
-            }
+            Item::Struct(item) => self.struct_members(path, item),
+            Item::Enum(item) => self.enum_members(path, item),
+            Item::Trait(item) => self.trait_members(path, item),
             _ => {}
         }
+    }
+
+    fn struct_members(&mut self, path: &str, item: &syn::ItemStruct) {
+        for (name, field) in named(&item.fields).filter(|(_, field)| is_public(&field.vis, &field.attrs)) {
+            self.inventory.insert(path, &name, &signature::of_type(&field.ty));
+        }
+        // A literal must also name the fields that the documentation hides.
+        let has_literals = named(&item.fields).all(|(_, field)| matches!(field.vis, Visibility::Public(_)));
+        if has_literals && is_exhaustive(&item.attrs) {
+            self.exhaustive(path, named(&item.fields).map(|(name, _)| name).collect());
+        }
+    }
+
+    fn enum_members(&mut self, path: &str, item: &syn::ItemEnum) {
+        let mut names = Vec::new();
+        for variant in item.variants.iter().filter(|variant| is_compiled(&variant.attrs)) {
+            let name = variant.ident.to_string();
+            if is_exhaustive(&variant.attrs) {
+                self.inventory.insert(path, &name, &signature::of_variant(&variant.fields));
+            } else {
+                self.inventory.insert(path, &name, "{..}");
+                for (field_name, field) in named(&variant.fields) {
+                    self.inventory.insert(&format!("{path}::{name}"), &field_name, &signature::of_type(&field.ty));
+                }
+            }
+            names.push(name);
+        }
+        if is_exhaustive(&item.attrs) {
+            self.exhaustive(path, names);
+        }
+    }
+
+    fn trait_members(&mut self, path: &str, item: &syn::ItemTrait) {
+        let mut required = Vec::new();
+        for member in &item.items {
+            let (name, signature, has_default) = match member {
+                TraitItem::Fn(f) => (format!("{}()", f.sig.ident), signature::of_function(&f.sig), f.default.is_some()),
+                TraitItem::Type(ty) => (ty.ident.to_string(), String::new(), ty.default.is_some()),
+                TraitItem::Const(c) => (c.ident.to_string(), signature::of_type(&c.ty), c.default.is_some()),
+                _ => continue,
+            };
+            self.inventory.insert(path, &name, &signature);
+            required.extend((!has_default).then_some(name));
+        }
+        self.exhaustive(path, required);
+    }
+
+    fn exhaustive(&mut self, path: &str, mut members: Vec<String>) {
+        members.sort();
+        self.inventory.insert(path, EXHAUSTIVE, &members.join(","));
     }
 
     fn implemented_members(&mut self, path: &str, ty: TypeId) {
@@ -150,4 +180,14 @@ impl Lister<'_> {
     fn function(&mut self, parent: &str, name: &str, function: &syn::Signature) {
         self.inventory.insert(parent, &format!("{name}()"), &signature::of_function(function));
     }
+}
+
+/// The fields with their names; those of a tuple are numbers.
+fn named(fields: &Fields) -> impl Iterator<Item = (String, &Field)> {
+    let compiled = fields.iter().filter(|field| is_compiled(&field.attrs));
+    compiled.enumerate().map(|(at, field)| (field.ident.as_ref().map_or(at.to_string(), ToString::to_string), field))
+}
+
+fn is_exhaustive(attributes: &[Attribute]) -> bool {
+    !attributes.iter().any(|attribute| attribute.path().is_ident("non_exhaustive"))
 }

@@ -1,13 +1,15 @@
 //! Checks that everything a release offered is still there: commands, flags, metrics, make targets, scripts and public
-//! Rust items with their signatures.
+//! Rust items with their signatures. Also checks that no released type gains a member that breaks other crates: a field
+//! of an exhaustive struct, a variant of an exhaustive enum, or a trait item without a default.
 //!
 //! `released/REVISION.txt` lists what that release added to the ones before it. `keelstone-xtask released add REVISION`
-//! writes such a file. Everything is read from source, so nothing is built. Items that macros or `.proto` files generate,
-//! trait implementations and generic bounds are not compared.
+//! writes such a file. Everything is read from source, so nothing is built. Items that procedural macros or `.proto` files
+//! generate, trait implementations and generic bounds are not compared.
 
 mod commands;
 mod inventory;
 mod items;
+mod macros;
 mod names;
 mod signature;
 mod workspace;
@@ -24,7 +26,7 @@ use items::Members;
 use workspace::Workspace;
 
 const LISTS: &str = "sim-tests/xtask/released";
-/// Lines of `REVISION NAME` for what cannot be kept, below a comment that says why. A type stands for its members too.
+/// Lines of `REVISION NAME` for what cannot be kept, below a comment that says why. A line covers only that name.
 const EXCEPTIONS: &str = "exceptions";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -84,8 +86,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
     for (revision, released) in releases(root)? {
         for (name, problem) in released.broken_in(&current) {
             let name = format!("{revision} {name}");
-            let parent = name.rsplit_once("::").map_or("", |(parent, _)| parent);
-            match exceptions.get(name.as_str()).or(exceptions.get(parent)) {
+            match exceptions.get(name.as_str()) {
                 Some(exception) => drop(unneeded.remove(exception)),
                 None => faults.push(format!("{name} {problem}")),
             }

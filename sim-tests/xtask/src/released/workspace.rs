@@ -9,7 +9,7 @@ use std::{
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use syn::{Attribute, Item, Meta, Type, UseTree, Visibility};
 
-use super::Result;
+use super::{macros::Macro, Result};
 use crate::tidy::{crate_folders, FLOORS};
 
 /// An index into [`Workspace::modules`].
@@ -22,6 +22,8 @@ pub struct Workspace {
     /// The root modules of the libraries, by the name that a path begins with.
     pub libraries: BTreeMap<String, ModuleId>,
     pub modules: Vec<Module>,
+    /// The latest definition of each `macro_rules!` name, if that macro declares something public.
+    macros: BTreeMap<String, Macro>,
 }
 
 #[derive(Default)]
@@ -105,6 +107,10 @@ impl Workspace {
                 Item::Type(item) => (&item.attrs, &item.vis, item.ident.to_string()),
                 Item::Use(item) => (&item.attrs, &item.vis, String::new()),
                 Item::Impl(item) => (&item.attrs, &Visibility::Inherited, String::new()),
+                Item::Macro(item) if is_compiled(&item.attrs) => {
+                    self.add_macro(id, item, folder)?;
+                    continue;
+                }
                 _ => continue,
             };
             // The one module with a `path` attribute borrows a test's file.
@@ -126,6 +132,24 @@ impl Workspace {
             self.modules[id].bindings.push(Binding { name, is_public, target: Target::Defined(definition) });
         }
         Ok(())
+    }
+
+    /// Records a macro's definition, or adds the items that a call of it declares.
+    fn add_macro(&mut self, id: ModuleId, item: &syn::ItemMacro, folder: &Path) -> Result<()> {
+        let package = &self.modules[id].package;
+        if let Some(name) = item.ident.as_ref().map(ToString::to_string) {
+            match Macro::parse(item.mac.tokens.clone(), &package.replace('-', "_")) {
+                Some(definition) => self.macros.insert(name, definition),
+                None => self.macros.remove(&name),
+            };
+            return Ok(());
+        }
+        let name = item.mac.path.segments.last().map(|segment| segment.ident.to_string()).unwrap_or_default();
+        let Some(definition) = self.macros.get(&name) else { return Ok(()) };
+        let expanded =
+            definition.expand(item.mac.tokens.clone()).and_then(|tokens| syn::parse2::<syn::File>(tokens).ok());
+        let expanded = expanded.ok_or_else(|| format!("{package}: cannot expand `{name}!`; see released/macros.rs"))?;
+        self.add_items(id, expanded.items, folder)
     }
 
     fn add_child(&mut self, parent: ModuleId, module: syn::ItemMod, folder: &Path) -> Result<ModuleId> {
@@ -221,7 +245,7 @@ pub fn is_public(visibility: &Visibility, attributes: &[Attribute]) -> bool {
     matches!(visibility, Visibility::Public(_)) && is_compiled(attributes) && !has(attributes, "doc", "hidden")
 }
 
-fn is_compiled(attributes: &[Attribute]) -> bool {
+pub fn is_compiled(attributes: &[Attribute]) -> bool {
     !has(attributes, "cfg", "test") && !has(attributes, "cfg", "madsim")
 }
 
