@@ -245,7 +245,7 @@ async fn attempt<R>(
         };
         if !alive {
             member.set_down(true);
-            return Err(format!("{} gives no sign of life", member.address));
+            return Err(format!("{} is unresponsive", member.address));
         }
     }
 }

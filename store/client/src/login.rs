@@ -83,7 +83,7 @@ impl Login {
         let token = match AuthClient::new(channel.clone()).authenticate(request).await {
             Ok(answer) => {
                 let token = answer.into_inner().token.parse();
-                Some(token.map_err(|_| Status::internal("the token is no metadata value"))?)
+                Some(token.map_err(|_| Status::internal("the token is not a valid gRPC metadata value"))?)
             }
             Err(status) if ApiError::from_status(&status) == Some(ApiError::AuthNotEnabled) => None,
             Err(status) => return Err(status),

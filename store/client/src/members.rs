@@ -141,7 +141,7 @@ impl Members {
         let answers = join_all(self.list.iter().map(|member| member.probe(self.login.as_ref()))).await;
         for (member, answer) in self.list.iter().zip(&answers) {
             let silent = answer.is_none();
-            // One late answer may be a burden; two in a row are not.
+            // One timeout may be caused by load; two in a row mark the member down.
             let again = silent && !member.is_down() && member.probe(self.login.as_ref()).await.is_none();
             member.set_down(silent && (again || member.is_down()));
         }

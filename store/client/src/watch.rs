@@ -79,7 +79,7 @@ impl OpenWatch {
                         continue;
                     }
                     answer = answers.message() => answer,
-                    () = gone(&mut down) => Err(Status::unavailable("the member gives no sign of life")),
+                    () = gone(&mut down) => Err(Status::unavailable("the member is unresponsive")),
                 };
                 match answer {
                     Ok(Some(response)) => {

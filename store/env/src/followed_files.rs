@@ -78,7 +78,7 @@ pub fn follow_files<T: Send + Sync + 'static>(
             }
             match parse(&found) {
                 Ok(value) => {
-                    tracing::info!(files = ?paths, "changed files are in use");
+                    tracing::info!(files = ?paths, "reloaded changed files");
                     sender.send_replace(value);
                 }
                 Err(error) => tracing::warn!(%error, "changed files cannot be used: their last content stays in use"),

@@ -122,7 +122,7 @@ impl StateRecord {
         }
         let has_revision = (1..=REVISION_MAX).contains(&state.revision);
         if state.generation > 1 || !has_revision || state.compacted > state.revision {
-            return Err(MvccError::Corrupt("state record makes no sense".to_owned()));
+            return Err(MvccError::Corrupt("state record is invalid".to_owned()));
         }
         Ok(state)
     }

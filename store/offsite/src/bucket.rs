@@ -17,7 +17,7 @@ pub struct Object {
 pub trait Bucket: Send + Sync + 'static {
     fn name(&self) -> &str;
     async fn put(&self, key: &str, content: Bytes) -> Result<(), OffsiteError>;
-    /// The object's content. Of one that is longer than `bytes_max`, only a beginning that is longer too.
+    /// Returns the object's content. Stops reading once `bytes_max` is exceeded, so a longer result may be truncated.
     async fn get(&self, key: &str, bytes_max: usize) -> Result<Bytes, OffsiteError>;
     /// All objects whose keys begin with `prefix`.
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, OffsiteError>;

@@ -27,10 +27,10 @@ impl Remote {
     /// closest to it. Goes around damaged files if that loses next to nothing. After an error `into` does not exist.
     pub async fn download(&self, target: Target, into: &Path, tell: Tell<'_>) -> Result<(), OffsiteError> {
         if self.env.disk().exists(into) {
-            return Err(OffsiteError::refused(format!("{} is there already: remove it first", into.display())));
+            return Err(OffsiteError::refused(format!("{} already exists: remove it first", into.display())));
         }
         let found = self.find().await?;
-        found.unreadable.iter().for_each(|error| tell(&format!("warning: a backup is passed over: {error}")));
+        found.unreadable.iter().for_each(|error| tell(&format!("warning: skipping a backup: {error}")));
         let (all, mut backups) = (found.backups.clone(), found.backups);
         let (newest, _) = choose(&backups, target).map_err(|why| self.no_choice(&why, &backups))?;
         let cluster_id = backups[newest].cluster_id();
@@ -140,7 +140,7 @@ impl Remote {
                     made.and_then(|()| disk.rename(&incoming.join(KEYS), &place)).map_err(BackupError::at(&place))?;
                     self.remove(&incoming).await?;
                     if fetched == 0 {
-                        tell(&format!("the keys are those of {}", self.describe(backup)));
+                        tell(&format!("using the keys from {}", self.describe(backup)));
                     }
                     fetched += 1;
                 }

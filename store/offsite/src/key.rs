@@ -37,7 +37,7 @@ pub enum KeyError {
     WrongKey,
     #[error("it is encrypted in version {0} of the format, which this release cannot read: use a newer one")]
     UnknownVersion(u8),
-    #[error("it was changed, cut or renamed after it was encrypted")]
+    #[error("it was changed, truncated or renamed after it was encrypted")]
     Damaged,
 }
 

@@ -117,7 +117,7 @@ impl Remote {
     pub(crate) async fn manifest(&self, dir: &str) -> Result<Manifest, OffsiteError> {
         let text = self.read(dir, MANIFEST, MANIFEST_BYTES_MAX).await?;
         let known = serde_json::from_slice::<Manifest>(&text).ok().filter(|manifest| manifest.version == VERSION);
-        known.ok_or_else(|| OffsiteError::refused(format!("{} is of a newer release: use that one", self.url(dir))))
+        known.ok_or_else(|| OffsiteError::refused(format!("{} is from a newer release: use that one", self.url(dir))))
     }
 
     /// The copies at or below this place.

@@ -91,7 +91,7 @@ impl Offsite {
     pub fn metrics(&self) -> String {
         let (mut scrape, status) = (Scrape::default(), self.status());
         scrape.gauge("keelstone_backup_s3_revision", "The newest revision in the bucket.").value(status.revision);
-        let help = "When the bucket last had all that the backup folder had.";
+        let help = "When the bucket was last up to date with the backup directory.";
         scrape.gauge("keelstone_backup_s3_complete_unix_seconds", help).value(status.complete_unix_ms / 1000);
         scrape.gauge("keelstone_backup_s3_failing", "Whether the last upload failed.").value(status.error.is_some());
         scrape.counter("keelstone_backup_s3_uploaded_bytes_total", "Bytes uploaded.").value(status.uploaded_bytes);

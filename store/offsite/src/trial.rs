@@ -124,7 +124,7 @@ impl Remote {
         let (url, revision, found, expected) = (self.url_of(backup), backup.latest().0, restored.keys, expected.keys);
         Err(OffsiteError::refused(format!(
             "{url} restores {found} keys at revision {revision} that differ from the store's {expected}: check the \
-             backup folder and the member with `keelstone store verify`"
+             backup directory and the member with `keelstone store verify`"
         )))
     }
 
@@ -158,7 +158,7 @@ impl Remote {
         };
         // Closing an engine blocks.
         self.env.offload(move || drop(contents)).await;
-        let unusable = |why| OffsiteError::refused(format!("{} would not be of use: {why}", self.url_of(backup)));
+        let unusable = |why| OffsiteError::refused(format!("{} would be unusable: {why}", self.url_of(backup)));
         checked.map(|()| digest).map_err(unusable)
     }
 }

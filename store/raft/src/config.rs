@@ -102,8 +102,8 @@ impl Timing {
     pub(crate) fn validate(&self) -> Result<(), RaftError> {
         if self.heartbeat.is_zero() || self.heartbeat >= self.election_min || self.election_min >= self.election_max {
             return Err(RaftError::Fatal(format!(
-                "the timings make no sense: the heartbeat interval must be above zero and below a third of the election \
-                 time-out, but they are {self:?}"
+                "invalid timings: the heartbeat interval must be above zero and below a third of the election \
+                 timeout, but they are {self:?}"
             )));
         }
         Ok(())

@@ -410,7 +410,7 @@ impl RaftNode {
         }
         core.progress.is_repairing.store(false, Ordering::Relaxed);
         if let Err(error) = core.raft.shutdown().await {
-            tracing::warn!(%error, "the log's task did not end cleanly");
+            tracing::warn!(%error, "the log's task did not exit cleanly");
         }
         let mvcc = Arc::clone(&core.mvcc);
         if let Err(error) = core.env.offload(move || mvcc.flush()).await {

@@ -191,7 +191,7 @@ fn check_torn(path: &Path, content: &Bytes, at: usize, salt: u64, last: bool) ->
         segment = %path.display(),
         offset = at,
         bytes = content.len() - at,
-        "the log's torn tail, which was never acknowledged, is cut"
+        "truncating the log's torn tail, which was never acknowledged"
     );
     Ok(())
 }

@@ -236,7 +236,7 @@ fn a_master_founds_no_second_cluster_by_mistake_and_no_agent_follows_one() {
     cluster.kill(&["m1", "m2", "m3"]);
     drop(running);
     fs::remove_dir_all(cluster.path("m1")).unwrap();
-    assert!(refuses(&words(&arguments)).contains("To found a new, empty cluster, remove"));
+    assert!(refuses(&words(&arguments)).contains("To create a new, empty cluster, remove"));
 
     fs::remove_file(cluster.path("pki/m1.member")).unwrap();
     let _second = Running::start(&words(&arguments));

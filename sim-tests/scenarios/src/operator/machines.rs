@@ -33,7 +33,7 @@ const REASONS: &[&str] = &[
     "add it",
     "add this",
     "removed",
-    "empty folder",
+    "empty directory",
     "restore",
     "answers at",
     "holds the data",

@@ -140,7 +140,7 @@ impl Source for GrpcSource {
         let answer = self
             .call(|channel| async move { Ok(MaintenanceClient::new(channel).status(request).await?.into_inner()) })
             .await?;
-        let header = answer.header.ok_or_else(|| SourceError("an answer without a header".into()))?;
+        let header = answer.header.ok_or_else(|| SourceError("the response has no header".into()))?;
         Ok((header.cluster_id, header.revision))
     }
 

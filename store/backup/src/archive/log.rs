@@ -83,7 +83,9 @@ impl Log {
                 // Frames that are durable already say that nothing was missing: a store that lies has no backup.
                 _ if main <= self.through => {
                     let through = self.through;
-                    return Err(refused(format!("the store said all up to revision {through}, and then sent {main}")));
+                    return Err(refused(format!(
+                        "the store reported progress up to revision {through}, and then sent {main}"
+                    )));
                 }
                 _ => 0,
             };

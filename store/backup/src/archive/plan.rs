@@ -128,7 +128,7 @@ impl Survey {
                 self.timeline.revision_at(unix_ms).map_err(refused)?
             }
             Target::Revision(revision) => revision,
-            _ => newest.ok_or_else(|| BackupError::refused("no full backup is there"))?,
+            _ => newest.ok_or_else(|| BackupError::refused("no full backup exists"))?,
         };
         // What a segment has lost may be what was asked for, unless that was a revision.
         let hides_target = |(through, next): (i64, i64)| match target {

@@ -188,7 +188,10 @@ impl Recorder {
                         WatchPart::Events(events) => log.take(events)?,
                         WatchPart::Progress(revision) => self.mark(&mut log, cluster_id, revision).await?,
                         WatchPart::Compacted => {
-                            tracing::warn!(from = log.through + 1, "the store has compacted what the backup did not have yet");
+                            tracing::warn!(
+                                from = log.through + 1,
+                                "the store compacted revisions that were not backed up yet"
+                            );
                             full = None;
                             self.seal(&mut log).await?;
                             log = self.begin_chain().await?;
@@ -211,8 +214,8 @@ impl Recorder {
             if said.cluster_id != cluster_id {
                 let (theirs, ours) = (said.cluster_id, cluster_id);
                 return Err(refused(format!(
-                    "the folder is a backup of cluster {theirs:x}, not of {ours:x}: a restored or recovered cluster needs \
-                     a new folder"
+                    "the directory is a backup of cluster {theirs:x}, not of {ours:x}: a restored or recovered \
+                     cluster needs a new directory"
                 )));
             }
         }
@@ -392,7 +395,7 @@ impl Recorder {
         if self.blocking(move |folder| folder.is_owned_by(&owner)).await? {
             return Ok(());
         }
-        Err(refused("another backup writes to this folder now".into()))
+        Err(refused("another backup is now writing to this directory".into()))
     }
 
     /// Says how far the backup is.

@@ -65,7 +65,7 @@ impl SegmentHeader {
         let (checked, mut crc) = bytes.split_at(HEADER_BYTES - 8);
         let mut rest = checked;
         if &rest[..MAGIC.len()] != MAGIC {
-            return Err(BackupError::damaged("byte 0: it is no log segment"));
+            return Err(BackupError::damaged("byte 0: not a log segment"));
         }
         rest.advance(MAGIC.len());
         if crc.get_u32_le() != crc32c::crc32c(checked) {
@@ -108,7 +108,11 @@ impl SegmentWriter {
         }
         let mut file = disk.open(path, OpenMode::Write).map_err(BackupError::at(path))?;
         if file.len()? > reader.offset {
-            tracing::info!(segment = %path.display(), offset = reader.offset, "the torn end of a backup's log is cut");
+            tracing::info!(
+                segment = %path.display(),
+                offset = reader.offset,
+                "truncating an incomplete write at the end of a backup's log"
+            );
             file.set_len(reader.offset)?;
         }
         file.sync()?;
@@ -172,7 +176,7 @@ impl SegmentReader {
         let length = file.len()?;
         let mut header = [0; HEADER_BYTES];
         if length < HEADER_BYTES as u64 {
-            return Err(BackupError::damaged(format!("byte {length}: the header is not whole")));
+            return Err(BackupError::damaged(format!("byte {length}: the header is incomplete")));
         }
         file.read_exact_at(&mut header, 0)?;
         let header = SegmentHeader::decode(&header)?;

@@ -179,7 +179,7 @@ impl Bucket {
             Some(header) if header.kind == LEAF => {
                 Ok(Self { bolt: bolt.clone(), root: Start::Inline(Page { header, bytes }) })
             }
-            _ => Err(BackupError::damaged("an inline bucket is no leaf")),
+            _ => Err(BackupError::damaged("an inline bucket is not a leaf")),
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn check(bolt: &Bolt) -> Result<Checked, BackupError> {
     }
     walk.bucket(&bolt.root(), 0)?;
     if let Some(lost) = walk.visited.first_unseen().filter(|_| has_freelist) {
-        return Err(BackupError::damaged(format!("page {lost} belongs to nothing")));
+        return Err(BackupError::damaged(format!("page {lost} is unreachable")));
     }
     walk.checked.pages = bolt.meta().pages;
     Ok(walk.checked)
@@ -49,7 +49,7 @@ impl Walk<'_> {
         let id = self.bolt.meta().freelist;
         let header = self.bolt.page_header(id)?;
         if header.kind != FREELIST {
-            return Err(BackupError::damaged(format!("page {id} is no freelist")));
+            return Err(BackupError::damaged(format!("page {id} is not a freelist")));
         }
         self.visited.mark(id, header.overflow)?;
         let page = self.bolt.page_body(id, header)?;
@@ -74,7 +74,7 @@ impl Walk<'_> {
 
     fn bucket(&mut self, bucket: &Bucket, nesting: usize) -> Result<(), BackupError> {
         if nesting > BOLT_NESTING_MAX {
-            return Err(BackupError::damaged(format!("more than {BOLT_NESTING_MAX} buckets in each other")));
+            return Err(BackupError::damaged(format!("more than {BOLT_NESTING_MAX} nested buckets")));
         }
         if let Start::Page(root) = bucket.root {
             self.pages(root, 0)?;
@@ -128,7 +128,7 @@ impl VisitedPages {
             }
             let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
             if self.bits[word] & bit != 0 {
-                return Err(BackupError::damaged(format!("page {page} belongs to two things")));
+                return Err(BackupError::damaged(format!("page {page} is referenced twice")));
             }
             self.bits[word] |= bit;
         }

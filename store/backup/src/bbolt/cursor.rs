@@ -96,7 +96,7 @@ impl Cursor {
 
     fn read(&mut self, id: u64) -> Result<Page, BackupError> {
         let left = self.pages_left.checked_sub(1);
-        self.pages_left = left.ok_or_else(|| BackupError::damaged("pages that lead to each other"))?;
+        self.pages_left = left.ok_or_else(|| BackupError::damaged("pages form a cycle"))?;
         self.bucket.bolt.page(id)
     }
 }

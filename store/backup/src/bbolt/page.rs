@@ -88,7 +88,7 @@ impl Meta {
         };
         let sum = fnv1a(&body[..META_BYTES - 8]);
         if body.get_u32_le() != MAGIC {
-            return Err(BackupError::damaged("no bbolt file: the magic number is missing"));
+            return Err(BackupError::damaged("not a bbolt file: the magic number is missing"));
         }
         let version = body.get_u32_le();
         let page_bytes = body.get_u32_le();

@@ -127,7 +127,7 @@ impl<S: PageSink> BoltWriter<S> {
     /// If buckets are nested too deeply.
     pub fn begin_bucket(&mut self, name: impl Into<Bytes>) -> Result<(), BackupError> {
         if self.open.len() > BOLT_NESTING_MAX {
-            return Err(BackupError::refused(format!("more than {BOLT_NESTING_MAX} buckets in each other")));
+            return Err(BackupError::refused(format!("more than {BOLT_NESTING_MAX} nested buckets")));
         }
         self.open.push((name.into(), Tree::new()));
         Ok(())

@@ -68,7 +68,7 @@ impl EtcdFile {
                 return Err(BackupError::damaged("the snapshot's SHA-256 does not match its content"));
             }
         } else if !skip_hash_check {
-            return Err(BackupError::refused("the file has no checksum: it is no snapshot, or it was cut off"));
+            return Err(BackupError::refused("the file has no checksum: it is not a snapshot, or it is truncated"));
         }
         let bolt = Bolt::open(file, database_bytes)?;
         let key = bolt.root().bucket(schema::KEY.as_bytes())?;

@@ -13,7 +13,7 @@ use crate::{archive::Source, write_in_steps, BackupError};
 /// If the store or the disk fails, or what came is not whole.
 pub async fn save(env: &Env, source: &dyn Source, path: &Path) -> Result<SnapshotStatus, BackupError> {
     if env.disk().exists(path) {
-        return Err(BackupError::refused(format!("{} is there already", path.display())));
+        return Err(BackupError::refused(format!("{} already exists", path.display())));
     }
     let mut part = path.as_os_str().to_owned();
     part.push(".part");

@@ -41,7 +41,7 @@ pub struct LeaseValue {
 
 /// Main and sub revision, and whether it is marked as a deletion.
 pub fn parse_revision(bytes: &[u8]) -> Result<(i64, u32, bool), BackupError> {
-    let wrong = || BackupError::damaged(format!("{bytes:02x?} is no revision"));
+    let wrong = || BackupError::damaged(format!("{bytes:02x?} is not a revision"));
     let (revision, mark) = bytes.split_at_checked(ETCD_REVISION_BYTES).ok_or_else(wrong)?;
     let main = revision[..8].try_into().map(i64::from_be_bytes).map_err(|_| wrong())?;
     let sub = revision[9..].try_into().map(i64::from_be_bytes).map_err(|_| wrong())?;

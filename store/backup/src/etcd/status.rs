@@ -36,7 +36,7 @@ pub fn status(file: &EtcdFile) -> Result<SnapshotStatus, BackupError> {
     while let Some(bucket) = buckets.next()? {
         status.hash = crc32c::crc32c_append(status.hash, &bucket.key);
         let Value::Bucket(inner) = bucket.value else {
-            return Err(BackupError::damaged("a pair beside the buckets"));
+            return Err(BackupError::damaged("a key-value pair outside any bucket"));
         };
         let mut pairs = inner.cursor();
         while let Some(pair) = pairs.next()? {

@@ -192,7 +192,7 @@ async fn another_cluster_and_another_backup_are_refused() {
     let _second = Recorder::new(Env::os(), source(&store), options(dir.path())).unwrap();
     store.apply(&[put("a", "2", 0)]);
     let error = first.run(std::future::pending()).await.unwrap_err();
-    assert!(error.to_string().contains("another backup writes"), "{error}");
+    assert!(error.to_string().contains("another backup is now writing"), "{error}");
 }
 
 #[tokio::test]

@@ -183,5 +183,5 @@ fn a_page_that_belongs_to_nothing_is_found() {
     // The root's only element is the bucket; the second branch element of its tree is cut off by a count of 1.
     let branch = (3..last).rfind(|page| file[page * 512 + 8] == 1).unwrap();
     file[branch * 512 + 10..branch * 512 + 12].copy_from_slice(&1_u16.to_le_bytes());
-    assert!(check(&open(file).unwrap()).unwrap_err().to_string().contains("belongs to nothing"));
+    assert!(check(&open(file).unwrap()).unwrap_err().to_string().contains("is unreachable"));
 }

@@ -60,7 +60,12 @@ impl EngineFile {
         if frame::any_after(rest) {
             return Err(EngineError::Corrupt(format!("{}: damaged frame at byte {at}", self.path.display())));
         }
-        tracing::info!(path = %self.path.display(), at, bytes = rest.len(), "torn flush at the end of the engine file is cut");
+        tracing::info!(
+            path = %self.path.display(),
+            at,
+            bytes = rest.len(),
+            "truncating an incomplete flush at the end of the engine file"
+        );
         Ok(())
     }
 

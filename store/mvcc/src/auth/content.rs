@@ -86,6 +86,6 @@ impl AuthContent {
 }
 
 fn text(name: &[u8]) -> Result<String, MvccError> {
-    let refused = |_| MvccError::Snapshot("the name of a user or role is no text".to_owned());
+    let refused = |_| MvccError::Snapshot("the name of a user or role is not valid UTF-8".to_owned());
     String::from_utf8(name.to_vec()).map_err(refused)
 }

@@ -78,7 +78,7 @@ async fn a_trial_finds_damage_and_has_it_mended() {
     sleep(3 * SETTLE).await;
     let status = master.offsite.status();
     assert_eq!(status.trial_unix_ms, first);
-    assert!(status.trial_error.unwrap().contains("changed, cut or renamed"));
+    assert!(status.trial_error.unwrap().contains("changed, truncated or renamed"));
     sleep(6 * SETTLE).await;
     let status = master.offsite.status();
     assert!(status.trial_unix_ms > first && status.trial_error.is_none(), "{status:?}");
@@ -216,7 +216,7 @@ async fn an_earlier_moment_comes_with_the_newest_keys() {
         assert!(others.iter().map(|(_, text)| &text[..]).eq(all[at + 1..].iter().map(|name| name.as_bytes())));
         site.bucket.damage(&key_objects.pop().unwrap());
     }
-    assert!(record().await.unwrap_err().contains("changed, cut or renamed"));
+    assert!(record().await.unwrap_err().contains("changed, truncated or renamed"));
     assert!(!site.env.disk().exists(&site.path("down")));
 }
 
@@ -256,6 +256,6 @@ async fn a_trial_shows_its_check_every_key_and_the_files_of_keys() {
     site.put("secret/last", "key2");
     site.back_up(site.options("m1")).await;
     let said = site.trial().await.unwrap_err().to_string();
-    assert!(said.ends_with("would not be of use: no key opens secret/last"), "{said}");
+    assert!(said.ends_with("would be unusable: no key opens secret/last"), "{said}");
     assert!(!site.env.disk().exists(&site.path("trial")));
 }

@@ -30,7 +30,12 @@ impl Core {
         };
         if let Some(heir) = heir {
             let (sync, round_trip) = (self.syncing_for(), self.peers.pacer.cluster().round_trip);
-            tracing::warn!(to = format!("{heir:x}"), ?sync, ?round_trip, "{cause}: this member hands leadership over");
+            tracing::warn!(
+                to = format!("{heir:x}"),
+                ?sync,
+                ?round_trip,
+                "{cause}: this member is transferring leadership"
+            );
             // Whether it worked shows in the next round.
             let _ = self.raft.trigger().transfer_leader(heir).await;
         }

@@ -22,7 +22,7 @@ impl RaftNode {
         let election_time = 2 * core.peers.pacer.election_round();
         let handed_over = timeout(HAND_OVER_TIME_MAX.max(election_time).min(ELECTION_TIMEOUT_MAX), self.hand_over());
         if core.status.borrow().is_leader() && handed_over.await.is_err() {
-            tracing::info!("no other member took the leadership over in time: the others elect a leader");
+            tracing::info!("the leadership transfer timed out: the other members will elect a leader");
         }
         // To a leader new batches keep coming.
         if !core.status.borrow().is_leader() {
@@ -35,8 +35,8 @@ impl RaftNode {
         let Some(successor) = choose_successor(self.core()).await else { return };
         let to = format!("{successor:x}");
         match self.transfer_leader(successor).await {
-            Ok(()) => tracing::info!(to, "this member handed its leadership over"),
-            Err(error) => tracing::info!(to, %error, "this member could not hand its leadership over"),
+            Ok(()) => tracing::info!(to, "this member transferred its leadership"),
+            Err(error) => tracing::info!(to, %error, "this member could not transfer its leadership"),
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     core.clocks.lead(None, Duration::ZERO);
     core.status.send_modify(|status| {
         status.leader = None;
-        status.failed.get_or_insert_with(|| "the log's task has ended".to_owned());
+        status.failed.get_or_insert_with(|| "the log's task has exited".to_owned());
     });
 }
 

@@ -91,7 +91,7 @@ impl Pauses {
         let late = now.duration_since(self.woke).saturating_sub(expected);
         self.woke = now;
         if late > PAUSE_NOTICED {
-            tracing::info!(late_ms = late.as_millis(), "this process did not run; leases end a little later");
+            tracing::info!(late_ms = late.as_millis(), "this process was paused; leases will expire slightly later");
             self.held_until = Some(now + PAUSE_GRACE);
         }
         self.held_until = self.held_until.filter(|until| now < *until);

@@ -164,7 +164,7 @@ async fn forward(core: &Core, leader: u64, mut client: Client, commands: Vec<Byt
             Ok(Err(status)) => Forwarded::Unanswered(format!("the leader did not answer: {}", status.message())),
             Err(_) => Forwarded::Unanswered("the leader did not answer in time".into()),
         },
-        () = core.wait_superseded(leader) => Forwarded::Unanswered("the leader fell silent and was replaced".into()),
+        () = core.wait_superseded(leader) => Forwarded::Unanswered("the unresponsive leader was replaced".into()),
     }
 }
 

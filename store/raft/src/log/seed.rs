@@ -53,7 +53,7 @@ pub async fn seed_log_above(
     let wal = Wal::open(env.clone(), WalOptions::new(data_dir.join("wal"))).await?;
     let state = wal.state();
     if state.last.is_some() || state.purged.is_some() || state.vote.is_some() {
-        return Err(RaftError::Fatal(format!("{} holds a log already", data_dir.display())));
+        return Err(RaftError::Fatal(format!("{} already contains a log", data_dir.display())));
     }
     let seed = log_id(SEED_TERM, SEED_INDEX);
     // As if the member had voted in this term, so that the first election is for a later one.
@@ -61,7 +61,7 @@ pub async fn seed_log_above(
     wal.save_vote(convert::vote_out(&Vote::new(term, id)).encode_to_vec().into()).await?;
     wal.purge(SEED_INDEX, encode_log_id(&seed)).await?;
     let membership = Membership::new(vec![members.keys().copied().collect()], members)
-        .map_err(|error| RaftError::Fatal(format!("the membership makes no sense: {error}")))?;
+        .map_err(|error| RaftError::Fatal(format!("invalid membership: {error}")))?;
     let stored = StoredMembership::new(Some(seed), membership);
     Ok(applied_out(&seed, &stored))
 }

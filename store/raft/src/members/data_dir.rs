@@ -199,8 +199,9 @@ impl DataOwner {
     /// Why this member does not run any more.
     pub(crate) fn replacement(&self) -> String {
         format!(
-            "a recovery or a restore has ended this member's cluster {:x}: add this member to the new cluster {:x}. On a master, \
-             `keelstone join --master` does that and keeps the old data; otherwise move the data directory away first",
+            "a recovery or a restore has replaced this member's cluster {:x}: add this member to the new cluster \
+             {:x}. On a master, `keelstone join --master` does that and keeps the old data; otherwise move the data \
+             directory away first",
             self.cluster_id, self.replaced_by
         )
     }
@@ -217,8 +218,8 @@ impl DataOwner {
         let whose = format!("{} holds the data of member {:x}", data_dir.display(), found.member_id);
         if found.removed {
             return Err(RaftError::Fatal(format!(
-                "{whose}, which was removed from cluster {:x}; to take part again it needs an empty folder and \
-                 must be added as a new member",
+                "{whose}, which was removed from cluster {:x}; to rejoin, it needs an empty data directory and must \
+                 be added as a new member",
                 found.cluster_id
             )));
         }

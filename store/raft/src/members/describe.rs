@@ -18,7 +18,7 @@ pub(crate) struct Description {
     pub cluster_id: u64,
     pub member_id: u64,
     /// The member has no log, or has applied nothing but the first entry.
-    pub young: bool,
+    pub is_new: bool,
     /// As of its applied index.
     pub membership: StoredMembership,
     /// As of the end of its log.
@@ -58,7 +58,7 @@ pub(crate) async fn ask(peers: &Peers, key: u64, address: &str, request: peer::D
         address: address.to_owned(),
         cluster_id: found.cluster_id,
         member_id: found.member_id,
-        young: found.fresh || found.applied == 0,
+        is_new: found.fresh || found.applied == 0,
         membership,
         logged,
         term: found.term,

@@ -40,8 +40,8 @@ pub async fn discover(
             let Some((id, info)) = own else { continue };
             if info.level > 0 {
                 return Err(RaftError::Fatal(format!(
-                    "member {id:x} with the peer URL {} has taken part before and its data is gone: it must be \
-                     replaced (`keelstone machines --replace` or `keelstone store member replace`)",
+                    "member {id:x} with the peer URL {} has run before and its data is gone: it must be replaced \
+                     (`keelstone machines --replace` or `keelstone store member replace`)",
                     info.peer_urls.join(",")
                 )));
             }

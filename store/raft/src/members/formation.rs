@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 pub(crate) struct Answer {
     pub cluster_id: u64,
     /// The member has no log, or nothing but the first entry in it.
-    pub young: bool,
+    pub is_new: bool,
     /// This member is in its membership.
-    pub lists_us: bool,
+    pub lists_this_member: bool,
     /// This member has started before, as its membership says.
-    pub knows_us: bool,
+    pub knows_this_member: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,9 +35,9 @@ pub(crate) fn judge(cluster_id: u64, members: usize, answers: &BTreeMap<u64, Ans
     if let Some(why) = answers.values().find_map(|answer| objection(cluster_id, answer)) {
         return Verdict::Refuse(why);
     }
-    let young = answers.values().filter(|answer| answer.young).count();
+    let new_members = answers.values().filter(|answer| answer.is_new).count();
     let enough = if quorum > 1 { members - quorum + 1 } else { 0 };
-    if young + 1 >= quorum || answers.len() >= enough {
+    if new_members + 1 >= quorum || answers.len() >= enough {
         Verdict::TakePart
     } else {
         Verdict::Wait
@@ -46,33 +46,33 @@ pub(crate) fn judge(cluster_id: u64, members: usize, answers: &BTreeMap<u64, Ans
 
 /// Why one answer alone keeps a founder of `cluster_id` out.
 pub(crate) fn objection(cluster_id: u64, answer: &Answer) -> Option<String> {
-    if answer.cluster_id != cluster_id && answer.young {
+    if answer.cluster_id != cluster_id && answer.is_new {
         return Some(format!(
-            "another founder would be of cluster {:x}, this one of cluster {cluster_id:x}: give all founders the same \
-             --initial-cluster and token",
+            "another founding member would create cluster {:x}, and this one cluster {cluster_id:x}: give all \
+             founding members the same --initial-cluster and token",
             answer.cluster_id
         ));
     }
     if answer.cluster_id != cluster_id {
         return Some(cluster_exists(answer.cluster_id));
     }
-    if answer.knows_us {
+    if answer.knows_this_member {
         return Some(
-            "this member has taken part before and its data is gone: it must be replaced (`keelstone machines --replace` \
-             or `keelstone store member replace`)"
+            "this member has run before and its data is gone: it must be replaced (`keelstone machines --replace` or \
+             `keelstone store member replace`)"
                 .to_owned(),
         );
     }
-    let is_stranger = !answer.young && !answer.lists_us;
-    is_stranger.then(|| "the cluster exists and this member is not one of it: it must be added".to_owned())
+    let is_stranger = !answer.is_new && !answer.lists_this_member;
+    is_stranger.then(|| "the cluster already exists and this member does not belong to it: it must be added".to_owned())
 }
 
 /// The refusal for a founder that has met a member of `cluster_id`.
 pub(crate) fn cluster_exists(cluster_id: u64) -> String {
     format!(
-        "this member has no data and would found a second cluster beside cluster {cluster_id:x}: if it has lost its data, \
-         replace it (`keelstone machines --replace` or `keelstone store member replace`); for a new cluster, stop the \
-         members of the old one first"
+        "this member has no data and would create a second cluster in addition to cluster {cluster_id:x}: if it has \
+         lost its data, replace it (`keelstone machines --replace` or `keelstone store member replace`); for a new \
+         cluster, stop the members of the old one first"
     )
 }
 
@@ -80,8 +80,8 @@ pub(crate) fn cluster_exists(cluster_id: u64) -> String {
 mod tests {
     use super::*;
 
-    const YOUNG: Answer = Answer { cluster_id: 7, young: true, lists_us: false, knows_us: false };
-    const OLD: Answer = Answer { cluster_id: 7, young: false, lists_us: true, knows_us: false };
+    const NEW: Answer = Answer { cluster_id: 7, is_new: true, lists_this_member: false, knows_this_member: false };
+    const OLD: Answer = Answer { cluster_id: 7, is_new: false, lists_this_member: true, knows_this_member: false };
 
     fn verdict(members: usize, answers: &[Answer]) -> Verdict {
         judge(7, members, &(2..).zip(answers.iter().copied()).collect())
@@ -91,11 +91,11 @@ mod tests {
     fn new_members_form_a_cluster_as_soon_as_they_are_a_majority() {
         assert_eq!(verdict(1, &[]), Verdict::TakePart);
         assert_eq!(verdict(2, &[]), Verdict::Wait);
-        assert_eq!(verdict(2, &[YOUNG]), Verdict::TakePart);
+        assert_eq!(verdict(2, &[NEW]), Verdict::TakePart);
         assert_eq!(verdict(3, &[]), Verdict::Wait);
-        assert_eq!(verdict(3, &[YOUNG]), Verdict::TakePart);
-        assert_eq!(verdict(5, &[YOUNG]), Verdict::Wait);
-        assert_eq!(verdict(5, &[YOUNG, YOUNG]), Verdict::TakePart);
+        assert_eq!(verdict(3, &[NEW]), Verdict::TakePart);
+        assert_eq!(verdict(5, &[NEW]), Verdict::Wait);
+        assert_eq!(verdict(5, &[NEW, NEW]), Verdict::TakePart);
     }
 
     #[test]
@@ -108,11 +108,11 @@ mod tests {
 
     #[test]
     fn whoever_has_been_there_is_refused() {
-        let knows = Answer { knows_us: true, ..OLD };
-        assert!(matches!(verdict(3, &[YOUNG, knows]), Verdict::Refuse(why) if why.contains("replace")));
-        let gone = Answer { lists_us: false, ..OLD };
+        let knows = Answer { knows_this_member: true, ..OLD };
+        assert!(matches!(verdict(3, &[NEW, knows]), Verdict::Refuse(why) if why.contains("replace")));
+        let gone = Answer { lists_this_member: false, ..OLD };
         assert!(matches!(verdict(3, &[gone]), Verdict::Refuse(why) if why.contains("must be added")));
-        let stranger = Answer { cluster_id: 8, ..YOUNG };
+        let stranger = Answer { cluster_id: 8, ..NEW };
         assert!(matches!(verdict(3, &[stranger]), Verdict::Refuse(why) if why.contains("cluster 8")));
     }
 }

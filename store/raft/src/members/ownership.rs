@@ -34,8 +34,8 @@ pub(crate) fn take(env: &Env, config: &RaftConfig, wal: &Wal, mvcc: &Mvcc) -> Re
     if is_copy && !bug::planted(Bug::OldFolderVotes) {
         tracing::warn!(
             dir = %config.data_dir.display(),
-            "the data folder is a copy and may be out of date: this member does not vote before it has compared its log \
-             with the others'"
+            "the data directory is a copy and may be out of date: this member will not vote until it has compared its \
+             log with the others'"
         );
         owner.catching_up = true;
     }
@@ -56,8 +56,9 @@ pub(crate) fn take(env: &Env, config: &RaftConfig, wal: &Wal, mvcc: &Mvcc) -> Re
 fn check_first_start(env: &Env, config: &RaftConfig, mvcc: &Mvcc) -> Result<(), RaftError> {
     if !mvcc.applied().log_id.is_empty() {
         return Err(RaftError::Fatal(format!(
-            "the log in {} is gone and the database is still there: put the log back, or empty the data folder and \
-             replace this member (`keelstone store member replace`); `keelstone store export` saves what the database has",
+            "the log in {} is gone and the database is still there: put the log back, or empty the data directory and \
+             replace this member (`keelstone store member replace`); `keelstone store export` saves what the \
+             database has",
             config.wal_dir().display()
         )));
     }
@@ -65,8 +66,8 @@ fn check_first_start(env: &Env, config: &RaftConfig, mvcc: &Mvcc) -> Result<(), 
     match config.member_record.as_ref().filter(|path| founds && env.disk().exists(path)) {
         None => Ok(()),
         Some(record) => Err(RaftError::Fatal(format!(
-            "{} has been a member of a cluster and its data in {} is gone: replace it (`keelstone machines --replace` or \
-             `keelstone store member replace`), or restore a backup. To found a new, empty cluster, remove {}",
+            "{} has been a member of a cluster and its data in {} is gone: replace it (`keelstone machines --replace` \
+             or `keelstone store member replace`), or restore a backup. To create a new, empty cluster, remove {}",
             config.name,
             config.data_dir.display(),
             record.display()
@@ -92,7 +93,8 @@ pub(crate) fn check_name(config: &RaftConfig, owner: &DataOwner, members: &Store
              members in --initial-cluster"
         ))),
         false if is_taken => Err(RaftError::Fatal(format!(
-            "{dir} holds the data of {own}, not of {name}: put the folder of {name} back, or empty it and replace {name}"
+            "{dir} holds the data of {own}, not of {name}: put the data directory of {name} back, or empty it and \
+             replace {name}"
         ))),
         _ => Ok(()),
     }

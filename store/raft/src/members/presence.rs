@@ -31,12 +31,12 @@ pub(crate) async fn run(core: Arc<Core>) {
         if status.failed.is_some() {
             return;
         }
-        let lists_us = status.members.contains_key(&core.config.id);
-        if lists_us {
+        let lists_this_member = status.members.contains_key(&core.config.id);
+        if lists_this_member {
             listed_at = status.membership_index;
         }
         // Removed by an entry of its own log; uncommitted ones can still be undone.
-        if !lists_us && committed_without_us(&core, listed_at) {
+        if !lists_this_member && committed_without_this_member(&core, listed_at) {
             return leave(&core).await;
         }
         // The leader need not tell a removed member of that entry, nor of its commit.
@@ -54,11 +54,11 @@ pub(crate) async fn run(core: Arc<Core>) {
             }
             warn_of_foreign_members(&core, &others, &mut foreign);
         }
-        if lists_us && noted != Some(status.membership_index) {
+        if lists_this_member && noted != Some(status.membership_index) {
             note_members(&core, &status).await;
             noted = Some(status.membership_index);
         }
-        if lists_us && status.leader.is_some() {
+        if lists_this_member && status.leader.is_some() {
             if !recorded && status.applied > 0 {
                 record_membership(&core).await;
                 recorded = true;
@@ -79,7 +79,7 @@ async fn wait_until_listed(core: &Core) -> Option<u64> {
     core.status.subscribe().wait_for(is_listed).await.ok().map(|status| status.membership_index)
 }
 
-fn committed_without_us(core: &Core, listed_at: u64) -> bool {
+fn committed_without_this_member(core: &Core, listed_at: u64) -> bool {
     use openraft::async_runtime::WatchReceiver;
     let metrics = core.raft.metrics();
     let committed = metrics.borrow_watched().committed_membership_config.clone();
@@ -99,7 +99,7 @@ fn removed_by_others(core: &Core, others: &BTreeMap<u64, Description>, known_ind
 /// Warns once of each member whose address leads to another cluster; `warned` has those of the last round.
 fn warn_of_foreign_members(core: &Core, others: &BTreeMap<u64, Description>, warned: &mut BTreeSet<u64>) {
     let before = std::mem::take(warned);
-    for (id, found) in others.iter().filter(|(_, found)| !found.young && found.cluster_id != core.config.cluster_id) {
+    for (id, found) in others.iter().filter(|(_, found)| !found.is_new && found.cluster_id != core.config.cluster_id) {
         warned.insert(*id);
         if !before.contains(id) {
             tracing::warn!(
@@ -120,7 +120,7 @@ async fn note_members(core: &Core, status: &RaftStatus) {
         owner.listed_at = Some(status.membership_index);
     };
     if let Err(error) = core.update_owner(note).await {
-        tracing::warn!(%error, "the members could not be noted");
+        tracing::warn!(%error, "failed to record the member list");
     }
 }
 
@@ -136,14 +136,18 @@ async fn record_membership(core: &Core) {
         _ => record.write_file(&env, &path),
     };
     if let Err(error) = core.env.offload(write).await {
-        tracing::warn!(%error, file, "the membership could not be recorded: the loss of the data folder may pass for a first start");
+        tracing::warn!(
+            %error,
+            file,
+            "the membership could not be recorded: a lost data directory may be mistaken for a first start"
+        );
     }
 }
 
 /// Notes for ever that this member was removed, and stops it.
 async fn leave(core: &Core) {
     if let Err(error) = core.update_owner(|owner| owner.removed = true).await {
-        tracing::error!(%error, "the removal of this member could not be noted on its disk");
+        tracing::error!(%error, "the removal of this member could not be recorded on its disk");
     }
     core.status.send_modify(|status| status.removed = true);
     core.fail("this member was removed from the cluster");
@@ -166,7 +170,7 @@ async fn publish(core: &Core) -> Result<(), String> {
     };
     match core.change_members(change).await {
         Err(RaftError::Api(ApiError::NotCapable)) => Err(format!(
-            "this member can do feature level {}, the cluster uses {}: it needs a newer release",
+            "this member supports feature level {}, the cluster uses {}: it needs a newer release",
             config.level,
             core.status.borrow().feature_level
         )),

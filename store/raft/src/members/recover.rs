@@ -62,7 +62,7 @@ pub async fn recover(env: &Env, data_dir: &Path, mvcc: &Mvcc) -> Result<Recovery
     let term = folder.term + 1;
     folder.wal.save_vote(convert::vote_out(&Vote::new(term, id)).encode_to_vec().into()).await?;
     let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, folder.own)]))
-        .map_err(|error| RaftError::Fatal(format!("the membership makes no sense: {error}")))?;
+        .map_err(|error| RaftError::Fatal(format!("invalid membership: {error}")))?;
     let entry = LogEntry {
         index: folder.recovery.last_index + 1,
         term,

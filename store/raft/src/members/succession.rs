@@ -40,7 +40,7 @@ pub(crate) async fn meet(core: &Core, other: &Lineage) -> Result<(), RaftError> 
         return Ok(());
     }
     if let Err(error) = core.update_owner(|owner| owner.replaced_by = other.cluster_id).await {
-        tracing::error!(%error, "the end of this member's cluster could not be noted on its disk");
+        tracing::error!(%error, "failed to record on disk that this member's cluster was replaced");
     }
     core.fail(&core.owner().replacement());
     Err(RaftError::Stopped)
@@ -64,7 +64,7 @@ pub(crate) async fn inherit(core: &Core, others: &BTreeMap<u64, Description>) {
         *owner = owner.clone().replacing(&found.predecessors, found.epoch, &found.old_peers);
     };
     if let Err(error) = core.update_owner(copy).await {
-        tracing::warn!(%error, "the cluster's predecessors could not be noted");
+        tracing::warn!(%error, "the cluster's predecessors could not be recorded");
     }
 }
 
@@ -96,7 +96,8 @@ async fn call(core: &Core, address: &str) {
             if replaces(&own, &found.lineage()) && !std::mem::replace(&mut is_warned, true) {
                 tracing::error!(
                     address,
-                    "a member of the replaced cluster runs, and its release does not stop: stop it"
+                    "a member of the replaced cluster is still running, and its release does not stop automatically: \
+                     stop it"
                 );
             }
         }

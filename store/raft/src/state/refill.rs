@@ -46,11 +46,14 @@ async fn take_any(
     let others = others(env, config).await?;
     if others.is_empty() {
         return Err(RaftError::Fatal(format!(
-            "the state lacks entries up to {index}, which the log has no more, and there is no other member to take them \
-             from: put the database back, or restore a backup"
+            "the state lacks entries up to {index}, which are no longer in the log, and there is no other member to \
+             copy them from: put the database back, or restore a backup"
         )));
     }
-    tracing::warn!(index, "the state lacks what the log has no more: another member's is taken");
+    tracing::warn!(
+        index,
+        "the state lacks entries that are no longer in the log: copying the state from another member"
+    );
     loop {
         for (id, address) in &others {
             let Ok(mut client) = peers.client(*id, address) else { continue };
@@ -63,11 +66,13 @@ async fn take_any(
             };
             match taken.await {
                 Ok(index) => {
-                    tracing::info!(index, "the state was taken from another member");
+                    tracing::info!(index, "the state was copied from another member");
                     return Ok(());
                 }
                 Err(fatal @ RaftError::Fatal(_)) => return Err(fatal),
-                Err(error) => tracing::warn!(%error, from = address, "the state could not be taken yet"),
+                Err(error) => {
+                    tracing::warn!(%error, from = address, "failed to copy the state from another member; will retry")
+                }
             }
         }
         tokio::time::sleep(REPAIR_RETRY_PAUSE).await;
@@ -88,7 +93,7 @@ async fn cut_void_tail(wal: &Wal, mvcc: &Mvcc) -> Result<(), RaftError> {
     let (Some(applied), _) = applied_in(mvcc.applied())? else { return Ok(()) };
     let term = wal.term(applied.index());
     if term.is_some_and(|term| term != applied.committed_leader_id().term) {
-        tracing::info!(from = applied.index(), "the end of the log was never committed: it is cut");
+        tracing::info!(from = applied.index(), "truncating the uncommitted end of the log");
         wal.truncate(applied.index()).await?;
     }
     Ok(())

@@ -24,8 +24,9 @@ use crate::{
 };
 
 /// The advice for a member that cannot repair itself while it runs.
-pub(crate) const DAMAGED: &str = "this member's state is damaged and cannot be repaired in place: start it again, \
-     and it takes another member's; if it is the only one, restore a backup";
+pub(crate) const DAMAGED: &str =
+    "this member's state is damaged and cannot be repaired in place: restart the member, and it copies the state from \
+     another member; if it is the only member, restore a backup";
 
 /// Saves a copy of the member's state. After an error the state stays as it is, and the call is repeated.
 pub type StateKeeper = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
@@ -71,7 +72,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 async fn note_damage(core: &Core, why: &str) {
     let (env, dir, why) = (core.env.clone(), core.config.data_dir.clone(), why.to_owned());
     if let Err(error) = core.env.offload(move || DamageNote::new(&env, &dir).write(&why)).await {
-        tracing::error!(%error, "the damage could not be noted: the next start may not see it");
+        tracing::error!(%error, "failed to record the damage: the next start may not detect it");
     }
 }
 
@@ -92,7 +93,7 @@ async fn repair(core: &Core, kept: &mut bool) -> Result<u64, RaftError> {
         if let Some(heir) = heir {
             core.raft.trigger().transfer_leader(heir).await?;
         }
-        return Err(RaftError::Unknown("this member leads; it hands leadership over first".into()));
+        return Err(RaftError::Unknown("this member is the leader; it transfers leadership first".into()));
     }
     // A state that can be read and differs may hold writes that the majority has lost.
     if let Some(keeper) = core.keeper.as_ref().filter(|_| !*kept && !core.mvcc.is_damaged()) {

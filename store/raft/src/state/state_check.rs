@@ -63,7 +63,7 @@ async fn round(core: &Core) {
     let voters = core.status.borrow().voters.clone();
     for id in damaged(&said, &voters) {
         if !is_quarantined(&core.mvcc.alarms(), id) {
-            tracing::error!(member = format!("{id:x}"), "the state differs from what the log says: alarm CORRUPT");
+            tracing::error!(member = format!("{id:x}"), "the state does not match the log: alarm CORRUPT");
             raise(core, id).await;
         }
     }

@@ -115,7 +115,7 @@ pub(crate) fn membership_in(membership: peer::Membership) -> Result<Membership, 
     if configs.is_empty() && members.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, members).map_err(|_| Invalid("the membership makes no sense"))
+    Membership::new(configs, members).map_err(|_| Invalid("invalid membership"))
 }
 
 pub(crate) fn stored_membership_out(stored: &StoredMembership) -> peer::StoredMembership {

@@ -197,7 +197,7 @@ fn a_lone_founder_that_is_called_by_another_cluster_founds_none() {
     (config.cluster_id, config.founding_delay) = (8, 4 * config.timing.election_timeout());
     cluster.member(lost).start();
     let node = cluster.member(lost).node();
-    eventually("it is refused", || node.status().failed.is_some_and(|why| why.contains("beside cluster 7")));
+    eventually("it is refused", || node.status().failed.is_some_and(|why| why.contains("in addition to cluster 7")));
 }
 
 #[test]

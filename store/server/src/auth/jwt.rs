@@ -43,7 +43,7 @@ impl JwtTokens {
         let key = JwtKey::new(method, read("pub-key")?.as_deref(), read("priv-key")?.as_deref())?;
         let ttl = match options.get("ttl") {
             None => JWT_TTL,
-            Some(text) => duration::parse(text).ok_or_else(|| invalid(format!("ttl {text:?} is no duration")))?,
+            Some(text) => duration::parse(text).ok_or_else(|| invalid(format!("ttl {text:?} is not a duration")))?,
         };
         Ok(Self { key, ttl })
     }

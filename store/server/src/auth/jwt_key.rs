@@ -110,7 +110,7 @@ fn rsa(
     let read = |pem: &[u8]| match PrivateKeyDer::from_pem_slice(pem).map_err(invalid)? {
         PrivateKeyDer::Pkcs1(der) => RsaKeyPair::from_der(der.secret_pkcs1_der()).map_err(invalid),
         PrivateKeyDer::Pkcs8(der) => RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).map_err(invalid),
-        _ => Err(invalid("priv-key is not of RSA")),
+        _ => Err(invalid("priv-key is not an RSA key")),
     };
     let pair = private.map(read).transpose()?;
     let of_pair = pair.as_ref().map(|pair| pair.public().as_ref().to_vec());
@@ -122,7 +122,7 @@ fn ed(public: Option<&[u8]>, private: Option<&[u8]>) -> Result<Kind, StoreError>
         PrivateKeyDer::Pkcs8(der) => {
             Ed25519KeyPair::from_pkcs8_maybe_unchecked(der.secret_pkcs8_der()).map_err(invalid)
         }
-        _ => Err(invalid("priv-key is not of Ed25519")),
+        _ => Err(invalid("priv-key is not an Ed25519 key")),
     };
     let pair = private.map(read).transpose()?;
     let of_pair = pair.as_ref().map(|pair| pair.public_key().as_ref().to_vec());
@@ -135,11 +135,11 @@ fn ec(public: Option<&[u8]>, private: Option<&[u8]>) -> Result<Kind, StoreError>
         PrivateKeyDer::Sec1(der) => {
             SecretKey::from_sec1_der(der.secret_sec1_der()).map(SigningKey::from).map_err(invalid)
         }
-        _ => Err(invalid("priv-key is not of the curve P-256")),
+        _ => Err(invalid("priv-key is not a P-256 key")),
     };
     let private = private.map(read).transpose()?;
     let read_public = |pem: &[u8]| {
-        VerifyingKey::from_sec1_bytes(&bare_public_key(pem)?).map_err(|_| invalid("pub-key is not of the curve P-256"))
+        VerifyingKey::from_sec1_bytes(&bare_public_key(pem)?).map_err(|_| invalid("pub-key is not a P-256 key"))
     };
     let public = public.map(read_public).transpose()?;
     let of_private = private.as_ref().map(|private| *private.verifying_key());
@@ -167,9 +167,7 @@ fn bare_public_key(pem: &[u8]) -> Result<Vec<u8>, StoreError> {
 
 fn together<T: PartialEq>(public: Option<T>, of_private: Option<T>) -> Result<T, StoreError> {
     match (public, of_private) {
-        (Some(public), Some(of_private)) if public != of_private => {
-            Err(invalid("pub-key and priv-key do not belong together"))
-        }
+        (Some(public), Some(of_private)) if public != of_private => Err(invalid("pub-key and priv-key do not match")),
         (Some(key), _) | (None, Some(key)) => Ok(key),
         (None, None) => Err(invalid("pub-key and priv-key are missing")),
     }

@@ -215,7 +215,7 @@ impl Drop for Leaving<'_> {
         self.member.env.spawn(async move {
             if let Err(error) = member.txn(leave, &Credentials::INTERNAL).await {
                 // Its lease ends it then.
-                tracing::info!(%error, "a place in a queue could not be given up");
+                tracing::info!(%error, "failed to leave a lock or election queue");
             }
         });
     }

@@ -39,7 +39,7 @@ pub fn config_file(text: &str) -> Result<(BTreeMap<&'static str, String>, Vec<St
     let entries = match root {
         Value::Null => return Ok((given, unknown)),
         Value::Mapping(entries) => entries,
-        _ => return Err(FlagsError::Refused("the configuration file is no mapping".into())),
+        _ => return Err(FlagsError::Refused("the configuration file is not a YAML mapping".into())),
     };
     for (key, value) in entries {
         let key = key.as_str().map(str::to_owned).unwrap_or_default();

@@ -62,7 +62,7 @@ pub fn parse_all(
         let mut settings = Settings::from_flags(&in_file)?;
         settings.notes.push(format!("settings come from {path}; flags and environment variables are ignored"));
         if !unknown.is_empty() {
-            settings.notes.push(format!("keys in {path} that mean nothing: {}", unknown.join(", ")));
+            settings.notes.push(format!("unknown keys in {path}: {}", unknown.join(", ")));
         }
         return Ok((Command::Run(Box::new(settings)), MoreSettings::from_flags(&in_file)?));
     }

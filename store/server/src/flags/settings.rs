@@ -210,7 +210,7 @@ fn listeners(values: &Values<'_>, store: &mut StoreConfig, notes: &mut Vec<Strin
     store.listen_client_tls = clients[0].tls;
     store.listen_peer = peers[0].address.clone();
     if peers.len() > 1 {
-        notes.push(format!("members are served on {} alone", peers[0].text));
+        notes.push(format!("peer traffic is served only on {}", peers[0].text));
     }
     let more = |metrics_only| move |url: Url| MoreListener { address: url.address, tls: url.tls, metrics_only };
     store.more_listeners.extend(clients.into_iter().skip(1).map(more(false)));

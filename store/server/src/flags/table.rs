@@ -80,7 +80,7 @@ const V2: &str = "the v2 API is not served";
 const TRACING: &str = "there is no distributed tracing";
 const DISCOVERY: &str = "there is no discovery; name the members with --initial-cluster";
 const BUILT_IN: &str = "it is always done";
-const STEPS: &str = "compaction runs in steps beside traffic";
+const STEPS: &str = "compaction runs incrementally, concurrently with requests";
 const ROTATION: &str = "log files are rotated from outside";
 const KEEPALIVE: &str = "connections are pinged at intervals of their own";
 const PROXY: &str = "there is no proxy";
@@ -107,7 +107,7 @@ const MEMBER: &[Flag] = &[
     used("listen-peer-urls", Urls, "http://localhost:2380", "URLs to listen on for peer traffic."),
     used("listen-client-urls", Urls, "http://localhost:2379", "URLs to listen on for client traffic."),
     used("listen-client-http-urls", Urls, "", "More listeners for clients; each of them serves gRPC and HTTP."),
-    used("quota-backend-bytes", Int, "0", "Size beyond which writes are refused; 0 is the default quota, -1 is none."),
+    used("quota-backend-bytes", Int, "0", "Size beyond which writes are refused; 0 is the default quota, -1 is off."),
     used("max-txn-ops", Uint, "128", "Maximum number of operations in a transaction."),
     used("max-request-bytes", Uint, "1572864", "Maximum size of a request in bytes."),
     used("snapshot-catchup-entries", Uint, "10000", "Entries kept in the log for members that lag."),
@@ -118,7 +118,7 @@ const MEMBER: &[Flag] = &[
         "auto-compaction-retention",
         Text,
         "0",
-        "What auto compaction keeps: hours or a duration; revisions. 0 is off.",
+        "Retention for auto compaction: hours, a duration, or a number of revisions. 0 disables it.",
     ),
 ];
 
@@ -126,7 +126,7 @@ const CLUSTERING: &[Flag] = &[
     used("initial-advertise-peer-urls", Urls, "http://localhost:2380", "Peer URLs that this member advertises."),
     used("initial-cluster", Text, "", "The founding members: name=url,name=url,..."),
     used("initial-cluster-state", OneOf(&["new", "existing"]), "new", "'existing' for a member that was added."),
-    used("initial-cluster-token", Text, "etcd-cluster", "Tells clusters apart that have the same URLs."),
+    used("initial-cluster-token", Text, "etcd-cluster", "Distinguishes clusters that have the same URLs."),
     used("advertise-client-urls", Urls, "http://localhost:2379", "Client URLs that this member advertises."),
     used(
         "strict-reconfig-check",
@@ -170,8 +170,8 @@ const SECURITY: &[Flag] = &[
     refused("peer-cert-allowed-cn", Text, "", "names in members' certificates are not checked"),
     refused("peer-cert-allowed-hostname", Text, "", "names in members' certificates are not checked"),
     refused("cipher-suites", Text, "", "cipher suites are the TLS library's"),
-    ignored("peer-skip-client-san-verification", Bool, "false", "only the authority is checked"),
-    ignored("experimental-peer-skip-client-san-verification", Bool, "false", "only the authority is checked"),
+    ignored("peer-skip-client-san-verification", Bool, "false", "only the CA is checked"),
+    ignored("experimental-peer-skip-client-san-verification", Bool, "false", "only the CA is checked"),
     refused("cors", Text, "*", "every origin is allowed"),
     refused("host-whitelist", Text, "*", "every host name is allowed"),
 ];
@@ -183,8 +183,8 @@ const AUTH: &[Flag] = &[
 ];
 
 const MONITORING: &[Flag] = &[
-    used("listen-metrics-urls", Urls, "", "More listeners, for metrics and health alone."),
-    ignored("metrics", OneOf(&["basic", "extensive"]), "basic", "all metrics are always there"),
+    used("listen-metrics-urls", Urls, "", "Additional listeners that serve only metrics and health."),
+    ignored("metrics", OneOf(&["basic", "extensive"]), "basic", "all metrics are always exposed"),
     ignored("enable-pprof", Bool, "false", "there is no Go runtime to look into"),
 ];
 
@@ -214,7 +214,7 @@ const OWN: &[Flag] = &[
 ];
 
 const OTHERS: &[Flag] = &[
-    ignored("snapshot-count", Uint, "100000", "snapshots are views that cost nothing to make"),
+    ignored("snapshot-count", Uint, "100000", "snapshots are views that cost nothing to create"),
     ignored("max-snapshots", Uint, "5", "there are no snapshot files to keep"),
     ignored("max-wals", Uint, "5", "the log keeps what lagging members need"),
     ignored("initial-election-tick-advance", Bool, "true", BUILT_IN),
@@ -236,8 +236,8 @@ const OTHERS: &[Flag] = &[
     ignored("raft-read-timeout", Duration, "5s", KEEPALIVE),
     ignored("raft-write-timeout", Duration, "5s", KEEPALIVE),
     ignored("max-concurrent-streams", Uint, "4294967295", "there is a bound for each connection"),
-    ignored("socket-reuse-port", Bool, "false", "addresses are reused as the system has it"),
-    ignored("socket-reuse-address", Bool, "false", "addresses are reused as the system has it"),
+    ignored("socket-reuse-port", Bool, "false", "address reuse follows the system's defaults"),
+    ignored("socket-reuse-address", Bool, "false", "address reuse follows the system's defaults"),
     ignored("enable-v2", Bool, "false", V2),
     ignored("v2-deprecation", Text, "not-yet", V2),
     ignored("experimental-enable-v2v3", Text, "", V2),
@@ -254,12 +254,12 @@ const OTHERS: &[Flag] = &[
     ignored("experimental-compaction-batch-limit", Uint, "1000", STEPS),
     ignored("compaction-sleep-interval", Duration, "10ms", STEPS),
     ignored("experimental-compaction-sleep-interval", Duration, "10ms", STEPS),
-    ignored("experimental-enable-lease-checkpoint", Bool, "false", "a new leader gives each lease its full time"),
+    ignored("experimental-enable-lease-checkpoint", Bool, "false", "a new leader gives each lease its full TTL"),
     ignored(
         "experimental-enable-lease-checkpoint-persist",
         Bool,
         "false",
-        "a new leader gives each lease its full time",
+        "a new leader gives each lease its full TTL",
     ),
     ignored("experimental-warning-apply-duration", Duration, "100ms", "slow applies show in the metrics"),
     ignored("warning-apply-duration", Duration, "100ms", "slow applies show in the metrics"),
@@ -271,7 +271,7 @@ const OTHERS: &[Flag] = &[
     ignored("experimental-wait-cluster-ready-timeout", Duration, "5s", "clients are served at once"),
     ignored("downgrade-check-time", Duration, "5s", "there is no downgrade to look for"),
     ignored("experimental-downgrade-check-time", Duration, "5s", "there is no downgrade to look for"),
-    ignored("feature-gates", Text, "", "what this store does is fixed"),
+    ignored("feature-gates", Text, "", "this store's features are fixed"),
     ignored("experimental-enable-distributed-tracing", Bool, "false", TRACING),
     ignored("experimental-distributed-tracing-address", Text, "localhost:4317", TRACING),
     ignored("experimental-distributed-tracing-service-name", Text, "etcd", TRACING),

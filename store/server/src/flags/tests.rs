@@ -151,7 +151,7 @@ fn a_configuration_file_stands_alone() {
     assert_eq!(settings.log.outputs, ["stderr", "/x.log"]);
     assert_eq!(settings.client_tls.identity, Some(("c".into(), "k".into())));
     assert!(settings.client_tls.certificate_required);
-    assert!(settings.notes.iter().any(|note| note.ends_with("mean nothing: something")));
+    assert!(settings.notes.iter().any(|note| note.starts_with("unknown keys in ") && note.ends_with(": something")));
     for wrong in ["[]", "name: [[a: b]]", "heartbeat-interval: x", "a: : b"] {
         assert!(file::config_file(wrong).is_err(), "{wrong}");
     }

@@ -8,8 +8,8 @@ use crate::constants::ETCD_VERSION;
 /// The usage, from the table of flags.
 pub fn help() -> String {
     let mut text = String::from(
-        "Usage:\n\n  etcd [flags]\n    Start a member of the store.\n\n  etcd --version\n    Show the version of etcd \
-         that is stood in for.\n\n  etcd -h | --help\n    Show this.\n\n  etcd --config-file\n    Read all settings \
+        "Usage:\n\n  etcd [flags]\n    Start a member of the store.\n\n  etcd --version\n    Show the emulated etcd \
+         version.\n\n  etcd -h | --help\n    Show this.\n\n  etcd --config-file\n    Read all settings \
          from a YAML file; flags and environment variables are then ignored.\n",
     );
     // Writing to a String cannot fail.

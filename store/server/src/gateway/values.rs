@@ -44,7 +44,7 @@ impl<B: Body<Data = Bytes> + Unpin> Values<B> {
                         self.buffer.extend_from_slice(&data);
                     }
                 }
-                Some(Err(_)) => return Err(Status::cancelled("the request's body broke off")),
+                Some(Err(_)) => return Err(Status::cancelled("the request body was interrupted")),
                 None => self.ended = true,
             }
         }

@@ -37,6 +37,6 @@ pub(crate) async fn serve<S>(
     };
     if let Err(error) = served {
         // The client went away in the middle of something; its calls were cancelled with the connection.
-        tracing::debug!(%error, "a connection ended");
+        tracing::debug!(%error, "a connection was closed");
     }
 }

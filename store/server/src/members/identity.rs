@@ -111,7 +111,7 @@ fn of_data(config: &StoreConfig, owner: &DataOwner) -> Result<Identity, StoreErr
         }
         _ => {
             let (member, cluster) = (format!("{member_id:x}"), format!("{cluster_id:x}"));
-            tracing::info!(member, cluster, "the data folder says who this member is");
+            tracing::info!(member, cluster, "using the member identity from the data directory");
             Ok(Identity { cluster_id, member_id, members: BTreeMap::new(), forms: false })
         }
     }

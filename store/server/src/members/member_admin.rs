@@ -170,7 +170,7 @@ impl MemberAdmin {
         // A replacement that is sure to fail must do so before the old member is gone.
         let others = self.list().await?.into_iter().filter(|member| member.id != old.id);
         if host_port(url).is_none() || others.flat_map(|member| member.peer_ur_ls).any(|known| known == url) {
-            return Err(StoreError::Config(format!("{url:?} is another member's peer URL, or none")));
+            return Err(StoreError::Config(format!("{url:?} is another member's peer URL, or is not a valid URL")));
         }
         if let Err(error) = self.remove(old.id).await {
             // It may have been done although the answer was lost.

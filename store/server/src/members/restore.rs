@@ -143,8 +143,8 @@ impl Restore {
             return Ok(());
         }
         Err(StoreError::Config(format!(
-            "this machine's clock says {}, but the backup is of {} or later: set the clock, because the restored cluster's \
-             revisions depend on it",
+            "this machine's clock shows {}, but the backup is of {} or later: set the clock, because the restored \
+             cluster's revisions depend on it",
             format_time(self.unix_ms),
             format_time(known_unix_ms)
         )))
@@ -201,8 +201,8 @@ impl Restore {
         let start = self.start_revision();
         if start > START_REVISION_MAX && self.epoch.is_none() {
             return Err(StoreError::Config(format!(
-                "the cluster would start at revision {start}, too high for clients that read revisions as JSON numbers: \
-                 check this machine's clock, which says {}, and any revision that you gave",
+                "the cluster would start at revision {start}, too high for clients that read revisions as JSON \
+                 numbers: check this machine's clock, which shows {}, and any revision that you gave",
                 format_time(self.unix_ms)
             )));
         }
@@ -222,7 +222,10 @@ impl Restore {
         if let Source::Moment(folder, _) = &*self.source {
             let (folder, note) = (folder.clone(), Lineage::new([cluster_id], revision.max(start)));
             if let Err(error) = env.offload(move || note.note(&folder)).await {
-                tracing::info!(%error, "a later restore from this directory will not know of this one");
+                tracing::info!(
+                    %error,
+                    "failed to record this restore in the backup directory: later restores will not know of it"
+                );
             }
         }
         Ok(Restored { revision, cluster_id })
@@ -259,7 +262,7 @@ async fn create<T: Send + 'static>(
     let identity = identity::derive(config)?;
     let mvcc = env.offload(move || Mvcc::open(engine, MvccOptions::default())).await?;
     if !mvcc.applied().log_id.is_empty() {
-        return Err(StoreError::Config("the engine's folder already holds a store".into()));
+        return Err(StoreError::Config("the engine's directory already holds a store".into()));
     }
     let applied =
         seed_log_above(env, &config.data_dir, identity.member_id, identity.members.clone(), agree_above).await?;

@@ -54,10 +54,10 @@ impl StateFolder {
             },
         };
         if !self.has_others()? {
-            tracing::error!(damage, "the database is damaged, and there is no other member to take the state from");
+            tracing::error!(damage, "the database is damaged, and there is no other member to copy the state from");
             return Ok(open(&self.dir).map_err(MvccError::from)?);
         }
-        tracing::error!(damage, "the database is damaged: it is set aside and a new one begun");
+        tracing::error!(damage, "the database is damaged: moving it aside and creating a new one");
         fault::sight(Sight::DatabaseBegunAnew);
         note.write(&damage).map_err(RaftError::from)?;
         self.set_aside().await?;

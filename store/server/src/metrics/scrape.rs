@@ -38,7 +38,9 @@ fn raft(scrape: &mut Scrape, member: &Member, status: &RaftStatus) {
     scrape.gauge("etcd_server_proposals_committed_total", "Committed proposals.").value(status.committed);
     scrape.gauge("etcd_server_proposals_applied_total", "Applied proposals.").value(status.applied);
     scrape.gauge("etcd_server_proposals_pending", "Proposals waiting for an answer.").value(&own.proposals_pending);
-    scrape.gauge("keelstone_store_feature_level", "What all members can do.").value(status.feature_level);
+    scrape
+        .gauge("keelstone_store_feature_level", "The feature level that all members support.")
+        .value(status.feature_level);
     let late = "Probes that a leader's follower answered too late for a heartbeat, or not at all.";
     for (name, help, count) in [
         ("etcd_server_leader_changes_seen_total", "Leader changes seen.", &own.leader_changes_seen),
@@ -53,7 +55,7 @@ fn raft(scrape: &mut Scrape, member: &Member, status: &RaftStatus) {
 
 fn pace(scrape: &mut Scrape, member: &Member) {
     let pace = member.raft.pace();
-    let help = "The election time-out in use, which slow disks and links extend.";
+    let help = "The election timeout in use, which slow disks and links extend.";
     scrape.gauge("keelstone_store_election_timeout_seconds", help).value(pace.election_timeout.as_secs_f64());
     let lags =
         scrape.gauge("keelstone_store_follower_lag_entries", "Entries of this leader's log that a follower lacks.");
@@ -73,8 +75,10 @@ fn state(scrape: &mut Scrape, member: &Member) {
     scrape.gauge("etcd_debugging_mvcc_compact_revision", "The last compaction's revision.").value(compacted);
     // Kubernetes writes by transactions alone.
     let activity = member.mvcc.activity();
-    scrape.counter("etcd_mvcc_put_total", "Puts applied, those of transactions too.").value(activity.puts);
-    scrape.counter("etcd_mvcc_delete_total", "Keys deleted, by transactions and leases too.").value(activity.deletes);
+    scrape.counter("etcd_mvcc_put_total", "Puts applied, including those in transactions.").value(activity.puts);
+    scrape
+        .counter("etcd_mvcc_delete_total", "Keys deleted, including by transactions and leases.")
+        .value(activity.deletes);
     for (name, method) in [("etcd_mvcc_txn_total", Method::Txn), ("etcd_mvcc_range_total", Method::Range)] {
         scrape.counter(name, "Calls seen by this member.").value(member.metrics.started_total(method));
     }
@@ -95,8 +99,8 @@ fn backup(scrape: &mut Scrape, member: &Member) {
     scrape.gauge("keelstone_backup_revision", "Up to which revision the backup is complete.").value(backup.revision);
     scrape.gauge("keelstone_backup_behind_revisions", "Revisions that the backup does not hold yet.").value(behind);
     let unix_s = backup.unix_ms / 1000;
-    scrape.gauge("keelstone_backup_complete_unix_seconds", "When the backup was complete last.").value(unix_s);
-    scrape.gauge("keelstone_backup_failing", "Whether the backup cannot go on.").value(backup.error.is_some());
+    scrape.gauge("keelstone_backup_complete_unix_seconds", "When the backup was last complete.").value(unix_s);
+    scrape.gauge("keelstone_backup_failing", "Whether the backup is failing.").value(backup.error.is_some());
 }
 
 fn identity(scrape: &mut Scrape, member: &Member) {
@@ -107,7 +111,7 @@ fn identity(scrape: &mut Scrape, member: &Member) {
         ("etcd_cluster_version", "cluster_version", major_minor),
         ("etcd_server_id", "server_id", id.as_str()),
     ] {
-        scrape.gauge(name, "What is running, in the label.").sample(&[(label, value)], 1.0);
+        scrape.gauge(name, "The running version, as a label.").sample(&[(label, value)], 1.0);
     }
 }
 
@@ -144,7 +148,7 @@ fn durations(scrape: &mut Scrape, member: &Member) {
     for (name, help, histogram) in [
         ("etcd_disk_wal_fsync_duration_seconds", "Syncs of the log.", &meters.log_sync),
         ("etcd_disk_backend_commit_duration_seconds", "Batches applied to the engine.", &meters.engine_write),
-        ("keelstone_engine_flush_duration_seconds", "Flushes of the engine, beside traffic.", &meters.engine_flush),
+        ("keelstone_engine_flush_duration_seconds", "Background flushes of the engine.", &meters.engine_flush),
     ] {
         scrape.histogram(name, help).value(histogram);
     }
@@ -153,7 +157,7 @@ fn durations(scrape: &mut Scrape, member: &Member) {
 /// Health checks, alarms, defragmentation, and what of etcd's features is there.
 fn conditions(scrape: &mut Scrape, member: &Member) {
     member.metrics.checks.collect(scrape);
-    let alarms = scrape.gauge("etcd_debugging_server_alarms", "Alarms that are on.");
+    let alarms = scrape.gauge("etcd_debugging_server_alarms", "Active alarms.");
     for alarm in member.mvcc.alarms() {
         let id = format!("{:x}", alarm.member_id);
         alarms.sample(&[("alarm_type", alarm.alarm().as_str_name()), ("server_id", &id)], 1.0);
@@ -161,9 +165,9 @@ fn conditions(scrape: &mut Scrape, member: &Member) {
     let help = "How often this member's state differed from the others' or was damaged.";
     scrape.counter("keelstone_store_state_damaged_total", help).value(member.raft.damages());
     let reclaims = member.reclaiming.try_lock().is_err();
-    scrape.gauge("etcd_disk_defrag_inflight", "Whether space is being given back.").value(reclaims);
+    scrape.gauge("etcd_disk_defrag_inflight", "Whether defragmentation is active.").value(reclaims);
     let features =
-        scrape.gauge("etcd_server_feature_enabled", "Whether this store does what a feature gate of etcd is for.");
+        scrape.gauge("etcd_server_feature_enabled", "Whether the behavior of an etcd feature gate is enabled.");
     for (name, stage, is_on) in FEATURES {
         features.sample(&[("name", name), ("stage", stage)], is_on);
     }

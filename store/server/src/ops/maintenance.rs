@@ -75,7 +75,7 @@ impl Member {
             let member = Arc::clone(self);
             self.env.spawn(async move {
                 if let Err(error) = member.reclaim().await {
-                    tracing::error!(%error, "space could not be given back");
+                    tracing::error!(%error, "failed to reclaim space");
                 }
                 drop(alone);
             });
@@ -156,7 +156,7 @@ impl Member {
         let mut status = self.status_watch();
         let handed_over = async {
             if let Err(error) = self.raft.transfer_leader(target).await {
-                tracing::info!(target = format!("{target:x}"), %error, "leadership was not handed over");
+                tracing::info!(target = format!("{target:x}"), %error, "the leadership transfer failed");
                 return false;
             }
             status.wait_for(|status| status.leader == Some(target)).await.is_ok()

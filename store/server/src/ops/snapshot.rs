@@ -88,6 +88,6 @@ impl SnapshotMessages {
 }
 
 fn failed(error: BackupError) -> ApiError {
-    tracing::error!(%error, "a snapshot could not be made");
+    tracing::error!(%error, "failed to create a snapshot");
     ApiError::Corrupt
 }

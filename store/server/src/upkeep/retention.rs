@@ -29,11 +29,11 @@ pub(crate) async fn note_moments(member: Arc<Member>, retention: Duration) {
             // Nothing was written since: the last ones say it all.
             Ok(Some(revision)) if revision == member.mvcc.revision() => continue,
             Ok(_) => {}
-            Err(error) => tracing::error!(%error, "the noted times cannot be read"),
+            Err(error) => tracing::error!(%error, "the recorded revision times cannot be read"),
         }
         let moment = Moment { unix_ms: member.env.unix_time_ms().cast_signed() };
         if let Err(error) = member.propose(Op::Moment(moment)).await {
-            tracing::info!(%error, "the time of a revision was not noted");
+            tracing::info!(%error, "failed to record the time of a revision");
         }
     }
 }
@@ -54,7 +54,7 @@ pub(crate) async fn allowed(
     }
     let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
     let unreadable = |error: MvccError| {
-        tracing::error!(%error, "the noted times cannot be read");
+        tracing::error!(%error, "the recorded revision times cannot be read");
         ApiError::Corrupt
     };
     let old_ms = member.env.unix_time_ms().cast_signed().saturating_sub(retention_ms);

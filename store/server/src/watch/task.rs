@@ -136,7 +136,7 @@ impl WatchTask {
                 }
                 Ok(None) => return,
                 Err(error) => {
-                    tracing::error!(watch = self.id, %error, "a watch ends: its changes cannot be read");
+                    tracing::error!(watch = self.id, %error, "canceling a watch: its changes cannot be read");
                     let mut last = self.response(self.member.mvcc.revision());
                     (last.canceled, last.cancel_reason) = (true, error.to_string());
                     self.send(last).await;

@@ -251,7 +251,7 @@ async fn a_founder_that_has_lost_its_machine_founds_nothing_beside_its_cluster()
     let witnesses = vec![cluster.config(1).listen_peer.clone(), cluster.config(2).listen_peer.clone()];
     let refused = start(StoreConfig { witnesses, ..alone("first") }).await.unwrap();
     let why = tokio::time::timeout(Duration::from_secs(20), refused.ended()).await.expect("it is refused");
-    assert!(why.contains(&format!("a second cluster beside cluster {old_id:x}")), "{why}");
+    assert!(why.contains(&format!("a second cluster in addition to cluster {old_id:x}")), "{why}");
     assert_eq!(refused.status().last_index, 0);
     refused.shutdown().await;
 

@@ -69,7 +69,7 @@ impl Disk {
         until("the old member stops", || member.status().failed.is_some()).await;
         member.shutdown().await;
         let refused = StoreServer::start(Env::os(), self.0.clone(), self.engine()).await.err().unwrap().to_string();
-        assert!(refused.contains("has ended this member's cluster"), "{refused}");
+        assert!(refused.contains("has replaced this member's cluster"), "{refused}");
     }
 
     /// Runs the only member of a cluster until a write is in its backup, and returns the revision of the write.

@@ -26,14 +26,14 @@ pub(super) async fn may_found(core: &Core) -> Result<bool, RaftError> {
     poll("the others to form the cluster", || async move {
         let (founders, witnesses) = tokio::join!(core.describe_others(), core.describe_hosts(witnesses, false));
         let answers: BTreeMap<u64, Answer> = founders.iter().map(|(id, found)| (*id, answer(core, found))).collect();
-        let mut members = witnesses.iter().filter(|found| !found.young);
+        let mut members = witnesses.iter().filter(|found| !found.is_new);
         let caller = core.foreign_caller().filter(|_| is_careful);
         let veto = members.find_map(|found| objection(config.cluster_id, &answer(core, found)));
         if let Some(why) = veto.or(caller.map(cluster_exists)) {
             return Err(RaftError::Fatal(why));
         }
         match judge(config.cluster_id, config.members.len(), &answers) {
-            Verdict::TakePart => Ok(Some(answers.values().all(|answer| answer.young))),
+            Verdict::TakePart => Ok(Some(answers.values().all(|answer| answer.is_new))),
             Verdict::Refuse(why) => Err(RaftError::Fatal(why)),
             Verdict::Wait => Ok(None),
         }
@@ -46,9 +46,9 @@ fn answer(core: &Core, found: &Description) -> Answer {
     let applied = level(&found.membership);
     Answer {
         cluster_id: found.cluster_id,
-        young: found.young,
-        lists_us: applied.is_some(),
+        is_new: found.is_new,
+        lists_this_member: applied.is_some(),
         // A member whose log has the entry may not have heard yet that it is committed.
-        knows_us: applied.max(level(&found.logged)) > Some(0),
+        knows_this_member: applied.max(level(&found.logged)) > Some(0),
     }
 }

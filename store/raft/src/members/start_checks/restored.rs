@@ -9,7 +9,7 @@ pub(super) async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
     let Some(old_members) = owner.old_members() else { return Ok(()) };
     let addresses: Vec<String> = old_members.chain(&core.config.witnesses).chain(&owner.old_peers).cloned().collect();
     let old = match owner.refused {
-        true => Some("an earlier start has met the old cluster".to_owned()),
+        true => Some("an earlier start found the old cluster running".to_owned()),
         false => find_old_cluster(core, &addresses).await,
     };
     if let Some(old) = old {
@@ -18,8 +18,8 @@ pub(super) async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
         core.update_owner(|owner| owner.refused = is_alone).await?;
         let again = if is_alone { ", and recover or restore this member again" } else { "" };
         return Err(RaftError::Fatal(format!(
-            "this member was restored or recovered, but {old}: stop its members{again}; to keep that cluster, empty this \
-             member's data folder and replace the member"
+            "this member was restored or recovered, but {old}: stop its members{again}; to keep that cluster, empty \
+             this member's data directory and replace the member"
         )));
     }
     let is_late = is_restored_late(core).await?;
@@ -34,13 +34,13 @@ pub(super) async fn check_old_cluster(core: &Core) -> Result<(), RaftError> {
 async fn find_old_cluster(core: &Core, addresses: &[String]) -> Option<String> {
     if addresses.is_empty() {
         tokio::time::sleep(core.config.founding_delay).await;
-        return core.foreign_caller().map(|id| format!("a member of cluster {id:x} still calls it"));
+        return core.foreign_caller().map(|id| format!("a member of cluster {id:x} is still contacting it"));
     }
     let found = core.describe_hosts(addresses, false).await.into_iter();
     let foreign = found.filter(|found| found.cluster_id != core.config.cluster_id);
     let foreign: Vec<String> = foreign.map(|found| found.address).collect();
     let old = core.describe_hosts(&foreign, true).await.into_iter().next()?;
-    Some(format!("cluster {:x} still takes writes at {}", old.cluster_id, old.address))
+    Some(format!("cluster {:x} still accepts writes at {}", old.cluster_id, old.address))
 }
 
 /// Whether the restored cluster has begun without this folder. Then this member may have taken part with another folder,
@@ -48,8 +48,8 @@ async fn find_old_cluster(core: &Core, addresses: &[String]) -> Option<String> {
 async fn is_restored_late(core: &Core) -> Result<bool, RaftError> {
     let (voters, own) = (core.logged_membership().voter_ids().count(), core.last_log_id()?);
     let waits_for =
-        "a majority that was restored from the same backup, with the same --initial-cluster and token; a recovery \
-                     that was broken off has to be repeated";
+        "a majority that was restored from the same backup, with the same --initial-cluster and token; an interrupted \
+         recovery must be repeated";
     poll(waits_for, || async move {
         let (others, witnesses) =
             tokio::join!(core.describe_others(), core.describe_hosts(&core.config.witnesses, false));

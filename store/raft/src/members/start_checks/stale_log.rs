@@ -30,13 +30,13 @@ pub(super) async fn check_lone_copy(core: &Core) -> Result<(), RaftError> {
     }
     tokio::time::sleep(core.config.founding_delay).await;
     let witnesses = core.describe_hosts(&core.config.witnesses, false).await;
-    let running = witnesses.iter().filter(|found| !found.young && found.instance != core.instance);
+    let running = witnesses.iter().filter(|found| !found.is_new && found.instance != core.instance);
     let ended = core.owner().predecessors;
     match running.map(|found| found.cluster_id).chain(core.foreign_caller()).find(|id| !ended.contains(id)) {
         None => Ok(()),
         Some(cluster_id) => Err(RaftError::Fatal(format!(
-            "{} is a copy of the folder of a cluster with one member, and would serve beside cluster {cluster_id:x}: put this \
-             member's own folder back, or empty the folder and replace the member",
+            "{} is a copy of the data directory of a single-member cluster, and would run in addition to cluster \
+             {cluster_id:x}: put this member's own directory back, or empty the directory and replace the member",
             core.config.data_dir.display()
         ))),
     }
@@ -54,8 +54,8 @@ pub(super) async fn catch_up(core: &Core) -> Result<(), RaftError> {
             core.take_part()?;
         } else if !std::mem::replace(&mut said, true) {
             tracing::warn!(
-                "this member may lack acknowledged writes and waits for more members to answer; if they are lost for good, \
-                 see `keelstone store recover`"
+                "this member may lack acknowledged writes and waits for more members to answer; if they are \
+                 permanently lost, see `keelstone store recover`"
             );
         }
         // Under load the target moves, so the log gets a moment to reach this one.
@@ -91,7 +91,8 @@ async fn ask_for_target(core: &Core, membership: &mut StoredMembership) -> Resul
         answers.retain(|_, found| found.cluster_id == core.config.cluster_id && found.instance != core.instance);
         if let Some(original) = answers.values().find(|found| found.member_id == own) {
             return Err(RaftError::Fatal(format!(
-                "{} is a copy of the folder of the member that runs at {}: a new member needs an empty folder",
+                "{} is a copy of the data directory of the member that runs at {}: a new member needs an empty \
+                 directory",
                 core.config.data_dir.display(),
                 original.address
             )));
@@ -132,7 +133,7 @@ pub(crate) async fn leave_reused_term(core: &Core, vote: &Vote) {
     if own.committed && own.term == other.term && own.node != other.node {
         tracing::warn!(term = own.term, "this term has had two leaders: the disks of a majority were rolled back");
         if let Err(error) = vote_for_nobody(core, own.term + 1).await {
-            tracing::debug!(%error, "the term could not be left yet");
+            tracing::debug!(%error, "failed to advance to the next term; will retry");
         }
     }
 }

@@ -169,7 +169,7 @@ async fn run(wire: Wire<peer::Answer, peer::Call>, new: mpsc::Receiver<Calling>,
     let mut caller = Caller { to, wire, new, waiting: BTreeMap::new(), last_id: 0, heartbeat };
     // Callers that wait for an answer learn of the end when their reply channel is dropped.
     if let Err(error) = poll_fn(|cx| caller.poll(cx)).await {
-        tracing::debug!(%error, "the connection to a member ended");
+        tracing::debug!(%error, "the connection to a member was closed");
         caller.to.ended.send_replace(());
     }
 }

@@ -40,7 +40,7 @@ impl RaftNode {
         };
         let arriving = || leader.borrow().iter().for_each(|vote| handler.note_leader(vote));
         if let Err(error) = serve(&self.core().env, stream.into_io(), is_for_us, answer, arriving).await {
-            tracing::debug!(%error, "a connection from a member ended");
+            tracing::debug!(%error, "a connection from a member was closed");
         }
         self.core().peers.contacts.connection_ended.send_replace(());
         None
