@@ -287,7 +287,7 @@ impl Client {
                 Ok(Ok(response)) => response,
                 Ok(Err(TransportError::NotSent(text))) => return Err(ClientError::Transport(text)),
                 Ok(Err(TransportError::Unanswered(text))) => return Err(unanswered(mutating, text)),
-                Err(_) => return Err(unanswered(mutating, "no answer in time".into())),
+                Err(_) => return Err(unanswered(mutating, "the request timed out".into())),
             };
             if response.status().is_success() {
                 return Ok(response);
@@ -368,9 +368,9 @@ async fn collect(mut body: Body, mutating: bool, deadline: Instant) -> ClientRes
     let mut collected = BytesMut::new();
     loop {
         match timeout_at(deadline, body.frame()).await {
-            Err(_) => return Err(unanswered(mutating, "the answer did not end in time".into())),
+            Err(_) => return Err(unanswered(mutating, "timed out reading the response".into())),
             Ok(None) => return Ok(collected.freeze()),
-            Ok(Some(Err(error))) => return Err(unanswered(mutating, format!("the answer broke off: {error}"))),
+            Ok(Some(Err(error))) => return Err(unanswered(mutating, format!("the response was interrupted: {error}"))),
             Ok(Some(Ok(frame))) => collected.extend_from_slice(&frame.into_data().unwrap_or_default()),
         }
         if collected.len() > RESPONSE_BYTES_MAX {

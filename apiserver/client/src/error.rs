@@ -14,10 +14,10 @@ pub enum ClientError {
     #[error("the outcome of the request is unknown: {0}")]
     OutcomeUnknown(String),
     /// The answer is not what the API promises.
-    #[error("unexpected answer of the API server: {0}")]
+    #[error("unexpected response from the API server: {0}")]
     Decode(String),
     /// The answer is larger than this client takes.
-    #[error("the answer of the API server has more than {0} bytes")]
+    #[error("the API server's response exceeds {0} bytes")]
     TooLarge(usize),
     /// A write was refused locally because leadership is lost or about to be.
     #[error("not the leader: {0}")]

@@ -237,7 +237,12 @@ impl<T: Object> Reflector<T> {
                 return Err(ClientError::Decode(format!("a list of version {version} after {seen} had been seen")));
             }
             let resource = self.api.gvr().group_resource();
-            tracing::warn!(%resource, seen, version, "the cluster has gone back to an earlier revision, and an informer follows it");
+            tracing::warn!(
+                %resource,
+                seen,
+                version,
+                "the cluster went back to an earlier revision; the informer continues from there"
+            );
         }
         let unreadable = list.unreadable.into_iter().map(|object| object.key).collect();
         self.store.replace_but(list.items, &unreadable, version);

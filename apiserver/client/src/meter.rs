@@ -50,7 +50,7 @@ impl RequestMeter {
             let code = status.as_ref().map_or("<error>", StatusCode::as_str);
             requests.sample(&[("code", code), ("method", method)], *count);
         }
-        let help = "The time until the head of the answer.";
+        let help = "Time until the response headers arrived.";
         self.durations.add_to(scrape.histogram("rest_client_request_duration_seconds", help));
         let help = "Events that were not written, because too many were waiting or the API did not answer.";
         scrape.counter("keelstone_events_dropped_total", help).sample(&[], self.dropped_events.load(Ordering::Relaxed));

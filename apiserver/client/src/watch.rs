@@ -90,7 +90,7 @@ async fn next_piece(body: &mut Body) -> ClientResult<Option<Bytes>> {
         match timeout(Duration::from_millis(WATCH_IDLE_MS_MAX), body.frame()).await {
             Err(_) => return Err(ClientError::Transport("the watch has been silent for too long".into())),
             Ok(None) => return Ok(None),
-            Ok(Some(Err(error))) => return Err(ClientError::Transport(format!("the watch broke off: {error}"))),
+            Ok(Some(Err(error))) => return Err(ClientError::Transport(format!("the watch was interrupted: {error}"))),
             Ok(Some(Ok(frame))) => {
                 if let Ok(data) = frame.into_data() {
                     return Ok(Some(data));

@@ -35,15 +35,15 @@ const SIGNATURES: [(SignatureScheme, &[u64], bool); 4] = [
 /// Why an authority cannot be used, or does not sign.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthorityError {
-    #[error("the authority's certificate cannot be read")]
+    #[error("the CA certificate cannot be read")]
     Certificate,
-    #[error("the authority's key cannot be read, or is of a kind that cannot sign here")]
+    #[error("the CA key cannot be read, or its type is not supported for signing")]
     Key,
-    #[error("the authority's key is not that of its certificate")]
+    #[error("the CA key does not match the CA certificate")]
     Mismatch,
     #[error("the usage {0:?} is not known")]
     Usage(String),
-    #[error("a time that no certificate can hold")]
+    #[error("the time is out of range for a certificate")]
     Time,
 }
 

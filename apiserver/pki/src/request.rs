@@ -9,9 +9,9 @@ const LABEL: &str = "CERTIFICATE REQUEST";
 pub enum RequestError {
     #[error("PEM block type must be {LABEL}")]
     NoRequest,
-    #[error("the request is not of the form of PKCS #10, or has names of an unknown kind")]
+    #[error("the request is not valid PKCS #10, or contains names of an unknown type")]
     Form,
-    #[error("the signature is not that of the request's key, or of a kind that is not known")]
+    #[error("the signature does not match the request's key, or its algorithm is unknown")]
     Signature,
 }
 

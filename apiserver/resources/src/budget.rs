@@ -77,7 +77,7 @@ pub fn spend(budget: &mut Value, pod: &Value, now_unix_s: i64) -> ApiResult<bool
     }
     if size(budget, "status.disruptedPods") >= DISRUPTED_PODS_MAX {
         return Err(refused(
-            &format!("The disruption budget {name} waits for too many evicted pods to go."),
+            &format!("The disruption budget {name} has too many evicted pods that are not deleted yet."),
             Some(RETRY_AFTER_S),
         ));
     }

@@ -91,7 +91,7 @@ impl Backend {
         let shown = stream.peer.map(|peer| peer.common_name);
         match &self.common_name {
             Some(name) if shown.as_ref() != Some(name) => Err(std::io::Error::other(format!(
-                "the certificate there is not that of {name} but of {}",
+                "the server's certificate is not valid for {name}, only for {}",
                 shown.as_deref().unwrap_or("nobody")
             ))),
             _ => Ok(stream.io),
@@ -107,7 +107,7 @@ impl Backend {
         let (mut sender, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|error| error.to_string())?;
         env.spawn(async move {
             if let Err(error) = connection.with_upgrades().await {
-                tracing::debug!(%error, "a connection to a backend ended");
+                tracing::debug!(%error, "a connection to a backend was closed");
             }
         });
         sender.send_request(request).await.map_err(|error| error.to_string())
@@ -131,7 +131,7 @@ impl Backend {
             }
             return Ok(passed_back(answer));
         }
-        let client = upgrade.ok_or("it changes the protocol although nobody asked for that")?;
+        let client = upgrade.ok_or("the backend switched protocols without an upgrade request")?;
         let mut response = Response::new(body::empty());
         *response.status_mut() = answer.status();
         *response.headers_mut() = answer.headers().clone();

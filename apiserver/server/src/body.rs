@@ -78,7 +78,7 @@ pub async fn receive(mut body: Body, room: &mut Room, env: &Env) -> ApiResult<By
     let (mut pace_end, mut pace_bytes) = (begun + BODY_PACE, 0);
     loop {
         let Ok(frame) = timeout_at(pace_end, body.frame()).await else {
-            return Err(ApiStatus::new(408, "Timeout", "the request's body comes too slowly"));
+            return Err(ApiStatus::new(408, "Timeout", "the request body is arriving too slowly"));
         };
         let Some(frame) = frame else { return Ok(read.finish()) };
         let bytes = read.add(frame)?;
@@ -152,7 +152,8 @@ fn too_large() -> ApiStatus {
 pub async fn first_bytes(mut body: Body, bytes_max: usize) -> ApiResult<Result<Bytes, Body>> {
     let mut read = BytesMut::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| ApiStatus::service_unavailable(format!("the answer broke off: {error}")))?;
+        let frame =
+            frame.map_err(|error| ApiStatus::service_unavailable(format!("the response was interrupted: {error}")))?;
         read.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
         if read.len() > bytes_max {
             let first = futures::stream::iter([Ok(Frame::data(read.freeze()))]);

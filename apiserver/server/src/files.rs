@@ -37,7 +37,7 @@ pub async fn follow<T: Clone + PartialEq + Send + 'static>(
             }
             match now.clone().and_then(|found| take(&state, found)) {
                 Ok(()) => tracing::info!("the configuration of {what} has changed"),
-                Err(why) => tracing::error!(%why, "the configuration of {what} stays as it was"),
+                Err(why) => tracing::error!(%why, "keeping the previous configuration of {what}"),
             }
             seen = now;
         }

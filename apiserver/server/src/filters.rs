@@ -196,7 +196,7 @@ fn time_max(query: &Query) -> ApiResult<Duration> {
         Some(..=0) => Ok(REQUEST_TIMEOUT),
         Some(wanted_ns) => Ok(Duration::from_nanos(wanted_ns.unsigned_abs()).min(REQUEST_TIMEOUT)),
         None => Err(ApiStatus::bad_request(format!(
-            "invalid timeout specified in the request URL - {text:?} is no duration such as 30s"
+            "invalid timeout specified in the request URL - {text:?} is not a duration such as 30s"
         ))),
     }
 }

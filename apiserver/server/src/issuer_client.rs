@@ -68,7 +68,7 @@ impl Publisher for IssuerClient {
         let follow = async {
             let mut next = first.to_owned();
             for _ in 0..=ISSUER_REDIRECTS_MAX {
-                let url: Uri = next.parse().map_err(|error| format!("{next:?} is no URL: {error}"))?;
+                let url: Uri = next.parse().map_err(|error| format!("{next:?} is not a valid URL: {error}"))?;
                 // Whoever can change the keys on their way can log in as anybody.
                 if url.scheme_str() != Some("https") {
                     return Err(format!("{next} is not an https URL"));

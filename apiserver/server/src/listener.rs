@@ -59,7 +59,7 @@ pub async fn run(
                 env.spawn(async move {
                     tokio::select! {
                         biased;
-                        () = closed => tracing::debug!(%peer, "a connection without a request is closed"),
+                        () = closed => tracing::debug!(%peer, "closing a connection that sent no request"),
                         () = connection(state, io, tls, permit, awaited) => {}
                     }
                     drop(open);
@@ -166,8 +166,8 @@ async fn connection(
     tokio::select! {
         biased;
         outcome = ended => if let Err(error) = outcome {
-            tracing::debug!(%error, "connection ended");
+            tracing::debug!(%error, "connection closed");
         },
-        () = reader_is_late.notified() => tracing::debug!("a client does not read its answer"),
+        () = reader_is_late.notified() => tracing::debug!("a client is not reading its response"),
     }
 }

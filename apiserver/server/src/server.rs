@@ -51,7 +51,7 @@ use crate::{
 /// Why an API server cannot be started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the address {address} cannot be listened on: {source}")]
+    #[error("cannot listen on {address}: {source}")]
     Listen { address: String, source: io::Error },
     #[error("TLS: {0}")]
     Tls(io::Error),
@@ -153,8 +153,8 @@ fn build(
     for name in config.encryption.unknown_names(&stored) {
         tracing::warn!(
             name,
-            "the encryption configuration names no stored resource, so this name encrypts nothing: write the plural and \
-             the group, as in secrets or deployments.apps"
+            "this name in the encryption configuration matches no stored resource and encrypts nothing: use the \
+             plural and the group, as in secrets or deployments.apps"
         );
     }
     let lister: Arc<dyn Lister> = Arc::new(CacheLister::new(registry.clone()));

@@ -49,7 +49,7 @@ impl Form {
             "base64.binary.k8s.io" => Some((Self::Base64, name)),
             _ => None,
         });
-        known.ok_or_else(|| ApiStatus::bad_request(format!("no WebSocket protocol of {offered:?} is known")))
+        known.ok_or_else(|| ApiStatus::bad_request(format!("none of the WebSocket protocols {offered:?} is supported")))
     }
 
     fn message(self, data: Bytes) -> Message {

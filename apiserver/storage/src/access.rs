@@ -239,7 +239,7 @@ impl StoreAccess {
         change: &Change,
         current: Option<KeyValue>,
     ) -> Result<CasOutcome, StoreError> {
-        let unknown = || Err(StoreError::Unknown("others have changed the object since".into()));
+        let unknown = || Err(StoreError::Unknown("the object has since been modified by another client".into()));
         let value = match (change, &current) {
             (Change::Put { value, .. }, _) => value,
             (Change::Delete, None) => return Ok(CasOutcome::Done { revision: self.revision(deadline).await? }),

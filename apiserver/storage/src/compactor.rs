@@ -87,7 +87,7 @@ pub async fn compact_forever(env: Env, kv: Arc<dyn EtcdKv>) {
         match compactor.round().await {
             Ok(Some(revision)) => tracing::info!(revision, "the store was compacted"),
             Ok(None) => {}
-            Err(error) => tracing::info!(%error, "the compaction of the store was put off"),
+            Err(error) => tracing::info!(%error, "the compaction of the store was postponed"),
         }
         tokio::time::sleep_until(next).await;
     }

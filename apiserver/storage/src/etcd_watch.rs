@@ -123,7 +123,7 @@ impl Source {
             let response = match self.stream.next().await? {
                 Ok(response) => response,
                 Err(error) => {
-                    tracing::debug!(%error, resource = %self.config.resource, "a watch of the store ended");
+                    tracing::debug!(%error, resource = %self.config.resource, "a watch on the store was closed");
                     return None;
                 }
             };

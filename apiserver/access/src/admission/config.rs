@@ -72,7 +72,7 @@ impl AdmissionConfig {
                     let read = PodSecurityConfig::parse(&configuration);
                     self.pod_security = read.map_err(|wrong| format!("PodSecurity: {wrong}"))?;
                 }
-                other => return Err(format!("the admission plug-in {other:?} takes no configuration")),
+                other => return Err(format!("the admission plugin {other:?} accepts no configuration")),
             }
         }
         Ok(())

@@ -106,7 +106,7 @@ impl Authenticator {
                 Ok((user, _)) => Ok(user),
                 Err(TokenError::Unchecked(error)) => Err(error),
                 Err(error) => {
-                    tracing::debug!(%error, "a token was refused");
+                    tracing::debug!(%error, "a token was rejected");
                     Err(ApiStatus::unauthorized(""))
                 }
             };

@@ -35,7 +35,7 @@ pub fn impersonated_user<'a, V: AsRef<[u8]>>(headers: impl Iterator<Item = (&'a 
             GROUP => user.groups.push(value.to_owned()),
             _ => {
                 let key = name.strip_prefix(EXTRA);
-                let key = key.ok_or_else(|| ApiStatus::bad_request(format!("the header {name} is not known")))?;
+                let key = key.ok_or_else(|| ApiStatus::bad_request(format!("the header {name} is unknown")))?;
                 user.extra.entry(percent::decode(key)).or_default().push(value.to_owned());
             }
         }

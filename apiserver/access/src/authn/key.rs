@@ -152,7 +152,7 @@ impl PublicKey {
         };
         let blocks = pem::parse_many(text).map_err(|error| error.to_string())?;
         let keys: Vec<Self> = blocks.iter().filter_map(read).collect::<Result<_, _>>()?;
-        Some(keys).filter(|keys| !keys.is_empty()).ok_or_else(|| "there is no key or certificate in PEM".into())
+        Some(keys).filter(|keys| !keys.is_empty()).ok_or_else(|| "no PEM key or certificate found".into())
     }
 
     fn from_pkcs1(der: &[u8]) -> Result<Self, String> {

@@ -97,7 +97,7 @@ pub(super) async fn authenticate(
     if !lister.get("", "secrets", namespace, secret).is_some_and(|secret| holds_token(&secret)) {
         let newest = lister.get_fresh("", "secrets", namespace, secret).await.map_err(TokenError::Unchecked)?;
         if !newest.is_some_and(|secret| holds_token(&secret)) {
-            return Err(TokenError::Invalidated(format!("the Secret {secret:?} does not hold it any more")));
+            return Err(TokenError::Invalidated(format!("the Secret {secret:?} no longer contains the token")));
         }
     }
     let account = BoundObject { name: account.clone(), uid: account_uid.clone() };

@@ -258,8 +258,8 @@ pub(super) async fn check_alive(
     }
     let deleted_s = |object: &Value| Some(meta::parse_rfc3339(meta::deletion_timestamp(object)?)?.0);
     match &object {
-        None => Err(dead("is not there")),
-        Some(_) if !same(&object) => Err(dead("has another uid")),
+        None => Err(dead("does not exist")),
+        Some(_) if !same(&object) => Err(dead("has a different UID")),
         Some(object) if deleted_s(object).is_some_and(|at_s| at_s < now_s.saturating_sub(CLOCK_LEEWAY_S)) => {
             Err(dead("has been deleted"))
         }

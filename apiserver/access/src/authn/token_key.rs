@@ -14,7 +14,7 @@ use crate::constants::TOKEN_BYTES_MAX;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// Not a token of this cluster: another authenticator may know it.
-    #[error("not a token of this issuer")]
+    #[error("the token is from a different issuer")]
     Foreign,
     #[error("the service account key cannot be used: {0}")]
     Key(String),

@@ -28,7 +28,9 @@ pub(super) fn decide(rbac: &Rbac, lister: &dyn Lister, asked: &Attributes) -> Op
         let decision = granted(NAMED_BY_INGRESS)?;
         Some(match is_named_by_ingress(lister, &asked.namespace, &asked.name) {
             true => decision,
-            false => Decision::leave("can only read one Secret at a time, which an Ingress of its namespace names"),
+            false => Decision::leave(
+                "can only read one Secret at a time, and only if an Ingress in its namespace refers to it",
+            ),
         })
     })
 }

@@ -76,7 +76,7 @@ impl AuthorizationConfig {
         let mut authorizers = Vec::new();
         for (index, mode) in modes.iter().enumerate() {
             if modes[..index].contains(mode) {
-                return Err(format!("authorization mode {mode:?} is named twice"));
+                return Err(format!("authorization mode {mode:?} is specified twice"));
             }
             authorizers.push(match (plain(mode), &webhook.connection) {
                 (Some(plain), _) => plain,
@@ -91,7 +91,7 @@ impl AuthorizationConfig {
                     conditions: MatchConditions::default(),
                 })),
                 _ if mode == "Webhook" => return Err("authorization mode Webhook needs a webhook's config file".into()),
-                _ => return Err(format!("authorization mode {mode:?} is none of {}", KINDS.join(", "))),
+                _ => return Err(format!("authorization mode {mode:?} is not one of {}", KINDS.join(", "))),
             });
         }
         match authorizers.is_empty() {
@@ -279,7 +279,7 @@ fn time(text: &str, at: &Path, causes: &mut Causes) -> Duration {
     }
     let nanos = codec::parse_duration(text).and_then(|nanos| u64::try_from(nanos).ok()).unwrap_or(0);
     if nanos == 0 {
-        causes.invalid(at, text, "must be a time above 0, such as 30s");
+        causes.invalid(at, text, "must be a positive duration, such as 30s");
     }
     Duration::from_nanos(nanos)
 }

@@ -122,7 +122,7 @@ async fn a_token_has_to_be_good_in_all_ways() {
         (json!({"aud": "other"}), "refused: expected audience in [\"kubernetes\"]"),
         (json!({"aud": null}), "refused: expected audience in [\"kubernetes\"]"),
         (json!({"sub": null}), "refused: parse username claims \"sub\": claim not present"),
-        (json!({"sub": 7}), "refused: parse username claims \"sub\": it is no string"),
+        (json!({"sub": 7}), "refused: parse username claims \"sub\": the claim is not a string"),
         (
             json!({"groups": [1]}),
             "refused: parse groups claim \"groups\": it is neither a string nor a list of strings",

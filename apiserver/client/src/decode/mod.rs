@@ -107,7 +107,7 @@ impl Decoder {
             return;
         }
         let kind = T::kind().map(|kind| kind.kind).unwrap_or_default();
-        tracing::info!(kind, object = object.key(), %error, "an object has times that cannot be read; it is read without");
+        tracing::info!(kind, object = object.key(), %error, "an object has invalid timestamps, which are ignored");
         odd.mended.insert(object.uid().to_owned());
         if odd.mended.len() > ODD_OBJECTS_MAX {
             odd.overflowed = true;
@@ -120,7 +120,7 @@ impl Decoder {
         let kind = T::kind().map(|kind| kind.kind).unwrap_or_default();
         let mut odd = self.lock();
         if odd.unreadable.len() < ODD_OBJECTS_MAX && odd.unreadable.insert((kind.clone(), unreadable.key.clone())) {
-            tracing::warn!(kind, object = unreadable.key, %error, "an object does not fit its type and is passed over");
+            tracing::warn!(kind, object = unreadable.key, %error, "skipping an object that cannot be decoded");
         }
         unreadable
     }

@@ -203,12 +203,12 @@ impl Writer {
                 Ok(()) => return,
                 // The namespace is going away, or the event is not acceptable: trying again is of no use.
                 Err(error) if matches!(error.code(), 400..=428 | 430..=499) => {
-                    tracing::debug!(reason = %report.reason, %error, "an event was refused");
+                    tracing::debug!(reason = %report.reason, %error, "an event was rejected");
                     return;
                 }
                 Err(error) if attempt == WRITE_TRIES_MAX => {
                     self.client.meter().record_dropped_event();
-                    tracing::debug!(reason = %report.reason, %error, "an event was given up");
+                    tracing::debug!(reason = %report.reason, %error, "an event was dropped after repeated failures");
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(WRITE_PAUSE_MS)).await,
             }

@@ -153,7 +153,7 @@ impl WriteGuard for Leadership {
         if self.is_leader() {
             Ok(())
         } else {
-            Err(ClientError::NotLeader(format!("{} leads no longer", self.identity())))
+            Err(ClientError::NotLeader(format!("{} is no longer the leader", self.identity())))
         }
     }
 

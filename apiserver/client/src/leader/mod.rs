@@ -177,9 +177,9 @@ impl LeaderElector {
                 }
                 Ok(Ok(None)) => {}
                 Ok(Err(error)) => {
-                    tracing::debug!(lease = %self.config.name, %error, "this candidate could not take the lease")
+                    tracing::debug!(lease = %self.config.name, %error, "failed to acquire the lease")
                 }
-                Err(_) => tracing::debug!(lease = %self.config.name, "this candidate could not take the lease in time"),
+                Err(_) => tracing::debug!(lease = %self.config.name, "timed out acquiring the lease"),
             }
             tokio::select! {
                 biased;
@@ -243,9 +243,9 @@ impl LeaderElector {
                 }
                 Ok(Ok(None)) => break,
                 Ok(Err(error)) => {
-                    tracing::info!(lease = %self.config.name, %error, "this candidate could not renew the lease")
+                    tracing::info!(lease = %self.config.name, %error, "failed to renew the lease")
                 }
-                Err(_) => tracing::info!(lease = %self.config.name, "this candidate could not renew the lease in time"),
+                Err(_) => tracing::info!(lease = %self.config.name, "timed out renewing the lease"),
             }
         }
         leadership.ended().cancel();
@@ -310,9 +310,9 @@ impl LeaderElector {
         match timeout_at(deadline, given_back).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::info!(lease = %self.config.name, %error, "this candidate could not give the lease back")
+                tracing::info!(lease = %self.config.name, %error, "failed to release the lease")
             }
-            Err(_) => tracing::info!(lease = %self.config.name, "this candidate could not give the lease back in time"),
+            Err(_) => tracing::info!(lease = %self.config.name, "timed out releasing the lease"),
         }
     }
 
@@ -378,7 +378,11 @@ impl LeaderElector {
                 return Ok(None);
             }
             fault::sight(Sight::LeaseTakenEarly);
-            tracing::info!(lease = %self.config.name, holder, "the holder is gone: this candidate takes the lease early");
+            tracing::info!(
+                lease = %self.config.name,
+                holder,
+                "the lease holder is gone: acquiring the lease before it expires"
+            );
         }
         let transitions = old.lease_transitions.unwrap_or(0).saturating_add(i32::from(!taken_before));
         let spec = self.spec(self.wall(), transitions);

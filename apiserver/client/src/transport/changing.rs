@@ -76,7 +76,7 @@ async fn follow(
                     former.disconnect();
                 });
             }
-            Err(error) => tracing::warn!(%error, "the list of API servers stays as it was"),
+            Err(error) => tracing::warn!(%error, "keeping the previous list of API servers"),
         }
     }
 }

@@ -91,7 +91,10 @@ impl ClusterPin {
             disk.write_atomically(&file, &uid)
         };
         if let Err(error) = env.offload(write).await {
-            tracing::warn!(%error, "the cluster's uid could not be saved: the next start takes the first cluster that answers");
+            tracing::warn!(
+                %error,
+                "failed to save the cluster's UID: the next start will trust the first cluster that responds"
+            );
         }
     }
 }

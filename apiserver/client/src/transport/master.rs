@@ -266,7 +266,7 @@ impl Master {
         let address = self.address.clone();
         let task = self.env.spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(%address, %error, "the connection to the API server ended");
+                tracing::debug!(%address, %error, "the connection to the API server was closed");
             }
         });
         let mut connections = lock(&self.connections);

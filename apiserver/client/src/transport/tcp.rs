@@ -132,7 +132,7 @@ impl TcpTransport {
             Credentials::None => None,
             Credentials::Token(token) => {
                 let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim()))
-                    .map_err(|_| invalid("the token has bytes that no header can carry".into()))?;
+                    .map_err(|_| invalid("the token contains bytes that are invalid in an HTTP header".into()))?;
                 value.set_sensitive(true);
                 Some(value)
             }
@@ -259,7 +259,10 @@ impl Shared {
         let is_fenced = request.headers().contains_key(FENCE_HEADER);
         let (head, body) = master.send(request).await?.into_parts();
         if is_fenced && head.status.is_client_error() && !head.headers.contains_key(FENCE_HEADER) {
-            return Err(TransportError::NotSent(format!("{} is of a release without fences", master.address)));
+            return Err(TransportError::NotSent(format!(
+                "{} runs a release that does not support fencing",
+                master.address
+            )));
         }
         if let Err(refusal) = self.cluster.check(&self.env, &master.address, &head).await {
             // Behind a balancer only a new connection leads to another master.

@@ -41,7 +41,7 @@ fn utf8(body: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     let text: Result<String, _> = char::decode_utf16(pairs.iter().map(unit)).collect();
     match text {
         Ok(text) if odd.is_empty() => Ok(Cow::Owned(text.into_bytes())),
-        _ => Err("the body begins as UTF-16 and is not".to_owned()),
+        _ => Err("the body starts with a UTF-16 byte order mark but is not valid UTF-16".to_owned()),
     }
 }
 
@@ -65,7 +65,7 @@ fn ends_within_line(text: &[u8]) -> bool {
 
 /// The library still panics in two places that a client can reach; they are the body's fault, not the server's.
 fn next_event(parser: &mut Parser<impl BufRead>) -> Result<Event, String> {
-    let unreadable = "the text cannot be read: put a blank between a tag and a comma, and a line break at the end";
+    let unreadable = "the text cannot be read: put a space between a tag and a comma, and a line break at the end";
     catch_unwind(AssertUnwindSafe(|| parser.parse())).map_err(|_| unreadable)?.map_err(|error| error.to_string())
 }
 

@@ -29,7 +29,12 @@ pub async fn keep_published(state: &State, caller: &ApiCaller) {
             match publish(state, caller, &published, &own).await {
                 Ok(()) => published = own,
                 Err(error) if error.is_conflict() || error.is_already_exists() => {}
-                Err(error) => tracing::info!(%error, "what other API servers need to know cannot be written yet"),
+                Err(error) => {
+                    tracing::info!(
+                        %error,
+                        "failed to publish the authentication settings for extension API servers; will retry"
+                    )
+                }
             }
         }
         tokio::time::sleep(interval).await;

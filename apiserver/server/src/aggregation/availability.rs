@@ -91,11 +91,17 @@ async fn write(state: &State, caller: &ApiCaller, service: &Value, (status, reas
     let name = meta::name(service);
     match caller.update(&format!("{SERVICES}/{name}/status"), &changed).await {
         Ok(_) => {
-            tracing::info!(api_service = name, status, reason, %message, "the state of another API server changed")
+            tracing::info!(
+                api_service = name,
+                status,
+                reason,
+                %message,
+                "the availability of an extension API server changed"
+            )
         }
         // Another master was faster, or the next round does it.
         Err(error) if error.is_conflict() || error.is_not_found() => {}
-        Err(error) => tracing::info!(api_service = name, %error, "the state of another API server cannot be written"),
+        Err(error) => tracing::info!(api_service = name, %error, "failed to update the status of an APIService"),
     }
 }
 
@@ -147,7 +153,7 @@ async fn openapi(state: &State, remote: &Remote) -> Option<Arc<V2Part>> {
     let backend = remote.backends(state).await.ok()?.into_iter().next()?;
     let document = fetch(state, &backend, "/openapi/v2").await;
     let document =
-        document.inspect_err(|why| tracing::debug!(%why, "another API server has no OpenAPI document")).ok()?;
+        document.inspect_err(|why| tracing::debug!(%why, "an extension API server has no OpenAPI document")).ok()?;
     let (group, version) = (remote.group.clone(), remote.version.clone());
     // Such documents are large.
     let part = state.env.offload(move || V2Part::of_other(&document, &group, &version)).await;
@@ -171,8 +177,7 @@ async fn fetch(state: &State, backend: &Backend, path: &str) -> Result<Value, St
         }
         let body = answer.into_body().map_err(Into::into).boxed_unsync();
         let read = body::first_bytes(body, OTHERS_DOCUMENT_BYTES_MAX).await.map_err(|error| error.message)?;
-        let read =
-            read.map_err(|_| format!("the answer from {url} has more than {OTHERS_DOCUMENT_BYTES_MAX} bytes"))?;
+        let read = read.map_err(|_| format!("the response from {url} exceeds {OTHERS_DOCUMENT_BYTES_MAX} bytes"))?;
         Ok(serde_json::from_slice(&read).unwrap_or_default())
     };
     timeout(AVAILABILITY_TIMEOUT, answered).await.unwrap_or_else(|_| Err(format!("timed out waiting for {url}")))

@@ -27,7 +27,7 @@ pub async fn forward(state: &Arc<State>, remote: &Remote, context: &Context, bod
         }
         Ok(answer) => answer,
         Err(why) => {
-            tracing::debug!(path = %context.info.path, %why, "another API server has not answered");
+            tracing::debug!(path = %context.info.path, %why, "an extension API server did not respond");
             respond::text(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n"))
         }
     }

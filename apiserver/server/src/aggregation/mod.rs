@@ -83,7 +83,10 @@ impl Aggregation {
         for (name, outages) in self.outages().iter() {
             let now = scrape.gauge("aggregator_unavailable_apiservice", "Whether an APIService is unavailable.");
             now.sample(&[("name", name)], outages.is_unavailable);
-            let begun = scrape.counter("aggregator_unavailable_apiservice_total", "How often it became unavailable.");
+            let begun = scrape.counter(
+                "aggregator_unavailable_apiservice_total",
+                "Number of times that an APIService became unavailable.",
+            );
             outages
                 .begun
                 .iter()
@@ -115,7 +118,7 @@ pub async fn run(state: Arc<State>, mut stop: watch::Receiver<bool>) {
         loop {
             if state.is_bootstrapped() {
                 if let Err(error) = own::register(&state, &caller).await {
-                    tracing::info!(%error, "this server's own APIServices cannot be written yet");
+                    tracing::info!(%error, "failed to write the local APIServices; will retry");
                 }
                 availability::check(&state, &caller, &mut lists).await;
             }

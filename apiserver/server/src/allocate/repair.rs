@@ -31,7 +31,11 @@ async fn repair_pool(
         for item in held(service, port) {
             let owner = Owner::of(service, now_unix_s);
             if !taken.contains_key(&item) && pool.contains(&item) {
-                tracing::info!(%item, service = meta::name(service), "a Service's address or port was not allocated: it is now");
+                tracing::info!(
+                    %item,
+                    service = meta::name(service),
+                    "repaired a missing allocation of a Service's address or port"
+                );
                 pool.take(&item, &owner).await?;
             }
             holders.entry(item).or_default().push(owner);
@@ -53,7 +57,7 @@ async fn repair_pool(
             !used && !young
         };
         if orphan(taken[item].as_ref()) {
-            tracing::info!(%item, "an allocation without a Service was given back");
+            tracing::info!(%item, "released an allocation that no Service uses");
             pool.give_back(item, &orphan).await?;
         }
     }

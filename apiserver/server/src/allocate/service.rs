@@ -260,7 +260,7 @@ impl ServiceAllocation {
             .await
         {
             // The repair loop finds it.
-            tracing::info!(item = %one.item, %error, "an allocation could not be given back yet");
+            tracing::info!(item = %one.item, %error, "failed to release an allocation; will retry");
         }
     }
 }

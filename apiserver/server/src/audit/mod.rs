@@ -129,10 +129,7 @@ impl Audit {
 
     fn new(env: &Env, policy: Policy, sink: Sink) -> Self {
         for field in policy.unknown_fields() {
-            tracing::warn!(
-                field,
-                "the audit policy has an unknown field, and applies as if it were not there: correct it"
-            );
+            tracing::warn!(field, "the audit policy has an unknown field, which is ignored: correct the policy");
         }
         Self { env: env.clone(), policy, sinks: vec![sink], events: AtomicU64::new(0), rejected: AtomicU64::new(0) }
     }

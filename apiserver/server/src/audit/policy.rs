@@ -123,7 +123,7 @@ impl Policy {
         let decoded = codec::decode_yaml(text.as_bytes()).map_err(|error| error.message)?;
         let document = Document::deserialize(&decoded.object).map_err(|error| error.to_string())?;
         if (document.api_version.as_str(), document.kind.as_str()) != ("audit.k8s.io/v1", "Policy") {
-            return Err(format!("{:?}, Kind={} is no audit.k8s.io/v1 Policy", document.api_version, document.kind));
+            return Err(format!("{:?}, Kind={} is not an audit.k8s.io/v1 Policy", document.api_version, document.kind));
         }
         if document.rules.is_empty() {
             return Err("it has no rules".into());
@@ -318,7 +318,7 @@ rules:
     fn a_wrong_policy_is_refused_with_the_place() {
         let head = "apiVersion: audit.k8s.io/v1\nkind: Policy\n";
         for (text, wanted) in [
-            ("kind: Policy\nrules: [{level: None}]", "is no audit.k8s.io/v1 Policy"),
+            ("kind: Policy\nrules: [{level: None}]", "is not an audit.k8s.io/v1 Policy"),
             (head, "no rules"),
             (&format!("{head}rules: [{{}}]"), "rules[0].level: Required value"),
             (&format!("{head}rules: [{{level: All}}]"), "rules[0].level: Unsupported value"),

@@ -126,7 +126,7 @@ impl Sender {
         let mut outcome = self.client.tell(&self.target, &body, AUDIT_WEBHOOK_TIMEOUT).await;
         for _ in 1..tries {
             let Err(error) = &outcome else { break };
-            tracing::info!(%error, "audit events are sent again");
+            tracing::info!(%error, "retrying to send audit events");
             sleep(pause).await;
             pause = pause.mul_f64(1.5);
             outcome = self.client.tell(&self.target, &body, AUDIT_WEBHOOK_TIMEOUT).await;

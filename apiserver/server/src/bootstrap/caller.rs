@@ -62,7 +62,7 @@ impl ApiCaller {
         let value: Value = serde_json::from_slice(&answer).map_err(|error| ApiStatus::internal(error.to_string()))?;
         if failed {
             return Err(
-                ApiStatus::from_value(&value).unwrap_or_else(|| ApiStatus::internal("an answer without a Status"))
+                ApiStatus::from_value(&value).unwrap_or_else(|| ApiStatus::internal("the response contains no Status"))
             );
         }
         Ok(value)

@@ -40,7 +40,7 @@ pub async fn take_back_from_nodes(lister: &dyn Lister, caller: &ApiCaller) -> Ap
         Err(error) if error.is_conflict() => Ok(()),
         Err(error) => Err(error),
         Ok(_) => {
-            tracing::info!(binding = NAME, group = NODES_GROUP, "the nodes' old grant is taken back");
+            tracing::info!(binding = NAME, group = NODES_GROUP, "revoked the nodes' legacy permissions");
             Ok(())
         }
     }
@@ -92,7 +92,7 @@ pub async fn take_back_from_ingress(
         Err(error) if error.is_conflict() => return Ok(()),
         Err(error) => return Err(error),
         Ok(_) if waits => tracing::info!("ingress proxies may read all TLS Secrets until the last one is upgraded"),
-        Ok(_) => tracing::info!(role = INGRESS_ROLE, "the ingress proxies' old grant is taken back"),
+        Ok(_) => tracing::info!(role = INGRESS_ROLE, "revoked the ingress proxies' legacy permissions"),
     }
     Ok(())
 }
@@ -118,7 +118,9 @@ pub async fn take_back_whole_pods(lister: &dyn Lister, caller: &ApiCaller) -> Ap
         // Another master did it, or the next round does.
         Err(error) if error.is_conflict() => {}
         Err(error) => return Err(error),
-        Ok(_) => tracing::info!(role = POLICIES_ROLE, "workers no longer read the whole pods of other nodes"),
+        Ok(_) => {
+            tracing::info!(role = POLICIES_ROLE, "revoked the workers' permission to read complete pods of other nodes")
+        }
     }
     Ok(())
 }

@@ -63,25 +63,25 @@ async fn first_start(state: &State, caller: &ApiCaller) {
             Ok(()) => break,
             // Waiting does not help. The repair loop tries again, when an administrator may have deleted the object.
             Err(error) if Unreadable::is_cause_of(&error) => {
-                tracing::warn!(%error, "some of the cluster's first objects cannot be checked");
+                tracing::warn!(%error, "some bootstrap objects cannot be checked");
                 break;
             }
-            Err(error) => tracing::info!(%error, "the cluster's first objects cannot be written yet"),
+            Err(error) => tracing::info!(%error, "failed to write the bootstrap objects; will retry"),
         }
         tokio::time::sleep(BOOTSTRAP_RETRY).await;
     }
     state.bootstrapped.store(true, Ordering::Release);
-    tracing::info!(name = %state.config.name, "the cluster's first objects are there");
+    tracing::info!(name = %state.config.name, "the bootstrap objects are in place");
 }
 
 async fn repair_loop(state: &State, caller: &ApiCaller) {
     loop {
         if let Err(error) = repair(state, caller).await {
-            tracing::info!(%error, "the repair of addresses and ports was put off");
+            tracing::info!(%error, "the repair of Service IP and port allocations was postponed");
         }
         tokio::time::sleep(REPAIR_INTERVAL).await;
         if let Err(error) = ensure(state, caller).await {
-            tracing::info!(%error, "the cluster's first objects cannot be checked now");
+            tracing::info!(%error, "failed to check the bootstrap objects; will retry");
         }
     }
 }
@@ -114,19 +114,22 @@ async fn identity_loop(state: &State, caller: &ApiCaller) {
                 }
                 if masters.all_authorize_nodes() {
                     if let Err(error) = grants::take_back_from_nodes(&*state.lister, caller).await {
-                        tracing::info!(%error, "the nodes' old grant cannot be taken back yet");
+                        tracing::info!(%error, "failed to revoke the nodes' legacy permissions; will retry");
                     }
                 }
                 if masters.all_serve_network_view() {
                     if let Err(error) = grants::take_back_whole_pods(&*state.lister, caller).await {
-                        tracing::info!(%error, "the workers' old right to read pods cannot be taken back yet");
+                        tracing::info!(
+                            %error,
+                            "failed to revoke the workers' legacy permission to read pods; will retry"
+                        );
                     }
                 }
                 if masters.all_authorize_ingress() {
                     if let Err(error) =
                         grants::take_back_from_ingress(&*state.lister, caller, pause, &mut no_old_proxy_for).await
                     {
-                        tracing::info!(%error, "the ingress proxies' old grant cannot be taken back yet");
+                        tracing::info!(%error, "failed to revoke the ingress proxies' legacy permissions; will retry");
                     }
                 }
             }

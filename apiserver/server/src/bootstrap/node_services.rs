@@ -51,7 +51,7 @@ pub async fn ensure_dns(caller: &ApiCaller, cidr: ServiceCidr) -> ApiResult<()> 
     }
     match caller.create(SERVICES, &dns_service(cidr)).await {
         Err(error) if error.code == 422 => {
-            tracing::info!(%error, "the Service of cluster DNS cannot be made");
+            tracing::info!(%error, "failed to create the cluster DNS Service");
             Ok(())
         }
         Err(error) if !error.is_already_exists() => Err(error),

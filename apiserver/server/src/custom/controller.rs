@@ -46,7 +46,11 @@ impl Finishing {
         let work = async move {
             match finish(&own_state, &store, object.value()).await {
                 Err(error) if !error.is_not_found() => {
-                    tracing::info!(definition = object.key(), %error, "a deleted definition cannot go yet");
+                    tracing::info!(
+                        definition = object.key(),
+                        %error,
+                        "a deleted CustomResourceDefinition cannot be finalized yet"
+                    );
                 }
                 _ => {}
             }
@@ -139,7 +143,11 @@ async fn reconcile_all(
             Ok(object) => object,
             Err(error) if error.is_not_found() => continue,
             Err(error) => {
-                tracing::info!(definition = name, %error, "a definition cannot be given its names now");
+                tracing::info!(
+                    definition = name,
+                    %error,
+                    "failed to update the accepted names of a CustomResourceDefinition; will retry"
+                );
                 // The write may have taken effect, so no younger definition gets these names in this round.
                 let mut wanted = object.into_value();
                 definition::settle(&mut wanted, &taken, &now);

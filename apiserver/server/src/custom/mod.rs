@@ -184,7 +184,7 @@ impl Definitions {
         let is_fresh = self.catch_up(state).await;
         find().ok_or_else(|| match is_fresh {
             true => ApiStatus::no_such_path(),
-            false => ApiStatus::service_unavailable("the store cannot say which kinds there are"),
+            false => ApiStatus::service_unavailable("the CustomResourceDefinitions cannot be read from the store"),
         })
     }
 }

@@ -75,7 +75,7 @@ async fn follow_forever(state: &Arc<State>) {
         } else {
             upkeep = state.env.now() + FLOW_UPKEEP_INTERVAL;
             if let Err(error) = ensure(&caller).await {
-                tracing::info!(%error, "the first flow schemas and priority levels cannot be checked now");
+                tracing::info!(%error, "failed to check the default flow schemas and priority levels; will retry");
             }
         }
         let schemas = schemas.now();
@@ -95,7 +95,7 @@ async fn update_condition(state: &State, caller: &ApiCaller, schema: &Value) {
     match caller.update(&format!("{}/status", path(SCHEMAS, name)), &changed).await {
         // Another master was faster, or the next round does it.
         Err(error) if !error.is_conflict() && !error.is_not_found() => {
-            tracing::info!(flow_schema = name, %error, "the state of a flow schema cannot be written now");
+            tracing::info!(flow_schema = name, %error, "failed to update the status of a flow schema; will retry");
         }
         _ => {}
     }

@@ -80,7 +80,7 @@ impl InFlight {
 impl Flow {
     /// Adds the metrics of the levels and schemas.
     pub fn collect(&self, scrape: &mut Scrape) {
-        let in_flight = scrape.gauge("apiserver_current_inflight_requests", "Requests that are worked on.");
+        let in_flight = scrape.gauge("apiserver_current_inflight_requests", "Requests that are executing.");
         in_flight.sample(&[("request_kind", "readOnly")], &self.in_flight.reading);
         in_flight.sample(&[("request_kind", "mutating")], &self.in_flight.mutating);
         let table = self.table();
@@ -88,7 +88,7 @@ impl Flow {
             let counter = &schema.counter;
             let labels = [("flow_schema", schema.name.as_str()), ("priority_level", &schema.level.name)];
             let dispatched =
-                scrape.counter("apiserver_flowcontrol_dispatched_requests_total", "Requests that got seats.");
+                scrape.counter("apiserver_flowcontrol_dispatched_requests_total", "Requests that were dispatched.");
             dispatched.sample(&labels, &counter.dispatched);
             for (name, help, count) in [
                 ("apiserver_flowcontrol_current_inqueue_requests", "Requests that wait for seats.", &counter.waiting),
@@ -98,7 +98,7 @@ impl Flow {
                 scrape.gauge(name, help).sample(&labels, count);
             }
             let rejected =
-                scrape.counter("apiserver_flowcontrol_rejected_requests_total", "Requests that got no seats.");
+                scrape.counter("apiserver_flowcontrol_rejected_requests_total", "Requests that were rejected.");
             for (reason, count) in REASONS.into_iter().zip(&counter.refused) {
                 rejected.sample(&[labels[0], labels[1], ("reason", reason)], count);
             }

@@ -75,7 +75,7 @@ impl Patch {
             if kind == PatchKind::Apply { codec::decode(codec::YAML, body, None)? } else { codec::decode_json(body)? };
         let fits = if kind == PatchKind::Json { decoded.object.is_array() } else { decoded.object.is_object() };
         if !fits {
-            return Err(ApiStatus::bad_request("the patch is not of the form that its content type says"));
+            return Err(ApiStatus::bad_request("the patch does not match its content type"));
         }
         Ok(Self {
             kind,

@@ -58,7 +58,7 @@ impl Tasks {
         let fails = |check: &str| others.iter().any(|(name, outcome)| *name == check && outcome.is_err());
         let outcome = |task: Option<Task>, awaited: &str| {
             if !is_stopping && task.is_some_and(has_ended) {
-                Err("its task has ended; the log says why, and a restart of the master brings it back".into())
+                Err("the task has exited: see the log for the cause, and restart the master".into())
             } else if fails(awaited) && !excluded.contains(&awaited) {
                 Err("not finished".into())
             } else {

@@ -35,9 +35,9 @@ impl Results {
         let mut scrape = Scrape::default();
         scrape.gauge("process_start_time_seconds", "Start time since 1970.").value(started_unix_s);
         for (&(name, endpoint), counts) in &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
-            let last = scrape.gauge("kubernetes_healthcheck", "1 if the check passed when it was last asked.");
+            let last = scrape.gauge("kubernetes_healthcheck", "1 if the last health check passed.");
             last.sample(&[("name", name), ("type", endpoint)], counts.has_passed_last);
-            let total = scrape.counter("kubernetes_healthchecks_total", "Answers of the check.");
+            let total = scrape.counter("kubernetes_healthchecks_total", "Health checks by result.");
             for (status, count) in [("error", counts.errors), ("success", counts.successes)] {
                 total.sample(&[("name", name), ("status", status), ("type", endpoint)], count);
             }

@@ -126,12 +126,15 @@ impl Metrics {
                 natives.push(native.clone());
             }
         }
-        let own = scrape.histogram("apiserver_request_sli_duration_seconds", "The same without queues and webhooks.");
+        let own = scrape.histogram(
+            "apiserver_request_sli_duration_seconds",
+            "How long requests took, excluding time in queues and webhooks.",
+        );
         for (labels, counted) in &inner.requests {
             counted.own_durations.iter().for_each(|histogram| own.sample(&labels.pairs(), histogram));
         }
         let ended =
-            scrape.counter("apiserver_request_terminations_total", "Requests ended by a time-out or an overload.");
+            scrape.counter("apiserver_request_terminations_total", "Requests terminated by a timeout or overload.");
         for ((labels, code), count) in &inner.terminations {
             ended.sample(&[&labels.pairs()[..], &[("code", &code.to_string())]].concat(), *count);
         }

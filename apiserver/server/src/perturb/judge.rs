@@ -40,7 +40,7 @@ impl Perturbed {
                     revision = record.revision,
                     missed = record.missed_count,
                     own_object = record.own_object_missed,
-                    "a write on stale knowledge"
+                    "a write was based on stale data"
                 );
             }
             perturber.record(record);

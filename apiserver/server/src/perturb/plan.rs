@@ -107,7 +107,7 @@ impl Plan {
     pub fn parse(text: &str) -> Result<Self, String> {
         let plan: Self = serde_yaml_ng::from_str(text).map_err(|error| error.to_string())?;
         if plan.rules.len() > PERTURBATION_RULES_MAX {
-            return Err(format!("{} rules; at most {PERTURBATION_RULES_MAX} are taken", plan.rules.len()));
+            return Err(format!("{} rules; at most {PERTURBATION_RULES_MAX} are allowed", plan.rules.len()));
         }
         for (i, rule) in plan.rules.iter().enumerate() {
             rule.check().map_err(|wrong| format!("rules[{i}]: {wrong}"))?;
@@ -139,7 +139,7 @@ impl Plan {
 impl Rule {
     fn check(&self) -> Result<(), String> {
         if self.users.is_empty() {
-            return Err("users: names nobody".into());
+            return Err("users: must not be empty".into());
         }
         if self.percent > 100 {
             return Err(format!("percent: {} is more than 100", self.percent));
@@ -149,7 +149,7 @@ impl Rule {
             return Err(format!("ms: {from} to {to} is not a range of at most {PERTURBATION_MS_MAX} ms"));
         }
         if self.effect.takes_time() && to == 0 {
-            return Err("ms: this effect needs a time".into());
+            return Err("ms: this effect needs a duration".into());
         }
         Ok(())
     }
@@ -204,7 +204,7 @@ rules:
         let refused = |rule: &str| Plan::parse(&format!("rules: [{rule}]")).unwrap_err();
         assert!(refused("{users: [], effect: fail}").contains("rules[0]: users"));
         assert!(refused("{users: [a], effect: fail, percent: 101}").contains("percent"));
-        assert!(refused("{users: [a], effect: hold}").contains("needs a time"));
+        assert!(refused("{users: [a], effect: hold}").contains("needs a duration"));
         assert!(refused("{users: [a], effect: hold, ms: [2, 1]}").contains("ms"));
         assert!(refused(&format!("{{users: [a], effect: hold, ms: [1, {}]}}", PERTURBATION_MS_MAX + 1)).contains("ms"));
         assert!(refused("{users: [a], effect: explode}").contains("explode"));

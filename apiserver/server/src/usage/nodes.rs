@@ -49,7 +49,7 @@ async fn figures(state: &State, node: String) -> Option<(String, Arc<NodeFigures
         Err(_) => Err("no answer".into()),
     };
     if let Err(why) = &answer {
-        tracing::debug!(node, why, "a node does not tell what it uses");
+        tracing::debug!(node, why, "failed to get a node's resource usage");
     }
     let figures = answer.ok().map(Arc::new);
     state.usage.lock().insert(node.clone(), (state.env.now(), figures.clone()));

@@ -226,12 +226,22 @@ impl Webhooks {
             Ok(answer) => answer,
             Err(CallError::Refused(status)) => return Err(status),
             Err(CallError::Failed(why)) if hook.fails_open => {
-                tracing::warn!(webhook = %name, configuration = %hook.configuration, %why, "a webhook failed; the request goes on");
+                tracing::warn!(
+                    webhook = %name,
+                    configuration = %hook.configuration,
+                    %why,
+                    "a webhook failed; the request is allowed"
+                );
                 notes.annotate(&format!("{FAILED_OPEN}{key}"), name.clone());
                 return Ok(None);
             }
             Err(CallError::Failed(why)) => {
-                tracing::warn!(webhook = %name, configuration = %hook.configuration, %why, "a webhook failed; the request is refused");
+                tracing::warn!(
+                    webhook = %name,
+                    configuration = %hook.configuration,
+                    %why,
+                    "a webhook failed; the request is rejected"
+                );
                 return Err(not_admitted(ApiStatus::internal(format!("failed calling webhook {name:?}: {why}"))));
             }
         };

@@ -161,8 +161,10 @@ impl Client {
             .body(Full::new(body.cloned().unwrap_or_default()));
         let mut request = request.map_err(|error| error.to_string())?;
         if !target.authorization.is_empty() {
-            let shown =
-                target.authorization.parse().map_err(|_| "the credentials do not fit into a header".to_owned())?;
+            let shown = target
+                .authorization
+                .parse()
+                .map_err(|_| "the credentials are not a valid HTTP header value".to_owned())?;
             request.headers_mut().insert(header::AUTHORIZATION, shown);
         }
         let answer = link.send_request(request).await.map_err(|error| {
@@ -213,7 +215,7 @@ impl Client {
         let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|error| error.to_string())?;
         self.env.spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(%error, "a connection to a webhook ended");
+                tracing::debug!(%error, "a connection to a webhook was closed");
             }
         });
         link.ready().await.map_err(|error| error.to_string())?;
@@ -232,7 +234,7 @@ impl Client {
         let request = request.body(crate::body::empty()).map_err(|error| error.to_string())?;
         let answer = Backend { host, port, tls, server_name: None, common_name: None }.send(&self.env, request).await?;
         if !answer.status().is_success() {
-            return Err(format!("it answers {}", answer.status()));
+            return Err(format!("the server responded with {}", answer.status()));
         }
         Ok(Box::new(TokioIo::new(hyper::upgrade::on(answer).await.map_err(|error| error.to_string())?)))
     }
@@ -275,7 +277,7 @@ async fn read(mut body: Incoming) -> Result<Bytes, String> {
         let frame = frame.map_err(|error| format!("unexpected EOF: {error}"))?;
         read.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
         if read.len() > WEBHOOK_ANSWER_BYTES_MAX {
-            return Err(format!("the answer has more than {WEBHOOK_ANSWER_BYTES_MAX} bytes"));
+            return Err(format!("the response exceeds {WEBHOOK_ANSWER_BYTES_MAX} bytes"));
         }
     }
     Ok(read.freeze())

@@ -50,7 +50,7 @@ fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
     target.ca = source.text(cluster, "certificate-authority")?.trim().to_owned();
     let (certificate, key) = (source.text(user, "client-certificate")?, source.text(user, "client-key")?);
     if certificate.is_empty() != key.is_empty() {
-        return Err("client-certificate and client-key go together".into());
+        return Err("client-certificate and client-key must be specified together".into());
     }
     target.identity = (!key.is_empty()).then_some((certificate, key));
     let token = match (user["token"].as_str(), user["tokenFile"].as_str()) {
@@ -83,7 +83,7 @@ impl ConfigFile<'_> {
     fn text(&self, of: &Value, field: &str) -> Result<String, String> {
         if let Some(data) = of[format!("{field}-data")].as_str().filter(|data| !data.is_empty()) {
             let bytes = STANDARD.decode(data).map_err(|error| format!("{field}-data: {error}"))?;
-            return String::from_utf8(bytes).map_err(|_| format!("{field}-data: it is not PEM"));
+            return String::from_utf8(bytes).map_err(|_| format!("{field}-data: not valid PEM"));
         }
         match of[field].as_str() {
             None | Some("") => Ok(String::new()),
@@ -131,7 +131,7 @@ mod tests {
             (json!({}), json!({}), "names no cluster"),
             (json!({"server": server, "insecure-skip-tls-verify": true}), json!({}), "insecure-skip-tls-verify"),
             (cluster.clone(), json!({"exec": {"command": "x"}}), "exec of the user"),
-            (cluster.clone(), json!({"client-key-data": "eA=="}), "go together"),
+            (cluster.clone(), json!({"client-key-data": "eA=="}), "specified together"),
             (cluster.clone(), json!({"tokenFile": "missing"}), "missing: "),
         ] {
             let error = read(cluster, user).unwrap_err();

@@ -53,7 +53,7 @@ impl Target {
     pub fn read(config: &Value) -> Result<Self, String> {
         let ca = config["caBundle"].as_str().unwrap_or_default();
         let ca = base64::engine::general_purpose::STANDARD.decode(ca).map_err(|error| format!("caBundle: {error}"))?;
-        let ca = String::from_utf8(ca).map_err(|_| "caBundle: it is not PEM")?.trim().to_owned();
+        let ca = String::from_utf8(ca).map_err(|_| "caBundle: not valid PEM")?.trim().to_owned();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         if let Some(url) = config["url"].as_str() {
             return Ok(Self { ca, is_plain: false, ..Self::at(url)? });

@@ -48,6 +48,6 @@ impl Versions {
     pub async fn convert(&self, object: Option<&Value>, from: &Version, to: &Version) -> ApiResult<Option<Value>> {
         let Some(object) = object.filter(|_| from.kind != to.kind) else { return Ok(None) };
         let converted = self.store.convert(vec![object.clone()], &to.kind.api_version()).await?;
-        converted.into_iter().next().map(Some).ok_or_else(|| ApiStatus::internal("the conversion gave no object"))
+        converted.into_iter().next().map(Some).ok_or_else(|| ApiStatus::internal("the conversion returned no object"))
     }
 }

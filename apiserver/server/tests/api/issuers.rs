@@ -119,7 +119,7 @@ async fn a_proxy_tunnels_to_the_issuer_whose_certificate_is_still_checked() {
     for (password, no_proxy, ca, expected) in [
         ("p%40ss", "", &pki.ca, ""),
         ("wrong", ".svc", &pki.ca, ""),
-        ("wrong", "", &pki.ca, "it answers 407"),
+        ("wrong", "", &pki.ca, "responded with 407"),
         ("p%40ss", "", &other.ca, "invalid peer certificate"),
     ] {
         let url = issuer(&env, &pki, "/hops/0".into()).await;

@@ -282,7 +282,7 @@ async fn run(shared: Arc<Shared>) {
                 match follow(&shared, stream).await {
                     FeedEnd::Broken => resume = Some(from.max(*shared.revision.borrow())),
                     FeedEnd::Lost => {
-                        tracing::info!(after = *shared.revision.borrow(), "the caches are filled again");
+                        tracing::info!(after = *shared.revision.borrow(), "reloading the watch caches");
                         fault::sight(Sight::CacheRestarted);
                         shared.open.send_replace(None);
                         shared.resources().values().for_each(|cache| shared.refill(cache));
@@ -338,7 +338,7 @@ async fn follow(shared: &Arc<Shared>, mut stream: WatchStream) -> FeedEnd {
                     return FeedEnd::Lost;
                 }
                 if response.canceled {
-                    tracing::warn!(reason = %response.cancel_reason, "the store canceled the feeding watch");
+                    tracing::warn!(reason = %response.cancel_reason, "the store canceled the cache's watch");
                     return FeedEnd::Broken;
                 }
                 fault::pause(Point::CacheFeed).await;
@@ -352,7 +352,9 @@ async fn follow(shared: &Arc<Shared>, mut stream: WatchStream) -> FeedEnd {
             }
             () = tokio::time::sleep(check_wait) => {
                 if behind.is_some_and(|revision| revision > *shared.revision.borrow()) {
-                    tracing::info!("the feeding watch is silent although the store has moved on: opening it again");
+                    tracing::info!(
+                        "the cache's watch receives no events although the store's revision has advanced: reopening it"
+                    );
                     return FeedEnd::Broken;
                 }
                 let deadline = Deadline::after(shared.access.env(), FEED_CHECK_INTERVAL);

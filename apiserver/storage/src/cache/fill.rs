@@ -19,12 +19,16 @@ pub async fn fill(access: Arc<StoreAccess>, cache: Arc<ResourceCache>, mut feed_
         match etcd_list::list(&direct, "", &ListOptions::default(), &mut unreadable).await {
             Ok(page) => {
                 if cache.end_fill(generation, page.objects, unreadable, page.revision) {
-                    tracing::debug!(resource = %cache.config.resource, revision = page.revision, "the cache is filled");
+                    tracing::debug!(
+                        resource = %cache.config.resource,
+                        revision = page.revision,
+                        "the watch cache is loaded"
+                    );
                     return;
                 }
             }
             Err(error) => {
-                tracing::info!(resource = %cache.config.resource, %error, "the cache cannot be filled yet");
+                tracing::info!(resource = %cache.config.resource, %error, "failed to load the watch cache; will retry");
                 tokio::time::sleep(FILL_RETRY_PAUSE).await;
             }
         }

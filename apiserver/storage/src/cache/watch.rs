@@ -232,5 +232,5 @@ fn events(
 }
 
 fn lost(cursor: &Cursor) {
-    tracing::debug!(resource = %cursor.cache.config.resource, "a watcher was too slow and is ended");
+    tracing::debug!(resource = %cursor.cache.config.resource, "terminating a watcher that is too slow");
 }

@@ -117,8 +117,8 @@ impl Keys {
             self.clear_text_warning.call_once(|| {
                 tracing::warn!(
                     key = store_key,
-                    "an object is stored in clear text, although its encryption rule has no provider identity: have \
-                     the resource written again with a StorageVersionMigration"
+                    "an object is stored in clear text, although its encryption rule has no provider identity: \
+                     rewrite the resource with a StorageVersionMigration"
                 );
             });
         }

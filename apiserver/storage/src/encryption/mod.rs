@@ -170,7 +170,7 @@ fn rule(rule: DocumentRule) -> Result<Rule, String> {
                 continue;
             }
             DocumentProvider::Kms(kms) => {
-                return Err(format!("the provider kms ({}) is not served; aesgcm is", kms["name"]))
+                return Err(format!("the kms provider ({}) is not supported; use aesgcm", kms["name"]))
             }
         };
         for key in keys.0.keys {
@@ -247,7 +247,10 @@ mod tests {
             (keys("{name: a, secret: \"?\"}"), "the secret of the key a is not base64"),
             (keys(&format!("{KEY}, {KEY}")), "two keys are called a"),
             (keys(""), "no provider"),
-            ("- {resources: [secrets], providers: [kms: {name: x}]}".into(), "the provider kms (\"x\") is not served"),
+            (
+                "- {resources: [secrets], providers: [kms: {name: x}]}".into(),
+                "the kms provider (\"x\") is not supported",
+            ),
             ("- {resources: [], providers: [identity: {}]}".into(), "names no resources"),
             ("- {resources: [secrets], providers: [rot13: {}]}".into(), "rot13"),
         ] {

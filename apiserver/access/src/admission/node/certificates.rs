@@ -40,7 +40,7 @@ impl Write<'_> {
             return self.refuse("the pod is a mirror pod, or not on the requesting node");
         }
         if references::service_account(&pod) != Some(given("serviceAccountName")) {
-            return self.refuse("spec.serviceAccountName is not that of the pod");
+            return self.refuse("spec.serviceAccountName does not match the pod's service account");
         }
         let node = self.stored("nodes", "", self.node).await?;
         let account = self.stored("serviceaccounts", namespace, given("serviceAccountName")).await?;

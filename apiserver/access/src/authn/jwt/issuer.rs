@@ -87,7 +87,7 @@ impl Issuer {
         if cache.keys.is_none() || now_unix_s - cache.asked_unix_s >= JWT_KEYS_S_MAX {
             cache = self.fetched(now_unix_s, publisher).await?;
         }
-        let claims = |cache: &KeyCache| cache.keys.as_ref().ok_or("no keys are known")?.claims(token);
+        let claims = |cache: &KeyCache| cache.keys.as_ref().ok_or("the issuer's keys are not loaded")?.claims(token);
         let claims = match claims(&cache) {
             Ok(found) => found,
             // The issuer may have new keys.
@@ -153,9 +153,9 @@ impl Issuer {
         let authority = &self.config.authority;
         let settings = publisher.fetch(&self.config.discovery_url, authority).await?;
         if settings["issuer"] != self.config.url.as_str() {
-            return Err(format!("{} is about the issuer {}", self.config.discovery_url, settings["issuer"]));
+            return Err(format!("{} describes a different issuer: {}", self.config.discovery_url, settings["issuer"]));
         }
-        let keys = settings["jwks_uri"].as_str().ok_or("the issuer names no jwks_uri")?;
+        let keys = settings["jwks_uri"].as_str().ok_or("the issuer's discovery document has no jwks_uri")?;
         Keys::read(&publisher.fetch(keys, authority).await?)
     }
 }

@@ -41,7 +41,7 @@ impl Keys {
     /// # Errors
     /// If it is none.
     pub fn read(set: &Value) -> Result<Self, String> {
-        let keys = set["keys"].as_array().ok_or("it has no list of keys")?;
+        let keys = set["keys"].as_array().ok_or("the key set has no list of keys")?;
         let known = keys.iter().filter_map(|key| serde_json::from_value::<Jwk>(key.clone()).ok());
         let set = JwkSet { keys: known.collect() };
         let usable =

@@ -211,7 +211,7 @@ impl Mapping {
 
     fn name(&self, claims: &Value) -> Result<String, String> {
         match &self.username {
-            Source::None => Err("no claim is the user's name".into()),
+            Source::None => Err("no claim is mapped to the user name".into()),
             Source::Claim { name, prefix } => {
                 let found = text(claims, name, "username")?;
                 // An address that its provider has not seen in use is anybody's.
@@ -230,7 +230,7 @@ impl Mapping {
 
 fn text<'a>(claims: &'a Value, name: &str, what: &str) -> Result<&'a str, String> {
     let found = claims.get(name).ok_or_else(|| format!("parse {what} claims {name:?}: claim not present"))?;
-    found.as_str().ok_or_else(|| format!("parse {what} claims {name:?}: it is no string"))
+    found.as_str().ok_or_else(|| format!("parse {what} claims {name:?}: the claim is not a string"))
 }
 
 fn one_text(expression: &Expression, claims: &Value, what: &str) -> Result<String, String> {

@@ -52,8 +52,8 @@ impl Webhook {
         let decision = match self.reviewer.review(&asking).await {
             Ok(answer) if answer["status"].is_object() => decision(&answer["status"]),
             answer => {
-                let error = answer.err().unwrap_or_else(|| "the answer has no status".into());
-                tracing::warn!(webhook = %self.config.name, %error, "a webhook could not be asked whether a request is allowed");
+                let error = answer.err().unwrap_or_else(|| "the response has no status".into());
+                tracing::warn!(webhook = %self.config.name, %error, "failed to call an authorization webhook");
                 return self.failed(error);
             }
         };

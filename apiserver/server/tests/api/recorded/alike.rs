@@ -1,5 +1,5 @@
-//! When two answers are the same to a client. What is passed over here is in docs/reference/api.md, under "Beside a
-//! kube-apiserver".
+//! When two answers are the same to a client. What is passed over here is in docs/reference/api.md, under
+//! "Differences from kube-apiserver".
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
