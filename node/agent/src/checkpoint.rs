@@ -210,7 +210,11 @@ impl Checkpoints {
             checkpoint.write(&env, &dir)
         };
         if let Err(error) = self.env.offload(write).await {
-            tracing::warn!(uid, %error, "a checkpoint is not written: the next agent needs a master for this pod");
+            tracing::warn!(
+                uid,
+                %error,
+                "failed to write a checkpoint: after a restart, the agent will need a master for this pod"
+            );
         }
     }
 
@@ -318,7 +322,7 @@ impl Checkpoint {
                 Ok(Versioned { version: VERSION, .. }) => {
                     state.parts.insert(file_name(file), Entry { json: json.into(), is_written: true });
                 }
-                _ => tracing::warn!(file = %file.display(), "a checkpoint is damaged or of another release"),
+                _ => tracing::warn!(file = %file.display(), "a checkpoint is damaged or from another release"),
             }
         }
         Self { state: Mutex::new(state), is_closed: Mutex::default() }

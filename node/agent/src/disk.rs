@@ -69,7 +69,7 @@ fn size(path: &Path) -> u64 {
         Ok(counts)
     };
     if let Err(error) = File::open(path).and_then(|top| tree::walk(&top, count, |_, _| Ok(()))) {
-        tracing::info!(path = %path.display(), %error, "a folder is measured only in part");
+        tracing::info!(path = %path.display(), %error, "a directory's disk usage was only partly measured");
     }
     bytes
 }

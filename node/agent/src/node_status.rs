@@ -280,7 +280,7 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
     let ready = match &runtime {
         _ if shared.shutdown.has_begun() => condition("Ready", "False", "KubeletNotReady", "node is shutting down"),
         Ok(_) if silent_s >= RUNTIME_SILENT_S_MAX => {
-            let message = format!("the container runtime has not told what it runs for {silent_s} s");
+            let message = format!("the container runtime has not listed its containers for {silent_s} s");
             condition("Ready", "False", "KubeletNotReady", &message)
         }
         Ok(_) => condition("Ready", "True", "KubeletReady", "the agent is posting ready status"),
@@ -288,7 +288,7 @@ fn node_status(shared: &Shared, node: &Node, runtime: Result<&str, String>, in_u
     };
     let short = shared.eviction.conditions(shared.env.now());
     let pressure = |kind: Condition, [fine, pressed]: [&str; 2], what: &str| match short.contains(&kind) {
-        true => condition(kind.name(), "True", pressed, &format!("the node runs short of {what}")),
+        true => condition(kind.name(), "True", pressed, &format!("the node is low on {what}")),
         false => condition(kind.name(), "False", fine, &format!("the node has enough {what}")),
     };
     let mut conditions = vec![

@@ -24,9 +24,9 @@ impl FromStr for Reserved {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut reserved = Self::default();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let (name, amount) = part.split_once('=').ok_or_else(|| format!("{part} is not like cpu=500m"))?;
-            let amount = Quantity::parse(amount).map_err(|_| format!("{amount} is no amount"))?;
-            let milli = u64::try_from(amount.milli()).map_err(|_| format!("{part} is less than nothing"))?;
+            let (name, amount) = part.split_once('=').ok_or_else(|| format!("{part} is not of the form cpu=500m"))?;
+            let amount = Quantity::parse(amount).map_err(|_| format!("{amount} is not a valid quantity"))?;
+            let milli = u64::try_from(amount.milli()).map_err(|_| format!("{part} must not be negative"))?;
             match name {
                 "cpu" => reserved.cpu_millis = milli,
                 "memory" => reserved.memory_bytes = milli / 1000,
@@ -115,7 +115,9 @@ mod tests {
 
     #[test]
     fn what_cannot_be_reserved_is_said() {
-        for (text, said) in [("cpu", "cpu=500m"), ("cpu=x", "no amount"), ("cpu=-1", "less"), ("pods=1", "cannot")] {
+        for (text, said) in
+            [("cpu", "cpu=500m"), ("cpu=x", "not a valid quantity"), ("cpu=-1", "negative"), ("pods=1", "cannot")]
+        {
             let error = text.parse::<Reserved>().unwrap_err();
             assert!(error.contains(said), "{error}");
         }

@@ -21,7 +21,7 @@ pub async fn watch_forever(shared: Arc<Shared>) {
     let opened = File::options().read(true).custom_flags(libc::O_NONBLOCK).open("/dev/kmsg");
     let mut log = match opened.and_then(|mut log| log.seek(SeekFrom::End(0)).map(|_| log)) {
         Ok(log) => log,
-        Err(error) => return tracing::info!(%error, "/dev/kmsg cannot be read: the node gets no event SystemOOM"),
+        Err(error) => return tracing::info!(%error, "/dev/kmsg cannot be read: SystemOOM events will not be reported"),
     };
     loop {
         tokio::time::sleep(Duration::from_secs(PRESSURE_POLL_S)).await;

@@ -68,7 +68,7 @@ pub async fn serve_forever(shared: Arc<Shared>) {
             server.serve_with_incoming(incoming).await.map_err(std::io::Error::other)
         };
         if let Err(error) = served.await {
-            tracing::warn!(folder = %dir.display(), %error, "programs cannot ask which pod has which device");
+            tracing::warn!(folder = %dir.display(), %error, "the pod resources API is not available");
         }
         tokio::time::sleep(Duration::from_secs(PLUGIN_RETRY_S_MAX)).await;
     }

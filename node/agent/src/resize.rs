@@ -124,7 +124,7 @@ impl Worker {
         };
         match shared.env.offload(write).await {
             Ok(()) => *self.kept.lock().expect("no panic under this lock") = allocation,
-            Err(error) => tracing::warn!(uid = %self.uid, %error, "what a pod was given of the node is not kept"),
+            Err(error) => tracing::warn!(uid = %self.uid, %error, "failed to save a pod's resource allocation"),
         }
     }
 }

@@ -161,7 +161,7 @@ impl Worker {
             // The informer brings the change, and wakes the worker.
             Err(error) if error.is_conflict() => SyncOutcome::WaitFor(RETRY),
             Err(ClientError::Status(said)) => {
-                tracing::info!(pod = %pod.key(), %said, "the API server did not delete an ended pod");
+                tracing::info!(pod = %pod.key(), %said, "the API server did not delete a terminated pod");
                 SyncOutcome::WaitFor(RETRY)
             }
             Err(_) => SyncOutcome::WaitFor(RETRY),
@@ -171,7 +171,7 @@ impl Worker {
     async fn free_claims(&self) -> bool {
         let freed = self.shared.claims.take_back(&self.uid).await;
         if let Err(error) = &freed {
-            tracing::info!(uid = %self.uid, %error, "a claim of an ended pod is still in use");
+            tracing::info!(uid = %self.uid, %error, "a claim of a terminated pod is still in use");
         }
         freed.is_ok()
     }
@@ -194,7 +194,7 @@ impl Worker {
         match removed.await {
             Ok(()) => SyncOutcome::Gone,
             Err(error) => {
-                tracing::warn!(uid = %self.uid, %error, "the folders of a pod that is gone are not removed");
+                tracing::warn!(uid = %self.uid, %error, "failed to remove the directories of a deleted pod");
                 SyncOutcome::WaitFor(UNMOUNTED)
             }
         }

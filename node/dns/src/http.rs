@@ -26,7 +26,7 @@ pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
             let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(answer(&server, &request))));
             let mut http = http1::Builder::new();
             if let Err(error) = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(io), service).await {
-                tracing::debug!(%error, "a connection ended");
+                tracing::debug!(%error, "a connection was closed");
             }
             drop(permit);
         });
@@ -45,7 +45,7 @@ fn answer(server: &Server, request: &Request<Incoming>) -> Response<Full<Bytes>>
                 server.metrics.render(&server.zone.name().to_string(), server.forwarder.cached_counts(), sent),
             )
         }
-        _ => (StatusCode::NOT_FOUND, "there are /ready, /health and /metrics".into()),
+        _ => (StatusCode::NOT_FOUND, "available paths: /ready, /health and /metrics".into()),
     };
     let mut response = Response::new(Full::from(text));
     *response.status_mut() = status;

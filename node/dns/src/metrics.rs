@@ -113,16 +113,16 @@ impl Metrics {
                     }
                 }
             }
-            let responses = scrape.counter("coredns_dns_responses_total", "Answers by their code.");
+            let responses = scrape.counter("coredns_dns_responses_total", "DNS responses by response code.");
             for ((rcode, _), count) in RCODES.iter().zip(&self.responses[index]) {
                 responses.sample(&[server, zone, view, ("rcode", rcode)], count);
             }
-            let durations = scrape.histogram("coredns_dns_request_duration_seconds", "How long answers took.");
+            let durations = scrape.histogram("coredns_dns_request_duration_seconds", "How long DNS requests took.");
             durations.sample(&[server, zone, view], &self.durations[index]);
         }
         for (name, help, sizes) in [
-            ("coredns_dns_request_size_bytes", "Sizes of questions.", &self.question_sizes),
-            ("coredns_dns_response_size_bytes", "Sizes of answers.", &self.answer_sizes),
+            ("coredns_dns_request_size_bytes", "Sizes of DNS requests.", &self.question_sizes),
+            ("coredns_dns_response_size_bytes", "Sizes of DNS responses.", &self.answer_sizes),
         ] {
             for (protocol, sizes) in PROTOCOLS.into_iter().zip(sizes) {
                 scrape.histogram(name, help).sample(&[server, ("zone", "."), view, ("proto", protocol)], sizes);
@@ -130,7 +130,7 @@ impl Metrics {
         }
         let zones = ("zones", ".");
         for (kind, count) in [("success", cached.0), ("denial", cached.1)] {
-            let entries = scrape.gauge("coredns_cache_entries", "Cached answers.");
+            let entries = scrape.gauge("coredns_cache_entries", "Entries in the cache.");
             entries.sample(&[server, zones, view, ("type", kind)], count);
         }
         scrape.counter("coredns_cache_hits_total", "Cache hits.").sample(&[server, zones, view], &self.cache_hits);
@@ -138,9 +138,9 @@ impl Metrics {
             .counter("coredns_cache_misses_total", "Cache misses.")
             .sample(&[server, zones, view], &self.cache_misses);
         scrape
-            .counter("coredns_forward_requests_total", "Forwarded questions.")
+            .counter("coredns_forward_requests_total", "Forwarded requests.")
             .sample(&[("to", "resolvers")], forwarded);
-        scrape.counter("coredns_panics_total", "Questions that caused a panic.").value(&self.panics);
+        scrape.counter("coredns_panics_total", "Requests that caused a panic.").value(&self.panics);
         scrape.finish()
     }
 }

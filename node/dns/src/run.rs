@@ -124,7 +124,7 @@ async fn serve(env: Env, client: Client, config: DnsConfig, bind_udp: Option<Bin
     });
     match tasks.join_next().await {
         Some(Err(error)) => Err(io::Error::other(error)),
-        _ => Err(io::Error::other("a task of the DNS service ended")),
+        _ => Err(io::Error::other("a task of the DNS service exited")),
     }
 }
 

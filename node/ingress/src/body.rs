@@ -45,7 +45,7 @@ impl hyper::body::Body for Streamed {
             this.idle.as_mut().reset(Instant::now() + BODY_IDLE_MAX);
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
-        this.idle.as_mut().poll(context).map(|()| Some(Err("nothing has come for too long".into())))
+        this.idle.as_mut().poll(context).map(|()| Some(Err("timed out waiting for data".into())))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -38,7 +38,7 @@ impl Certificates {
                 continue;
             }
             let Some(secret) = secrets.get(key) else {
-                tracing::debug!(%host, secret = %key, "the certificate of a host is not there");
+                tracing::debug!(%host, secret = %key, "a host's certificate was not found");
                 continue;
             };
             let known = new.by_secret.get(key).or_else(|| self.by_secret.get(key));

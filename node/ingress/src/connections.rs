@@ -48,7 +48,7 @@ pub async fn accept(state: Arc<State>, listener: Box<dyn Listener>, is_tls: bool
             let _permit = permit;
             let client = Client { address, is_tls };
             if let Err(error) = serve(shared, io, client, watcher).await {
-                tracing::debug!(%peer, %error, "a connection ended");
+                tracing::debug!(%peer, %error, "a connection was closed");
             }
         });
     }
@@ -83,7 +83,7 @@ async fn serve(
     tokio::select! {
         biased;
         ended = watcher.watch(connection) => ended,
-        () = idle(counted) => Err("no request has come in time".into()),
+        () = idle(counted) => Err("timed out waiting for a request".into()),
     }
 }
 

@@ -87,7 +87,7 @@ impl Pool {
                         // The pod had ended the connection before anything was sent.
                         Some(unsent) => request = unsent,
                         None => {
-                            tracing::debug!(%pod, error = %failed.error(), "a pod gives no answer");
+                            tracing::debug!(%pod, error = %failed.error(), "a pod does not respond");
                             return Err(BROKEN);
                         }
                     },
@@ -127,7 +127,7 @@ impl Pool {
         let (connection, work) = http1::handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
         self.env.spawn(async move {
             if let Err(error) = work.with_upgrades().await {
-                tracing::debug!(%pod, %error, "a connection to a pod ended");
+                tracing::debug!(%pod, %error, "a connection to a pod was closed");
             }
         });
         Ok(connection)

@@ -76,7 +76,7 @@ pub async fn keep(client: &Client, proxy: &ProxyAddress) {
         let pause = match publish(client, proxy).await {
             Ok(()) => PUBLISH_EVERY,
             Err(error) => {
-                tracing::info!(%error, "the API is not told yet where this proxy is");
+                tracing::info!(%error, "failed to publish this proxy's address; will retry");
                 PUBLISH_RETRY
             }
         };

@@ -17,7 +17,7 @@ pub const NO_RULE: Refusal =
 pub const NO_POD: Refusal = Refusal { status: StatusCode::SERVICE_UNAVAILABLE, text: "no pod is ready to answer" };
 pub const UNREACHED: Refusal = Refusal { status: StatusCode::BAD_GATEWAY, text: "no pod accepts a connection" };
 pub const BROKEN: Refusal =
-    Refusal { status: StatusCode::BAD_GATEWAY, text: "the pod ended the connection without an answer" };
+    Refusal { status: StatusCode::BAD_GATEWAY, text: "the pod closed the connection without a response" };
 pub const SILENT: Refusal = Refusal { status: StatusCode::GATEWAY_TIMEOUT, text: "the pod did not answer in time" };
 
 impl Refusal {

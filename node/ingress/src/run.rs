@@ -34,9 +34,9 @@ pub struct IngressConfig {
 /// Why a proxy cannot run.
 #[derive(Debug, Error)]
 pub enum IngressError {
-    #[error("{0} cannot be listened on: {1}")]
+    #[error("cannot listen on {0}: {1}")]
     Listen(String, io::Error),
-    #[error("no certificate can be made: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Certificate(io::Error),
 }
 

@@ -54,7 +54,7 @@ impl State {
 
     pub fn metrics(&self) -> String {
         let mut scrape = Scrape::default();
-        let requests = scrape.counter("keelstone_ingress_requests_total", "Requests by the code of their answer.");
+        let requests = scrape.counter("keelstone_ingress_requests_total", "Requests by status code.");
         for (code, count) in &*self.answers.lock().unwrap_or_else(PoisonError::into_inner) {
             requests.sample(&[("code", &code.to_string())], *count);
         }

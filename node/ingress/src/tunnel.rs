@@ -12,7 +12,7 @@ use crate::{
 pub async fn join(client: OnUpgrade, pod: OnUpgrade) {
     let (client, pod) = match tokio::try_join!(client, pod) {
         Ok(ends) => ends,
-        Err(error) => return tracing::debug!(%error, "a change of protocol failed"),
+        Err(error) => return tracing::debug!(%error, "a protocol upgrade failed"),
     };
     let (from_client, to_client) = split(TokioIo::new(client));
     let (from_pod, to_pod) = split(TokioIo::new(pod));

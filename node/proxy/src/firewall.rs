@@ -176,7 +176,9 @@ impl Table<'_> {
             let rules = self.rules(hook).into_iter().map(|rule| (rule, uncommented(rule)));
             let mut before = rules.take_while(|(_, bare)| *bare != jump && !accepts_pods(bare));
             if let Some((rule, _)) = before.find(|(_, bare)| bare == "-j DROP" || bare.starts_with("-j REJECT")) {
-                return Some(format!("the rule `-A {hook} {rule}` ends all traffic: accept the pods' range before it"));
+                return Some(format!(
+                    "the rule `-A {hook} {rule}` blocks all traffic: accept the pods' range before it"
+                ));
             }
         }
         let is_closed = self.has("-P FORWARD DROP") && pods.is_empty();

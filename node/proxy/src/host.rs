@@ -36,10 +36,10 @@ pub async fn keep(config: ProxyConfig) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         // The table is the whole machine's, and read-only in a network namespace.
         if let Err(error) = raise_conntrack(Path::new(SETTINGS), cores) {
-            tracing::debug!(%error, "the kernel's table of connections keeps its size");
+            tracing::debug!(%error, "failed to raise the size of the conntrack table");
         }
         if let Err(error) = tune_tcp(Path::new(SETTINGS)) {
-            tracing::debug!(%error, "the kernel tracks TCP connections as before");
+            tracing::debug!(%error, "failed to change the TCP conntrack settings");
         }
         tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS)).await;
     }

@@ -45,7 +45,7 @@ impl Server {
     ) -> Self {
         match env.net().bind(&address).await {
             Ok(listener) => return Self(env.spawn(serve(env.clone(), listener, Arc::new(answer)))),
-            Err(error) => tracing::warn!(address, %error, "a port cannot be listened on; the proxy goes on trying"),
+            Err(error) => tracing::warn!(address, %error, "cannot listen on a port; the proxy will retry"),
         }
         let own = env.clone();
         Self(env.spawn(async move {
@@ -74,7 +74,7 @@ async fn serve(env: Env, listener: Box<dyn Listener>, answer: Arc<dyn Fn(&str) -
                 service_fn(|request: Request<Incoming>| ready(Ok::<_, Infallible>(answer(request.uri().path()))));
             let mut http = http1::Builder::new();
             if let Err(error) = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(io), service).await {
-                tracing::debug!(%error, "a connection ended");
+                tracing::debug!(%error, "a connection was closed");
             }
         });
     }

@@ -57,12 +57,16 @@ pub struct Metrics {
 impl Measured {
     fn collect(&self, scrape: &mut Scrape, labels: &[(&str, &str)]) {
         for (name, help, histogram) in [
-            ("kubeproxy_sync_proxy_rules_duration_seconds", "Writes of rules.", &self.writes),
-            ("kubeproxy_sync_full_proxy_rules_duration_seconds", "Writes of all rules.", &self.whole_writes),
-            ("kubeproxy_sync_partial_proxy_rules_duration_seconds", "Writes of changed rules.", &self.partial_writes),
+            ("kubeproxy_sync_proxy_rules_duration_seconds", "Duration of rule syncs.", &self.writes),
+            ("kubeproxy_sync_full_proxy_rules_duration_seconds", "Duration of full rule syncs.", &self.whole_writes),
+            (
+                "kubeproxy_sync_partial_proxy_rules_duration_seconds",
+                "Duration of partial rule syncs.",
+                &self.partial_writes,
+            ),
             (
                 "kubeproxy_network_programming_duration_seconds",
-                "From a change of pods to its rules.",
+                "Time from a change of pods until its rules are programmed.",
                 &self.programming,
             ),
         ] {
@@ -72,7 +76,7 @@ impl Measured {
             scrape.gauge("kubeproxy_sync_proxy_rules_last_timestamp_seconds", "When rules were last written.");
         written.sample(labels, self.written_unix_s);
         for (name, help, count) in [
-            ("kubeproxy_sync_proxy_rules_nftables_sync_failures_total", "Writes that failed.", self.failures),
+            ("kubeproxy_sync_proxy_rules_nftables_sync_failures_total", "Rule syncs that failed.", self.failures),
             ("kubeproxy_sync_proxy_rules_nftables_cleanup_failures_total", "Failed clean-ups.", self.tidy_failures),
             ("kubeproxy_conntrack_reconciler_deleted_entries_total", "Deleted UDP flows.", self.flows_deleted),
         ] {
@@ -89,24 +93,24 @@ impl Metrics {
             let labels = [("ip_family", family.label())];
             measured.collect(&mut scrape, &labels);
             let name = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
-            scrape.gauge(name, "When a change last came.").sample(&labels, self.queued_unix_s);
+            scrape.gauge(name, "When a change was last queued.").sample(&labels, self.queued_unix_s);
         }
         for (name, count) in [
             ("kubeproxy_sync_proxy_rules_service_changes_total", self.service_changes),
             ("kubeproxy_sync_proxy_rules_endpoint_changes_total", self.endpoint_changes),
         ] {
-            scrape.counter(name, "Changes that came.").value(count);
+            scrape.counter(name, "Changes received.").value(count);
         }
         for (name, count) in [
             ("kubeproxy_sync_proxy_rules_service_changes_pending", self.service_changes_pending),
             ("kubeproxy_sync_proxy_rules_endpoint_changes_pending", self.endpoint_changes_pending),
         ] {
-            scrape.gauge(name, "Changes that wait.").value(count);
+            scrape.gauge(name, "Pending changes.").value(count);
         }
         for (name, answers) in
             [("kubeproxy_proxy_healthz_total", &self.healthz), ("kubeproxy_proxy_livez_total", &self.livez)]
         {
-            let family = scrape.counter(name, "Answers by status.");
+            let family = scrape.counter(name, "Responses by status code.");
             answers.iter().for_each(|(status, count)| family.sample(&[("code", &status.to_string())], *count));
         }
         requests.collect(&mut scrape);

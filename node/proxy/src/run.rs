@@ -46,7 +46,7 @@ pub enum ProxyError {
     KubeProxy(String),
     #[error("the packet filter cannot be used: {0}")]
     Filter(io::Error),
-    #[error("{0} cannot be listened on: {1}")]
+    #[error("cannot listen on {0}: {1}")]
     Listen(String, io::Error),
 }
 

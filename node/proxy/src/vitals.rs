@@ -151,7 +151,7 @@ impl Vitals {
                 (verdict(is_healthy && is_eligible), &mut state.metrics.healthz)
             }
             "/livez" => (verdict(is_healthy), &mut state.metrics.livez),
-            _ => return answer(StatusCode::NOT_FOUND, "text/plain", "there are /healthz and /livez\n".into()),
+            _ => return answer(StatusCode::NOT_FOUND, "text/plain", "available paths: /healthz and /livez\n".into()),
         };
         *answers.entry(status.as_u16()).or_default() += 1;
         answer(status, "application/json", body.to_string())
@@ -164,7 +164,11 @@ impl Vitals {
             }
             "/healthz" => answer(StatusCode::OK, "text/plain", "ok".into()),
             "/proxyMode" => answer(StatusCode::OK, "text/plain", "nftables".into()),
-            _ => answer(StatusCode::NOT_FOUND, "text/plain", "there are /metrics, /healthz and /proxyMode\n".into()),
+            _ => answer(
+                StatusCode::NOT_FOUND,
+                "text/plain",
+                "available paths: /metrics, /healthz and /proxyMode\n".into(),
+            ),
         }
     }
 }

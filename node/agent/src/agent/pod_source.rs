@@ -87,7 +87,7 @@ impl Shared {
         let mut uids = self.checkpoints.uids();
         uids.retain(|uid| self.sandboxes_of(uid).iter().any(|sandbox| sandbox.ready && !sandbox.containers.is_empty()));
         for pod in uids.iter().filter_map(|uid| self.checkpoints.get::<Pod>(uid, Part::Pod)) {
-            tracing::info!(pod = %pod.key(), "no master answers: the pod runs on as it was last known");
+            tracing::info!(pod = %pod.key(), "no master answers: the pod keeps running with its last known spec");
             self.state().pods.insert(pod.uid().to_owned(), Arc::new(pod));
         }
         self.wake(&uids);

@@ -151,7 +151,11 @@ impl Agent {
                     tasks.push(env.spawn(pod_resources::serve_forever(shared.clone())));
                 }
                 Err(error) => {
-                    tracing::warn!(folder = %folder.display(), %error, "the plugin folder cannot be prepared: no CSI, DRA or device plugin can register")
+                    tracing::warn!(
+                        folder = %folder.display(),
+                        %error,
+                        "the plugin directory cannot be prepared: no CSI, DRA or device plugin can register"
+                    )
                 }
             }
         }

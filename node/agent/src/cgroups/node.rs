@@ -23,7 +23,7 @@ pub async fn enforce_allocatable(shared: Arc<Shared>) {
     while let Err(error) = shared.runtime.limit_pods(&limits).await {
         // A runtime that is down is told by the node's status.
         if !told && !matches!(error, RuntimeError::Unavailable(_)) {
-            tracing::warn!(%error, "pods can use up the memory and processors that are reserved for the system");
+            tracing::warn!(%error, "pods can use up the memory and CPU that are reserved for the system");
             told = true;
         }
         tokio::time::sleep(Duration::from_secs(PODS_CGROUP_RETRY_S)).await;

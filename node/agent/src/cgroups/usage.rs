@@ -12,7 +12,7 @@ use super::files::{is_unified, ROOT};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     pub cpu_ns: u64,
-    /// The recent CPU usage, in thousand-millionths of a core; `None` before the second measurement.
+    /// The recent CPU usage, in nanocores; `None` before the second measurement.
     pub cpu_nano_cores: Option<u64>,
     /// The periods in which the cgroup was to run, and the periods in which its limit throttled it.
     pub cpu_periods: u64,
@@ -57,7 +57,7 @@ pub fn of(path: &str) -> Option<Usage> {
         |controller: &str, file: &str| fs::read_to_string(folder(controller, path).join(file)).unwrap_or_default();
     Some(match unified {
         true => unified_usage(|file| read("", file)),
-        false => split_usage(read),
+        false => cgroup_v1_usage(read),
     })
 }
 
@@ -92,7 +92,7 @@ fn unified_usage(read: impl Fn(&str) -> String) -> Usage {
     }
 }
 
-fn split_usage(read: impl Fn(&str, &str) -> String) -> Usage {
+fn cgroup_v1_usage(read: impl Fn(&str, &str) -> String) -> Usage {
     let (cpu, memory) = (read("cpu", "cpu.stat"), read("memory", "memory.stat"));
     let (cpu, memory) = (table(&cpu), table(&memory));
     let of = |table: &BTreeMap<&str, u64>, name: &str| table.get(name).copied().unwrap_or(0);
@@ -144,7 +144,7 @@ mod tests {
             };
             text.to_owned()
         });
-        let split = split_usage(|_, file| {
+        let split = cgroup_v1_usage(|_, file| {
             let text = match file {
                 "cpu.stat" => "nr_periods 7\nnr_throttled 2\nthrottled_time 30000\n",
                 "cpuacct.usage" => "5000000\n",

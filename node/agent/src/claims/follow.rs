@@ -31,13 +31,13 @@ pub async fn follow_forever(shared: Arc<Shared>) {
                 continue;
             }
             if let Err(error) = claims.take_back(&uid).await {
-                tracing::info!(uid, %error, "a claim of an ended pod is still in use");
+                tracing::info!(uid, %error, "a claim of a terminated pod is still in use");
                 paused.insert(uid, now + Duration::from_secs(CSI_RETRY_S));
             }
         }
         if claims.state().withdraw_at.take_if(|at| *at <= now).is_some() {
             if let Err(error) = claims.withdraw(&shared.config.node_name).await {
-                tracing::info!(%error, "devices of drivers that have left are still offered");
+                tracing::info!(%error, "failed to withdraw the devices of unregistered drivers");
                 claims.state().withdraw_soon(&shared.env);
             }
         }
@@ -55,7 +55,7 @@ impl Claims {
             let selector = Some(format!("spec.nodeName={node},spec.driver={driver}"));
             let of_driver = ListOptions { field_selector: selector, ..ListOptions::default() };
             slices.delete_collection(&DeleteOptions::default(), &of_driver).await?;
-            tracing::info!(driver, "the devices of a driver that has left are no longer offered");
+            tracing::info!(driver, "withdrew the devices of an unregistered driver");
         }
         Ok(())
     }

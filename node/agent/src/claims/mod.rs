@@ -235,7 +235,7 @@ impl Claims {
         let (env, file, held) = (self.env.clone(), self.file.clone(), self.state().held.clone());
         let write = move || env.disk().write_atomically(&file, &serde_json::to_vec(&held).map_err(io::Error::other)?);
         let written = self.env.offload(write).await;
-        written.map_err(|error| format!("it cannot be noted which claims are used: {error}"))
+        written.map_err(|error| format!("failed to record which claims are in use: {error}"))
     }
 }
 

@@ -241,7 +241,7 @@ disabled_plugins = [
         for name in &names {
             self.until(|| match noted(&self.ctr(&["images", "ls"])?, name) {
                 true => Ok(()),
-                false => Err(io::Error::other(format!("image {name} was imported but is not noted"))),
+                false => Err(io::Error::other(format!("image {name} was imported but is not listed"))),
             })?;
         }
         fs::create_dir_all(notes)?;

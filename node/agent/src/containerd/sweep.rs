@@ -78,7 +78,7 @@ fn stop_sandboxes(containerd: &Containerd, worker: &str) {
         Ok::<(), RuntimeError>(())
     });
     if let Err(error) = stopped {
-        tracing::debug!(%error, worker, "its sandboxes cannot be stopped in good order");
+        tracing::debug!(%error, worker, "failed to stop the worker's sandboxes gracefully");
     }
 }
 

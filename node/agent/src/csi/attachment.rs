@@ -68,7 +68,7 @@ impl Csi {
     /// Waits until the volume is attached; returns what the driver's controller said then.
     pub(super) async fn attached(&self, id: &Id) -> Result<Texts, Obstacle> {
         let name = id.unique_name();
-        let mut why = "the API was not told that the node uses the volume".to_owned();
+        let mut why = "failed to report the volume as in use by the node".to_owned();
         let poll = async {
             if !self.in_use.told.borrow().contains(&name) {
                 self.in_use.changed();
@@ -94,7 +94,7 @@ impl Csi {
         let attachments = self.client.resource::<VolumeAttachment>();
         // Forbidden as long as there is none.
         let found = attachments.get_opt(&id.attachment(&self.node)).await;
-        let found = found.map_err(|error| format!("whether the volume is attached is not known: {error}"))?;
+        let found = found.map_err(|error| format!("cannot determine whether the volume is attached: {error}"))?;
         let found = found.ok_or("the volume is not attached to this node yet")?;
         let is_leaving = found.is_terminating();
         let status = found.status.unwrap_or_default();

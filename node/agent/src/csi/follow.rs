@@ -24,7 +24,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
                 continue;
             }
             if let Err(error) = shared.volumes.take_back(uid).await {
-                tracing::info!(uid, %error, "a volume of an ended pod is still mounted");
+                tracing::info!(uid, %error, "a volume of a terminated pod is still mounted");
                 paused.insert(uid.clone(), now + Duration::from_secs(CSI_RETRY_S));
             }
         }

@@ -212,7 +212,7 @@ impl Csi {
         let attaches = !wish.is_inline && about.and_then(|about| about.attach_required) != Some(false);
         let volume = self.volume(pod.uid(), wish, attaches);
         let mut held = volume.record.lock().await;
-        let Some(record) = held.as_mut() else { return Err("it is being taken away".into()) };
+        let Some(record) = held.as_mut() else { return Err("the volume is being unmounted".into()) };
         if is_gone() {
             return Err("the pod's volumes have been removed".into());
         }
@@ -308,7 +308,7 @@ impl Csi {
         let before = record.found.begin(step);
         if let Err(error) = self.write(record).await {
             record.found.refused(step, before);
-            return Err(format!("it cannot be noted that the volume is mounted: {error}"));
+            return Err(format!("failed to record the volume as mounted: {error}"));
         }
         match call.await {
             Ok(()) => record.found.done(step),
@@ -399,7 +399,7 @@ impl Csi {
         let texts = secret.data.iter().flatten().map(|(key, value)| {
             let text = String::from_utf8(value.0.clone());
             text.map(|text| (key.clone(), text))
-                .map_err(|_| format!("key {key} of secret {namespace}/{name} is no text"))
+                .map_err(|_| format!("key {key} of secret {namespace}/{name} is not valid UTF-8"))
         });
         texts.collect()
     }
@@ -428,7 +428,7 @@ impl Csi {
             let (env, path) = (self.env.clone(), path.clone());
             move || env.disk().create_dir_all(&path)
         });
-        made.await.map_err(|error| format!("{} cannot be made: {error}", path.display()))
+        made.await.map_err(|error| format!("{} cannot be created: {error}", path.display()))
     }
 
     /// Removes the folder that a driver has mounted on, if it has left it, and those above that are only for this volume.

@@ -47,7 +47,7 @@ fn node_ids(node: &Node, driver: &str, id: Option<&str>) -> Option<Value> {
 fn collision(node: &Node, wanted: &BTreeMap<String, String>) -> Option<String> {
     let other = |(key, value): (&String, &String)| {
         let own = node.label(key).filter(|own| own != value)?;
-        Some(format!("the driver says {key}={value}, but the node's label is {own}"))
+        Some(format!("the driver reports {key}={value}, but the node's label is {own}"))
     };
     wanted.iter().find_map(other)
 }
@@ -101,7 +101,7 @@ impl Csi {
         let driver = Driver::meet(&self.paths.own(socket)).await.map_err(|error| error.to_string())?;
         let info = driver.info().await.map_err(|error| error.to_string())?;
         if info.node_id.is_empty() {
-            return Err("the driver does not say which node this is to it".into());
+            return Err("the driver returned no node ID".into());
         }
         let _one = self.registering.lock().await;
         self.label(name, &info).await?;

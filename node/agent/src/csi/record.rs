@@ -89,7 +89,7 @@ pub fn read_all(env: &Env, folder: &Path) -> io::Result<Vec<Record>> {
         match env.disk().read(&file).and_then(|text| serde_json::from_slice(&text).map_err(io::Error::other)) {
             Ok(record) => records.push(Record::reopened(record)),
             Err(error) => {
-                tracing::error!(file = %file.display(), %error, "a volume may stay mounted: what is known of it cannot be read");
+                tracing::error!(file = %file.display(), %error, "a volume may stay mounted: its record cannot be read");
             }
         }
     }

@@ -66,7 +66,7 @@ struct Plugin {
 
 async fn call<T>(work: impl std::future::Future<Output = Result<Response<T>, Status>>) -> Result<T, String> {
     let answered = tokio::time::timeout(Duration::from_secs(DEVICE_CALL_S_MAX), work).await;
-    let answered = answered.map_err(|_| "the device plug-in does not answer".to_owned())?;
+    let answered = answered.map_err(|_| "the device plugin does not answer".to_owned())?;
     answered.map(Response::into_inner).map_err(|status| format!("{:?}: {}", status.code(), status.message()))
 }
 
@@ -166,7 +166,7 @@ impl Devices {
     ) -> Result<Option<ContainerAllocateResponse>, String> {
         let _one = self.giving.lock().await;
         let plugin = self.state().plugins.get(resource).cloned();
-        let mut plugin = plugin.ok_or("its device plug-in is not there")?;
+        let mut plugin = plugin.ok_or("its device plugin is not registered")?;
         let known = self.state().saved.given.of(pod.uid(), &container.name, resource).cloned();
         let devices = match known {
             Some(devices) => devices,
@@ -208,7 +208,7 @@ impl Devices {
             }
             given.0.push(grant);
         }
-        self.save().await.map_err(|error| format!("what is given cannot be noted: {error}"))
+        self.save().await.map_err(|error| format!("failed to record the device allocation: {error}"))
     }
 
     async fn save(&self) -> std::io::Result<()> {

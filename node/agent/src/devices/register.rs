@@ -52,7 +52,9 @@ impl Registration for Door {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<Empty>, Status> {
         let RegisterRequest { version, endpoint, resource_name: resource, options } = request.into_inner();
         if endpoint.is_empty() || endpoint.contains('/') {
-            return Err(Status::invalid_argument(format!("{endpoint:?} is no name of a socket beside {SOCKET}")));
+            return Err(Status::invalid_argument(format!(
+                "{endpoint:?} is not the name of a socket in the same directory as {SOCKET}"
+            )));
         }
         let connected = connect(&self.shared, &resource, &[version], &self.dir.join(endpoint), options);
         connected.map(|()| Response::new(Empty {})).map_err(Status::invalid_argument)
@@ -71,10 +73,10 @@ pub fn connect(
     options: Option<DevicePluginOptions>,
 ) -> Result<(), String> {
     if !versions.iter().any(|version| version == VERSION) {
-        return Err(format!("version {} is not supported: it is {VERSION} here", versions.join(", ")));
+        return Err(format!("version {} is not supported: expected {VERSION}", versions.join(", ")));
     }
     if !is_extended(resource) {
-        return Err(format!("{resource:?} is no name of an extended resource"));
+        return Err(format!("{resource:?} is not a valid extended resource name"));
     }
     let client = DevicePluginClient::new(socket::channel(socket));
     let plugin = Plugin { client, options: options.unwrap_or_default(), devices: BTreeMap::new() };
@@ -100,7 +102,7 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     let is_new = devices.state().saved.resources.insert(resource.clone());
     if is_new {
         if let Err(error) = devices.save().await {
-            tracing::warn!(resource, %error, "a kind of device cannot be noted");
+            tracing::warn!(resource, %error, "failed to record a device resource");
         }
     }
     if let Ok(options) = call(plugin.client.get_device_plugin_options(Empty {})).await {
@@ -108,15 +110,15 @@ async fn follow(shared: Arc<Shared>, resource: String, mut plugin: Plugin) {
     }
     let mut told = match plugin.client.list_and_watch(Empty {}).await {
         Ok(told) => told.into_inner(),
-        Err(error) => return tracing::warn!(resource, %error, "a device plug-in does not say what it has"),
+        Err(error) => return tracing::warn!(resource, %error, "failed to list the devices of a device plugin"),
     };
-    tracing::info!(resource, "a device plug-in has come to the node");
+    tracing::info!(resource, "a device plugin has registered");
     while let Ok(Some(list)) = told.message().await {
         plugin.devices = list.devices.into_iter().map(|device| (device.id, device.health == HEALTHY)).collect();
         devices.state().plugins.insert(resource.clone(), plugin.clone());
         shared.csi.in_use.changed();
     }
-    tracing::info!(resource, "a device plug-in has left the node");
+    tracing::info!(resource, "a device plugin has disconnected");
     devices.state().plugins.remove(&resource);
     shared.csi.in_use.changed();
 }
@@ -148,10 +150,10 @@ pub async fn serve_forever(shared: Arc<Shared>) {
                 let door = Door { shared: shared.clone(), dir: dir.clone() };
                 let served = Server::builder().add_service(RegistrationServer::new(door)).serve_with_incoming(incoming);
                 if let Err(error) = served.await {
-                    tracing::warn!(%error, "device plug-ins cannot register");
+                    tracing::warn!(%error, "device plugins cannot register");
                 }
             }
-            Err(error) => tracing::warn!(folder = %dir.display(), %error, "device plug-ins cannot register"),
+            Err(error) => tracing::warn!(folder = %dir.display(), %error, "device plugins cannot register"),
         }
         tokio::time::sleep(Duration::from_secs(PLUGIN_RETRY_S_MAX)).await;
     }

@@ -67,7 +67,7 @@ pub async fn watch_forever(shared: Arc<Shared>) {
             limit_storage(&shared).await;
         }
         let Some(shortage) = find_shortage(&shared).await else { continue };
-        tracing::warn!(signal = shortage.signal.name(), left = shortage.free, "the node runs short");
+        tracing::warn!(signal = shortage.signal.name(), left = shortage.free, "the node is low on resources");
         let said = format!("Attempting to reclaim {}", shortage.signal.resource());
         note_incident(&shared, EventType::Warning, "EvictionThresholdMet", said);
         // Images that nobody uses are cheaper than pods.

@@ -119,7 +119,7 @@ impl Threshold {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text}: a threshold is like memory.available<100Mi or nodefs.available<10%");
+        let wrong = || format!("{text}: expected a threshold such as memory.available<100Mi or nodefs.available<10%");
         let (name, least) = text.split_once('<').ok_or_else(wrong)?;
         let signal = NAMES.iter().find(|(known, _)| *known == name).ok_or_else(wrong)?.1;
         let least = match least.strip_suffix('%') {

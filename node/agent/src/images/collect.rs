@@ -101,7 +101,7 @@ async fn collect(shared: &Shared, store: &dyn ImageStore) -> Result<(), RuntimeE
     };
     let removed_bytes = remove_unused(shared, store, excess).await?;
     if removed_bytes < excess {
-        tracing::warn!(removed_bytes, wanted_bytes = excess, "images still fill their disk");
+        tracing::warn!(removed_bytes, wanted_bytes = excess, "image disk usage is still above the threshold");
         let said =
             format!("Unused images freed {removed_bytes} of {excess} bytes: find what else fills the images' disk");
         note_incident(shared, EventType::Warning, "FreeDiskSpaceFailed", said);
@@ -131,7 +131,7 @@ pub async fn remove_unused(shared: &Shared, store: &dyn ImageStore, bytes: u64) 
                 tracing::info!(id = %image.id, names = ?image.names, bytes = image.bytes, "an unused image was removed");
                 removed = removed.saturating_add(image.bytes);
             }
-            Err(error) => tracing::info!(id = %image.id, %error, "an unused image is not removed"),
+            Err(error) => tracing::info!(id = %image.id, %error, "failed to remove an unused image"),
         }
     }
     shared.images.write().await;

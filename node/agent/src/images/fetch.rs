@@ -40,7 +40,11 @@ impl Images {
             None => Records::default(),
             Some(Ok(records)) => records,
             Some(Err(error)) => {
-                tracing::error!(file = %file.display(), %error, "who may use private images is not known any more");
+                tracing::error!(
+                    file = %file.display(),
+                    %error,
+                    "failed to read the records of which credentials pulled private images"
+                );
                 Records::default()
             }
         };
@@ -69,7 +73,7 @@ impl Images {
         let (env, file) = (self.env.clone(), self.file.clone());
         let written = self.env.offload(move || env.disk().write_atomically(&file, &text)).await;
         if let Err(error) = written {
-            tracing::warn!(file = %self.file.display(), %error, "records of images are not written");
+            tracing::warn!(file = %self.file.display(), %error, "failed to write the image pull records");
         }
     }
 
@@ -106,7 +110,7 @@ impl Images {
         let refused =
             |reason: &'static str, said: String| RuntimeError::Image { image: image.to_owned(), reason, said };
         let Some(name) = ImageName::parse(image) else {
-            return Err(refused("InvalidImageName", "it is not the name of an image".into()));
+            return Err(refused("InvalidImageName", "invalid image name".into()));
         };
         let credentials = self.credentials(shared, pod, &name).await;
         let present = match (policy, store.image(&name.tagged).await) {

@@ -69,7 +69,7 @@ fn wish(query: &Query, now_unix_s: i64) -> Result<LogWish, String> {
         (None, None) => None,
     };
     if let Some(time) = since.as_deref().filter(|time| time.parse::<Timestamp>().is_err()) {
-        return Err(format!("sinceTime: {time:?} is no time"));
+        return Err(format!("sinceTime: {time:?} is not a valid time"));
     }
     // An earlier name of the same, with `all` for everything.
     let tail = query.find("tail").filter(|tail| *tail != "all").map(|tail| tail.parse().map_err(|_| wrong("tail")));
@@ -83,7 +83,7 @@ fn wish(query: &Query, now_unix_s: i64) -> Result<LogWish, String> {
 }
 
 fn wrong(name: &str) -> String {
-    format!("{name} is no number that can be meant")
+    format!("{name} is not a valid number")
 }
 
 fn number<T: FromStr>(query: &Query, name: &str) -> Result<Option<T>, String> {

@@ -73,7 +73,7 @@ pub fn devices(container: &Container, volumes: &BTreeMap<String, Root>) -> Resul
             permissions: if root.read_only { "r" } else { "mrw" }.to_owned(),
         }),
         _ => {
-            let said = format!("volume {} is no block device, but is specified in volumeDevices", wanted.name);
+            let said = format!("volume {} is not a block device, but is specified in volumeDevices", wanted.name);
             Err(MaterialError::Missing(said))
         }
     };

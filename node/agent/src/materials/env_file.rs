@@ -17,9 +17,9 @@ pub fn value(text: &str, key: &str) -> Result<Option<String>, String> {
             rest = next;
             continue;
         }
-        let Some((name, given)) = line.split_once('=') else { return wrong("it has no '='") };
+        let Some((name, given)) = line.split_once('=') else { return wrong("missing '='") };
         if name.is_empty() || name.ends_with([' ', '\t']) {
-            return wrong("'=' comes right after a name");
+            return wrong("'=' must directly follow a variable name");
         }
         if given.is_empty() || given.starts_with([' ', '\t']) {
             // For a shell that is a variable without a value.
@@ -30,10 +30,10 @@ pub fn value(text: &str, key: &str) -> Result<Option<String>, String> {
             continue;
         }
         if !given.starts_with('\'') {
-            return wrong("the value stands in single quotes");
+            return wrong("the value must be in single quotes");
         }
         let quoted = &rest[rest.find('\'').unwrap_or(0) + 1..];
-        let Some((value, after)) = quoted.split_once('\'') else { return wrong("the quote does not end") };
+        let Some((value, after)) = quoted.split_once('\'') else { return wrong("unterminated quote") };
         let (tail, next) = after.split_once('\n').unwrap_or((after, ""));
         let tail = tail.trim_start_matches([' ', '\t']).trim_end_matches('\r');
         if !tail.is_empty() && !tail.starts_with('#') {
@@ -65,10 +65,10 @@ mod tests {
     #[test]
     fn other_lines_are_refused_by_their_number() {
         for (text, said) in [
-            ("A='1'\nB", "line 2: it has no '='"),
-            ("A ='1'", "line 1: '=' comes right after a name"),
-            ("A=1", "line 1: the value stands in single quotes"),
-            ("A='1\n\nB=", "line 1: the quote does not end"),
+            ("A='1'\nB", "line 2: missing '='"),
+            ("A ='1'", "line 1: '=' must directly follow a variable name"),
+            ("A=1", "line 1: the value must be in single quotes"),
+            ("A='1\n\nB=", "line 1: unterminated quote"),
             ("A='1\n2'\nB='x' y", "line 3: after the value only a comment may follow"),
         ] {
             assert_eq!(value(text, "Z").unwrap_err(), said, "{text}");

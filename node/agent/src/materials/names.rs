@@ -42,7 +42,7 @@ impl PodNames {
         match self.full().filter(|_| wants_full) {
             None => Ok(self.hostname.clone()),
             Some(full) if full.len() > KERNEL_LETTERS_MAX => Err(MaterialError::Missing(format!(
-                "setHostnameAsFQDN: {full} has {} letters, and a host name has at most {KERNEL_LETTERS_MAX}",
+                "setHostnameAsFQDN: {full} has {} characters, and a host name has at most {KERNEL_LETTERS_MAX}",
                 full.len()
             ))),
             Some(full) => Ok(full),

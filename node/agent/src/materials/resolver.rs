@@ -93,7 +93,7 @@ pub fn of_pod(config: &AgentConfig, pod: &Pod, machine: Resolver) -> (Resolver, 
     let policy = spec.dns_policy.as_deref().unwrap_or("ClusterFirst");
     let mut wants_cluster = policy == "ClusterFirst" && !on_host || policy == "ClusterFirstWithHostNet";
     if wants_cluster && config.cluster_dns.is_empty() {
-        let said = "this node knows no cluster DNS: names are looked up as with the policy Default";
+        let said = "no cluster DNS is configured on this node: falling back to the DNS policy Default";
         warnings.push(("MissingClusterDNS", said.to_owned()));
         wants_cluster = false;
     }

@@ -62,16 +62,18 @@ pub fn scrape(shared: &Shared) -> Scrape {
     }
     for (signal, count) in shared.eviction.counts() {
         let labels = [("eviction_signal", signal)];
-        scrape.counter("kubelet_evictions", "Pods that were ended for others.").sample(&labels, count);
+        scrape.counter("kubelet_evictions", "Pods that were evicted.").sample(&labels, count);
     }
     for ([kind, code, reason], count) in shared.terminations.counts().iter() {
         let labels = [("container_type", kind.as_str()), ("exit_code", code.as_str()), ("reason", reason.as_str())];
-        scrape.counter("kubelet_terminated_containers_total", "Containers that have ended.").sample(&labels, *count);
+        scrape
+            .counter("kubelet_terminated_containers_total", "Containers that have terminated.")
+            .sample(&labels, *count);
     }
     volume_counts(shared, &mut scrape);
     volumes(shared, &mut scrape);
     shared.durations.collect(&mut scrape);
-    shared.volumes.durations.add_to(scrape.histogram("storage_operation_duration_seconds", "Set-ups of a volume."));
+    shared.volumes.durations.add_to(scrape.histogram("storage_operation_duration_seconds", "Volume setup operations."));
     shared.runtime.collect(&mut scrape);
     shared.client.meter().collect(&mut scrape);
     shared.reporter.get().into_iter().for_each(|reporter| reporter(&mut scrape));
@@ -108,11 +110,11 @@ fn volumes(shared: &Shared, scrape: &mut Scrape) {
     for ((namespace, claim), disk) in claims {
         let labels = [("namespace", namespace.as_str()), ("persistentvolumeclaim", claim.as_str())];
         for (name, help, value) in [
-            ("kubelet_volume_stats_capacity_bytes", "Bytes of the volume.", disk.bytes),
-            ("kubelet_volume_stats_available_bytes", "Bytes that can still be written.", disk.bytes_free),
+            ("kubelet_volume_stats_capacity_bytes", "Capacity of the volume in bytes.", disk.bytes),
+            ("kubelet_volume_stats_available_bytes", "Available bytes in the volume.", disk.bytes_free),
             ("kubelet_volume_stats_used_bytes", "Bytes in use.", disk.bytes.saturating_sub(disk.bytes_free)),
-            ("kubelet_volume_stats_inodes", "Files that the volume can have.", disk.inodes),
-            ("kubelet_volume_stats_inodes_free", "Files that can still be made.", disk.inodes_free),
+            ("kubelet_volume_stats_inodes", "Maximum number of inodes in the volume.", disk.inodes),
+            ("kubelet_volume_stats_inodes_free", "Free inodes in the volume.", disk.inodes_free),
             ("kubelet_volume_stats_inodes_used", "Files.", disk.inodes.saturating_sub(disk.inodes_free)),
         ] {
             scrape.gauge(name, help).sample(&labels, value);

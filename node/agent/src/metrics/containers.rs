@@ -9,22 +9,22 @@ use crate::cgroups::{disks::DiskIo, usage::Usage};
 type Count<T> = (&'static str, &'static str, fn(&T) -> f64);
 
 const COUNTERS: [Count<Usage>; 6] = [
-    ("container_cpu_usage_seconds_total", "Processor time used, in core-seconds.", |u| u.cpu_ns as f64 / 1e9),
-    ("container_cpu_cfs_periods_total", "Periods in which it was to run.", |u| u.cpu_periods as f64),
-    ("container_cpu_cfs_throttled_periods_total", "Periods in which its limit held it up.", |u| {
+    ("container_cpu_usage_seconds_total", "CPU time used, in core-seconds.", |u| u.cpu_ns as f64 / 1e9),
+    ("container_cpu_cfs_periods_total", "Elapsed CPU enforcement periods.", |u| u.cpu_periods as f64),
+    ("container_cpu_cfs_throttled_periods_total", "Periods in which the container was throttled.", |u| {
         u.cpu_throttled_periods as f64
     }),
-    ("container_cpu_cfs_throttled_seconds_total", "Time for which its limit held it up.", |u| {
+    ("container_cpu_cfs_throttled_seconds_total", "Time for which the container was throttled.", |u| {
         u.cpu_throttled_ns as f64 / 1e9
     }),
-    ("container_page_faults_total", "Pages that were not mapped.", |u| u.page_faults as f64),
-    ("container_major_page_faults_total", "Pages that had to be read.", |u| u.major_page_faults as f64),
+    ("container_page_faults_total", "Page faults.", |u| u.page_faults as f64),
+    ("container_major_page_faults_total", "Major page faults.", |u| u.major_page_faults as f64),
 ];
 const GAUGES: [Count<Usage>; 6] = [
-    ("container_memory_usage_bytes", "All memory, with what the kernel can drop.", |u| u.memory_bytes as f64),
-    ("container_memory_working_set_bytes", "Memory that cannot be dropped at once.", |u| u.working_set_bytes as f64),
-    ("container_memory_rss", "Memory that no file stands behind.", |u| u.rss_bytes as f64),
-    ("container_memory_cache", "Files in memory.", |u| u.cache_bytes as f64),
+    ("container_memory_usage_bytes", "Memory usage, including reclaimable memory.", |u| u.memory_bytes as f64),
+    ("container_memory_working_set_bytes", "Memory working set.", |u| u.working_set_bytes as f64),
+    ("container_memory_rss", "Anonymous memory (RSS).", |u| u.rss_bytes as f64),
+    ("container_memory_cache", "Page cache memory.", |u| u.cache_bytes as f64),
     ("container_memory_swap", "Memory in swap.", |u| u.swap_bytes as f64),
     ("container_processes", "Processes and threads.", |u| u.processes as f64),
 ];
@@ -58,7 +58,7 @@ fn add(scrape: &mut Scrape, labels: &[(&str, &str)], usage: &Usage, unix_ms: i64
 
 pub fn scrape(node: &NodeUsage) -> Scrape {
     let (mut scrape, unix_ms) = (Scrape::default(), node.time_unix_ns / 1_000_000);
-    scrape.gauge("machine_cpu_cores", "Processor cores of the machine.").value(node.cores);
+    scrape.gauge("machine_cpu_cores", "CPU cores of the machine.").value(node.cores);
     let total = node.memory_total_bytes as f64;
     scrape.gauge("machine_memory_bytes", "Memory of the machine.").value(total);
     let none = [("container", ""), ("id", "/"), ("image", ""), ("name", ""), ("namespace", ""), ("pod", "")];
@@ -90,9 +90,9 @@ pub fn scrape(node: &NodeUsage) -> Scrape {
                     scrape.counter(name, help).sample_at(&labels, value(io), unix_ms);
                 }
             }
-            let help = "Bytes that it has written in its own layer.";
+            let help = "Bytes used in the container's writable layer.";
             scrape.gauge("container_fs_usage_bytes", help).sample_at(&labels, container.layer_bytes, unix_ms);
-            let help = "When it started, in seconds since 1970.";
+            let help = "When the container started, in seconds since 1970.";
             let started = container.started_unix_ns as f64 / 1e9;
             scrape.gauge("container_start_time_seconds", help).sample(&labels, started);
         }

@@ -40,11 +40,15 @@ impl Default for Durations {
 impl Durations {
     pub fn collect(&self, scrape: &mut Scrape) {
         for (name, help, histograms) in [
-            ("kubelet_pod_start_duration_seconds", "From a pod's arrival here until it runs.", &self.pod_start),
-            ("kubelet_pleg_relist_duration_seconds", "Polls of the runtime.", &self.relist),
+            (
+                "kubelet_pod_start_duration_seconds",
+                "Time from when the agent first sees a pod until the pod runs.",
+                &self.pod_start,
+            ),
+            ("kubelet_pleg_relist_duration_seconds", "Duration of relisting the runtime's pods.", &self.relist),
             (
                 "kubelet_pleg_relist_interval_seconds",
-                "From one poll of the runtime to the next.",
+                "Interval between relists of the runtime's pods.",
                 &self.relist_interval,
             ),
         ] {

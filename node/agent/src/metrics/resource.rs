@@ -13,18 +13,18 @@ fn seconds(ns: u64) -> f64 {
 type Names = [(&'static str, &'static str); 3];
 
 const NODE: Names = [
-    ("node_cpu_usage_seconds_total", "Processor time that the node has used, in core-seconds."),
-    ("node_memory_working_set_bytes", "Memory that the node uses and cannot drop at once."),
+    ("node_cpu_usage_seconds_total", "CPU time used by the node, in core-seconds."),
+    ("node_memory_working_set_bytes", "Memory working set of the node."),
     ("node_swap_usage_bytes", "Swap that the node uses."),
 ];
 const POD: Names = [
-    ("pod_cpu_usage_seconds_total", "Processor time that the pod has used, in core-seconds."),
-    ("pod_memory_working_set_bytes", "Memory that the pod uses and cannot drop at once."),
+    ("pod_cpu_usage_seconds_total", "CPU time used by the pod, in core-seconds."),
+    ("pod_memory_working_set_bytes", "Memory working set of the pod."),
     ("pod_swap_usage_bytes", "Swap that the pod uses."),
 ];
 const CONTAINER: Names = [
-    ("container_cpu_usage_seconds_total", "Processor time that the container has used, in core-seconds."),
-    ("container_memory_working_set_bytes", "Memory that the container uses and cannot drop at once."),
+    ("container_cpu_usage_seconds_total", "CPU time used by the container, in core-seconds."),
+    ("container_memory_working_set_bytes", "Memory working set of the container."),
     ("container_swap_usage_bytes", "Swap that the container uses."),
 ];
 

@@ -51,7 +51,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
             move || sockets(&folder)
         });
         let found = read.await.unwrap_or_else(|error| {
-            tracing::debug!(folder = %folder.display(), %error, "the folder of plug-ins' sockets cannot be read");
+            tracing::debug!(folder = %folder.display(), %error, "the plugin socket directory cannot be read");
             followed.keys().cloned().collect()
         });
         let gone: Vec<Socket> = followed.keys().filter(|socket| !found.contains(socket)).cloned().collect();
@@ -75,13 +75,13 @@ pub async fn follow_forever(shared: Arc<Shared>) {
 
 async fn leave(shared: &Shared, driver: Option<Registered>) {
     let Some(Registered { kind, name, endpoint }) = driver else { return };
-    tracing::info!(kind, driver = name, "a driver has left the node");
+    tracing::info!(kind, driver = name, "a driver has unregistered");
     if kind == DEVICES {
         devices::disconnect(shared, &name, &shared.csi.paths.own(&endpoint));
     } else if kind == CLAIMS {
         shared.claims.uninstall(&name, &shared.csi.paths.own(&endpoint));
     } else if let Err(error) = shared.csi.uninstall(&name).await {
-        tracing::warn!(driver = name, %error, "the API still shows a storage driver that has left the node");
+        tracing::warn!(driver = name, %error, "the API still lists a storage driver that has unregistered");
     }
 }
 
@@ -110,8 +110,8 @@ async fn register(shared: Arc<Shared>, path: PathBuf, driver: Arc<Mutex<Option<R
     let mut pause_s = PLUGIN_RETRY_S;
     loop {
         match take_on(&shared, &path, &driver).await {
-            Ok(name) => return tracing::info!(driver = name, "a driver has come to the node"),
-            Err(error) => tracing::info!(socket = %path.display(), %error, "a plug-in is not registered"),
+            Ok(name) => return tracing::info!(driver = name, "a driver has registered"),
+            Err(error) => tracing::info!(socket = %path.display(), %error, "failed to register a plugin"),
         }
         tokio::time::sleep(Duration::from_secs(pause_s)).await;
         pause_s = (pause_s * 2).min(PLUGIN_RETRY_S_MAX);
@@ -157,7 +157,7 @@ async fn answer(client: &mut RegistrationClient<Channel>, taken: &Result<(), Str
 
 async fn within<T>(call: impl std::future::Future<Output = Result<T, Status>>) -> Result<T, String> {
     let answered = tokio::time::timeout(Duration::from_secs(PLUGIN_CALL_S_MAX), call).await;
-    let answered = answered.map_err(|_| "the plug-in does not answer".to_owned())?;
+    let answered = answered.map_err(|_| "the plugin does not answer".to_owned())?;
     answered.map_err(|status| format!("{:?}: {}", status.code(), status.message()))
 }
 

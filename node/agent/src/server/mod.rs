@@ -73,7 +73,7 @@ async fn connection(
     let mut http = hyper::server::conn::http1::Builder::new();
     let served = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(io), service).with_upgrades().await;
     if let Err(error) = served {
-        tracing::debug!(%error, "connection ended");
+        tracing::debug!(%error, "connection closed");
     }
 }
 

@@ -57,7 +57,7 @@ impl Power for Logind {
             };
             let Some(line) = line else {
                 *signals = None;
-                return Err(io::Error::other("busctl has ended"));
+                return Err(io::Error::other("busctl has exited"));
             };
             if let Some(goes_down) = signal(&line) {
                 return Ok(goes_down);

@@ -80,12 +80,12 @@ pub async fn watch_forever(shared: Arc<Shared>, settings: ShutdownSettings) {
                 Ok(true) => break,
                 Ok(false) => {}
                 Err(error) => {
-                    tracing::warn!(%error, "the node does not hear of a shutdown");
+                    tracing::warn!(%error, "the node cannot detect a shutdown");
                     tokio::time::sleep(Duration::from_secs(SHUTDOWN_RETRY_S)).await;
                 }
             }
         }
-        tracing::info!("the machine goes down: pods are ended");
+        tracing::info!("the machine is shutting down: terminating pods");
         shared.shutdown.set(true);
         note_incident(&shared, EventType::Normal, "Shutdown", "Shutdown manager detected shutdown event");
         end_pods(&shared, &settings).await;
@@ -93,7 +93,7 @@ pub async fn watch_forever(shared: Arc<Shared>, settings: ShutdownSettings) {
         while !matches!(settings.power.changed().await, Ok(false)) {
             tokio::time::sleep(Duration::from_secs(SHUTDOWN_RETRY_S)).await;
         }
-        tracing::info!("the machine goes on");
+        tracing::info!("the shutdown was canceled");
         shared.shutdown.set(false);
         note_incident(&shared, EventType::Normal, "Shutdown", "Shutdown manager detected shutdown cancellation");
     }

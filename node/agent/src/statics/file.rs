@@ -34,7 +34,7 @@ const REFERENCES: [&str; 14] = [
 pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
     let value: Value = serde_yaml_ng::from_slice(text).map_err(|e| e.to_string())?;
     if value["kind"] != "Pod" || value["apiVersion"] != "v1" {
-        return Err("it is not a Pod of the version v1".into());
+        return Err("the file is not a v1 Pod".into());
     }
     if let Some(reference) = reference(&value["spec"]) {
         return Err(format!("static pods may not refer to objects of the API: {reference}"));
@@ -102,7 +102,7 @@ spec:
     #[test]
     fn what_is_no_static_pod_is_said() {
         let said = |from: &str, to: &str| parse(WEB.replace(from, to).as_bytes(), "", "n1").unwrap_err();
-        assert_eq!(said("kind: Pod", "kind: Service"), "it is not a Pod of the version v1");
+        assert_eq!(said("kind: Pod", "kind: Service"), "the file is not a v1 Pod");
         assert_eq!(said("name: web, ", ""), "it has no name");
         assert_eq!(said("[{name: a, image: i}]", "[]"), "it has no containers");
         let secret = "image: i, env: [{name: A, valueFrom: {secretKeyRef: {name: s, key: k}}}]";

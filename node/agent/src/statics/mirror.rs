@@ -43,7 +43,7 @@ impl Shared {
     pub async fn remove_left_mirrors(&self) {
         for mirror in self.left_mirrors() {
             if let Err(error) = self.delete_mirror(&mirror).await {
-                tracing::debug!(pod = %mirror.key(), %error, "the mirror of a static pod that is gone is not deleted");
+                tracing::debug!(pod = %mirror.key(), %error, "failed to delete the mirror pod of a removed static pod");
             }
         }
     }

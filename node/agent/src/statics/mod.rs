@@ -42,7 +42,7 @@ pub async fn follow_forever(shared: Arc<Shared>) {
         match read {
             Ok((pods, wrong)) => {
                 for (path, why) in wrong.iter().filter(|(path, why)| complained.get(*path) != Some(*why)) {
-                    tracing::warn!(%path, %why, "a file describes no static pod");
+                    tracing::warn!(%path, %why, "a file is not a valid static pod manifest");
                 }
                 complained = wrong;
                 shared.set_static_pods(pods);

@@ -169,7 +169,7 @@ async fn translated<F: Future<Output = ()> + Send>(
 ) -> Result<Response<Body>, Refusal> {
     let client = client(&mut call)?;
     let accepted = socket::accept(&call.headers, protocol);
-    let accepted = accepted.ok_or_else(|| bad("the request is none for a WebSocket"))?;
+    let accepted = accepted.ok_or_else(|| bad("not a WebSocket handshake"))?;
     let (_, runtime) = ask(&call, request, Method::POST, upgrade::spdy_headers(&[streams])).await?;
     call.shared.env.spawn(async move {
         if let Some((client, _permit)) = client.connection().await {

@@ -37,13 +37,13 @@ pub async fn join<C: Io>(mut to: ToClient<C>, mut from: FromClient<C>, runtime: 
     let ended = match timeout(STREAMS_OPEN_WAIT, session.open()).await {
         Ok(Ok(())) => session.run(&mut to, &mut from).await,
         Ok(Err(error)) => End::Broken(error.to_string()),
-        Err(_) => End::Broken("it has not opened the streams in time".into()),
+        Err(_) => End::Broken("timed out waiting for the streams to open".into()),
     };
     let why = match ended {
         End::Gone => return,
         End::Told => String::new(),
         End::Idle => "the connection was idle for too long".to_owned(),
-        End::Broken(why) => format!("the container runtime has ended the connection: {why}"),
+        End::Broken(why) => format!("the container runtime closed the connection: {why}"),
     };
     if !why.is_empty() {
         let status = ApiStatus::internal(why).to_value().to_string();
@@ -104,7 +104,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Session<R, W> {
                 Some(Frame::SynReply { .. }) => agreed += 1,
                 Some(ping @ Frame::Ping { .. }) => to_runtime.send(&ping).await?,
                 Some(Frame::Reset { .. } | Frame::GoAway) | None => {
-                    return Err(io::Error::other("it has refused a stream"));
+                    return Err(io::Error::other("a stream was refused"));
                 }
                 Some(_) => {}
             }
@@ -183,7 +183,7 @@ async fn output<C: Io, R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
                     to.send(channel.message(&data)).await?;
                 }
                 if last && channel == Channel::Error {
-                    return Ok(gone(told, "nothing was said about the command".into()));
+                    return Ok(gone(told, "the command's exit status was not reported".into()));
                 }
             }
             Ok(Some(Frame::Reset { stream })) if channel_of(channels, stream) == Some(Channel::Error) => {
@@ -289,7 +289,7 @@ mod tests {
         let heard = heard(&mut client).await;
         let (channel, status) = heard.last().unwrap();
         assert_eq!(*channel, 3);
-        assert!(status.contains("\"Failure\"") && status.contains("has ended the connection"), "{status}");
+        assert!(status.contains("\"Failure\"") && status.contains("closed the connection"), "{status}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -46,7 +46,9 @@ impl Upgrade {
     /// The connection. Its place is free when what is returned beside it is dropped.
     pub async fn connection(self) -> Option<(BoxedIo, Arc<OwnedSemaphorePermit>)> {
         let io = self.connection.await;
-        let io = io.inspect_err(|error| tracing::debug!(%error, "a client went before its streams were open")).ok()?;
+        let io = io
+            .inspect_err(|error| tracing::debug!(%error, "a client disconnected before its streams were open"))
+            .ok()?;
         Some((Box::new(TokioIo::new(io)), self.place))
     }
 }

@@ -123,7 +123,8 @@ impl Certificates {
             Some(pending) => pending,
             None => {
                 let new = NewKey::generate(key_kind(&wanted.key_type));
-                let new = new.ok_or_else(|| MaterialError::Missing(format!("no {} key was made", wanted.key_type)))?;
+                let new =
+                    new.ok_or_else(|| MaterialError::Missing(format!("failed to generate a {} key", wanted.key_type)))?;
                 let name = objects.retry_forbidden(|| self.request(pod, wanted, &new)).await?;
                 let pending = PendingRequest { name, key: new.key_pem };
                 remember(CertificateState { issued: state.issued.clone(), pending: Some(pending.clone()) });

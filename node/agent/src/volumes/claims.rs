@@ -91,7 +91,7 @@ fn bound<'a>(claim: &'a PersistentVolumeClaim, owner: Option<&str>) -> Result<&'
     let wrong = |why: &str| Err(MaterialError::Missing(format!("persistentvolumeclaim {name} {why}")));
     let mut owners = claim.metadata.owner_references.iter().flatten();
     if owner.is_some_and(|uid| !owners.any(|o| o.uid == uid && o.controller == Some(true))) {
-        return wrong("was not made for this pod");
+        return wrong("was not created for this pod");
     }
     let is_bound = claim.status.as_ref().and_then(|s| s.phase.as_deref()) == Some("Bound");
     match claim.spec.as_ref().and_then(|s| s.volume_name.as_deref()).filter(|v| !v.is_empty() && is_bound) {
@@ -112,7 +112,11 @@ fn share(nfs: &NFSVolumeSource, options: &[String]) -> Share {
 fn source(name: &str, spec: &PersistentVolumeSpec) -> Result<Foreign, MaterialError> {
     if spec.volume_mode.as_deref() == Some("Block") {
         let device = spec.local.as_ref().map(|local| Foreign::Device(local.path.clone()));
-        let lacks = || MaterialError::Missing(format!("persistentvolume {name} is a device that this node lacks"));
+        let lacks = || {
+            MaterialError::Missing(format!(
+                "persistentvolume {name} is a block device, which this node does not support"
+            ))
+        };
         return device.ok_or_else(lacks);
     }
     if let Some(host) = &spec.host_path {
@@ -124,7 +128,9 @@ fn source(name: &str, spec: &PersistentVolumeSpec) -> Result<Foreign, MaterialEr
     }
     match &spec.nfs {
         Some(nfs) => Ok(Foreign::Nfs(share(nfs, spec.mount_options.as_deref().unwrap_or_default()))),
-        None => Err(MaterialError::Missing(format!("persistentvolume {name} is of a type that this node lacks"))),
+        None => {
+            Err(MaterialError::Missing(format!("persistentvolume {name} has a type that this node does not support")))
+        }
     }
 }
 
@@ -148,7 +154,7 @@ mod tests {
         assert_eq!(bound(&claim("Bound", "u"), Some("u")).unwrap(), "pv");
         let said = |claim, owner| bound(&claim, owner).unwrap_err().to_string();
         assert_eq!(said(claim("Pending", "u"), None), "persistentvolumeclaim c is not bound");
-        assert!(said(claim("Bound", "other"), Some("u")).ends_with("was not made for this pod"));
+        assert!(said(claim("Bound", "other"), Some("u")).ends_with("was not created for this pod"));
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn file(budget: &Budget, path: &str, content: &[u8], mode: u32) -> Result<(Strin
 }
 
 pub fn unknown_type(volume: &Volume) -> MaterialError {
-    MaterialError::Missing(format!("volume {} is of a type that this node lacks", volume.name))
+    MaterialError::Missing(format!("volume {} has a type that this node does not support", volume.name))
 }
 
 /// The pod's group, which owns its volumes' files.

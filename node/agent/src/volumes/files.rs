@@ -66,7 +66,10 @@ pub fn write_plain(path: &Path, content: &str, mode: u32) -> io::Result<()> {
 /// exactly the given modes and, if there is one, the pod's group. `moment` names the new folder.
 pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io::Result<()> {
     if let Some(path) = files.keys().find(|path| !is_inside(path)) {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{path:?} is no path within a volume")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("{path:?} is not a valid path within a volume"),
+        ));
     }
     let ownership = Ownership { group };
     ownership.folder(dir)?;

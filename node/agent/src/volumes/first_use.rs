@@ -72,7 +72,7 @@ impl Volumes {
         let conditions: Vec<_> = others.chain([created]).collect();
         let shown = growth::show(&self.client, claim, json!({"conditions": conditions})).await;
         shown
-            .inspect_err(|error| tracing::debug!(claim = %claim.key(), %error, "a directory is not recorded yet"))
+            .inspect_err(|error| tracing::debug!(claim = %claim.key(), %error, "failed to record the directory"))
             .is_ok()
     }
 }

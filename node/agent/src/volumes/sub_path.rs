@@ -34,7 +34,7 @@ use crate::{constants::ENV_FILE_BYTES_MAX, mounts};
 pub fn mount(root: &Root, is_from_api: bool, path: &str, at: &Path) -> io::Result<()> {
     let mut parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
     if Path::new(path).components().any(|c| matches!(c, Component::ParentDir | Component::RootDir)) {
-        return Err(io::Error::other("it leads out of its volume"));
+        return Err(io::Error::other("the path leads outside its volume"));
     }
     let volume = File::open(&root.path)?;
     // The folders of mount points have only links, which lead nowhere once such a folder is mounted alone.
@@ -68,7 +68,7 @@ pub fn read(root: &Root, path: &str) -> io::Result<Option<String>> {
     let metadata = file.metadata()?;
     // Anything else may never end.
     if !metadata.is_file() || metadata.len() > ENV_FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("it is no file of at most {ENV_FILE_BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("it is not a regular file of at most {ENV_FILE_BYTES_MAX} bytes")));
     }
     let mut text = String::new();
     let file = File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
@@ -85,7 +85,7 @@ fn resolve(volume: &File, parts: &[&str]) -> io::Result<OwnedFd> {
         return match openat2(volume.as_fd(), path.as_str(), how) {
             // Something was renamed meanwhile: the kernel cannot be sure, and asks for another try.
             Err(Errno::EAGAIN) => continue,
-            Err(Errno::EXDEV) => Err(io::Error::other("it leads out of its volume")),
+            Err(Errno::EXDEV) => Err(io::Error::other("the path leads outside its volume")),
             Err(Errno::ENOSYS) => Err(io::Error::other("this machine's kernel is older than 5.6")),
             opened => Ok(opened?),
         };

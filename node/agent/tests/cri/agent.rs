@@ -281,7 +281,7 @@ async fn a_sub_path_never_leads_out_of_its_volume() {
     let waiting = || world.container("outside")["state"]["waiting"].clone();
     world.until("refused", || waiting()["reason"] == "CreateContainerConfigError").await;
     let said = waiting()["message"].as_str().unwrap().to_owned();
-    assert!(said.contains("subPath \"out/etc\"") && said.contains("leads out of its volume"), "{said}");
+    assert!(said.contains("subPath \"out/etc\"") && said.contains("leads outside its volume"), "{said}");
 }
 
 #[tokio::test]

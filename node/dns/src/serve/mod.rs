@@ -95,7 +95,7 @@ impl Server {
     ) -> Outcome {
         buffer.clear();
         contain(|| self.step(packet, request, outside, random, buffer)).unwrap_or_else(|error| {
-            tracing::error!(%error, "the answer to a question failed");
+            tracing::error!(%error, "failed to answer a DNS query");
             self.metrics.panics.fetch_add(1, Relaxed);
             refuse_unread(packet, Rcode::SERVFAIL, buffer);
             Outcome::Answered

@@ -30,7 +30,7 @@ pub async fn serve(server: Arc<Server>, listener: Box<dyn Listener>) {
                 task.spawn(async move {
                     let peer = peer.parse().unwrap_or_else(|_| SocketAddr::from(([0, 0, 0, 0], 0)));
                     if let Err(error) = connection(&server, io, peer).await {
-                        tracing::debug!(%error, "a connection ended");
+                        tracing::debug!(%error, "a connection was closed");
                     }
                     drop(permit);
                 });
@@ -75,7 +75,7 @@ fn take_question(received: &mut BytesMut) -> io::Result<Option<BytesMut>> {
     let Some(length) = received.first_chunk() else { return Ok(None) };
     let length = usize::from(u16::from_be_bytes(*length));
     if length > QUESTION_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the question is too large"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the DNS query is too large"));
     }
     if received.len() < 2 + length {
         return Ok(None);

@@ -125,7 +125,7 @@ impl Zone {
     /// # Errors
     /// If one of them is not.
     pub fn new(name: &str, servers: Vec<IpAddr>, ranges: &[String]) -> Result<Self, String> {
-        let parsed = Name::vec_from_str(name).map_err(|error| format!("{name} is no domain: {error}"))?;
+        let parsed = Name::vec_from_str(name).map_err(|error| format!("{name} is not a valid domain: {error}"))?;
         if parsed.len() > ZONE_BYTES_MAX {
             return Err(format!("{name} is too long for names below it"));
         }

@@ -26,7 +26,7 @@ impl FromStr for Range {
             let range = Self { first: first.parse().ok()?, bits: bits.parse().ok()? };
             (range.bits <= if range.first.is_ipv4() { 32 } else { 128 }).then_some(range)
         };
-        parse().ok_or_else(|| format!("{text} is no range of addresses"))
+        parse().ok_or_else(|| format!("{text} is not a valid CIDR"))
     }
 }
 

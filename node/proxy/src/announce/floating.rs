@@ -31,7 +31,7 @@ impl FloatingAddress {
         if own.contains(&address) || interfaces.is_own(&address) {
             return Err(io::Error::other("it is this machine's own address: choose an unused one"));
         }
-        let no_network = || io::Error::other("it is in no network of this machine");
+        let no_network = || io::Error::other("it is not in any of this machine's networks");
         let interface = interfaces.of(&address, own).ok_or_else(no_network)?.clone();
         let announcements = neighbours::listen(&interface, &address)?;
         let announced_as = Mutex::new([interface.hardware; 2]);

@@ -143,7 +143,7 @@ impl Gate {
         self.0.news.notify_one();
         waiting.is_covered = timeout(Duration::from_millis(COVER_MS_MAX), covered.wait_for(is_covered)).await.is_ok();
         if !waiting.is_covered {
-            tracing::warn!(pod, "the rules of network policies for a pod are not there in time");
+            tracing::warn!(pod, "timed out waiting for a pod's network policy rules");
             // Without an API server, the next pods need not wait as well.
             self.0.covered.send_if_modified(|covered| {
                 let is_unknown = matches!(covered, Covered::Unknown);

@@ -46,7 +46,7 @@ impl Cause {
             ),
             Self::Stopped => (
                 "EnforcementStopped",
-                "Network policies are not enforced for new pods: the part that enforces them has ended",
+                "Network policies are not enforced for new pods: the policy controller has exited",
                 "See the log of the agent",
             ),
             Self::Forbidden => (

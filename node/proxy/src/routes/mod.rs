@@ -36,7 +36,10 @@ pub async fn run(client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
         let desired = plan::desired(&nodes.store().list(), &own, &cluster);
         if !desired.refused.is_empty() && desired.refused != refused {
             let nodes = desired.refused.join(", ");
-            tracing::warn!(nodes, "no route to ranges that are outside --cluster-cidr or meet those of an older Node");
+            tracing::warn!(
+                nodes,
+                "no route to ranges that are outside --cluster-cidr or overlap those of an older Node"
+            );
         }
         refused.clone_from(&desired.refused);
         if kept.as_ref() != Some(&desired) {

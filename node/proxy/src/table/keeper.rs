@@ -52,7 +52,7 @@ impl Keeper {
         };
         let found = listing.map(|text| listing::read(&self.frame, &text)).transpose();
         let found = found.unwrap_or_else(|error| {
-            tracing::warn!(table = self.frame.table, %error, "a table cannot be read: it is made anew");
+            tracing::warn!(table = self.frame.table, %error, "an nftables table cannot be read: recreating it");
             None
         });
         self.emptied.clear();
@@ -135,7 +135,7 @@ impl Keeper {
     /// If the kernel cannot be asked.
     pub async fn check_presence(&mut self, filter: &dyn PacketFilter) -> io::Result<()> {
         if self.state == State::Known && !filter.has_chain(&self.frame.table, &self.frame.mark()).await? {
-            tracing::warn!(table = self.frame.table, "somebody has deleted a table: it is written again");
+            tracing::warn!(table = self.frame.table, "an nftables table was deleted by another program: recreating it");
             self.state = State::Unknown;
         }
         Ok(())

@@ -39,7 +39,7 @@ impl CriRuntime {
         if let Some(folder) = sandbox.log_dir.join(&spec.log_path).parent().map(Path::to_owned) {
             let env = self.env.clone();
             let made = self.env.offload(move || env.disk().create_dir_all(&folder)).await;
-            made.map_err(|e| RuntimeError::Failed(format!("log folder: {e}")))?;
+            made.map_err(|e| RuntimeError::Failed(format!("log directory: {e}")))?;
         }
         let _starting = self.cache.starting((sandbox_id.to_owned(), spec.name.clone(), spec.attempt));
         let request = pb::CreateContainerRequest {
@@ -63,7 +63,7 @@ impl CriRuntime {
             }
             // It would hold its name, and look as if it were about to start.
             if let Err(left) = self.remove_container(&id).await {
-                tracing::debug!(container = %id, %left, "a container that did not start is still there");
+                tracing::debug!(container = %id, %left, "failed to remove a container that did not start");
             }
             return Err(error);
         }

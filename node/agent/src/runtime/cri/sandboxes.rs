@@ -17,7 +17,7 @@ impl CriRuntime {
     pub(super) async fn ensure_sandbox(&self, pod: &Pod, spec: &SandboxSpec) -> Result<String, RuntimeError> {
         let (env, log_dir) = (self.env.clone(), spec.log_dir.clone());
         let made = self.env.offload(move || env.disk().create_dir_all(&log_dir)).await;
-        made.map_err(|e| RuntimeError::Failed(format!("log folder: {e}")))?;
+        made.map_err(|e| RuntimeError::Failed(format!("log directory: {e}")))?;
         let first_user = self.promise_users(spec).await?;
         let mut config = self.sandbox_config(spec, first_user).await?;
         if let (Some(linux), Some(pod)) = (&mut config.linux, &pod.spec) {
@@ -25,7 +25,7 @@ impl CriRuntime {
             linux.overhead = Some(cgroups::of_overhead(pod).as_ref().map(messages::resources).unwrap_or_default());
         }
         if let Err(error) = self.set_cgroup(&spec.pod.uid, &spec.cgroup).await {
-            tracing::warn!(%error, "a pod has no limits as a whole");
+            tracing::warn!(%error, "failed to set pod-level cgroup limits");
         }
         let id = match self.run_sandbox(&config, &spec.handler).await {
             Err(error @ RuntimeError::Failed(_)) => match self.earlier_sandbox(spec).await? {

@@ -42,7 +42,7 @@ impl CriRuntime {
                 .url
             }
         };
-        let failed = |why: String| RuntimeError::Failed(format!("the runtime's server of streams at {url}: {why}"));
+        let failed = |why: String| RuntimeError::Failed(format!("the runtime's streaming server at {url}: {why}"));
         let address: Uri = url.parse().map_err(|error: http::uri::InvalidUri| failed(error.to_string()))?;
         self.connected(&address).await.map_err(failed)
     }

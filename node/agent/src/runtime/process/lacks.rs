@@ -18,7 +18,7 @@ pub fn lacks(pod: &Pod) -> Option<String> {
         .or_else(|| no(wants_seccomp, "seccomp profiles"))
         .or_else(|| no(security.se_linux_options.is_some(), "SELinux options"))
         .or_else(|| no(confines(security.app_armor_profile.as_ref()), "AppArmor profiles"))
-        .or_else(|| no(security.supplemental_groups_policy.as_deref() == Some("Strict"), "the policy of groups"))
+        .or_else(|| no(security.supplemental_groups_policy.as_deref() == Some("Strict"), "supplementalGroupsPolicy"))
         .or_else(|| no(spec.resources.as_ref().is_some_and(|r| r.limits.is_some()), "resource limits"))
         .or_else(|| no(spec.volumes.iter().flatten().any(|v| v.image.is_some()), "image volumes"))
         .or_else(|| no(spec.resource_claims.as_ref().is_some_and(|c| !c.is_empty()), "resource claims"))
