@@ -459,7 +459,7 @@ def restore_killed(op: Operator) -> None:
     is_refused(machine, RESTORE.replace("recovery.key", "wrong.key"))
     op.breaks_off(machine, RESTORE, 3)
     result = machine.run(RESTORE)
-    demand(judge(result) or "has finished before" in result.err, "the restore finishes, or had finished")
+    demand(judge(result) or "has already finished" in result.err, "the restore finishes, or had finished")
     op.writer.check()
     # Once more, it must neither take back what has been written since, nor claim to.
     is_refused(machine, RESTORE)

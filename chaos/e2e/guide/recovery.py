@@ -340,14 +340,14 @@ def a_wrong_restore_changes_nothing() -> None:
         (f"{own} --to-time 2020-01-01T00:00:00Z", good[:10]),
         (f"{own} --to-time 2099-01-01T00:00:00Z", good[:10]),
         (own.replace("recovery.key", "wrong.key"), "recovery.key"),
-        ("keelstone restore none --key-file recovery.key", "not the backup"),
+        ("keelstone restore none --key-file recovery.key", "not a backup"),
     ):
         is_refused(M1, command, reason)
         demand(M1.run(files).ok() == before, f"`{command}` leaves the machine as it was")
     M1.run(f"{own} --to-time {good}").ok()
     demand("after" not in kubectl(M1, "get configmaps"), "the later write is undone")
     # Success would claim that the writes since the restore are undone too.
-    is_refused(M1, f"{own} --to-time {good}", "has finished before")
+    is_refused(M1, f"{own} --to-time {good}", "has already finished")
     # That was the wrong moment after all.
     M1.run("systemctl stop keelstone-server").ok()
     M1.run("keelstone restore /var/lib/keelstone/replaced/1/backup --key-file recovery.key").ok()

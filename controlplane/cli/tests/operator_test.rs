@@ -66,11 +66,11 @@ fn a_fault_is_replayed_and_reported() {
     .unwrap();
     let output = command(folder.path(), &["--replay", "plan.yaml"]).output().unwrap();
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.code() == Some(1) && said.contains("does not end"), "{said}");
+    assert!(output.status.code() == Some(1) && said.contains("timed out"), "{said}");
     for report in ["report.html", "junit.xml"] {
         assert!(fs::read_to_string(folder.path().join("keelstone-test-results").join(report))
             .unwrap()
-            .contains("does not end"));
+            .contains("timed out"));
     }
 }
 
@@ -98,7 +98,7 @@ fn a_test_that_cannot_run_gets_one_line_and_leaves_no_process() {
         (
             "[sh, -c, 'sleep 999 & echo no licence; exit 3']",
             "steps: []",
-            "ends with exit status: 3; it printed last: no licence",
+            "exits with exit status: 3; its last output: no licence",
         ),
         (
             "[sh, operator.sh]",
@@ -108,13 +108,13 @@ fn a_test_that_cannot_run_gets_one_line_and_leaves_no_process() {
         (
             "[sh, operator.sh]",
             "timeout: 10s\nsteps: [{wait: size(pods) == 1}]",
-            "step 1, wait for `size(pods) == 1`, does not end",
+            "step 1, wait for `size(pods) == 1`, timed out",
         ),
     ] {
         let folder = folder(operator, rest);
         let output = command(folder.path(), &[]).output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
-        let lines: Vec<_> = said.lines().filter(|line| !line.starts_with("learning")).collect();
+        let lines: Vec<_> = said.lines().filter(|line| !line.starts_with("recording")).collect();
         assert!(output.status.code() == Some(2) && matches!(lines[..], [line] if line.contains(expected)), "{said}");
         eventually("no process is left", || processes_in(folder.path()).is_empty());
     }

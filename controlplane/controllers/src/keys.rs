@@ -59,7 +59,7 @@ impl KeyFiles {
         let Some(file) = &self.root_ca else { return Ok(()) };
         let text = contents.text(file)?;
         if !keelstone_pki::certificates(text.as_bytes()).first().is_some_and(Result::is_ok) {
-            return Err(unusable_file(file, "there is no certificate in PEM"));
+            return Err(unusable_file(file, "no PEM certificate found"));
         }
         text.clone_into(&mut keys.root_ca);
         Ok(())

@@ -152,7 +152,7 @@ fn with_keys(client: &Client, informers: &SharedInformers, keys: &Keys) -> Vec<C
     let mut all = vec![CertificateController::controller(client, informers, authority(keys))];
     match keys.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
         Some(Ok(signing)) => all.push(TokenSecrets::controller(client, informers, signing, &keys.root_ca)),
-        Some(Err(error)) => tracing::error!(%error, "Secrets get no tokens of service accounts"),
+        Some(Err(error)) => tracing::error!(%error, "service account token Secrets will not be populated"),
         None => {}
     }
     all.extend(AnchorPublisher::controller(client, informers, &keys.root_ca));

@@ -70,7 +70,7 @@ impl Dashboard {
                 let mut server = http1::Builder::new();
                 server.timer(TokioTimer::new()).header_read_timeout(IDLE_TIME_MAX);
                 if let Err(error) = server.serve_connection(TokioIo::new(io), answer).await {
-                    tracing::debug!(%error, "a browser's connection has ended");
+                    tracing::debug!(%error, "a browser's connection was closed");
                 }
                 drop(place);
             });

@@ -50,7 +50,7 @@ impl Routes {
             return Err((StatusCode::FORBIDDEN, "open the dashboard as 127.0.0.1 or localhost".into()));
         }
         if head.method != Method::GET {
-            return Err((StatusCode::METHOD_NOT_ALLOWED, "the dashboard only reads".into()));
+            return Err((StatusCode::METHOD_NOT_ALLOWED, "the dashboard is read-only".into()));
         }
         if let Some((media_type, content)) = files::get(head.uri.path()) {
             return Ok(whole(StatusCode::OK, media_type, content.into()));

@@ -213,7 +213,7 @@ test("without a quorum the masters are live, and objects are shown as stale", as
   await see("3 of 3 masters answer");
   const begun = Date.now();
   await run(KEELSTONE, "kill", "--dir", dir, "--stop", "m1", "m2");
-  await see("m3 reaches no quorum");
+  await see("m3 cannot reach a quorum");
   t.diagnostic(`two frozen masters were shown after ${Date.now() - begun} ms`);
   await sleep(5000);
   await shoot("no-quorum");

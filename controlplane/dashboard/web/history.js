@@ -87,7 +87,7 @@ function changed(before, after) {
   );
   const head = h("tr", {}, ...["Field", "Before", "After"].map((title) => h("th", { scope: "col" }, title)));
   element.append(
-    rows.length ? h("table", { class: "changes" }, head, ...rows) : "Only the owners of fields have changed.",
+    rows.length ? h("table", { class: "changes" }, head, ...rows) : "Only managedFields changed.",
   );
   if (changes.length > CHANGES_MAX) element.append(`and ${changes.length - CHANGES_MAX} more fields`);
   return element;

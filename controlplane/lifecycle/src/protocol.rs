@@ -122,7 +122,7 @@ pub async fn receive<T: DeserializeOwned>(io: &mut BoxedIo, bytes_max: usize) ->
     BufReader::new(io.take(bytes_max as u64)).read_until(b'\n', &mut line).await?;
     match line.last() {
         Some(b'\n') => Ok(serde_json::from_slice(&line)?),
-        _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the message is cut off or too long")),
+        _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the message is truncated or too long")),
     }
 }
 

@@ -49,7 +49,7 @@ impl JoinService {
             let (own, tls) = (Arc::clone(&service), Arc::clone(&tls));
             service.env.spawn(async move {
                 if let Err(error) = own.connection(io, &peer, &*tls).await {
-                    tracing::debug!(peer, %error, "a call of the join service has failed");
+                    tracing::debug!(peer, %error, "a request to the join service failed");
                 }
                 drop(seat);
             });
@@ -63,7 +63,7 @@ impl JoinService {
             // By then the caller has given up.
             Ok(call) => timeout(call.time_max(), self.answer(call, source)).await?,
             Err(error) => {
-                refuse(format!("the master does not understand the call ({error}): is it of an older release?"))
+                refuse(format!("the master does not understand the request ({error}): does it run an older release?"))
             }
         };
         timeout(CONNECT_TIME_MAX, protocol::send(&mut io, &answer)).await?
@@ -111,7 +111,13 @@ impl JoinService {
         let (_, nodes) = self.check(who, token, source).await?;
         let caller = Caller { token, source, now: self.env.unix_time_s(), nodes: &nodes };
         let record = self.store.update(|record| record.admit(who, &caller)).await?.record;
-        tracing::info!(name = who.machine.name, address = %who.machine.address, role = %who.role, %source, "a machine joins");
+        tracing::info!(
+            name = who.machine.name,
+            address = %who.machine.address,
+            role = %who.role,
+            %source,
+            "a machine is joining"
+        );
         let settings = record.settings_for(&who.machine.name);
         Ok(Welcome {
             settings,

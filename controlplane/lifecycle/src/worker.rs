@@ -135,7 +135,7 @@ impl WorkerKeys {
                 let chain = chain.ok_or_else(|| Error::Unavailable(format!("{host} has not signed {file}")))?;
                 // One file, so that no crash parts a key from its certificate.
                 self.pki.write(&pem(&file), &format!("{chain}{key}"))?;
-                tracing::debug!(file, "got a certificate");
+                tracing::debug!(file, "received a certificate");
             }
         }
         self.write_kubeconfigs(view)?;

@@ -21,7 +21,7 @@ impl Master {
             }
         };
         if tokio::time::timeout(STOP_WAIT, ended).await.is_err() {
-            tracing::info!("a leading part did not end in time");
+            tracing::info!("timed out waiting for a leader-elected component to stop");
         }
         // The clients of a single master have nowhere to go.
         if self.store.raft().status().voters.len() > 1 {

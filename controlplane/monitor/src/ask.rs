@@ -93,7 +93,7 @@ pub async fn best_view<S: Server>(servers: &[S]) -> Result<(ClusterStatus, &S), 
     errors.sort();
     errors.dedup();
     let best = ClusterStatus::best_of(&views).map(|(index, status)| (status, sources[index]));
-    best.ok_or_else(|| format!("no master tells the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")))
+    best.ok_or_else(|| format!("no master reports the cluster's status: {}. {NO_ANSWER_ADVICE}", errors.join("; ")))
 }
 
 /// A silent server that a healthy view does not know may belong to a second cluster, and is worth waiting for.
@@ -137,7 +137,7 @@ async fn read_body(mut body: Body) -> Result<Vec<u8>, String> {
     while let Some(frame) = body.frame().await {
         bytes.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());
         if bytes.len() > ANSWER_BYTES_MAX {
-            return Err(format!("the answer has more than {ANSWER_BYTES_MAX} bytes"));
+            return Err(format!("the response exceeds {ANSWER_BYTES_MAX} bytes"));
         }
     }
     Ok(bytes)

@@ -52,9 +52,11 @@ pub fn metrics(status: &ClusterStatus) -> String {
         scrape.gauge("keelstone_master_up", "Whether a master answers this one.").sample(&labels, master.answers());
         let leads = master.role == Role::Leader;
         scrape.gauge("keelstone_master_is_leader", "Whether a master leads the store.").sample(&labels, leads);
-        scrape.gauge("keelstone_master_lag_entries", "How far another master is ahead.").sample(&labels, master.lag);
+        scrape
+            .gauge("keelstone_master_lag_entries", "Log entries by which a master lags behind.")
+            .sample(&labels, master.lag);
         if let Some(certificate) = master.report.as_ref().and_then(|report| report.certificate.as_ref()) {
-            let help = "The time until the first of a master's certificates ends.";
+            let help = "Time until the first of a master's certificates expires.";
             scrape.gauge("keelstone_master_certificate_ttl_seconds", help).sample(&labels, certificate.left_seconds);
         }
     }

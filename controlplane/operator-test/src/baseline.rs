@@ -97,12 +97,12 @@ impl Baseline {
             let is_compared = |path: &str| !masks.iter().any(|mask| is_within(path, mask));
             if wanted.count == got.count {
                 for path in wanted.differing(got).filter(|path| is_compared(path)) {
-                    let detail = format!("{} in place of {}", got.show(path), wanted.show(path));
-                    found.push(Violation::new(format!("{name} ends with another {path}"), detail));
+                    let detail = format!("{} instead of {}", got.show(path), wanted.show(path));
+                    found.push(Violation::new(format!("{name} has a different {path} at the end"), detail));
                 }
             } else if is_compared("") {
                 let how = if got.count < wanted.count { "missing" } else { "left over" };
-                let detail = format!("{} in place of {}", got.count, wanted.count);
+                let detail = format!("{} instead of {}", got.count, wanted.count);
                 found.push(Violation::new(format!("{name} is {how}"), detail + &self.names(name, changes)));
             }
         }
@@ -120,7 +120,7 @@ impl Baseline {
         }
         let violation = |(key, count): (String, usize)| {
             let most = *self.deletions.get(&key).filter(|most| count > **most && kept.contains(&key))?;
-            Some(Violation::new(format!("{key} was destroyed"), format!("{count} deletions in place of {most}")))
+            Some(Violation::new(format!("{key} was destroyed"), format!("{count} deletions instead of {most}")))
         };
         deletions(&run.changes).into_iter().filter_map(violation).collect()
     }
@@ -237,12 +237,12 @@ mod tests {
         assert_eq!(
             judged(&baseline, &[("a", undisturbed("r", "v")), ("x-3", json!(1)), ("x-4", json!(1)), ("b", json!(1))]),
             [
-                "secrets d/* is left over: 1 in place of 0 (b)",
-                r#"secrets d/a ends with another data.user: "v" in place of "u""#,
-                "secrets d/x-* is left over: 2 in place of 1 (x-3, x-4)",
+                "secrets d/* is left over: 1 instead of 0 (b)",
+                r#"secrets d/a has a different data.user at the end: "v" instead of "u""#,
+                "secrets d/x-* is left over: 2 instead of 1 (x-3, x-4)",
             ]
         );
-        assert_eq!(judged(&baseline, &[("x-3", json!(1))]), ["secrets d/a is missing: 0 in place of 1"]);
+        assert_eq!(judged(&baseline, &[("x-3", json!(1))]), ["secrets d/a is missing: 0 instead of 1"]);
         let lenient = Baseline::learn(&runs, &[("secrets".into(), "data".into())]);
         assert_eq!(judged(&lenient, &[("a", undisturbed("r", "v")), ("x-3", json!(2))]), [""; 0]);
     }
@@ -254,7 +254,7 @@ mod tests {
         let baseline = Baseline::learn(&[run(&undisturbed), run(&undisturbed)], &[]);
         assert_eq!(judged(&baseline, &[&life("temporary")[..], &undisturbed].concat()), [""; 0]);
         let again = [&life("a")[..], &undisturbed].concat();
-        assert_eq!(judged(&baseline, &again), ["secrets d/a was destroyed: 1 deletions in place of 0"]);
+        assert_eq!(judged(&baseline, &again), ["secrets d/a was destroyed: 1 deletions instead of 0"]);
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub struct Finding {
 /// Why the test cannot be run, or fails without any fault.
 pub async fn search(spec: &Spec, options: &Search, runner: &impl Runner) -> Result<Outcome, String> {
     let deadline = Instant::now() + options.budget;
-    runner.progress("learning the undisturbed run");
+    runner.progress("recording a run without faults");
     let mut undisturbed = learn(spec, runner).await?;
     let mut tester = Tester { spec, runner, baseline: Baseline::learn(&undisturbed, &spec.ignored) };
     let mut faults = plans::faults(&undisturbed[0]);
@@ -77,7 +77,7 @@ pub async fn search(spec: &Spec, options: &Search, runner: &impl Runner) -> Resu
     let plans = match &options.replay {
         Some(plan) => vec![plan.clone()],
         None if faults.is_empty() => {
-            return Err("no fault has a place in this run: add a step that the operator acts on".into())
+            return Err("this run has no point at which to inject a fault: add a step that the operator acts on".into())
         }
         None => plans::plans(&faults, options.plans.unwrap_or(faults.len()), options.seed),
     };
@@ -87,7 +87,7 @@ pub async fn search(spec: &Spec, options: &Search, runner: &impl Runner) -> Resu
     let passed = failed.pop_if(|(index, _)| verdicts[*index].violations.is_empty()).map(|(_, run)| run);
     if !failed.is_empty() {
         // Two runs may have agreed on a random value by chance.
-        runner.progress("running undisturbed twice more, and shrinking the failed plans");
+        runner.progress("running twice more without faults, and shrinking the failed plans");
         undisturbed.extend(learn(spec, runner).await?);
         tester.baseline = Baseline::learn(&undisturbed, &spec.ignored);
     }

@@ -135,7 +135,8 @@ impl Spec {
 /// If the text is no positive duration in Go's notation.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let ns = codec::parse_duration(text).filter(|ns| *ns > 0);
-    ns.map(|ns| Duration::from_nanos(ns.unsigned_abs())).ok_or_else(|| format!("{text:?} is no duration such as 30s"))
+    ns.map(|ns| Duration::from_nanos(ns.unsigned_abs()))
+        .ok_or_else(|| format!("{text:?} is not a duration such as 30s"))
 }
 
 fn add_step(steps: &mut Vec<Step>, step: FileStep, number: usize, folder: &Path) -> Result<(), String> {
@@ -236,7 +237,7 @@ mod tests {
             ("steps: [{apply: {kind: Pod}}]", "step 1: each object needs apiVersion, kind and metadata.name"),
             ("steps: [{apply: two.yaml, delete: two.yaml}]", "step 1: it has two actions"),
             ("steps: [{}]", "step 1: it is empty"),
-            ("steps: []\nrest: soon", "rest: \"soon\" is no duration such as 30s"),
+            ("steps: []\nrest: soon", "rest: \"soon\" is not a duration such as 30s"),
             (&too_many, "nodes: at most 100"),
         ] {
             let error = spec(text).unwrap_err();

@@ -94,7 +94,7 @@ fn parse(answer: &[u8]) -> io::Result<Answer> {
     let text = String::from_utf8_lossy(answer);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let code = head.split(' ').nth(1).and_then(|c| c.parse().ok());
-    let code = code.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an HTTP answer"))?;
+    let code = code.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an HTTP response"))?;
     let cluster = head.lines().find_map(|line| line.strip_prefix(CLUSTER_HEADER)?.strip_prefix(": "));
     let cluster = cluster.filter(|uid| *uid != ANY_CLUSTER);
     Ok(Answer { code, cluster: cluster.map(str::to_owned), body: body.to_owned() })

@@ -115,7 +115,9 @@ impl<T: Object, F: Fn(&T) -> Vec<String>> StoreSource<T, F> {
                     queue.add_after(key, self.gathered);
                 }
             }
-            Err(error) => tracing::error!(object = object.key(), %error, "it is not known whom an object concerns"),
+            Err(error) => {
+                tracing::error!(object = object.key(), %error, "failed to map an object to the keys to reconcile")
+            }
         }
     }
 }

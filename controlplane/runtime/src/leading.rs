@@ -139,11 +139,17 @@ pub async fn run_elected<W, F>(
             return;
         }
         let panicked = panicked.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let why = elected.err().or(panicked).map_or_else(|| "it ended by itself".to_owned(), |error| error.to_string());
+        let why =
+            elected.err().or(panicked).map_or_else(|| "it exited unexpectedly".to_owned(), |error| error.to_string());
         if client.env().now() - began >= Duration::from_secs(RESTART_CALM_S) {
             pause = pause_min;
         }
-        tracing::error!(part = name, why, pause_ms = pause.as_millis(), "a leading part has failed and is restarted");
+        tracing::error!(
+            part = name,
+            why,
+            pause_ms = pause.as_millis(),
+            "a leader-elected component failed and is being restarted"
+        );
         parts.failed(&name, why);
         tokio::select! {
             biased;

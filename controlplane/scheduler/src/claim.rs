@@ -30,7 +30,7 @@ pub async fn bind_claims(
     let mut waited_ms = 0;
     while !choices.iter().all(is_ready) {
         if waited_ms >= VOLUMES_MS_MAX {
-            return Err("its volumes are not there yet".into());
+            return Err("timed out waiting for the pod's volumes".into());
         }
         tokio::time::sleep(Duration::from_millis(VOLUMES_CHECK_MS)).await;
         waited_ms += VOLUMES_CHECK_MS;

@@ -34,7 +34,7 @@ impl Evictions {
     pub async fn carry_out(&self) -> bool {
         for pod in &self.outranked {
             if let Err(error) = self.forget_node(pod).await {
-                tracing::debug!(pod = pod.key, %error, "a pod's nominated node could not be taken back");
+                tracing::debug!(pod = pod.key, %error, "failed to clear a pod's nominated node");
             }
         }
         let evictions: Vec<_> = self.victims.iter().map(|victim| self.evict(victim)).collect();

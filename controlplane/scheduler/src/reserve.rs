@@ -217,7 +217,7 @@ impl Reservation {
                     }
                     Err(error) => {
                         // The next decision on the pod, or its end, frees them.
-                        tracing::info!(claim = claim.key(), %error, "devices could not be given back");
+                        tracing::info!(claim = claim.key(), %error, "failed to release devices");
                         None
                     }
                 };
@@ -257,6 +257,6 @@ pub async fn free(client: Client, claims: Store<ResourceClaim>, pod: Arc<PodInfo
     let status = freed.status.get_or_insert_default();
     (status.allocation, status.devices) = (None, None);
     if let Err(error) = client.resource::<ResourceClaim>().update_status(&freed).await {
-        tracing::debug!(claim = claim.key(), %error, "devices could not be taken back");
+        tracing::debug!(claim = claim.key(), %error, "failed to deallocate devices");
     }
 }

@@ -88,7 +88,10 @@ fn of_settings(masters: &[Master]) -> Vec<Problem> {
         let own: Vec<_> = differences.iter().filter(|(of, _, _)| of == name).collect();
         let texts: Vec<&str> = own.iter().map(|(_, _, text)| text.as_str()).collect();
         let keys = match own.iter().any(|(_, flag, _)| *flag == ENCRYPTION) {
-            true => " Give each master the encryption keys of all: an object is lost with the last copy of its key.",
+            true => {
+                " Give every master the encryption keys of all masters: an object is lost if no copy of its key \
+                 remains."
+            }
             false => "",
         };
         (!own.is_empty()).then(|| Problem {

@@ -87,9 +87,9 @@ fn ended(reason: Reason, name: &str, status: &ClusterStatus) -> Change {
     let (reason, message) = match reason {
         Reason::MasterLost => ("MasterReturned".to_owned(), format!("{name} answers again")),
         Reason::QuorumLost => ("QuorumRestored".to_owned(), "the cluster has a quorum again".to_owned()),
-        Reason::FaultInjected => ("FaultsHealed".to_owned(), "the injected faults have ended".to_owned()),
+        Reason::FaultInjected => ("FaultsHealed".to_owned(), "the injected faults were removed".to_owned()),
         reason => {
-            (format!("{reason:?}Ended"), format!("the problem {reason:?} of {} has ended", subject(name, status)))
+            (format!("{reason:?}Ended"), format!("the problem {reason:?} of {} is resolved", subject(name, status)))
         }
     };
     Change { reason, master: subject(name, status), message, is_warning: false }

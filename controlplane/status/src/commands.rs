@@ -18,9 +18,9 @@ impl Installation {
         match self {
             Self::Up(_) => String::new(),
             Self::Init => format!(
-                " If it is lost for good: on another master `keelstone remove {name}`, then let a new one join."
+                " If it is permanently lost: on another master `keelstone remove {name}`, then let a new one join."
             ),
-            Self::Other => format!(" If it is lost for good: `keelstone store member replace {name}`."),
+            Self::Other => format!(" If it is permanently lost: `keelstone store member replace {name}`."),
         }
     }
 

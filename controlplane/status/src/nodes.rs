@@ -58,7 +58,7 @@ fn not_recorded(all: &[NodeFacts], recorded: &BTreeSet<String>) -> Option<Proble
         all.iter().map(|node| &node.name).filter(|name| !recorded.contains(*name)).cloned().collect();
     let first = names.first()?;
     let message = format!(
-        "the cluster's record lacks nodes, and renews none of their certificates: {}",
+        "these nodes are missing from the cluster's record, so their certificates are not renewed: {}",
         list(&names, names.len())
     );
     let advice = format!("If the machine is gone, run `kubectl delete node {first}`. Otherwise {}.", join_again(first));
@@ -73,7 +73,7 @@ fn under_pressure(all: &[NodeFacts]) -> Option<Problem> {
     let nodes = || all.iter().filter(|node| !node.pressures.is_empty());
     let first = &nodes().next()?.name;
     let names: Vec<String> = nodes().map(|node| format!("{} ({})", node.name, node.pressures.join(", "))).collect();
-    let message = format!("nodes are short of resources and evict pods: {}", list(&names, names.len()));
+    let message = format!("nodes are low on resources and are evicting pods: {}", list(&names, names.len()));
     let advice =
         format!("Free up that resource on {first}; `kubectl describe node {first}` shows its events and pods.");
     Some(problem(Reason::NodesUnderPressure, message, advice))

@@ -139,15 +139,15 @@ fn of_readiness(master: &Master, installation: &Installation) -> Option<Problem>
 fn of_quorum(status: &ClusterStatus, installation: &Installation) -> Option<Problem> {
     let (reason, message, advice) = if status.spare_failures < 0 {
         let for_good = match installation {
-            Installation::Init => "`keelstone restore` starts the cluster anew from a backup",
-            _ => "`keelstone store recover` starts the cluster anew from one that is left",
+            Installation::Init => "`keelstone restore` recreates the cluster from a backup",
+            _ => "`keelstone store recover` recreates the cluster from a surviving master",
         };
         (
             Reason::QuorumLost,
-            format!("{} reaches no quorum: nothing can be changed, and pods keep running", status.observer),
+            format!("{} cannot reach a quorum: nothing can be changed, and pods keep running", status.observer),
             format!(
                 "Bring back {} of the masters that do not answer. If they run, check the network: they may have a \
-                 quorum of their own. Only if they are lost for good, {for_good}.",
+                 quorum of their own. Only if they are permanently lost, {for_good}.",
                 -status.spare_failures
             ),
         )
@@ -193,7 +193,7 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
         add(Reason::MasterLost, format!("{name} does not answer{cause}{outlook}"), advice);
     }
     if master.alarms.iter().any(|alarm| alarm == "NOSPACE") {
-        let advice = "Delete objects with `kubectl delete`; the alarm ends by itself after the next compaction.";
+        let advice = "Delete objects with `kubectl delete`; the alarm clears automatically after the next compaction.";
         add(
             Reason::StoreFull,
             format!("the store of {name} is at its quota: only deletions are accepted"),
@@ -201,8 +201,10 @@ fn of_member(master: &Master, spare_failures: i64, installation: &Installation, 
         );
     }
     if master.alarms.iter().any(|alarm| alarm == "CORRUPT") {
-        let advice =
-            format!("It takes the state of another master by itself. Check its disk, and {}.", installation.log(name));
+        let advice = format!(
+            "It copies the state from another master automatically. Check its disk, and {}.",
+            installation.log(name)
+        );
         add(Reason::StateDiffers, format!("the state of {name} differs from the others'"), advice);
     }
 }
@@ -212,7 +214,7 @@ fn of_report(name: &str, report: &Report, installation: &Installation, add: Add)
         let advice =
             "Upgrade the masters: later releases adapt to the network. Until then, raise --election-timeout on \
                       all of them above three times what `ping` between them shows.";
-        let message = format!("the others answer the leader {name} too late: nothing can be changed");
+        let message = format!("the other masters respond too slowly to the leader {name}: nothing can be changed");
         add(Reason::NetworkTooSlow, message, advice.into());
     }
     let (used, quota) = (report.store_bytes, report.quota_bytes);
@@ -235,7 +237,7 @@ fn of_report(name: &str, report: &Report, installation: &Installation, add: Add)
         (Reason::UploadFailing, "backup in the bucket", &report.upload, UPLOAD_AGE_S_MAX),
     ] {
         if let Some(fault) = backup.as_ref().and_then(|backup| fault_of(backup, report.uptime_seconds, age_s_max)) {
-            let advice = format!("It is tried again by itself. Mend the cause, and {}.", installation.log(name));
+            let advice = format!("It is retried automatically. Fix the cause, and {}.", installation.log(name));
             add(reason, format!("the {what} of {name} {fault}"), advice);
         }
     }
@@ -243,8 +245,13 @@ fn of_report(name: &str, report: &Report, installation: &Installation, add: Add)
     let left_s_min = (certificate.lifetime_seconds / 100 * CERTIFICATE_LEFT_PERCENT_MIN).min(CERTIFICATE_LEFT_S_MIN);
     if certificate.left_seconds < left_s_min {
         let advice = match installation {
-            Installation::Init => "It should have been renewed. On a master, `keelstone certs rotate` replaces all certificates.",
-            _ => "Replace the file; the master reads it without a restart. `keelstone certs --dir` lists a folder's certificates.",
+            Installation::Init => {
+                "It should have been renewed. On a master, `keelstone certs rotate` replaces all certificates."
+            }
+            _ => {
+                "Replace the file; the master reads it without a restart. `keelstone certs --dir` lists the \
+                 certificates in a directory."
+            }
         };
         let message = format!("{} of {name} {}", certificate.file, ends(certificate.left_seconds));
         add(Reason::CertificateEnding, message, advice.into());
@@ -265,7 +272,10 @@ pub(crate) fn of_faults(faults: &[String], installation: &Installation) -> Optio
     (!faults.is_empty()).then(|| Problem {
         reason: Reason::FaultInjected,
         master: String::new(),
-        message: format!("injected by hand: {}", faults.join("; ")),
-        advice: format!("`keelstone fault heal --dir {}` ends that, and the problems that it causes.", shell_word(dir)),
+        message: format!("injected manually: {}", faults.join("; ")),
+        advice: format!(
+            "`keelstone fault heal --dir {}` removes these faults and the problems that they cause.",
+            shell_word(dir)
+        ),
     })
 }

@@ -115,8 +115,8 @@ fn unit(seconds: u64) -> (u64, &'static str) {
 pub(crate) fn ends(left_s: i64) -> String {
     let period = period(left_s.unsigned_abs());
     if left_s < 0 {
-        format!("ended {period} ago")
+        format!("expired {period} ago")
     } else {
-        format!("ends in {period}")
+        format!("expires in {period}")
     }
 }

@@ -104,7 +104,7 @@ impl VirtualIp {
     /// Removes the address, if it is here.
     pub async fn release(&self) {
         if let Err(error) = self.kernel(FloatingAddress::release).await {
-            tracing::debug!(%error, "the virtual IP is left to its lifetime");
+            tracing::debug!(%error, "failed to remove the virtual IP; it will expire");
         }
     }
 
@@ -138,7 +138,7 @@ impl VirtualIp {
                     tracing::info!(%address, interface = self.floating.interface(), ?fitness, "this master holds the virtual IP")
                 }
                 (true, false, _) => {
-                    tracing::info!(%address, rival, ?fitness, "this master has given the virtual IP up")
+                    tracing::info!(%address, rival, ?fitness, "this master has released the virtual IP")
                 }
                 (true, true, Some(_)) => {
                     tracing::warn!(%address, rival, "another machine announces the virtual IP too")

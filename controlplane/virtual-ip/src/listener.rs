@@ -116,9 +116,10 @@ struct Closable {
 impl AsyncRead for Closable {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.closed.as_mut().poll(cx) {
-            Poll::Ready(()) => {
-                Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionReset, "the virtual IP has left")))
-            }
+            Poll::Ready(()) => Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::ConnectionReset,
+                "this master no longer holds the virtual IP",
+            ))),
             Poll::Pending => Pin::new(&mut self.stream).poll_read(cx, buffer),
         }
     }

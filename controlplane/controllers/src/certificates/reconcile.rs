@@ -103,8 +103,8 @@ fn condition(kind: &str, reason: &str, message: &str) -> CertificateSigningReque
     }
 }
 
-/// Others may have decided or removed the request meanwhile: then it comes again, or never.
-fn settled(written: ClientResult<()>) -> ClientResult<()> {
+/// The request may have been deleted in the meantime, which leaves nothing to do.
+fn ignore_not_found(written: ClientResult<()>) -> ClientResult<()> {
     written.or_else(|error: ClientError| if error.is_not_found() { Ok(()) } else { Err(error) })
 }
 
@@ -123,7 +123,7 @@ impl Reconciler for CertificateController {
             Step::Wait(rest) => return Ok(Action::Requeue(rest)),
             Step::Delete => {
                 let api = self.client.resource::<CertificateSigningRequest>();
-                settled(api.delete(key, &DeleteOptions::uid(request.uid())).await.map(drop))?;
+                ignore_not_found(api.delete(key, &DeleteOptions::uid(request.uid())).await.map(drop))?;
             }
             Step::Approve(rights) => {
                 for right in rights {
@@ -133,12 +133,14 @@ impl Reconciler for CertificateController {
                         let add = |status: &mut CertificateSigningRequestStatus| {
                             status.conditions.get_or_insert_default().push(approved);
                         };
-                        settled(self.write("approval", request, add).await)?;
+                        ignore_not_found(self.write("approval", request, add).await)?;
                         return Ok(Action::Done);
                     }
                 }
                 // The user may get the right later, and no event tells the controller of that.
-                return Err(ReconcileError::Other("the request's user has no right to a node's certificate".into()));
+                return Err(ReconcileError::Other(
+                    "the requesting user is not allowed to get a node certificate".into(),
+                ));
             }
             Step::Sign(asked) => self.sign(request, &asked).await?,
             Step::Fail(why) => {
@@ -146,7 +148,7 @@ impl Reconciler for CertificateController {
                 let add = |status: &mut CertificateSigningRequestStatus| {
                     status.conditions.get_or_insert_default().push(failed);
                 };
-                settled(self.write("status", request, add).await)?;
+                ignore_not_found(self.write("status", request, add).await)?;
             }
         }
         Ok(Action::Done)

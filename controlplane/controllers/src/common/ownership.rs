@@ -56,7 +56,7 @@ pub fn controller_reference<T: Object + Resource>(owner: &T) -> OwnerReference {
 pub async fn check_may_adopt<T: Object>(api: &Api<T>, owner: &T) -> Result<(), ReconcileError> {
     let live = api.within(owner.namespace()).get(owner.name()).await?;
     if live.uid() != owner.uid() {
-        return Err(ReconcileError::Other(format!("{} is another object by now", owner.key())));
+        return Err(ReconcileError::Other(format!("{} was deleted and recreated", owner.key())));
     }
     if live.is_terminating() {
         return Err(ReconcileError::Other(format!("{} has just been deleted", owner.key())));

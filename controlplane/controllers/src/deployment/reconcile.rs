@@ -167,7 +167,7 @@ impl DeploymentController {
         let live = live?;
         let mine = live.controller_uid() == Some(deployment.uid());
         if mine && sets::same_template(live.spec.template.as_ref(), set.spec.template.as_ref()) {
-            return Err(ReconcileError::Other(format!("{} was created before", live.key())));
+            return Err(ReconcileError::Other(format!("{} already exists", live.key())));
         }
         let mut changed = deployment.clone();
         let status = changed.status.get_or_insert_default();

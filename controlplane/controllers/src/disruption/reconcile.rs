@@ -123,7 +123,7 @@ impl DisruptionController {
                 found.map(|found| (found.uid().to_owned(), found.spec.as_ref().and_then(|spec| spec.replicas)))
             }
             (_, kind) => {
-                let silent = || format!("{kind} \"{}\" does not say how many pods it wants", owner.name);
+                let silent = || format!("{kind} \"{}\" does not report its desired number of replicas", owner.name);
                 let scale = self.ask(namespace, owner).await.ok_or_else(silent)?;
                 Some((owner.uid.clone(), Some(scale.spec.and_then(|spec| spec.replicas).unwrap_or(0))))
             }

@@ -141,7 +141,11 @@ impl Collector {
             None => self.deleted.was_namespaced(owner.group(), &owner.kind).ok_or_else(|| not_served(owner))?,
         };
         if namespaced && object.namespace().is_empty() {
-            tracing::debug!(object = object.key(), owner = owner.name, "an owner in a namespace cannot own it");
+            tracing::debug!(
+                object = object.key(),
+                owner = owner.name,
+                "a cluster-scoped object cannot have a namespaced owner"
+            );
             return Ok(None);
         }
         if bug::planted(Bug::CollectorColdCache) && self.graph.find(&owner.uid).is_none() {

@@ -315,7 +315,7 @@ fn of_pods<T>(
 ) -> Result<T, String> {
     match measured {
         Ok(Measured::Pods(samples)) => then(samples),
-        Ok(Measured::Value(_)) => Err("this metric is of pods, and one number was measured".into()),
+        Ok(Measured::Value(_)) => Err("expected a value for each pod, but the metric returned a single value".into()),
         Err(why) => Err(why.clone()),
     }
 }
@@ -336,7 +336,7 @@ fn of_resource(
             (None, Some(percent)) => {
                 PodsTarget::Utilization(percent, demand::requests(&scale.pods, resource, container)?)
             }
-            (None, None) => return Err("neither an average utilization nor an average value is wanted".into()),
+            (None, None) => return Err("the target sets neither an average utilization nor an average value".into()),
         };
         demand::by_pods(&wanted, &scale.pods, samples, resource == "cpu", scale.replicas, tolerance, now)
     });
@@ -370,7 +370,9 @@ fn of_value(
 ) -> Result<(i32, MetricValueStatus), String> {
     let value = match measured {
         Ok(Measured::Value(value)) => *value,
-        Ok(Measured::Pods(_)) => return Err("this metric is one number, and pods were measured".into()),
+        Ok(Measured::Pods(_)) => {
+            return Err("expected a single value, but the metric returned a value for each pod".into())
+        }
         Err(why) => return Err(why.clone()),
     };
     match (&target.average_value, &target.value) {
@@ -382,7 +384,7 @@ fn of_value(
             let replicas = demand::by_value(value, milli(wanted), &scale.pods, scale.replicas, tolerance)?;
             Ok((replicas, MetricValueStatus { value: quantity(value), ..MetricValueStatus::default() }))
         }
-        (None, None) => Err("the target lacks the value that its type names".into()),
+        (None, None) => Err("the target lacks the value that its type requires".into()),
     }
 }
 

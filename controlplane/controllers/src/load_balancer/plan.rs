@@ -62,7 +62,7 @@ pub fn addresses(service: &Service, ranges: &[Range], holder: Holder<'_>) -> Res
             Some(address) => addresses.push(address),
             None if own.is_empty() => {
                 let family = if is_ipv4 { "IPv4" } else { "IPv6" };
-                refusal = Some(format!("load balancers have no {family} addresses here"));
+                refusal = Some(format!("no {family} address range is configured for load balancers"));
             }
             None => refusal = Some(format!("no address of {} is free", list(&own))),
         }
@@ -86,7 +86,7 @@ fn families(spec: &ServiceSpec) -> Vec<bool> {
 fn wishes(service: &Service, spec: &ServiceSpec) -> Result<Vec<IpAddr>, String> {
     let wishes = service.annotation(WISHES).or(spec.load_balancer_ip.as_deref()).unwrap_or_default();
     let texts = wishes.split(',').map(str::trim).filter(|text| !text.is_empty());
-    texts.map(|text| text.parse().map_err(|_| format!("{text:?} is wished, but is no address"))).collect()
+    texts.map(|text| text.parse().map_err(|_| format!("the requested address {text:?} is not an IP address"))).collect()
 }
 
 fn wished(
@@ -97,15 +97,15 @@ fn wished(
     holder: Holder<'_>,
 ) -> Result<IpAddr, String> {
     if !families.contains(&wish.is_ipv4()) {
-        return Err(format!("{wish} is wished, but is of none of the Service's families"));
+        return Err(format!("the requested address {wish} does not match the Service's IP families"));
     }
     if !ranges.iter().any(|range| range.contains(&wish)) {
-        return Err(format!("{wish} is wished, but is not in {}", list(&ranges.iter().collect::<Vec<_>>())));
+        return Err(format!("the requested address {wish} is not in {}", list(&ranges.iter().collect::<Vec<_>>())));
     }
     let has_it = given(service).contains(&wish);
     match holder(&wish) {
         Some(other) if !has_it || is_older(&other, service) => {
-            Err(format!("{wish} is wished, but Service {} has it", other.key()))
+            Err(format!("the requested address {wish} is in use by Service {}", other.key()))
         }
         _ => Ok(wish),
     }
@@ -187,10 +187,10 @@ mod tests {
         let wish = |ip: &str| service("b", &["10.0.0.1"], json!({"loadBalancerIP": ip}));
         assert_eq!(get(&wish("10.0.0.7"), range, &[&taken]), ok(&["10.0.0.7"]));
         for (ip, cause) in [
-            ("10.0.0.9", "10.0.0.9 is wished, but Service n/a has it"),
-            ("10.0.1.9", "10.0.1.9 is wished, but is not in 10.0.0.0/24"),
-            ("fd00::1", "fd00::1 is wished, but is of none of the Service's families"),
-            ("x", "\"x\" is wished, but is no address"),
+            ("10.0.0.9", "the requested address 10.0.0.9 is in use by Service n/a"),
+            ("10.0.1.9", "the requested address 10.0.1.9 is not in 10.0.0.0/24"),
+            ("fd00::1", "the requested address fd00::1 does not match the Service's IP families"),
+            ("x", "the requested address \"x\" is not an IP address"),
         ] {
             assert_eq!(get(&wish(ip), range, &[&taken]), Err(cause.into()));
         }
@@ -205,7 +205,7 @@ mod tests {
         let ranges = &["10.0.0.0/31", "fd00::/64"];
         assert_eq!(get(&both("RequireDualStack"), ranges, &[]), ok(&["fd00::", "10.0.0.0"]));
         assert_eq!(get(&both("PreferDualStack"), &ranges[..1], &[]), ok(&["10.0.0.0"]));
-        let refused = Err("load balancers have no IPv6 addresses here".into());
+        let refused = Err("no IPv6 address range is configured for load balancers".into());
         assert_eq!(get(&both("RequireDualStack"), &ranges[..1], &[]), refused);
     }
 

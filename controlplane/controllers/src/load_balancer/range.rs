@@ -61,7 +61,7 @@ impl FromStr for Range {
             Some((first, last)) if first.is_ipv4() == last.is_ipv4() && first <= last => {
                 Ok(Self { first, last, text: text.trim().to_owned() })
             }
-            _ => Err(format!("{text} is no range of addresses like 192.0.2.0/28 or 192.0.2.10-192.0.2.20")),
+            _ => Err(format!("{text} is not an address range such as 192.0.2.0/28 or 192.0.2.10-192.0.2.20")),
         }
     }
 }
@@ -89,7 +89,7 @@ mod tests {
         assert_eq!(ends("fd00::ff00/126"), of(4, "fd00::ff00", "fd00::ff03"));
         assert_eq!("::/0".parse::<Range>().unwrap().addresses().next().unwrap().to_string(), "::");
         for wrong in ["", "a", "192.0.2.9-192.0.2.8", "192.0.2.1-fd00::1", "192.0.2.0/33"] {
-            assert!(wrong.parse::<Range>().unwrap_err().contains("is no range"), "{wrong}");
+            assert!(wrong.parse::<Range>().unwrap_err().contains("is not an address range"), "{wrong}");
         }
     }
 

@@ -186,7 +186,7 @@ impl Reconciler for LoadBalancerController {
         };
         if addresses != had && !addresses.is_empty() {
             let texts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
-            self.events.normal(&*service, "IPAllocated", format!("The Service has {}", texts.join(" and ")));
+            self.events.normal(&*service, "IPAllocated", format!("Assigned {} to the Service", texts.join(" and ")));
         }
         if let Some(node) = announcer.filter(|_| moves) {
             self.events.normal(&*service, "nodeAssigned", format!("Node {node} announces the Service's addresses"));

@@ -18,7 +18,9 @@ impl PodRange {
         let (min, max) =
             (cluster.prefix_len(), cluster.max_prefix_len().min(cluster.prefix_len() + NODE_RANGE_BITS_MAX));
         if !(min..=max).contains(&node_prefix) {
-            return Err(format!("a node's part of {cluster} needs a mask size from {min} to {max}, not {node_prefix}"));
+            return Err(format!(
+                "a node's subnet of {cluster} needs a mask size from {min} to {max}, not {node_prefix}"
+            ));
         }
         Ok(Self { cluster: cluster.trunc(), node_prefix })
     }

@@ -66,7 +66,7 @@ impl TokenSecrets {
             }
             Step::Delete => drop(api.delete(secret.name(), &DeleteOptions::unchanged(secret)).await?),
         }
-        tracing::info!(secret = secret.key(), ?step, "nobody has used this Secret's token for a year");
+        tracing::info!(secret = secret.key(), ?step, "this Secret's token has not been used for a year");
         Ok(())
     }
 }

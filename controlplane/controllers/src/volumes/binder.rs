@@ -144,7 +144,7 @@ impl ClaimBinder {
             // The scheduler chooses another node.
             let metadata = json!({"resourceVersion": claim.resource_version(), "annotations": {SELECTED_NODE: null}});
             self.patch(claim, json!({"metadata": metadata})).await?;
-            let message = format!("node {node} is gone, or keeps no folders for volumes");
+            let message = format!("node {node} no longer exists, or does not provide local volumes");
             self.say(claim, Reason::fault("ProvisioningFailed", message));
             return Ok(());
         };

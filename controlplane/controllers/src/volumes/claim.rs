@@ -65,7 +65,7 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
         _ => {}
     }
     if class.is_some_and(|class| class.provisioner == FOLDER_PROVISIONER) && !fits_a_folder(claim) {
-        let message = "a folder is made empty and is no device: it serves no data source and no volumeMode Block";
+        let message = "a local volume is an empty directory: it supports neither a data source nor volumeMode Block";
         return Step::Wait(Reason::fault("ProvisioningFailed", message));
     }
     if is_schedulers && node.is_none() {
@@ -83,13 +83,13 @@ pub fn plan(claim: &PersistentVolumeClaim, volumes: &[Arc<PersistentVolume>], cl
     };
     match (class.provisioner.as_str(), node) {
         (NO_PROVISIONER, _) => {
-            let message = "no persistent volume suits this claim, and its storage class makes none";
+            let message = "no persistent volume matches this claim, and its storage class does not provision volumes";
             Step::Wait(Reason::normal("FailedBinding", message))
         }
         (FOLDER_PROVISIONER, Some(node)) => Step::MakeFolder(node.to_owned()),
         (FOLDER_PROVISIONER, None) => {
-            let message = "a folder is made on the node of its pod: the storage class needs volumeBindingMode \
-                           WaitForFirstConsumer";
+            let message = "a local volume is created on its pod's node: the storage class needs volumeBindingMode \
+                 WaitForFirstConsumer";
             Step::Wait(Reason::fault("ProvisioningFailed", message))
         }
         (other, _) => Step::Ask(other.to_owned()),
@@ -146,7 +146,7 @@ fn keep(claim: &PersistentVolumeClaim, volume: Option<&Arc<PersistentVolume>>) -
     if is_reserved_for(volume, claim) || is_free && (was_bound || serves(volume, claim)) {
         Step::Bind(volume.clone())
     } else if is_free {
-        Step::Wait(Reason::fault("VolumeMismatch", "the volume that the claim names is not what it asks for"))
+        Step::Wait(Reason::fault("VolumeMismatch", "the requested volume does not satisfy the claim"))
     } else if was_bound {
         Step::Lose("Two claims are bound to the same volume, this one is bound incorrectly")
     } else {

@@ -58,7 +58,7 @@ impl VolumeKeeper {
         let path = format!("/api/v1/nodes/{node}/proxy/volumes/{}", volume.name());
         let removed = self.client.bytes(self.client.request(Method::DELETE, &path, None)?).await;
         if let Err(error) = &removed {
-            self.events.warning(volume, "VolumeFailedDelete", format!("the folder cannot be removed: {error}"));
+            self.events.warning(volume, "VolumeFailedDelete", format!("the directory cannot be removed: {error}"));
         }
         removed.map(drop)
     }

@@ -107,7 +107,8 @@ impl Record {
         let mut all = self.all_kubelets();
         match all.find(|(name, kubelet)| **name == machine.name || kubelet.addresses.contains(&machine.address)) {
             Some((name, _)) => refuse(format!(
-                "kubeadm's node {name} has this name or address: pass another, or run `keelstone remove {name}` on a master"
+                "the kubeadm node {name} already has this name or address: pass another, or run `keelstone remove \
+                 {name}` on a master"
             )),
             None => Ok(()),
         }
@@ -120,7 +121,7 @@ impl Record {
             return self.admit_kubelet(name, uid, has_node, now);
         }
         let Some(mut kubelet) = self.kubelet(name).cloned() else {
-            return refuse(format!("{name} has not joined by kubeadm"));
+            return refuse(format!("{name} did not join with kubeadm"));
         };
         if kubelet.certificates.len() >= CERTIFICATES_MAX {
             return refuse(format!("{name} has {CERTIFICATES_MAX} certificates: remove it, and let it join again"));
@@ -138,13 +139,15 @@ impl Record {
             return Ok(());
         }
         if has_node || self.find(name).is_some() {
-            return refuse(format!("the cluster has a machine {name}: pass another --node-name, or remove that one"));
+            return refuse(format!(
+                "the cluster already has a machine named {name}: pass another --node-name, or remove that one"
+            ));
         }
         if self.is_api_name(name) || name.split('.').skip(1).any(|label| label == "svc") {
             return refuse(format!("{name} is a name of the cluster's API or of a Service: pass another --node-name"));
         }
         if self.keys.rotation().is_some() {
-            return refuse("the cluster's CAs are being rotated: join with a new line afterwards");
+            return refuse("the cluster's CAs are being rotated: get a new join command afterwards");
         }
         self.check_room()?;
         let pod_cidr = match &known {
@@ -157,7 +160,7 @@ impl Record {
     }
 
     fn put_kubelet(&mut self, name: &str, kubelet: Kubelet) -> Result<(), Error> {
-        let Some(kubelets) = &mut self.kubelets else { return refuse("the cluster takes no nodes of kubeadm") };
+        let Some(kubelets) = &mut self.kubelets else { return refuse("the cluster does not accept kubeadm nodes") };
         kubelets.insert(name.to_owned(), kubelet);
         Ok(())
     }
@@ -169,7 +172,7 @@ impl Record {
         }
         let addresses: BTreeSet<IpAddr> = names.addresses.iter().map(IpAddr::to_canonical).collect();
         if !(1..=ADDRESSES_MAX).contains(&addresses.len()) {
-            return refuse(format!("a node has 1 to {ADDRESSES_MAX} addresses"));
+            return refuse(format!("a node must have 1 to {ADDRESSES_MAX} addresses"));
         }
         if !kubelet.addresses.is_empty() && kubelet.addresses != addresses {
             return refuse(format!("{name} has joined with other addresses"));

@@ -86,11 +86,11 @@ fn a_token_gets_no_name_that_is_in_use() {
     for name in ["m1", "w1", "kubernetes", "localhost", "api.example.org", "hook.apps.svc", "a.b.svc.cluster.local"] {
         assert!(join(&mut record, name, "second", false).is_err(), "{name}");
     }
-    assert!(join(&mut record, "k1", "second", true).unwrap_err().contains("has a machine k1"));
+    assert!(join(&mut record, "k1", "second", true).unwrap_err().contains("has a machine named k1"));
     // Another master decides the first request again.
     join(&mut record, "k1", "first", true).unwrap();
     assert!(record == before);
-    assert!(join(&mut founded(), "k1", "first", false).unwrap_err().contains("no nodes of kubeadm"));
+    assert!(join(&mut founded(), "k1", "first", false).unwrap_err().contains("does not accept kubeadm nodes"));
     record.keys.begin_rotation(random(), now()).unwrap();
     assert!(join(&mut record, "k2", "second", false).unwrap_err().contains("rotated"));
 }
@@ -106,7 +106,7 @@ fn workers_and_kubelets_share_no_range_name_or_address() {
     serve(&mut record, "k1", &["k1", "10.0.0.31"]).unwrap();
     for new in [who("k1=10.0.0.23"), who("w3=10.0.0.31"), who("m2=10.0.0.31")] {
         let refusal = record.admit(&new, &caller(Some(&new.role.to_string()), new.machine.address, now())).unwrap_err();
-        assert!(refusal.to_string().contains("kubeadm's node k1"), "{refusal}");
+        assert!(refusal.to_string().contains("kubeadm node k1"), "{refusal}");
     }
     assert!(Record::parse(&record.to_json()).unwrap() == record);
 }

@@ -51,8 +51,9 @@ impl MasterKeys {
 
     /// The keys of this machine's master.
     pub fn installed(env: &Env) -> Result<Self, Error> {
-        let missing = "run this command on a master. One that `keelstone machines` of 0.2.0 or earlier has installed needs its directory \
-                       from this release first (docs/guides/upgrade.md)";
+        let missing =
+            "run this command on a master. If the master was installed with `keelstone machines` 0.2.0 or earlier, \
+             first reinstall it from a directory that this release generated (docs/guides/upgrade.md)";
         Self::open(env, &Role::Master.pki_dir())?.ok_or_else(|| Error::Usage(missing.into()))
     }
 
@@ -109,7 +110,7 @@ impl MasterKeys {
                 pki.write(&key, &new_key)?;
                 pki.write(&crt, &chain)?;
                 certificates.extend(Issued::of(&chain));
-                tracing::debug!(file = crt, "made a certificate");
+                tracing::debug!(file = crt, "issued a certificate");
             }
             certificates.extend(current);
         }

@@ -63,8 +63,8 @@ impl Kit {
         match serde_json::from_str::<Self>(text) {
             Ok(kit) if kit.version == VERSION => Ok(kit),
             _ => Err(Error::Usage(format!(
-                "{KIT} is damaged, or of a later release: call `keelstone machines` of this release, and copy the machine's \
-                 directory again"
+                "{KIT} is damaged, or from a later release: run `keelstone machines` with this release, and copy the \
+                 machine's directory again"
             ))),
         }
     }

@@ -24,7 +24,7 @@ pub async fn rotate(host: &dyn Host, revoke_tokens: bool, timeout: Duration) -> 
         objects::replace_cluster_info(&keys.api()?, &keys.record).await?;
     }
     if revoke_tokens {
-        host.say("pods get new tokens");
+        host.say("pods are getting new tokens");
         sleep(TOKEN_RENEWAL_TIME).await;
         let revoke = |record: &mut Record| {
             record.keys.drop_old_token_keys(i64::MAX);
@@ -64,7 +64,8 @@ async fn change_keys(
         let lagging = record.lagging().join(", ");
         if since.elapsed() > timeout {
             return refuse(format!(
-                "the rotation waits for {lagging}; it goes on when they run, or when you `keelstone remove` them"
+                "the rotation waits for {lagging}; it continues when they are running, or when you `keelstone remove` \
+                 them"
             ));
         }
         if Instant::now() > next_progress {

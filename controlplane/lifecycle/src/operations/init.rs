@@ -100,8 +100,8 @@ fn check_unchanged(known: &Settings, new: &Settings) -> Result<(), Error> {
     match known == *new {
         true => Ok(()),
         false => Err(Error::Usage(
-            "`keelstone init` has run here with other flags, which hold for the cluster's life: repeat it with those. \
-             `keelstone certs names --add NAME` gives the API another name"
+            "`keelstone init` has already run here with different flags, which cannot be changed: repeat it with the \
+             original flags. To add a name for the API, run `keelstone certs names --add NAME`"
                 .into(),
         )),
     }

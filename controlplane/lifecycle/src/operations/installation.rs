@@ -173,8 +173,8 @@ pub(super) async fn move_master(host: &dyn Host, known: &Identity, machine: Mach
         let others = keys.members(&who.machine.name)?;
         let no_quorum = |error| {
             Error::Unavailable(format!(
-                "the other masters cannot note the new address ({error}). If most masters have lost their addresses, stop all \
-                 and run `keelstone restore {BACKUP_DIR}` with --address on one"
+                "the other masters cannot record the new address ({error}). If a majority of the masters have lost \
+                 their addresses, stop all masters and run `keelstone restore {BACKUP_DIR}` with --address on one"
             ))
         };
         retry(host, || async { wait::note_peer_address(&others, &who.machine).await.map_err(no_quorum) }).await?;

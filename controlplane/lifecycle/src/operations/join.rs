@@ -122,8 +122,8 @@ impl<'a> Cluster<'a> {
         match ca_hashes(&bundle).into_iter().find(|(own, _)| own.eq_ignore_ascii_case(&request.ca_hash)) {
             Some((_, ca)) => Ok(Self { host, address, ca }),
             None => refuse(format!(
-                "{address} has another CA than --ca-hash says: it is another cluster, or its certificates were rotated; \
-                 `keelstone token` on a master prints a new line"
+                "the CA of {address} does not match --ca-hash: it is another cluster, or its certificates were \
+                 rotated; `keelstone token` on a master prints a new join command"
             )),
         }
     }
@@ -170,7 +170,8 @@ async fn master_keys(host: &dyn Host, who: &Identity, given: Option<(Record, Str
     }
     let Some((record, recovery_key)) = given else {
         return refuse(
-            "this master has lost its data, and needs a valid token: `keelstone token --master` prints a new line",
+            "this master has lost its data, and needs a valid token: `keelstone token --master` prints a new join \
+             command",
         );
     };
     let keys = MasterKeys::create(env, &Role::Master.pki_dir(), who, Seal::new(recovery_key)?, record)?;
@@ -184,7 +185,8 @@ pub(super) async fn add_member(host: &dyn Host, keys: &MasterKeys) -> Result<(),
     let members = keys.members(name)?;
     let refused = |error| {
         Error::Unavailable(format!(
-            "the store takes no member now ({error}): if a master is lost or its join was interrupted, `keelstone remove` it"
+            "the store cannot add a member now ({error}): if a master is lost or its join was interrupted, `keelstone \
+             remove` it"
         ))
     };
     retry(host, || async { members.join(name, &url).await.map_err(refused) }).await

@@ -6,7 +6,7 @@ use crate::{kubeadm::objects, master::MasterKeys, record::Record, refuse, Error,
 pub async fn enable_kubeadm(keys: &MasterKeys) -> Result<Record, Error> {
     let allow = |record: &mut Record| {
         if record.settings.plan.imported.is_some() {
-            return refuse("this cluster came from kubeadm, and takes `kubeadm join` as it always has");
+            return refuse("this cluster was imported from kubeadm, and already accepts `kubeadm join`");
         }
         record.kubelets.get_or_insert_default();
         Ok(())
@@ -18,7 +18,7 @@ pub async fn enable_kubeadm(keys: &MasterKeys) -> Result<Record, Error> {
 
 pub async fn disable_kubeadm(keys: &MasterKeys) -> Result<(), Error> {
     let forbid = |record: &mut Record| {
-        record.check_no_kubelets("the cluster has nodes of kubeadm")?;
+        record.check_no_kubelets("the cluster has kubeadm nodes")?;
         record.kubelets = None;
         Ok(())
     };

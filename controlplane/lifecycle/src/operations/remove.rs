@@ -30,7 +30,7 @@ pub async fn remove(host: &dyn Host, name: &str, force: bool) -> Result<Removed,
     // After a restore of an older backup, a Node may be missing from the record.
     if !names.contains(name) && keys.api()?.resource::<Node>().get_opt(name).await?.is_none() {
         return Err(Error::Usage(format!(
-            "the cluster has no machine {name}, but {}",
+            "the cluster has no machine {name}; its machines are {}",
             Vec::from_iter(names).join(", ")
         )));
     }
@@ -48,7 +48,9 @@ pub async fn remove(host: &dyn Host, name: &str, force: bool) -> Result<Removed,
     }
     host.say(&format!("revoking the certificates of {name}"));
     for other in keys.record.masters_without_record().into_iter().filter(|other| *other != name) {
-        host.say(&format!("if {other} runs, it accepts them until it is installed again from `keelstone machines`"));
+        host.say(&format!(
+            "if {other} is running, it accepts these certificates until it is reinstalled from `keelstone machines`"
+        ));
     }
     keys.store()?.update(|record| record.remove(name, now)).await?;
     sleep(FOLLOW_TIME).await;
@@ -75,12 +77,12 @@ async fn remove_member(host: &dyn Host, keys: &MasterKeys, master: &Machine) -> 
         )
     };
     let Some(member) = find().await? else { return Ok(()) };
-    host.say(&format!("taking {name} out of the store"));
+    host.say(&format!("removing {name} from the store"));
     match members.remove(member.id).await {
         // The answer may have been lost.
         Err(error) if find().await?.is_some() => refuse(format!(
-            "{name} stays: without it the store would have no quorum, or another master is joining ({error}). \
-             Start or remove the masters that are down first"
+            "{name} was not removed: without it the store would have no quorum, or another master is joining \
+             ({error}). Start or remove the masters that are down first"
         )),
         _ => Ok(()),
     }

@@ -86,11 +86,12 @@ pub async fn restore(host: &dyn Host, wanted: &Wanted, request: &RestoreRequest)
     let is_restored = known.as_ref().is_some_and(is_repeated) && has_data(env)?;
     let is_in_place = is_restored && prepared == known;
     if is_in_place {
-        host.say("an interrupted run of this command has restored the store already; its writes since then stay");
+        host.say("an interrupted run of this command already restored the store; writes since then are kept");
     } else if is_restored && host.process(Role::Master).is_some() {
         // Success would claim that the writes since then are undone.
         return refuse(format!(
-            "nothing was changed: this restore has finished before, and its master runs. To restore again, {STOP_IT}"
+            "nothing was changed: this restore has already finished, and its master is running. To restore again, \
+             {STOP_IT}"
         ));
     } else {
         if !has_prepared_data {
@@ -190,7 +191,7 @@ fn newest_record(host: &dyn Host, backup: &Path, seal: &Seal) -> Result<Record, 
     let (env, keys) = (host.env(), Pki::at(host.env(), &backup.join(BACKUP_KEYS)));
     if !keys.has(RECORD) {
         return Err(Error::Usage(format!(
-            "{} is not the backup of a cluster that has a record; `keelstone store restore` takes all others",
+            "{} is not a backup of a cluster with a cluster record; restore it with `keelstone store restore`",
             backup.display()
         )));
     }
@@ -218,7 +219,7 @@ fn with_earlier_backups(host: &dyn Host, error: &impl std::fmt::Display) -> Erro
 async fn check_masters_are_gone(host: &dyn Host, record: &Record) -> Result<(), Error> {
     let (settings, authorities) = (&record.settings, record.keys.bundle(Authority::Api));
     let addresses = settings.plan.masters.iter().map(|master| master.address).chain(settings.virtual_ip);
-    host.say("checking that no old master runs");
+    host.say("checking that no old master is running");
     let answers = addresses.map(|address| {
         let authorities = &authorities;
         async move {
@@ -229,7 +230,7 @@ async fn check_masters_are_gone(host: &dyn Host, record: &Record) -> Result<(), 
     });
     match futures::future::join_all(answers).await.into_iter().find_map(Result::ok) {
         None => Ok(()),
-        Some(address) => refuse(format!("a master of this cluster still runs at {address}: {STOP_IT}")),
+        Some(address) => refuse(format!("a master of this cluster is still running at {address}: {STOP_IT}")),
     }
 }
 

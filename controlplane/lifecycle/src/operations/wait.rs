@@ -79,14 +79,15 @@ pub(super) async fn for_master(host: &dyn Host, keys: &MasterKeys) -> Result<(),
     let votes = || async {
         let members = keys.members("").map_err(|error| error.to_string())?;
         let votes = note_peer_address(&members, &keys.machine).await.map_err(|error| error.to_string())?;
-        votes.then_some(()).ok_or_else(|| "it copies the data".to_owned())
+        votes.then_some(()).ok_or_else(|| "the master is copying the data".to_owned())
     };
-    until(host, Role::Master, "the master has a vote", votes).await
+    until(host, Role::Master, "the master is a voting member", votes).await
 }
 
 pub(super) async fn for_agent(host: &dyn Host) -> Result<(), Error> {
-    let listens = || async { host.agent_listens().await.then_some(()).ok_or_else(|| "it is starting".to_owned()) };
-    until(host, Role::Worker, "the agent listens", listens).await
+    let listens =
+        || async { host.agent_listens().await.then_some(()).ok_or_else(|| "the agent is starting".to_owned()) };
+    until(host, Role::Worker, "the agent is listening", listens).await
 }
 
 /// `reached` says why not. Fails when the role's process exits, which would be started again and again.

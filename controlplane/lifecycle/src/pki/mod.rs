@@ -29,9 +29,9 @@ pub const BACKDATED_S: i64 = 3_600;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PkiError {
-    #[error("cannot make a certificate")]
+    #[error("cannot create a certificate")]
     Rcgen(#[from] rcgen::Error),
-    #[error("cannot ask for a certificate")]
+    #[error("cannot create a certificate signing request")]
     Request(#[from] RequestError),
     #[error("cannot sign a certificate")]
     Authority(#[from] AuthorityError),

@@ -54,11 +54,13 @@ fn check_machines(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
         let is_label = !name.is_empty() && name.len() <= NAME_LETTERS_MAX && name.chars().all(is_inner);
         let is_taken = (RESERVED.contains(&name.as_str()) && !accepted.contains(name)) || name.ends_with(STORE);
         if !is_label || name.starts_with('-') || name.ends_with('-') || is_taken {
-            return Err(format!("{name:?} cannot be the name of a machine: small letters, digits and - make one, and a few names are taken"));
+            return Err(format!(
+                "{name:?} is not a valid machine name: use lowercase letters, digits and '-'; some names are reserved"
+            ));
         }
         if all[..i].iter().any(|other| other.name == *name) {
             return Err(format!(
-                "two machines are called {name}; a master that also runs pods has a second name as worker"
+                "two machines are called {name}; a master that also runs pods needs a second name as a worker"
             ));
         }
     }

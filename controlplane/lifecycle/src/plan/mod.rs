@@ -42,8 +42,8 @@ impl Machine {
 
     /// Reads `name=address`.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (name, address) = text.split_once('=').ok_or("it is name=address")?;
-        Ok(Self::new(name, address.parse().map_err(|_| format!("{address} is no address"))?))
+        let (name, address) = text.split_once('=').ok_or("expected name=address")?;
+        Ok(Self::new(name, address.parse().map_err(|_| format!("{address} is not an IP address"))?))
     }
 
     pub fn at(&self, port: u16) -> String {
@@ -177,7 +177,7 @@ impl Plan {
         match plan.version {
             VERSION => Ok(plan),
             1 => Ok(Self { version: VERSION, masters_changed: !plan.joining.is_empty(), ..plan }),
-            other => Err(format!("it is of version {other}, not 1 to {VERSION}")),
+            other => Err(format!("unsupported version {other}; expected 1 to {VERSION}")),
         }
     }
 
@@ -234,7 +234,7 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
     let mut plan = match known.clone() {
         Some(mut plan) => {
             if cluster_cidr.is_some_and(|range| range != plan.cluster_cidr) {
-                return Err(format!("the pods of this cluster have addresses of {}", plan.cluster_cidr));
+                return Err(format!("this cluster's pod CIDR is already set to {}", plan.cluster_cidr));
             }
             moved.extend(plan.take_masters(masters));
             plan
@@ -243,14 +243,14 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
     };
     for name in &replaced {
         if !plan.masters.iter().any(|master| master.name == *name) {
-            return Err(format!("{name} is none of the masters {}", names(&plan.masters)));
+            return Err(format!("{name} is not one of the masters {}", names(&plan.masters)));
         }
         plan.joins(name);
         plan.masters_changed = true;
     }
     let leaving = removed.iter().map(|name| plan.remove(name)).collect::<Result<Vec<_>, _>>()?;
     if !(1..=MASTERS_MAX).contains(&plan.masters.len()) {
-        return Err(format!("a cluster has 1 to {MASTERS_MAX} masters; --master name=address names one"));
+        return Err(format!("a cluster must have 1 to {MASTERS_MAX} masters; specify each with --master name=address"));
     }
     if let Some(endpoint) = endpoint.filter(|endpoint| plan.endpoint.as_ref() != Some(endpoint)) {
         keelstone_probe::split(&endpoint).map_err(|error| error.to_string())?;
@@ -264,7 +264,8 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
     plan.imported = plan.imported.or(request.imported);
     if plan.imported.is_some() && !workers.is_empty() {
         return Err(
-            "this cluster came from kubeadm, and its network plug-in is not ours: add nodes with `kubeadm join`".into(),
+            "this cluster was imported from kubeadm and uses its own network plugin: add nodes with `kubeadm join`"
+                .into(),
         );
     }
     moved.extend(plan.take_workers(workers, &request.taken_ranges)?);
@@ -360,7 +361,7 @@ pub fn free_range(plan: &Plan, taken: &[IpNet]) -> Result<IpNet, String> {
     let ranges = plan.cluster_cidr.subnets(prefix).map_err(|_| format!("{} is too small", plan.cluster_cidr))?;
     let taken: BTreeSet<&IpNet> = plan.nodes.iter().map(|worker| &worker.pod_cidr).chain(taken).collect();
     let mut free = ranges.skip(1).filter(|range| !taken.contains(range));
-    free.next().ok_or_else(|| format!("{} has no room for the pods of one more worker", plan.cluster_cidr))
+    free.next().ok_or_else(|| format!("{} has no pod range left for another worker", plan.cluster_cidr))
 }
 
 fn names(machines: &[Machine]) -> String {

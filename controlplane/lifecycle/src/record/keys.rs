@@ -168,7 +168,7 @@ impl Keys {
     ) -> Result<String, Error> {
         let Some(request) = Request::from_pem(request.as_bytes()).ok().filter(|request| subject.matches(request))
         else {
-            return refuse(format!("the request is not one for {}", subject.common_name));
+            return refuse(format!("the certificate signing request is not for {}", subject.common_name));
         };
         let authority = self.signer(subject.authority).authority()?;
         let mut chain = pki::sign(&authority, &request, random, now, now + lifetime_s)?;
@@ -191,7 +191,7 @@ impl Keys {
     pub fn rotation(&self) -> Option<&'static str> {
         self.other.as_ref().map(|other| match other.number > self.current.number {
             true => "trust the new CAs",
-            false => "take certificates of the new CAs",
+            false => "get certificates from the new CAs",
         })
     }
 

@@ -66,8 +66,8 @@ impl Record {
         }
         let Some(token) = caller.token else {
             return refuse(format!(
-                "{name} is no longer in the cluster: run the line that `keelstone token` prints on a master; the machine \
-                 keeps its data"
+                "{name} is no longer in the cluster: run the command that `keelstone token` prints on a master; the \
+                 machine keeps its data"
             ));
         };
         self.check_token(token, who.role, caller.now)?;

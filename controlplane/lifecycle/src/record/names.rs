@@ -27,7 +27,9 @@ fn host(text: &str) -> Result<String, Error> {
     let name = text.trim_end_matches('.').to_ascii_lowercase();
     match dns1123_subdomain(&name).is_empty() {
         true => Ok(name),
-        false => refuse(format!("{text:?} is neither a DNS name nor an IP address; it takes no port and no wildcard")),
+        false => {
+            refuse(format!("{text:?} is neither a DNS name nor an IP address; ports and wildcards are not allowed"))
+        }
     }
 }
 
@@ -61,7 +63,7 @@ impl Record {
                 || (source.is_loopback() && address.is_loopback())
         };
         match (is_masters || address.is_loopback()) && !source.is_some_and(is_local) {
-            true => refuse(format!("{address} leads to a master: a worker joins with it only from that machine")),
+            true => refuse(format!("{address} is a master's address: only a worker on that machine can join with it")),
             false => Ok(()),
         }
     }
@@ -86,7 +88,9 @@ impl Record {
         }
         match self.settings.added_names.len() <= ADDED_NAMES_MAX {
             true => Ok(()),
-            false => refuse(format!("the API has at most {ADDED_NAMES_MAX} added names: remove some with --remove")),
+            false => {
+                refuse(format!("the API can have at most {ADDED_NAMES_MAX} added names: remove some with --remove"))
+            }
         }
     }
 

@@ -75,7 +75,7 @@ pub(crate) struct RecordStore {
 }
 
 fn unavailable(error: KvError) -> Error {
-    Error::Unavailable(format!("the store does not answer ({error}): are most masters running?"))
+    Error::Unavailable(format!("the store does not answer ({error}): is a majority of the masters running?"))
 }
 
 impl RecordStore {
@@ -118,7 +118,7 @@ impl RecordStore {
                 _ => {}
             }
         }
-        Err(Error::Unavailable("too many machines change the cluster's record at once: try again".into()))
+        Err(Error::Unavailable("too many machines are updating the cluster's record concurrently: try again".into()))
     }
 
     fn put(&self, record: &Record, mod_revision: i64) -> pb::TxnRequest {

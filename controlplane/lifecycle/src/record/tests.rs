@@ -133,10 +133,10 @@ fn a_machine_that_must_not_join_is_told_why_and_changes_nothing() {
         ("m2=10.0.0.10", Some("master"), 0, "virtual IP"),
         ("w2=10.96.0.1", Some("worker"), 0, "a name of the cluster's API"),
         ("w2=0.0.0.0", Some("worker"), 0, "cannot be the address"),
-        ("w2=127.0.0.2", Some("worker"), 0, "only from that machine"),
+        ("w2=127.0.0.2", Some("worker"), 0, "only a worker on that machine"),
         ("kubernetes=10.0.0.22", Some("worker"), 0, "a name of the cluster's API"),
-        ("w2=127.0.0.1", Some("worker"), 0, "only from that machine"),
-        ("../w2=10.0.0.22", Some("worker"), 0, "cannot be the name"),
+        ("w2=127.0.0.1", Some("worker"), 0, "only a worker on that machine"),
+        ("../w2=10.0.0.22", Some("worker"), 0, "is not a valid machine name"),
     ] {
         let mut changed = record.clone();
         let said = changed.admit(&who(text), &caller(token, elsewhere, now() + later_s)).unwrap_err().to_string();
@@ -173,7 +173,7 @@ fn a_worker_gets_only_its_own_certificates_and_only_so_many() {
             .sign(&worker.machine, &requests, random(), now())
             .unwrap_err()
             .to_string()
-            .contains("not one for"));
+            .contains("is not for"));
     }
     let admin = BTreeMap::from([("admin".to_owned(), subjects::clients()[0].new_request(random()).unwrap().1)]);
     assert!(record.sign(&worker.machine, &admin, random(), now()).unwrap().is_empty());

@@ -153,8 +153,8 @@ impl Record {
             return match self.knows(who) {
                 true => Ok(()),
                 false => refuse(
-                    "the cluster's CAs are not those of this directory any more: run the line that `keelstone token` prints \
-                     on a master",
+                    "the cluster's CAs are not those of this directory any more: run the command that `keelstone \
+                     token` prints on a master",
                 ),
             };
         };
@@ -177,8 +177,8 @@ impl Record {
         let (Machine { name, address }, role) = (&who.machine, who.role);
         if ticket.arrival <= used || who.secret != secret(&self.keys, name, ticket.arrival) {
             return refuse(format!(
-                "{name} has been removed, moved or replaced since this directory admitted it: run the line that `keelstone \
-                 token` prints on a master; the machine keeps its data"
+                "{name} has been removed, moved or replaced since this directory admitted it: run the command that \
+                 `keelstone token` prints on a master; the machine keeps its data"
             ));
         }
         // The directory replaces only what it has put there itself.

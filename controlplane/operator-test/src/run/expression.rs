@@ -32,7 +32,7 @@ impl Expression {
         match self.program.run(&inputs) {
             Ok(Value::Bool(true)) => Ok(()),
             Ok(Value::Bool(false)) => Err("it is false".into()),
-            Ok(other) => Err(format!("it gives a {}, and not true or false", other.type_name())),
+            Ok(other) => Err(format!("it evaluates to a {}, not to true or false", other.type_name())),
             Err(error) => Err(error.to_string()),
         }
     }

@@ -91,10 +91,10 @@ impl Run {
                     status = process.child.wait() => {
                         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
                         if self.job.baseline.is_none() {
-                            return format!("without any fault, the operator ends with {status}; {}", last_words());
+                            return format!("without any fault, the operator exits with {status}; {}", last_words());
                         }
                         self.expect_new_operator();
-                        self.journal().note(Lane::Fault, format!("the operator ends with {status}, and is started again"));
+                        self.journal().note(Lane::Fault, format!("the operator exits with {status} and is restarted"));
                         break Some(RESTART_PAUSE);
                     }
                 }
@@ -194,7 +194,7 @@ pub fn last_words() -> String {
     let log = log();
     let lines: Vec<_> = log.lines().filter(|line| !line.trim().is_empty()).chain([""]).collect();
     match lines.windows(2).rfind(|pair| !pair.iter().any(|line| line.starts_with('\t'))) {
-        Some(pair) => format!("it printed last: {}", pair[0]),
+        Some(pair) => format!("its last output: {}", pair[0]),
         None => "it printed nothing".into(),
     }
 }

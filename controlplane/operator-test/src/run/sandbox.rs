@@ -45,7 +45,7 @@ pub async fn in_sandbox(program: &Path, argument: &str, job: &Job) -> Result<Rec
             said if said.starts_with("unshare:") => {
                 format!("{said}; allow user namespaces on this machine, or run as root")
             }
-            said => format!("a run has ended with {}: {said}", output.status),
+            said => format!("a run exited with {}: {said}", output.status),
         })
     })
 }

@@ -96,7 +96,7 @@ impl Run {
             let revision = self.cluster.revision();
             self.poll(|journal| journal.revision >= revision).await;
             if *action == Action::Delete {
-                let (deleted, detail) = (key.as_str(), "the object stays; see its finalizers");
+                let (deleted, detail) = (key.as_str(), "the object still exists; check its finalizers");
                 // The operator may make another of that name at once.
                 let is_gone = |journal: &Journal| {
                     let mut since =
@@ -128,7 +128,7 @@ impl Run {
                 Err(_) if in_time => self.heal(),
                 Err(why) => {
                     let detail = format!("after {:?}, {why}", self.job.spec.timeout);
-                    return Err(Stop::Violation(Violation::new(format!("{name} does not end"), detail)));
+                    return Err(Stop::Violation(Violation::new(format!("{name} timed out"), detail)));
                 }
             }
         }
@@ -173,7 +173,7 @@ impl Run {
         let last = last.map_or("", |entry| &entry.text);
         let detail =
             format!("in step {}, last {last}; list a resource that changes by design under ignore", journal.step);
-        Err(Stop::Violation(Violation::new("the operator does not come to rest", detail)))
+        Err(Stop::Violation(Violation::new("the operator does not stop writing", detail)))
     }
 
     async fn inject_scheduled(&self, step: usize) -> Result<(), Stop> {

@@ -22,7 +22,7 @@ pub async fn make(client: &Client, pod: &Pod, share: &Share) -> Result<ResourceC
         match api.create(&new).await {
             Ok(made) => return Ok(made),
             Err(error) if error.is_already_exists() || error.is_outcome_unknown() => {}
-            Err(error) => return Err(format!("claim {key} cannot be made: {error}")),
+            Err(error) => return Err(format!("claim {key} cannot be created: {error}")),
         }
     }
     let found = api.get(wanted.name()).await.map_err(|error| format!("claim {key} cannot be read: {error}"))?;

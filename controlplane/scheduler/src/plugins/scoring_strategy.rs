@@ -52,7 +52,7 @@ impl ScoringStrategy {
     pub fn check(&self) -> Result<(), String> {
         let shape = &self.requested_to_capacity_ratio.shape;
         if shape.is_empty() == (self.r#type == Preference::RequestedToCapacityRatio) {
-            return Err("the type RequestedToCapacityRatio needs a shape, and no other type takes one".into());
+            return Err("the type RequestedToCapacityRatio needs a shape, and no other type accepts one".into());
         }
         let is_within =
             |point: &Point| (0..=100).contains(&point.utilization) && (0..=SHAPE_SCORE_MAX).contains(&point.score);

@@ -96,7 +96,7 @@ impl Profile {
     pub fn read(file: &[u8]) -> Result<Vec<Self>, String> {
         let mut file = codec::decode(codec::YAML, file, None).map_err(|error| error.message)?.object;
         if file["apiVersion"] != API_VERSION || file["kind"] != KIND {
-            return Err(format!("it is no {KIND} of {API_VERSION}"));
+            return Err(format!("the file is not a {KIND} of {API_VERSION}"));
         }
         let is_known = |key: &str| ["apiVersion", "kind", "profiles"].contains(&key) || IGNORED.contains(&key);
         if let Some((key, _)) = file.as_object().into_iter().flatten().find(|(key, _)| !is_known(key)) {
@@ -152,7 +152,7 @@ impl Points {
             |name: &str| is_plugin(name) || name == PREEMPTION || FIXED.iter().any(|(fixed, _)| *fixed == name);
         for (point, set) in &self.0 {
             if !POINTS.contains(&point.as_str()) {
-                return Err(format!("{point:?} is no extension point"));
+                return Err(format!("{point:?} is not an extension point"));
             }
             if let Some(unknown) = set.enabled.iter().find(|named| !is_known(&named.name)) {
                 return Err(format!("this scheduler has no plugin {:?}", unknown.name));
@@ -173,7 +173,7 @@ fn set(arguments: &mut Arguments, plugin: &str, mut given: Map<String, Value>) -
         "PodTopologySpread" => arguments.topology_spread = typed(given.into())?,
         "InterPodAffinity" => arguments.inter_pod_affinity = typed(given.into())?,
         _ if given.is_empty() => {}
-        _ => return Err("this scheduler takes no arguments for it".into()),
+        _ => return Err("this scheduler accepts no arguments for this plugin".into()),
     }
     arguments.resources_fit.scoring_strategy.check().and(arguments.topology_spread.check())
 }
@@ -192,12 +192,12 @@ mod tests {
             ("extenders: [{urlPrefix: a}]", "no setting \"extenders\""),
             ("profiles: [{}, {}]", "two profiles"),
             ("profiles: [{schedulername: a}]", "profiles[0]: unknown field `schedulername`"),
-            ("profiles: [{plugins: {scores: {}}}]", "no extension point"),
+            ("profiles: [{plugins: {scores: {}}}]", "not an extension point"),
             ("profiles: [{plugins: {score: {enabled: [{name: Own}]}}}]", "no plugin \"Own\""),
             ("profiles: [{plugins: {filter: {disabled: [{name: '*'}]}}}]", "VolumeBinding cannot be disabled"),
             (
                 "profiles: [{pluginConfig: [{name: VolumeBinding, args: {bindTimeoutSeconds: 1}}]}]",
-                "takes no arguments",
+                "accepts no arguments",
             ),
             (
                 "profiles: [{pluginConfig: [{name: NodeResourcesFit, args: {scoringStrategy: {type: Most}}}]}]",

@@ -86,8 +86,8 @@ impl<'a> Masters<'a> {
     pub async fn wait_for_one(&self, who: &Identity) -> Result<(IpAddr, Settings), Error> {
         let silent = || {
             Error::Unavailable(format!(
-                "no master of this directory answers at port {JOIN_PORT}, and {} needs one: install the masters first, or run \
-                 the line that `keelstone token` prints on a master",
+                "no master of this directory answers at port {JOIN_PORT}, and {} needs one: install the masters \
+                 first, or run the command that `keelstone token` prints on a master",
                 who.machine.name
             ))
         };

@@ -126,7 +126,9 @@ impl Installation<'_> {
             wait::for_master(host, keys).await?;
         } else if timeout(READY_TIME_MAX, wait::for_api(host, keys)).await.ok().transpose()?.is_none() {
             let (name, unit) = (&who.machine.name, who.role.unit());
-            return refuse(format!("{name} does not serve yet: are most masters running? See journalctl -u {unit}"));
+            return refuse(format!(
+                "{name} is not serving yet: is a majority of the masters running? See journalctl -u {unit}"
+            ));
         }
         if self.admitted_by.is_none() {
             // The store may have had a record that lacks this master, or the kit's settings.

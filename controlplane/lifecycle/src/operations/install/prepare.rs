@@ -53,7 +53,9 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
     };
     if is_new && !Network::is_same_for(&name, &kit.settings.plan, &settings.plan) {
         let why = match admitted_by {
-            Some(_) => "the cluster has those of a later call, or its CAs have been rotated",
+            Some(_) => {
+                "the cluster has settings from a later run of `keelstone machines`, or its CAs have been rotated"
+            }
             None => "no master answers; install the masters first",
         };
         return refuse(format!(
@@ -86,8 +88,8 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
         }
         (_, None, None) => {
             return refuse(format!(
-                "{name} has been a master and has lost its keys: call `keelstone machines --replace {name}` and \
-                 copy its directory again, or run `keelstone remove {name}` on a master and let it join"
+                "{name} was a master and has lost its keys: run `keelstone machines --replace {name}` and copy its \
+                 directory again, or run `keelstone remove {name}` on a master and let it join"
             ))
         }
     };
@@ -105,12 +107,12 @@ fn check_nothing_is_lost(pki: &Pki, record: &Record) -> Result<(), Error> {
     match record.keys.lacked_file(pki) {
         None => Ok(()),
         Some(name) if name == "sa.pub" => refuse(format!(
-            "{} would be overwritten: move it elsewhere, and name it by --service-account-key-file",
+            "{} would be overwritten: move it elsewhere, and pass it with --service-account-key-file",
             pki.path(&name).display()
         )),
         Some(name) => refuse(format!(
-            "{} would be overwritten: copy it into pki/ of the cluster's directory, call `keelstone machines` and copy this \
-             machine's directory again",
+            "{} would be overwritten: copy it into pki/ of the cluster's directory, run `keelstone machines` and copy \
+             this machine's directory again",
             pki.path(&name).display()
         )),
     }
@@ -133,8 +135,8 @@ fn encryption_file(host: &dyn Host, kit: &Kit, record: &Record, replaces: bool) 
     match record.note_encryption(&kit.encryption) {
         true => Ok(Some(kit.encryption.clone())),
         false => refuse(format!(
-            "the directory's {ENCRYPTION} is outdated, or lacks a key that this master writes with: copy {} into pki/ of the \
-             cluster's directory, call `keelstone machines` and copy this machine's directory again",
+            "the directory's {ENCRYPTION} is outdated, or lacks a key that this master writes with: copy {} into pki/ \
+             of the cluster's directory, run `keelstone machines` and copy this machine's directory again",
             pki.path(ENCRYPTION).display()
         )),
     }

@@ -208,7 +208,7 @@ impl Operator {
         const TIMES: &str = "can be restored";
         const URL: &str = "URL";
         const RUNS: &str = "disable --now";
-        const FINISHED: &str = "has finished before";
+        const FINISHED: &str = "has already finished";
         const UNREAD: &str = "The backup may be intact";
         let (mut prefix, mut ignore_clock) = (PREFIX.to_owned(), false);
         loop {
