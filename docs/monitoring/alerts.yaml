@@ -1,4 +1,4 @@
-# Alerts for what only Keelstone has. Every master reports on all masters, so each rule takes one value of several.
+# Keelstone-specific alerts. Every master reports on all masters, so the rules use `max` to remove duplicates.
 groups:
   - name: keelstone
     rules:
@@ -7,60 +7,60 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No master reaches a quorum, so nothing can be changed.
-          description: "`keelstone status` names the masters to bring back."
+          summary: The control plane has lost its quorum and accepts no writes.
+          description: Run `keelstone status` to see which masters to restart.
       - alert: KeelstoneNoFailureToSpare
         expr: max by (cluster) (keelstone_cluster_spare_failures) == 0 and on (cluster) keelstone_master_up == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A master is down, and one more failure stops the cluster.
-          description: "`keelstone status` names the master, and how to start or replace it."
+          summary: A master is down, and one more failure will stop all writes.
+          description: Run `keelstone status` to see which master is down, and how to restart or replace it.
       - alert: KeelstoneStateDiffers
         expr: increase(keelstone_store_state_damaged_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: The state of {{ $labels.instance }} was damaged or differed from the others'.
-          description: It takes another master's state by itself. Check its disk and memory.
+          summary: The data on {{ $labels.instance }} was corrupt or differed from the other masters within the last hour.
+          description: The master recovers automatically from another master. Check its disk and memory.
       - alert: KeelstoneBackupBehind
         expr: max by (cluster, master, reason) (keelstone_cluster_problem{reason=~"BackupFailing|UploadFailing"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The backup of {{ $labels.master }}, or its copy in the bucket, fails or is too old.
-          description: "`keelstone status` shows the error."
+          summary: The backup on {{ $labels.master }}, or its upload to S3, is failing or out of date.
+          description: Run `keelstone status` to see the error.
       - alert: KeelstoneCertificateEnding
         expr: max by (cluster, master) (keelstone_cluster_problem{reason="CertificateEnding"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A certificate of {{ $labels.master }} ends soon and has not been renewed.
-          description: "`keelstone status` names the file."
+          summary: A certificate on {{ $labels.master }} expires soon and has not been renewed.
+          description: Run `keelstone status` to see which certificate.
       - alert: KeelstoneSlowDisk
         expr: max by (cluster, master) (keelstone_cluster_problem{reason="SlowDisk"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The disk of {{ $labels.master }} takes long for each fsync.
-          description: "Writes and fail-overs take longer. `keelstone status` shows the time, and `iostat -x 1` on the master its load."
+          summary: Disk fsync latency on {{ $labels.master }} is high.
+          description: "Writes and failovers take longer. Run `keelstone status`, and `iostat -x 1` on the master."
       - alert: KeelstoneSlowLink
         expr: max by (cluster, master) (keelstone_cluster_problem{reason="SlowLink"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Round trips between {{ $labels.master }} and other masters take long.
-          description: "Writes and fail-overs take longer. `keelstone status` shows the links and their times."
+          summary: Network latency between {{ $labels.master }} and other masters is high.
+          description: "Writes and failovers take longer. Run `keelstone status` to see the round-trip times."
       - alert: KeelstoneFollowerLagging
         expr: max by (cluster, master) (keelstone_cluster_problem{reason="MasterBehind"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The store of {{ $labels.master }} does not keep up with the leader.
-          description: "If another master fails, writes wait until it has caught up. Check its disk and its bandwidth."
+          summary: Replication to {{ $labels.master }} lags behind the leader.
+          description: "If another master fails, writes wait until this one catches up. Check its disk and network."
       - alert: KeelstoneProblem
         expr: max by (cluster, master, reason) (keelstone_cluster_problem{reason!~"QuorumLost|BackupFailing|UploadFailing|CertificateEnding|SlowDisk|SlowLink|MasterBehind"})
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.reason }} {{ $labels.master }}"
-          description: "`keelstone status` says what to do."
+          description: Run `keelstone status` for details and a suggested fix.

@@ -1,22 +1,22 @@
-# Scrapes a cluster under the names of the jobs that kubernetes-mixin and etcd's mixin select. See docs/guides/monitoring.md.
+# Uses the job names that kubernetes-mixin and the etcd mixin expect. See docs/guides/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
 rule_files: [alerts.yaml, "rules/*.yaml"]
 
 scrape_configs:
-  # A master is one process. Three jobs share its /metrics, and a fourth has its member of the store.
+  # A master is one process. Three jobs share its /metrics, and a fourth scrapes its store.
   - &masters
     job_name: apiserver
     scheme: https
     authorization: &token {credentials_file: token}
-    tls_config: &authority {ca_file: ca.crt}
+    tls_config: &ca {ca_file: ca.crt}
     kubernetes_sd_configs:
       - &discovery
         role: endpoints
         api_server: https://kubernetes.default
         authorization: *token
-        tls_config: *authority
+        tls_config: *ca
         namespaces: {names: [default]}
     relabel_configs:
       - {action: keep, source_labels: [__meta_kubernetes_service_name], regex: kubernetes}
@@ -39,7 +39,7 @@ scrape_configs:
     job_name: kubelet
     scheme: https
     authorization: *token
-    tls_config: *authority
+    tls_config: *ca
     kubernetes_sd_configs: &node_discovery
       - {<<: *discovery, role: node, namespaces: {}}
     relabel_configs:
@@ -49,7 +49,7 @@ scrape_configs:
   - {<<: *nodes, job_name: kubelet-cadvisor, metrics_path: /metrics/cadvisor}
   - {<<: *nodes, job_name: kubelet-probes, metrics_path: /metrics/probes}
 
-  # Needs the agents' --proxy-metrics-bind-address 0.0.0.0:10249.
+  # Requires --proxy-metrics-bind-address 0.0.0.0:10249 on each agent.
   - job_name: kube-proxy
     kubernetes_sd_configs: *node_discovery
     relabel_configs:

@@ -86,7 +86,7 @@ def metrics_in(queries: list[str]) -> set[str]:
 
 
 def faults() -> Iterator[str]:
-    table = (DOCS / "guides/monitoring.md").read_text().split("### Meaningless here")[1].split("\n#")[0]
+    table = (DOCS / "guides/monitoring.md").read_text().split("### Missing metrics")[1].split("\n#")[0]
     meaningless = metrics_in(re.findall(r"^\| (`.*?`) \|", table, re.MULTILINE))
     lines = [line for line in (HERE / "wanted.txt").read_text().splitlines() if line and not line.startswith("#")]
     wanted = sorted({line.replace("CONTAINER", CONTAINER).replace("JOB", job) for line in lines for job in JOBS})
