@@ -8,6 +8,7 @@ mod released;
 mod tidy;
 mod unit;
 mod unused;
+mod wording;
 
 use std::process::{Command, ExitCode};
 

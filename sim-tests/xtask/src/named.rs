@@ -13,15 +13,16 @@ const ROOTS: [&str; 8] = ["store/", "apiserver/", "node/", "controlplane/", "sim
 const CONFORMANCE_RESULTS: &str = "chaos/e2e/conformance/results.tsv";
 /// The book's table of contents; mdBook leaves out a page that is not in it.
 const SUMMARY: &str = "docs/SUMMARY.md";
+/// The table that `make where` searches.
+const WHERE: &str = "sim-tests/xtask/where.md";
 /// Stands for any focus where a page explains the option.
 const ANY_FOCUS: &str = "part of a name";
 
 /// Says which names of the pages lead nowhere.
 pub fn check(root: &Path, faults: &mut Vec<String>) {
-    let mut pages = vec![PathBuf::from("README.md")];
-    files(root, Path::new("docs"), "md", &mut pages);
-    pages
-        .extend(ROOTS.iter().map(|folder| Path::new(folder).join("README.md")).filter(|page| root.join(page).exists()));
+    let mut pages = pages(root);
+    let others = ROOTS.iter().map(|folder| Path::new(folder).join("README.md")).chain([PathBuf::from(WHERE)]);
+    pages.extend(others.filter(|page| root.join(page).exists()));
     let texts: BTreeMap<PathBuf, String> =
         pages.into_iter().map(|page| (page.clone(), fs::read_to_string(root.join(page)).unwrap_or_default())).collect();
     let mut sources = Vec::new();
@@ -64,6 +65,14 @@ pub fn check(root: &Path, faults: &mut Vec<String>) {
             }
         }
     }
+}
+
+/// The README and the pages of the book.
+pub fn pages(root: &Path) -> Vec<PathBuf> {
+    let mut pages = vec![PathBuf::from("README.md")];
+    files(root, Path::new("docs"), "md", &mut pages);
+    pages.sort();
+    pages
 }
 
 /// `a/b/` of `a/b/c`.
@@ -151,6 +160,7 @@ mod tests {
             ("store/a/lib.rs", ""),
             ("docs/b.md", "# It's `here`, now\n"),
             ("docs/unlisted.md", ""),
+            (WHERE, "| a | `store/a/lib.rs`, `store/b` |\n"),
             (SUMMARY, "- [B](b.md)\n"),
             ("store/README.md", "[1](../docs/b.md) [2](docs/b.md)\n"),
             (CONFORMANCE_RESULTS, "passed\tPods should run\n"),
@@ -177,6 +187,7 @@ mod tests {
         ];
         let mut expected = in_readme.map(|fault| format!("README.md: {fault}")).to_vec();
         expected.push("docs/unlisted.md: docs/SUMMARY.md does not list this page".into());
+        expected.push("sim-tests/xtask/where.md: there is no store/b".into());
         expected.push("store/README.md: the link docs/b.md leads nowhere".into());
         assert_eq!(faults, expected);
     }

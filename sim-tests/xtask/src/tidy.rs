@@ -1,5 +1,5 @@
 //! The tidy test: arrows between crates, unused dependencies and public functions, file lengths, marks that must not
-//! stay, names in the docs that lead nowhere, and guarantees without a check.
+//! stay, names in the docs that lead nowhere, guarantees without a check, and nonstandard terms in the docs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,7 @@ use std::{
     process::ExitCode,
 };
 
-use crate::{named, promises, unused};
+use crate::{named, promises, unused, wording};
 
 const FILE_LINES_MAX: usize = 1_200;
 const FILE_LINES_MEDIAN_MAX: usize = 250;
@@ -64,7 +64,7 @@ pub fn run() -> ExitCode {
         eprintln!("tidy: {fault}");
     }
     if faults.is_empty() {
-        println!("tidy: nothing to say");
+        println!("tidy: ok");
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -79,6 +79,7 @@ fn check(root: &Path) -> Vec<String> {
     check_files(root, &mut faults);
     named::check(root, &mut faults);
     promises::check(root, &mut faults);
+    wording::check(root, &mut faults);
     faults
 }
 
