@@ -1,4 +1,5 @@
-# What a person would guess. Cargo's target directory lies outside the clone, and RocksDB is built once.
+# Run `make help`. Cargo's target directory is outside the clone, and RocksDB is built only once.
+# The `##` lines above a rule are its help text: a summary, then details. Each must fit in 78 columns.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -15,6 +16,7 @@ BEDS ?= 1
 CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
 SCRIPTS := sim-tests/xtask/scripts
+HELP := $(SCRIPTS)/help $(firstword $(MAKEFILE_LIST))
 
 # COMPLETE=1 fails where a check cannot run on this machine; without it, the check is skipped and named (sim-tests/skip).
 export COMPLETE ?=
@@ -40,49 +42,69 @@ release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addpr
 
 # Makes the targets $1, then counts and names what they skipped, also after a failure.
 with-summary = export KEELSTONE_SKIPS=$(abspath $(CARGO_TARGET_DIR))/skips.txt && : >"$$KEELSTONE_SKIPS" && $(SUBMAKE) $(1); \
-	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "all that ran has passed" || \
-	{ echo 'FAILED: the cause stands above, before the first line with "***"'; false; }
+	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "All checks that ran have passed." || \
+	{ echo 'FAILED: see the output above the first line that contains "***"'; false; }
 
 # No target is a file.
-.PHONY: $(shell sed -nE 's/^([a-z][a-z0-9-]*):.*/\1/p' $(MAKEFILE_LIST))
+TARGET_NAMES := $(shell sed -nE 's/^([a-z][a-z0-9-]*):.*/\1/p' $(MAKEFILE_LIST))
+.PHONY: $(TARGET_NAMES)
+
+# `make e2e SUITE=x` runs the target e2e-x, and `make bench SUITE=x` runs bench-x. Sub-makes do not inherit the choice.
+unexport SUITE
+# The targets that SUITE selects from the group $1, whose default suite is $2. Empty if one of them does not exist.
+suite-names = $(addprefix $(1)-,$(or $(SUITE),$(2)))
+suite-targets = $(if $(filter-out $(TARGET_NAMES),$(suite-names)),,$(suite-names))
+# A recipe that lists the suites of the group $1 if SUITE selects none. It fails unless SUITE is `list`.
+list-suites = $(if $(suite-targets),:,$(HELP) suites $(1) '$(subst ',,$(SUITE))')
 
 ##@ Daily
 
-up: $(DEPS_UP) ## starts three masters and three workers on this machine
+## Start three masters and three workers on this machine
+## Options: DIR=run PORT=6443 RUNTIME=auto
+up: $(DEPS_UP)
 	@[ -e $(BIN)/keelstone ] || printf '%s\n' \
 		"The first build compiles RocksDB (C++), then about 400 Rust crates, into $(CACHE)." \
-		"It took 24 minutes on a fresh machine with two busy cores. Later builds compile only what has changed."
-	@echo "This build is not optimised. For real work and for measurements, \`make release\` builds the one that is."
+		"It takes about 14 minutes on two idle cores. Later builds compile only what has changed."
+	@echo "This build is not optimized. For production use and benchmarks, run \`make release\`."
 	@$(call programs,keelstone)
 	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
 
-demo: build-chaos ## loses a master, a quorum and workers of that cluster, and shows what happens and how long it takes
+## Fail a master, the quorum and workers of that cluster, and time the recovery
+demo: build-chaos
 	@$(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
 
-down: ## stops that cluster; the data stays
+## Stop that cluster and keep its data
+down:
 	@$(BIN)/keelstone down --dir $(DIR)
 
 # The docs are built at a low priority, in the time that the tests leave while they wait.
-test: deps build lint-code build-tests ## all that CI runs; ends with what was skipped (COMPLETE=1: nothing may be)
-	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python lint-web)
+## Run all checks that CI runs, and list the skipped ones
+## Options: COMPLETE=1 (fail instead of skipping)
+test: deps build lint-code build-tests
+	@$(call with-summary,--jobs=2 BUILT=1 doc suites lint-python lint-web site)
 
-where: ## where a behaviour is decided, what you can set, and how to try it: WORD='some words of it'
+## Find the code, settings and tests of a behavior: WORD='some words'
+where:
 	@$(SCRIPTS)/where "$$WORD"
 
 ##@ Build and install
 
-release: deps-build ## builds the optimised program for machines of your own, and prints its path
+## Build the optimized program and print its path
+release: deps-build
 	@$(ROCKS_RELEASE) && cargo build --release -p keelstone && echo $(CARGO_TARGET_DIR)/release/keelstone
 
 # The program that is packed; by default the optimised one, which is built first.
 PROGRAM ?=
 PACKED = $(or $(PROGRAM),$(CARGO_TARGET_DIR)/release/keelstone)
 
-package: $(if $(PROGRAM),,release) ## packs it as a Debian package and a .tar.gz, and prints their paths (PROGRAM=path: another build)
+## Build a Debian package and a .tar.gz archive and print their paths
+## Options: PROGRAM=path (package this build)
+package: $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package
 	@$(SCRIPTS)/package $(PACKED) $(CARGO_TARGET_DIR)/package
 
-build: deps-build ## builds everything, tests too
+## Build everything, including the tests
+build: deps-build
 	@$(ROCKS) && cargo build --workspace --all-targets
 
 build-sim: deps-build
@@ -91,38 +113,56 @@ build-sim: deps-build
 build-chaos: $(DEPS_UP)
 	@$(call programs,keelstone keelstone-chaos keelstone-skip)
 
-deps: ## installs the missing Debian packages that `make test` needs; starts no service
+## Install the missing Debian packages for `make test` (starts no service)
+deps:
 	@$(SCRIPTS)/deps
 
-deps-build: ## only those for building
+## Install only the packages for building
+deps-build:
 	@$(SCRIPTS)/deps build
 
-deps-run: ## only those for running containers
+## Install only the packages for running containers
+deps-run:
 	@$(SCRIPTS)/deps run
 
-deps-test: ## only those for the tests
+## Install only the packages for the tests
+deps-test:
 	@$(SCRIPTS)/deps test python
 
 # The old name.
 install: deps
 
-app-images: deps-run ## makes the images of docs/application.yaml; the next `make up` imports them
+## Build the documentation as a website (mdBook) and print its path
+site:
+	@mdbook="$$($(SCRIPTS)/program mdbook)" && MDBOOK_LOG=warn "$$mdbook" build docs --dest-dir $(abspath $(CARGO_TARGET_DIR))/book
+	@echo "the website is in $(CARGO_TARGET_DIR)/book; open index.html"
+
+## Build the images for docs/application.yaml; the next `make up` imports them
+app-images: deps-run
 	@$(SCRIPTS)/app-images $(DIR)
 
-csi-images: deps-build deps-run ## makes the image of docs/storage.yaml; the next `make up` imports it
+## Build the image for docs/storage.yaml; the next `make up` imports it
+csi-images: deps-build deps-run
 	@$(call programs,keelstone-csi-driver)
 	@$(SCRIPTS)/csi-images $(DIR) $(BIN)/keelstone-csi-driver
 
-help: ## lists the targets
-	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
-		/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+## List the most common targets
+help:
+	@$(HELP) short 'Local cluster: up demo down' 'Build: build release package deps site' \
+		'Develop: test unit lint fmt where audit' 'Longer checks: nightly sim chaos conformance e2e bench'
+
+## List all targets with their options
+help-all:
+	@$(HELP) all
 
 ##@ Quick checks
 
-fmt: ## formats the code
+## Format the code
+fmt:
 	cargo fmt --all
 
-lint: lint-code lint-python lint-web doc ## formatting, clippy with the determinism bans, `deny`, `doc`, and the types and linters of Python and JavaScript
+## Run rustfmt, clippy, `deny`, `doc`, and the Python and JavaScript linters
+lint: lint-code lint-python lint-web doc
 
 # Debian's programs, so that all get the same verdict.
 lint-python:
@@ -143,21 +183,28 @@ lint-code: deps-build deny
 	cargo fmt --all --check
 	@$(ROCKS) && $(if $(CLIPPY_ARGS),cargo build,cargo clippy) --workspace --all-targets $(if $(CLIPPY_ARGS),,-- -D warnings)
 
-deny: ## checks the licences, bans and sources of all dependencies against deny.toml
+## Check the licenses, bans and sources of all dependencies against deny.toml
+deny:
 	@deny="$$($(SCRIPTS)/program cargo-deny)" && "$$deny" --locked check licenses bans sources
 
+## Check the dependencies for security advisories (needs internet access)
+audit:
+	@$(SCRIPTS)/audit
+
 # Without clippy, which has seen the code, and without make's job server, which cargo cannot reach from here.
-doc: deps-build ## builds the crates' documentation; a warning is an error
+## Build the API documentation of the crates; warnings are errors
+doc: deps-build
 	@$(ROCKS) && nice env -u RUSTC_WORKSPACE_WRAPPER -u MAKEFLAGS -u MFLAGS cargo doc --workspace --no-deps --keep-going $(if $(BUILT),--quiet)
 	@echo "the documentation is in $(CARGO_TARGET_DIR)/doc"
 
-# What cargo says of the test programs that it built.
+# Cargo's list of the test programs that it built.
 TESTS := $(CARGO_TARGET_DIR)/tests.json
 
 build-tests: deps-build
 	@$(call programs,keelstone-xtask) $(if $(BUILT),,&& cargo test --workspace --no-run --message-format=json-render-diagnostics >$(TESTS))
 
-unit: deps build-tests ## unit, golden, property, conformance and differential tests, and the tutorial
+## Run the unit, property, conformance and differential tests, and the tutorial
+unit: deps build-tests
 	@ETCD_FOLDER="$$($(SCRIPTS)/etcd)" && ETCD="$${ETCD:-$$($(SCRIPTS)/program etcd)}" && export ETCD_FOLDER ETCD && \
 		$(BIN)/keelstone-xtask unit $(TESTS)
 
@@ -171,20 +218,26 @@ real-short: build-chaos
 
 ##@ Longer checks
 
-nightly: build-chaos ## what takes longer than make test
+## Run the checks that take too long for `make test`
+nightly: build-chaos
 	@$(call with-summary,sim madsim differential bugs chaos e2e e2e-long)
 
-containerd-2: deps ## the agent's tests with a newer containerd than Debian's, which is built first (root, Go)
+## Build a newer containerd than Debian's and test the agent with it (root, Go)
+containerd-2: deps
 	@$(ROCKS) && programs="$$($(SCRIPTS)/containerd)" && PATH="$$programs:$$PATH" cargo test -p keelstone-agent --test cri
 
-differential: deps-build ## 10,000 random programs of requests against a real etcd and this store
+## Compare the store with etcd on 10,000 random request sequences
+differential: deps-build
 	@$(WITH_ETCD) && export ETCD_FOLDER && DIFFERENTIAL_PROGRAMS=$${DIFFERENTIAL_PROGRAMS:-10000} \
 		cargo test -p keelstone-store-server --test it -- differential::random_programs_are --nocapture
 
 # Not `SECONDS`, which is a variable of the shell.
 FUZZ_S ?= 600
 
-fuzz: deps-build ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="write cel" for some; INPUT=file replays a finding
+## Fuzz the parsers with libFuzzer
+## Options: FUZZ_S=600 (seconds per parser) TARGET="write cel"
+## INPUT=file (replay a finding)
+fuzz: deps-build
 	@export RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/$(SCRIPTS)/fuzz-rustc && $(call programs,keelstone-fuzz) --features keelstone-fuzz/libfuzzer
 	@nice $(SCRIPTS)/fuzz $(BIN)/keelstone-fuzz $(DIR)/fuzz $(FUZZ_S) $(TARGET)
 
@@ -192,42 +245,55 @@ fuzz: deps-build ## libFuzzer on our parsers, FUZZ_S=600 seconds each: TARGET="w
 
 SIM := nice $(BIN)/keelstone-sim
 
-sim: build-sim ## the CI set of simulations: 60 mixed seeds, 10 twice with equal hashes; every fault point, sight and kind of fault occurs
+## Simulate a cluster under faults with 60 seeds
+## Runs 10 seeds twice to check determinism. Every fault point, rare event and
+## kind of fault must occur. Options: SEEDS=1..60
+sim: build-sim
 	$(SIM) --seeds $(SEEDS) --twice-first 10 --jobs 2 --demand-all
 
-sim-short: build-sim ## four minutes of simulations, as `make test` runs them
+## Run the four minutes of simulations that `make test` includes
+sim-short: build-sim
 	$(SIM) --scenario lifecycle --seeds 1..3 --twice-first 1 --jobs 2
 	$(SIM) --seeds $(SEEDS_SHORT) --twice-first 3 --jobs 2 --seconds-max 200
 
-# What runs long has a build of its own, optimised like a release but for our assertions and fault points.
+# Long runs use a separate build, which is optimized like a release but keeps the assertions and fault points.
 FUZZ := nice $(CARGO_TARGET_DIR)/fuzz/keelstone-sim
 SEEDS_LONG ?= 61..1000000
 
 build-fuzz: deps-build
 	@cargo build --profile fuzz -p keelstone-sim
 
-sim-long: build-fuzz ## simulations until it is stopped; it goes on where it was (the seeds done are in sim.done)
+## Simulate until interrupted; resumes from the seeds recorded in sim.done
+sim-long: build-fuzz
 	$(FUZZ) --seeds $(SEEDS_LONG) --jobs 2 --twice-every 50 --done sim.done
 
 SEEDS_LIFECYCLE ?= 1..500
 
-sim-lifecycle: build-fuzz ## 500 seeds of a cluster's life cycle, 10 of them twice, and a cluster that lives for three years
+## Simulate 500 cluster life cycles (10 twice) and one three-year cluster
+sim-lifecycle: build-fuzz
 	$(FUZZ) --scenario lifecycle --seeds $(SEEDS_LIFECYCLE) --jobs 2 --twice-every 50
 	$(FUZZ) --scenario years --seed 1
 
-sim-speed: build-fuzz ## prints how long 3 masters and 6 nodes take to simulate, idle and loaded
+## Measure how long it takes to simulate 3 masters and 6 nodes, idle and loaded
+sim-speed: build-fuzz
 	@for load in idle loaded; do echo "$$load:"; time $(FUZZ) --case sim-tests/scenarios/speed/$$load.txt; done
 
-bugs: build-fuzz ## puts known bugs and other defects in, one at a time, and counts the seeds that find them (BUG=name: this one)
+## Inject known bugs one at a time and count the seeds that detect each
+## Options: BUG=name (only this bug)
+bugs: build-fuzz
 	$(FUZZ) --bugs --jobs 2 $(if $(BUG),--only $(BUG))
 
-bugs-lifecycle: build-fuzz ## the same for the defects of the life cycle, with one search for each
+## Inject the life cycle bugs, with one search for each
+## Options: BUG=name
+bugs-lifecycle: build-fuzz
 	$(FUZZ) --bugs --scenario lifecycle --samples 1 --shrink-trials 0 --jobs 2 $(if $(BUG),--only $(BUG))
 
 # Another cfg is another build, so it has a target directory of its own; RocksDB is not in it.
 MADSIM ?= --seeds 1..300 --twice-first 30 --jobs 2
 
-madsim: deps-build ## the store's core on madsim, which shuffles the order of tasks (MADSIM="--seed 7": one seed), and its tests
+## Simulate and test the store's core on madsim, which randomizes task order
+## Options: MADSIM="--seed 7"
+madsim: deps-build
 	@export RUSTFLAGS="--cfg madsim --cfg tokio_unstable" CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/madsim && \
 		cargo run -q -p keelstone-interleavings -- $(MADSIM) && cargo test -q -p keelstone-interleavings
 
@@ -235,40 +301,57 @@ madsim: deps-build ## the store's core on madsim, which shuffles the order of ta
 
 # Runs the subcommand $1 of keelstone-chaos, or skips it where there is no kubectl.
 with-kubectl = @if [ -n "$$KUBECTL" ] || command -v kubectl >/dev/null; then set -x; $(BIN)/keelstone-chaos $(1) --keelstone $(BIN)/keelstone; \
-	else $(BIN)/keelstone-skip check "keelstone-chaos $(1)" "there is no kubectl on PATH (KUBECTL=/path/to/kubectl names one)"; fi
+	else $(BIN)/keelstone-skip check "keelstone-chaos $(1)" "kubectl is not on PATH (or set KUBECTL=/path/to/kubectl)"; fi
 
-e2e: deps build-chaos ## every kubectl that is found against a real cluster, with pods as processes and as containers (root)
+## Run an end-to-end suite: SUITE=name, or SUITE=list to list them (root)
+e2e: $(call suite-targets,e2e,kubectl)
+	@$(call list-suites,e2e,kubectl)
+
+## Test each installed kubectl, with pods as processes and as containers (root)
+## This is the default suite of `make e2e`.
+e2e-kubectl: deps build-chaos
 	$(call with-kubectl,kubectl-e2e)
 	$(call with-kubectl,kubectl-e2e --runtime cri)
 
-e2e-short: deps build-chaos ## the oldest and the newest of them, with pods as processes, as in `make test`
+## Test the oldest and newest kubectl, with pods as processes, as in `make test`
+e2e-short: deps build-chaos
 	$(call with-kubectl,kubectl-e2e --oldest-and-newest)
 
 TABLES ?= kinds workloads dual-stack faults helm database
 
-e2e-long: deps build-chaos ## kubectl and Helm on real containers: TABLES="kinds workloads dual-stack faults helm database" (root, Go)
+## Test kubectl and Helm with real containers (root, Go)
+## Options: TABLES="kinds workloads dual-stack faults helm database"
+e2e-long: deps build-chaos
 	@set -e; $(if $(filter helm,$(TABLES)),HELM="$$($(SCRIPTS)/go-program helm)";) $(if $(filter database,$(TABLES)),$(SCRIPTS)/app-images $(CACHE);) \
 		for table in $(TABLES); do echo "$$table:"; HELM="$$HELM" IMAGES=$(CACHE)/images/application.tar $(BIN)/keelstone-chaos kubectl-e2e \
 		--keelstone $(BIN)/keelstone --runtime cri --dual-stack --table chaos/e2e/kubectl/$$table.txt; done
 
 DRIVERS ?= cgroupfs systemd
 
-e2e-machines: deps-build $(if $(PROGRAM),,release) ## the package on a virtual Debian machine: DRIVERS="cgroupfs systemd" KEEP=1 ONLY='part of a title' PROGRAM=path (root)
+## Test the package on Debian virtual machines (root)
+## Options: DRIVERS="cgroupfs systemd" KEEP=1 ONLY='part of a title' PROGRAM=path
+e2e-machines: deps-build $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package machines
 	@$(call programs,keelstone-chaos)
 	@chaos/e2e/machines/run $(PACKED) $(BIN)/keelstone-chaos $(DIR)/machines $(DRIVERS)
 
-e2e-machines-down: ## ends the machines that KEEP=1 has left running
+## Stop the virtual machines that KEEP=1 left running
+e2e-machines-down:
 	@chaos/e2e/machines/run --down $(DIR)/machines
 
-e2e-guide: deps-run $(if $(PROGRAM),,release) ## follows docs/guides/cluster.md on machines made of namespaces: PROGRAM=path OLD=path KEEP=1 (root, micromamba)
+## Run docs/guides/cluster.md on machines made of namespaces (root, micromamba)
+## Options: PROGRAM=path OLD=path KEEP=1
+e2e-guide: deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package python
 	@chaos/e2e/guide/run guide $(PACKED) $(DIR)/guide
 
-e2e-recovery: deps build-chaos ## restores, key rotations and changed addresses end well on real processes: CASES="a b" PROGRAM=path (root, micromamba)
+## Test restores, key rotations and address changes (root, micromamba)
+## Options: CASES="a b" PROGRAM=path
+e2e-recovery: deps build-chaos
 	@chaos/e2e/guide/run recovery $(or $(PROGRAM),$(BIN)/keelstone) $(DIR)/recovery $(CASES)
 
-e2e-import: deps ## a cluster that kubeadm has made moves in, and all its objects are compared (root, Go, micromamba)
+## Import a kubeadm cluster and compare all its objects (root, Go, micromamba)
+e2e-import: deps
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
 
@@ -276,55 +359,73 @@ e2e-import: deps ## a cluster that kubeadm has made moves in, and all its object
 with-s3 = $(ROCKS) && weed="$$($(SCRIPTS)/program weed)" && PATH="$$(dirname "$$weed"):$$PATH" \
 	cargo test --workspace --test members --config "target.'cfg(unix)'.runner='$(abspath $(SCRIPTS))/offline'" -- --ignored $1
 
-e2e-s3: deps ## backups in a real S3 server: outages, kills, damage, trial restores, a restore to a moment (root, micromamba)
+## Test backups on a real S3 server (root, micromamba)
+## Covers outages, kills, corruption, trial restores and point-in-time restore.
+e2e-s3: deps
 	@$(call with-s3,s3:: --skip s3::measure)
 
-e2e-cloud: deps build-chaos ## three zones under Kubernetes' own cloud controllers, with a fake cloud; one zone is lost (root, Go)
+## Run Kubernetes' cloud controllers on a fake cloud and fail a zone (root, Go)
+e2e-cloud: deps build-chaos
 	@cd chaos/e2e/cloud/controller && CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(abspath $(BIN))/cloud-controller .
 	@CLOUD_CONTROLLER=$(abspath $(BIN))/cloud-controller chaos/e2e/on-bed chaos/e2e/cloud/cases.txt $(BIN)/keelstone-chaos $(DIR)/cloud $(BIN)/keelstone
 
-e2e-multicluster: deps build-chaos ## Open Cluster Management places a Deployment on two of three clusters; one is lost (root, Go)
+## Run Open Cluster Management on three clusters and fail one (root, Go)
+e2e-multicluster: deps build-chaos
 	@chaos/e2e/multicluster/ocm $(DIR)/ocm
 	@helm="$$($(SCRIPTS)/program helm)" && HELM="$$helm" OCM=$(abspath $(DIR))/ocm \
 		chaos/e2e/on-bed chaos/e2e/multicluster/cases.txt $(BIN)/keelstone-chaos $(DIR)/multicluster $(BIN)/keelstone
 
 OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng
 
-e2e-operators: deps build-chaos ## other projects' operators work while the leader loses its power: OPERATORS="flux flannel" KEEP=1 (root, Go)
+## Run third-party operators while the leader loses power (root, Go)
+## Options: OPERATORS="flux flannel" KEEP=1
+e2e-operators: deps build-chaos
 	@chaos/e2e/operators/run $(BIN)/keelstone $(BIN)/keelstone-chaos $(DIR)/operators $(OPERATORS)
 
-e2e-kubeadm: deps build-chaos ## Kubernetes' own kubeadm and kubelet join a cluster; the kubelet beside our agent (root, micromamba)
+## Join nodes with kubeadm and the kubelet (root, micromamba)
+e2e-kubeadm: deps build-chaos
 	@kubeadm="$$($(SCRIPTS)/program kubeadm)" && KUBEADM="$$kubeadm" \
 		chaos/e2e/on-bed chaos/e2e/kubeadm/cases.txt $(BIN)/keelstone-chaos $(DIR)/kubeadm $(BIN)/keelstone
 
-e2e-clients: deps build-chaos ## the clients for Python, Java (fabric8) and JavaScript watch, exec, forward and apply (root, micromamba)
+## Test the Python, Java (fabric8) and JavaScript clients (root, micromamba)
+e2e-clients: deps build-chaos
 	@$(SCRIPTS)/deps clients
 	@clients="$$(chaos/e2e/clients/fetch)" && CLIENTS="$$clients" \
 		chaos/e2e/on-bed chaos/e2e/clients/cases.txt $(BIN)/keelstone-chaos $(DIR)/clients $(BIN)/keelstone
 
-e2e-dashboard: deps $(WEB)/node_modules/.package-lock.json ## the dashboard in Chromium, through a fail-over and with 10,000 pods; screenshots in run/dashboard (root)
+## Test the dashboard in Chromium, with a failover and 10,000 pods (root)
+## Writes screenshots to run/dashboard.
+e2e-dashboard: deps $(WEB)/node_modules/.package-lock.json
 	@$(call programs,keelstone)
 	@$(WEB)/tests/run $(BIN)/keelstone $(DIR)/dashboard
 
-e2e-monitoring: deps build-chaos ## follows docs/guides/monitoring.md: Prometheus runs the mixins' queries, and each alert fires (root, Go, micromamba; KUBE_PROMETHEUS=a clone of it)
+## Run docs/guides/monitoring.md and trigger each alert (root, Go, micromamba)
+## Options: KUBE_PROMETHEUS=path (a clone of kube-prometheus)
+e2e-monitoring: deps build-chaos
 	@$(SCRIPTS)/deps monitoring
 	@prometheus="$$($(SCRIPTS)/program prometheus)" && etcd="$$($(SCRIPTS)/go-build --source go.etcd.io/etcd/v3@v3.7.3)" && \
 		PROMETHEUS="$$prometheus" ETCD_MIXIN="$$etcd/contrib/mixin" KUBE_PROMETHEUS=$(abspath $(KUBE_PROMETHEUS)) \
 		chaos/e2e/on-bed chaos/e2e/monitoring/cases.txt $(BIN)/keelstone-chaos $(DIR)/monitoring $(BIN)/keelstone
 
-e2e-envtest: deps-build ## the test suites of controller-runtime and of JobSet, unchanged, on `keelstone envtest` (Go)
+## Run the suites of controller-runtime and JobSet on `keelstone envtest` (Go)
+e2e-envtest: deps-build
 	@$(call programs,keelstone)
 	@chaos/e2e/envtest/run test $(BIN)/keelstone $(DIR)/envtest
 
-e2e-operator-test: deps-build ## `keelstone test` on an operator with planted bugs, without them, and on three public ones (Go; PARTS="guide bugs correct public")
+## Run `keelstone test` on an example operator and three public ones (Go)
+## Options: PARTS="guide bugs correct public"
+e2e-operator-test: deps-build
 	@$(call programs,keelstone)
 	@chaos/e2e/operator-test/run $(BIN)/keelstone $(DIR)/operator-test $(PARTS)
 
-e2e-consistency: deps build-chaos ## Porcupine judges our histories, and each anomaly of docs/guides/consistency.md is shown (root, Go)
+## Check histories with Porcupine and run docs/guides/consistency.md (root, Go)
+e2e-consistency: deps build-chaos
 	@$(call programs,keelstone-sim)
 	@chaos/e2e/consistency/run $(BIN) $(DIR)/consistency
 
-e2e-upgrade: deps build-chaos ## a cluster of an older release (OLD=its program, else it is built) is upgraded under traffic (root)
+## Upgrade a cluster from an older release under load (root)
+## Options: OLD=path (the older program; built if not set)
+e2e-upgrade: deps build-chaos
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" NEW=$(abspath $(BIN))/keelstone \
 		chaos/e2e/on-bed chaos/e2e/upgrade/cases.txt $(BIN)/keelstone-chaos $(DIR)/upgrade
 
@@ -341,7 +442,9 @@ define chaos-runs
 	$(BIN)/keelstone-chaos divergence
 endef
 
-chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; report in CHAOS=folder (root)
+## Test real processes under overlapping faults (root)
+## Options: SEED=n CHAOS=directory (for the report)
+chaos: deps build-chaos
 	$(call with-kubectl,story)
 	$(call chaos-runs,180,--overlap,200)
 	$(BIN)/keelstone-chaos store --slow-links --faulty-disks --seed $(SEED) --seconds 100 --overlap --folder $(CHAOS)-slow \
@@ -350,20 +453,26 @@ chaos: deps build-chaos ## real processes under faults that overlap: SEED=n; rep
 	$(BIN)/keelstone-chaos store --own-disks --seed $(SEED) --seconds 100 --folder $(CHAOS)-operator \
 		--nemeses empty-folder,old-folder,foreign-folder,start-twice,recover,restore
 
-chaos-short: deps build-chaos ## the same with a minute of faults, as in `make test`
+## Run the one minute of faults that `make test` includes (root)
+chaos-short: deps build-chaos
 	$(call with-kubectl,story)
 	$(call chaos-runs,40,--nemeses partition-halves$(,)power-loss$(,)empty-folder,35,--nemeses kill$(,)kill-all$(,)agent-kill)
 
-commands-short: ## each of init, join, rotate, remove, reset and restore once, as in `make test` (root)
+## Run init, join, rotate, remove, reset and restore, as in `make test` (root)
+commands-short:
 	@$(call programs,keelstone keelstone-skip)
 	@$(if $(IS_ROOT),chaos/e2e/guide/run nemesis $(BIN)/keelstone $(CHAOS)-commands short,$(BIN)/keelstone-skip check commands-short "not root")
 
-chaos-operator: deps-run $(if $(PROGRAM),,release) ## init, join, remove, rotate, restore and reset at wrong moments: SEED=n ACTS="a b" PROGRAM=path (root)
+## Run init, join, remove, rotate, restore and reset at bad moments (root)
+## Options: SEED=n ACTS="a b" PROGRAM=path
+chaos-operator: deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps python
 	@chaos/e2e/guide/run nemesis $(PACKED) $(CHAOS)-nemesis $(SEED) $(ACTS)
 
 # In the build for long runs, and with copies of the programs, so that what is built meanwhile changes nothing.
-chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side by side; the result is in run/chaos-long/result.txt (root)
+## Run chaos tests unattended and write run/chaos-long/result.txt (root)
+## Options: HOURS=n (total) BEDS=n (concurrent test beds)
+chaos-long: deps
 	@$(ROCKS_RELEASE) && cargo build --profile fuzz --workspace --bin keelstone --bin keelstone-chaos
 	@mkdir -p $(CHAOS)-long/programs && cp $(CARGO_TARGET_DIR)/fuzz/{keelstone,keelstone-chaos} $(CHAOS)-long/programs
 	nice $(CHAOS)-long/programs/keelstone-chaos long --hours $(HOURS) --beds $(BEDS) --seed $(SEED) --folder $(CHAOS)-long \
@@ -371,34 +480,40 @@ chaos-long: deps ## seed after seed, unattended: HOURS=n in all, on BEDS=n side 
 
 COMPARE ?= conditions schedule
 
-chaos-compare: deps build-chaos ## this store and etcd on slow disks and bad links, then under one schedule of faults: COMPARE="conditions schedule" FLAGS='--rows fsync' (root)
+## Compare the store with etcd on slow disks, bad links and under faults (root)
+## Options: COMPARE="conditions schedule" FLAGS='--rows fsync'
+chaos-compare: deps build-chaos
 ifneq ($(filter conditions,$(COMPARE)),)
 	@$(WITH_ETCD) && $(BIN)/keelstone-chaos conditions --etcd $$ETCD_FOLDER/etcd --revision $(REVISION) --folder $(CHAOS)-conditions $(FLAGS)
 endif
 ifneq ($(filter schedule,$(COMPARE)),)
 	@$(WITH_ETCD) && $(BIN)/keelstone-chaos compare --etcd $$ETCD_FOLDER/etcd --seed $(SEED) --folder $(CHAOS)-compare
 endif
-	@$(if $(filter-out conditions schedule,$(COMPARE)),echo 'COMPARE takes "conditions" and "schedule"' >&2; exit 2,true)
+	@$(if $(filter-out conditions schedule,$(COMPARE)),echo 'COMPARE accepts only "conditions" and "schedule"' >&2; exit 2,true)
 
 # The last release; for `mixed-masters`, the last one whose leaders are not fenced.
 OLD_COMMIT := 270713b7
 mixed-masters: OLD_COMMIT := e72fb531
 
-mixed-masters: deps build-chaos ## masters of an older release (OLD=its program, else it is built) and Kubernetes' leaders beside ours, under faults (root, Go)
+## Mix in older masters and Kubernetes' own leaders under faults (root, Go)
+## Options: OLD=path (the older program; built if not set)
+mixed-masters: deps build-chaos
 	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && programs="$$($(SCRIPTS)/conformance kube-scheduler kube-controller-manager)" && \
 		$(BIN)/keelstone-chaos mixed --keelstone $(BIN)/keelstone --old "$$old" --kubernetes "$$programs" --folder $(DIR)/mixed
 
 ##@ Comparisons with Kubernetes
 
 PROCS ?= 4
-# What is judged: the commit, and whether the product was changed since.
+# The revision under test: the commit, and whether the product has uncommitted changes.
 REVISION = $(shell git rev-parse --short HEAD)$(shell git diff --quiet HEAD -- store apiserver node controlplane || echo +changes)
 
 CONFORMANCE_FLAGS = --revision $(REVISION) --procs $(PROCS) $(if $(GATE),--gate $(GATE)) $(if $(FOCUS),--focus "$$FOCUS") \
 	$(if $(PASSED),--passed) $(if $(MISSED),--missed) $(if $(ALL),--all) $(if $(ACCEPT),--accept)
 
-conformance: deps ## Kubernetes' own conformance tests, or more of its tests with SUITE=wider: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4 (root, Go)
-	@$(if $(filter-out wider,$(SUITE)),$(error SUITE=$(SUITE): it is wider, or empty for the conformance tests))
+## Run the Kubernetes conformance tests; SUITE=wider runs more tests (root, Go)
+## Options: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4
+conformance: deps
+	@$(if $(filter-out wider,$(SUITE)),$(error unknown suite "$(SUITE)": use SUITE=wider or leave SUITE unset))
 	@$(call programs,keelstone keelstone-conformance)
 ifeq ($(SUITE),wider)
 	@chaos/e2e/conformance/wider $(BIN)/keelstone $(BIN)/keelstone-conformance $(DIR)/wider $(CONFORMANCE_FLAGS)
@@ -407,98 +522,142 @@ else
 		$(BIN)/keelstone-conformance --keelstone $(BIN)/keelstone --programs "$$programs" --images "$$images" $(CONFORMANCE_FLAGS)
 endif
 
-conformance-store: deps ## Kubernetes' own API server on our store, while its members are killed: PROCS=4 (root, Go)
+## Run kube-apiserver on the store while its members are killed (root, Go)
+## Options: PROCS=4
+conformance-store: deps
 	@$(call programs,keelstone keelstone-conformance)
 	@programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl kube-apiserver kube-controller-manager)" && \
 		$(BIN)/keelstone-conformance --on-store --keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
-conformance-etcd: deps ## our API server and controllers on etcd: PROCS=4 (root, Go)
+## Run Keelstone's API server and controllers on etcd (root, Go)
+## Options: PROCS=4
+conformance-etcd: deps
 	@$(call programs,keelstone keelstone-conformance)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance ginkgo e2e.test kubectl)" && $(BIN)/keelstone-conformance --on-etcd $$ETCD_FOLDER/etcd \
 		--keelstone $(BIN)/keelstone --programs "$$programs" --gate a --procs $(PROCS)
 
-etcd-tests: deps ## etcd's own test suites on the store: FOCUS='part of a name' PROCS=4 ACCEPT=1 (root, Go)
+## Run etcd's test suites on the store (root, Go)
+## Options: FOCUS='part of a name' PROCS=4 ACCEPT=1
+etcd-tests: deps
 	@$(call programs,keelstone)
 	@chaos/e2e/etcd/run $(BIN)/keelstone $(DIR)/etcd-tests --procs $(PROCS) $(if $(FOCUS),--focus "$$FOCUS") $(if $(ACCEPT),--accept)
 
-upstream: ## asks Kubernetes' own code for the answers that our API is held against, and lists its refusals that no case reaches (Go)
+## Generate the API tests' expected results from Kubernetes' code (Go)
+## Also lists the validation errors that no test case reaches.
+upstream:
 	@$(SCRIPTS)/upstream
 
-record: deps ## records a kube-apiserver's answers to apiserver/server/tests/recorded (Go; RECORDED=part of a file's name)
+## Record kube-apiserver's responses in apiserver/server/tests/recorded (Go)
+## Options: RECORDED='part of a file name'
+record: deps
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
 		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
 ##@ Benchmarks
 
-bench: deps ## compares the store with etcd in one run (QUICK=1: a few minutes); prints figures, asserts none
+## Run a benchmark: SUITE=name, or SUITE=list to list them
+## Benchmarks print their results and do not check them against limits.
+bench: $(call suite-targets,bench,store)
+	@$(call list-suites,bench,store)
+
+## Compare the store with etcd
+## This is the default suite of `make bench`. Options: QUICK=1 (a few minutes)
+bench-store: deps
 	@$(call release-programs,keelstone keelstone-store-bench)
 	@$(WITH_ETCD) && $(WITH_GO_CLIENTS) && $(CARGO_TARGET_DIR)/release/keelstone-store-bench --store $(CARGO_TARGET_DIR)/release/keelstone \
-		--go-clients "$$GO_CLIENTS" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--go-clients "$$GO_CLIENTS" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
 
-bench-api: deps ## compares a master with kube-apiserver and etcd (QUICK=1: two minutes); prints figures, asserts none (Go)
+## Compare a master with kube-apiserver and etcd (Go)
+## Options: QUICK=1 (two minutes)
+bench-api: deps
 	@$(call release-programs,keelstone keelstone-api-bench)
 	@$(WITH_ETCD) && $(WITH_GO_CLIENTS) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--go-clients "$$GO_CLIENTS" $(FLAGS) --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--go-clients "$$GO_CLIENTS" $(FLAGS) --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
 
-bench-custom: ## the same for custom resources with CEL rules, and for 500 CRDs (QUICK=1: a fifth); prints figures, asserts none (Go)
+## Compare with kube-apiserver on custom resources with CEL and on 500 CRDs (Go)
+## Options: QUICK=1 (a fifth of the load)
+bench-custom:
 	@$(SUBMAKE) bench-api FLAGS=--custom
 
-bench-envtest: deps-build ## envtest's start and memory beside kube-apiserver and etcd (MEASURED=PROGRAM names a program); prints figures, asserts none (Go)
+## Compare envtest's startup time and memory with kube-apiserver and etcd (Go)
+## Options: MEASURED=path (measure this program)
+bench-envtest: deps-build
 	@$(if $(MEASURED),true,$(call release-programs,keelstone))
 	@chaos/e2e/envtest/run bench $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone) $(DIR)/envtest
 
-bench-controllers: deps ## compares the controllers with kube-controller-manager (QUICK=1: a fifth); prints figures, asserts none (Go)
+## Compare the controllers with kube-controller-manager (Go)
+## Options: QUICK=1 (a fifth of the load)
+bench-controllers: deps
 	@$(call release-programs,keelstone keelstone-api-bench)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-controller-manager)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-controller-manager "$$programs/kube-controller-manager" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
 
-bench-scheduler: deps ## compares three masters with kube-scheduler from end to end (QUICK=1: a fifth); prints figures, asserts none (Go)
+## Compare three masters with kube-scheduler, end to end (Go)
+## Options: QUICK=1 (a fifth of the load)
+bench-scheduler: deps
 	@$(call release-programs,keelstone keelstone-api-bench)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler)" && $(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-apiserver "$$programs/kube-apiserver" \
-		--kube-scheduler "$$programs/kube-scheduler" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/performance.md)
+		--kube-scheduler "$$programs/kube-scheduler" --etcd $$ETCD_FOLDER/etcd $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
 
-bench-backup: deps ## writes beside a full backup of 1 GiB (MIB=N), its upload and a trial restore (MEASURED=PROGRAM names a program); prints figures, asserts none (root, micromamba)
+## Measure writes during a backup, upload and trial restore (root, micromamba)
+## Options: MIB=n (data size; the default is 1 GiB) MEASURED=path
+bench-backup: deps
 	@$(if $(MEASURED),true,$(call release-programs,keelstone))
 	@export MEASURED=$(abspath $(or $(MEASURED),$(CARGO_TARGET_DIR)/release/keelstone)); $(call with-s3,s3::measure --nocapture)
 
-bench-node: deps ## compares a node's parts with kube-proxy, CoreDNS and the kubelet (QUICK=1: a minute); prints figures, asserts none (root, Go)
+## Compare the node components with kube-proxy, CoreDNS and kubelet (root, Go)
+## Options: QUICK=1 (one minute)
+bench-node: deps
 	@$(call release-programs,keelstone keelstone-api-bench)
 	@programs="$$($(SCRIPTS)/conformance kube-proxy kubelet)" && coredns="$$($(SCRIPTS)/go-program coredns)" && \
 		$(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
-		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/performance.md)
+		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
 
-bench-failover: deps ## fail-over beside three masters of Kubernetes (QUICK=1: two rounds, small sizes; FLAGS=more flags); prints figures, asserts none (root, Go)
+## Compare failover times with Kubernetes, on three masters (root, Go)
+## Options: QUICK=1 (two rounds, small sizes) FLAGS='more flags'
+bench-failover: deps
 	@$(call release-programs,keelstone keelstone-chaos)
 	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
 		$(CARGO_TARGET_DIR)/release/keelstone-chaos bench failover-table --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd \
 		--revision $(REVISION) --folder $(DIR)/failover \
-		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/performance.md)) $(FLAGS)
+		$(if $(QUICK),--rounds 2 --kubernetes-rounds 1 --pods 3000 --nodes 500 --overload-s 20,$(if $(FLAGS),,--write docs/reference/benchmarks.md)) $(FLAGS)
 
-# Runs the benchmark $1 of keelstone-chaos beside Kubernetes.
-beside-kubernetes = $(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
+# Runs the benchmark $1 of keelstone-chaos, which compares Keelstone with Kubernetes.
+with-kubernetes = $(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver kube-scheduler kube-controller-manager)" && \
 	$(BIN)/keelstone-chaos bench $(1) --keelstone $(PACKED) --kubernetes "$$programs" --etcd $$ETCD_FOLDER/etcd --folder $(DIR)/$(1) $(FLAGS)
 
-bench-partitions: deps build-chaos $(if $(PROGRAM),,release) ## availability and staleness under partitions beside Kubernetes; charts and CSV in run/partitions (root, Go)
-	@$(call beside-kubernetes,partitions)
+## Compare availability and stale reads under partitions (root, Go)
+## Writes charts and CSV files to run/partitions.
+bench-partitions: deps build-chaos $(if $(PROGRAM),,release)
+	@$(call with-kubernetes,partitions)
 
-bench-scale: deps build-chaos $(if $(PROGRAM),,release) ## pods a second, memory and rest beside Kubernetes: FLAGS='--masters 3 --nodes 40 --pods 3000 --baseline PROGRAM' (root, Go)
-	@$(call beside-kubernetes,scale)
+## Compare pods per second, memory and idle load with Kubernetes (root, Go)
+## Options: FLAGS='--masters 3 --nodes 40 --pods 3000 --baseline PROGRAM'
+bench-scale: deps build-chaos $(if $(PROGRAM),,release)
+	@$(call with-kubernetes,scale)
 
-bench-idle: deps build-chaos $(if $(PROGRAM),,release) ## CPU, disk wear and memory of an idle cluster: FLAGS='--minutes 15 --baseline PROGRAM' (root)
+## Measure the CPU time, disk writes and memory of an idle cluster (root)
+## Options: FLAGS='--minutes 15 --baseline PROGRAM'
+bench-idle: deps build-chaos $(if $(PROGRAM),,release)
 	@$(BIN)/keelstone-chaos bench idle --keelstone $(PACKED) $(FLAGS)
 
-bench-proxy: deps-build deps-run ## how long the proxy takes to write the rules of 10,000 Services; prints figures (root)
+## Measure how long the proxy takes to write rules for 10,000 Services (root)
+bench-proxy: deps-build deps-run
 	@$(ROCKS) && cargo test --workspace --test kernel -- --ignored --nocapture
 
-perf-check: build-chaos ## etcdctl's own checks of performance, on one member: LOADS="s m"
+## Run `etcdctl check perf` against one member
+## Options: LOADS="s m"
+perf-check: build-chaos
 	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 
-failover: ## how long writes stop when the leader is killed, 20 times; prints figures
+## Kill the leader 20 times and measure how long writes stop
+failover:
 	@nice cargo run -p keelstone-store-server --example failover
 
-figures: deps build-chaos ## the other figures, on a cluster of its own (root)
+## Measure the remaining figures on a temporary cluster (root)
+figures: deps build-chaos
 	@$(BIN)/keelstone-chaos bench --keelstone $(BIN)/keelstone
