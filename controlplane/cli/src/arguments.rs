@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use crate::{cluster, commands, envtest, import, machines, preflight, reset, status, version};
 
-/// A Kubernetes-compatible control plane with a store of its own.
+/// A Kubernetes-compatible control plane with its own replicated store.
 #[derive(Parser)]
 #[command(name = "keelstone", version = version::TEXT.as_str())]
 pub struct Arguments {
@@ -14,57 +14,105 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Starts a cluster on this machine, or restarts its missing processes, and waits until it is ready.
+    /// Starts a cluster on this machine.
+    ///
+    /// If the cluster already exists, restarts the processes that are not running. Waits until the cluster is ready.
     Up(keelstone_local::UpArguments),
-    /// Stops the cluster that `up` started; its data stays.
+    /// Stops the local cluster and keeps its data.
     Down(keelstone_local::ClusterArguments),
-    /// Shows the masters, leaders, nodes, certificates and backups of a cluster, and what to do about each problem. The
-    /// exit code is 0 if it is healthy, 3 if it is degraded, 4 if it accepts no writes, and 1 if no master answers.
+    /// Shows the health of a cluster.
+    ///
+    /// Lists the masters, leaders, nodes, certificates and backups, and suggests a fix for each problem.
+    ///
+    /// The exit code is 0 if the cluster is healthy, 3 if it is degraded, 4 if it cannot accept writes, and 1 if no
+    /// master responds.
     Status(status::command::StatusArguments),
-    /// Opens a web page with the control plane, the objects, their logs and their history, with your kubeconfig's rights.
+    /// Opens the web dashboard.
+    ///
+    /// The dashboard shows the control plane, the objects, their logs and their history. It has the permissions of your
+    /// kubeconfig.
     Dashboard(status::dashboard::DashboardArguments),
-    /// Collects the status, metrics and flags of all masters and this machine's logs and settings in an archive, without secrets.
+    /// Collects diagnostics in an archive.
+    ///
+    /// The archive contains the status, metrics and flags of all masters, and this machine's logs and settings. Secrets
+    /// are left out.
     SupportBundle(status::bundle::BundleArguments),
-    /// Kills processes of the cluster with SIGKILL (`m1`, `w2`, `w2-containerd`); `up` restarts them.
+    /// Kills or pauses processes of the local cluster.
+    ///
+    /// Sends SIGKILL by default. Run `keelstone up` to restart the killed processes.
     Kill(keelstone_local::KillArguments),
-    /// Partitions the cluster that `up` started, slows its links or disks, and heals it (docs/guides/faults.md).
+    /// Injects network and disk faults into the local cluster.
+    ///
+    /// Partitions the cluster that `keelstone up` started, or slows down its network links or disks. See
+    /// docs/guides/faults.md.
     Fault(keelstone_local::fault::FaultArguments),
-    /// Fills a directory for KUBEBUILDER_ASSETS, so that Go tests with controller-runtime's envtest run on Keelstone, and prints it.
+    /// Sets up controller-runtime's envtest to use Keelstone.
+    ///
+    /// Creates links named etcd and kube-apiserver in a directory, and prints its path. Set KUBEBUILDER_ASSETS to that
+    /// path.
     Envtest(envtest::EnvtestArguments),
-    /// Searches for faults under which an operator goes wrong, on throwaway clusters. The exit code is 1 after a finding, and
-    /// 2 if the test cannot run.
+    /// Tests an operator under injected faults.
+    ///
+    /// Runs the operator on temporary clusters, and searches for faults that make it misbehave.
+    ///
+    /// The exit code is 1 if a problem is found, and 2 if the test cannot run.
     Test(commands::test::TestArguments),
-    /// Makes this machine the first master of a new cluster, and prints the commands by which others join.
+    /// Creates a cluster with this machine as its first master.
+    ///
+    /// A master is a control plane machine. Prints the `keelstone join` commands for the other machines.
     Init(cluster::init::InitArguments),
-    /// Makes this machine a worker or a master of a cluster.
+    /// Joins this machine to a cluster as a worker or master.
     Join(cluster::join::JoinArguments),
-    /// Prints a `keelstone join` command with a new token; run it on a master.
+    /// Creates a join token and prints the join command.
+    ///
+    /// Run this command on a master.
     Token(cluster::token::TokenArguments),
-    /// Takes a master or a worker out of the cluster and revokes its certificates; run it on a master.
+    /// Removes a master or worker from the cluster.
+    ///
+    /// Also revokes the machine's certificates. Run this command on a master.
     Remove(cluster::remove::RemoveArguments),
-    /// Lists this machine's certificates, or rotates those of the cluster.
+    /// Lists or rotates certificates.
+    ///
+    /// Without a subcommand, lists this machine's certificates and their expiration dates.
     Certs(cluster::certs::CertsArguments),
-    /// Makes this machine the only master of a cluster that is restored from its backup.
+    /// Restores a cluster from a backup.
+    ///
+    /// This machine becomes the only master of the restored cluster.
     Restore(cluster::restore::RestoreArguments),
-    /// Lets machines with Kubernetes' own kubelet join by `kubeadm join`.
+    /// Lets kubelet nodes join with `kubeadm join`.
     Kubeadm(cluster::kubeadm::KubeadmArguments),
-    /// Generates keys and an install script for each machine of a multi-machine cluster, or changes its machines.
+    /// Generates keys and install scripts for all machines.
+    ///
+    /// Prepares a cluster offline, with one directory for each machine. Run the command again to add, replace or remove
+    /// machines.
     Machines(machines::MachinesArguments),
-    /// Turns the etcd snapshot and the authorities of a kubeadm cluster into the keys and install scripts of its new masters.
+    /// Migrates a kubeadm cluster to Keelstone.
+    ///
+    /// Reads the cluster's etcd snapshot and CAs, and generates the keys and install scripts of the new masters.
     Import(import::ImportArguments),
-    /// Checks whether this machine can run a master or a worker, and names what is missing or in the way.
+    /// Checks whether this machine can run a master or worker.
+    ///
+    /// Reports missing requirements and conflicts.
     Preflight(preflight::PreflightArguments),
-    /// Uninstalls the master and the worker of this machine, with their pods, network rules, keys and data.
+    /// Uninstalls the master and worker from this machine.
+    ///
+    /// Also deletes their pods, network rules, keys and data.
     Reset(reset::ResetArguments),
-    /// Runs a master: store member, API server, scheduler and controllers.
+    /// Runs a master (a control plane machine).
+    ///
+    /// One process runs a store member, the API server, the scheduler and the controllers.
     // A unit's own flags come first, the administrator's after them.
     #[command(args_override_self = true)]
     Server(Box<commands::server::ServerArguments>),
-    /// Runs a store member as a drop-in replacement for etcd. `store help` lists the tools for snapshots, backups and
-    /// members.
+    /// Runs the store, a replacement for etcd, or its tools.
+    ///
+    /// With flags, runs a store member as a drop-in replacement for etcd. `keelstone store help` lists the tools for
+    /// snapshots, backups and members.
     #[command(disable_help_flag = true)]
     Store(commands::store::StoreArguments),
-    /// Runs a standalone API server on `keelstone store` or on etcd.
+    /// Runs a standalone API server.
+    ///
+    /// The API server keeps its data in `keelstone store` or in etcd.
     Apiserver(Box<commands::apiserver::ApiserverArguments>),
     /// Runs a standalone scheduler.
     Scheduler(commands::leading::SchedulerArguments),
@@ -73,7 +121,9 @@ pub enum Command {
     /// Runs the node agent, Keelstone's kubelet.
     #[command(args_override_self = true)]
     Agent(Box<commands::agent::AgentArguments>),
-    /// Runs hollow nodes, which only simulate their containers, for scale tests.
+    /// Runs simulated nodes for scale tests.
+    ///
+    /// These hollow nodes do not run containers.
     Hollow(commands::hollow::HollowArguments),
     /// Runs a node's service proxy, Keelstone's kube-proxy.
     Proxy(Box<commands::proxy::ProxyArguments>),
@@ -82,13 +132,19 @@ pub enum Command {
     /// Runs a node's Ingress controller.
     #[command(args_override_self = true)]
     Ingress(commands::ingress::IngressArguments),
-    /// Runs the TCP load balancer in front of the API servers of a one-machine cluster.
+    /// Runs the load balancer of a local cluster.
+    ///
+    /// The balancer forwards TCP connections to the API servers. `keelstone up` starts it.
     Balancer(commands::balancer::BalancerArguments),
-    /// Prints the versions of Keelstone and of its Kubernetes API, and the git commit.
+    /// Prints version information.
+    ///
+    /// Shows the Keelstone version, the git commit and the Kubernetes API version.
     Version,
-    /// Prints a shell completion script, for example for ~/.local/share/bash-completion/completions/keelstone.
+    /// Prints a shell completion script.
+    ///
+    /// For bash, save it as ~/.local/share/bash-completion/completions/keelstone.
     Completion {
-        /// The shell.
+        /// The shell to generate the script for.
         shell: clap_complete::Shell,
     },
     /// Writes a manual page for each command.
@@ -96,13 +152,13 @@ pub enum Command {
         /// The directory for the pages, such as /usr/local/share/man/man1.
         dir: std::path::PathBuf,
     },
-    /// Carries out one plan; started by `keelstone test`.
+    /// Runs one fault plan; started by `keelstone test`.
     #[command(hide = true)]
     TestRun,
     /// Delays the packets that are sent to a device; started by `keelstone fault`.
     #[command(hide = true)]
     DelayPackets { device: String, delay_ms: u64 },
-    /// Ends the pods of this node; run by systemd at a shutdown.
+    /// Terminates the pods of this node; run by systemd at shutdown.
     #[command(hide = true)]
     StopPods,
     /// Supervises one container of the `process` runtime; started by the agent.

@@ -20,7 +20,7 @@ pub struct KubeconfigArguments {
     /// run/kubeconfig that exists].
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// The context in it [default: its current one].
+    /// The kubeconfig context to use [default: the current context].
     #[arg(long)]
     pub context: Option<String>,
 }
@@ -102,12 +102,11 @@ impl Files {
 
     fn context(&self, name: Option<&str>) -> Result<UserConfig, String> {
         let name = name.or_else(|| self.0.iter().find_map(|file| file.text("current-context")));
-        let context =
-            self.named("context", &name.ok_or("no context is the current one: pass --context")?.into())?.fields;
+        let context = self.named("context", &name.ok_or("current-context is not set: pass --context")?.into())?.fields;
         let (cluster, user) = (self.named("cluster", &context["cluster"])?, self.named("user", &context["user"])?);
         let is_set = |field: &&str| cluster.text(field).is_some() || cluster.fields[field] == true;
         if let Some(field) = ["insecure-skip-tls-verify", "proxy-url", "tls-server-name"].into_iter().find(is_set) {
-            return Err(format!("{field} is not supported: name a master's own address and the cluster's authority"));
+            return Err(format!("{field} is not supported: use a master's own address and the cluster's CA"));
         }
         let (mut servers, ca) = (vec![cluster.server()?], cluster.pem("certificate-authority")?);
         // Unrelated clusters may share an authority and a login plug-in, but not an authority and a client certificate.
@@ -166,7 +165,7 @@ impl UserConfig {
         }
         let header = |(name, value): (String, String)| {
             let header = HeaderName::try_from(&name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
-            header.ok_or_else(|| format!("the kubeconfig's user has characters that the header {name} cannot carry"))
+            header.ok_or_else(|| format!("the kubeconfig's user has characters that are invalid in the header {name}"))
         };
         Ok(Login { identity, headers: headers.into_iter().map(header).collect::<Result<_, _>>()? })
     }
@@ -185,10 +184,10 @@ impl UserConfig {
             .env("KUBERNETES_EXEC_INFO", request.to_string())
             .stdin(if is_interactive { Stdio::inherit() } else { Stdio::null() })
             .stderr(Stdio::inherit());
-        let output = command.output().map_err(|error| format!("the login plug-in {name}: {error}"))?;
+        let output = command.output().map_err(|error| format!("the credential plugin {name}: {error}"))?;
         let answer = serde_json::from_slice::<Value>(&output.stdout).ok().filter(|_| output.status.success());
         let answer =
-            answer.ok_or_else(|| format!("the login plug-in {name} gave no credential ({})", output.status))?;
+            answer.ok_or_else(|| format!("the credential plugin {name} returned no credential ({})", output.status))?;
         Ok(Entry { fields: answer["status"].clone(), ..Entry::default() })
     }
 }
@@ -246,7 +245,7 @@ current-context: foreign";
         let exec = format!("exec: {{command: sh, args: [-c, '{script}', a], env: [{{name: MORE, value: b}}]}}");
         assert_eq!(headers(&exec), ["authorization: Bearer ab"]);
         let failed = read("exec: {command: 'false'}", None).unwrap().login().unwrap_err();
-        assert_eq!(failed, "the login plug-in false gave no credential (exit status: 1)");
+        assert_eq!(failed, "the credential plugin false returned no credential (exit status: 1)");
     }
 
     #[test]

@@ -23,7 +23,7 @@ mod skew;
 mod status;
 mod version;
 
-use clap::Parser;
+use clap::{FromArgMatches, Parser};
 
 use crate::{
     arguments::{Arguments, Command},
@@ -150,7 +150,8 @@ fn parse(words: &[String]) -> Result<(Command, config::Flags), Vec<String>> {
         return Err(flags.mistakes);
     }
     if words.len() < 2 || flags.words == words[1..] {
-        return Ok((Arguments::parse().command, flags));
+        let parsed = Arguments::from_arg_matches(&manual::program().get_matches());
+        return Ok((parsed.unwrap_or_else(|error| error.exit()).command, flags));
     }
     match Arguments::try_parse_from(["keelstone", &words[0]].into_iter().chain(flags.words.iter().map(String::as_str)))
     {

@@ -23,6 +23,15 @@ fn the_version_names_the_release_the_commit_and_kubernetes() {
 }
 
 #[test]
+fn the_help_is_grouped_and_unlisted_commands_still_work() {
+    let help = ok(&["--help"]);
+    assert!(help.contains("\nLocal cluster:\n  up ") && !help.contains("hollow"), "{help}");
+    assert_eq!([ok(&["-h"]), ok(&["help"])], [help.as_str(); 2]);
+    assert!(ok(&["hollow", "--help"]).contains("--nodes") && ok(&["balancer", "--help"]).contains("--masters"));
+    assert!(ok(&["help", "status"]).contains("The exit code is 0"));
+}
+
+#[test]
 fn bash_completes_commands_and_flags() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("script"), ok(&["completion", "bash"])).unwrap();
@@ -48,7 +57,9 @@ fn every_user_may_read_the_manual_pages() {
     let pages = dir.path().join("man1");
     ok(&["man", pages.to_str().unwrap()]);
     let title = concat!("\"keelstone ", env!("CARGO_PKG_VERSION"), "\"");
-    for (name, text) in [("keelstone.1", title), ("keelstone-store-snapshot-save.1", "endpoints")] {
+    for (name, text) in
+        [("keelstone.1", title), ("keelstone-hollow.1", "nodes"), ("keelstone-store-snapshot-save.1", "endpoints")]
+    {
         assert!(fs::read_to_string(pages.join(name)).unwrap().contains(text), "{name}");
         assert_eq!(fs::metadata(pages.join(name)).unwrap().permissions().mode() & 0o777, 0o644);
     }

@@ -88,7 +88,7 @@ impl Cluster {
     fn make_network(&self) -> Result<(), Error> {
         let Some(network) = &self.spec.network else { return Ok(()) };
         let made = network::make(&self.dir, network, &self.spec);
-        let anew = made.map_err(|error| Error::Failed(format!("the cluster's network cannot be made: {error}")))?;
+        let anew = made.map_err(|error| Error::Failed(format!("cannot create the cluster's network: {error}")))?;
         for worker in anew {
             // Processes that still run on this worker are in a namespace that nobody reaches any more.
             let (runtime, ingress) = (containerd_name(&worker.name), ingress_name(&worker.name));
@@ -116,7 +116,7 @@ impl Cluster {
         let fresh = self
             .processes
             .start(name, program, arguments)
-            .map_err(|e| Error::Failed(format!("{name} cannot be started: {e}")))?;
+            .map_err(|e| Error::Failed(format!("cannot start {name}: {e}")))?;
         if fresh {
             println!("started {name}");
         }

@@ -32,31 +32,31 @@ pub struct ClusterArguments {
 pub struct UpArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
-    /// The number of masters; three survive the loss of one.
+    /// The number of masters (control plane processes). Three tolerate the failure of one.
     #[arg(long, default_value_t = 3)]
     masters: usize,
     /// The number of workers.
     #[arg(long, default_value_t = 3)]
     workers: usize,
-    /// The port of the API servers' load balancer; 0: any free one.
+    /// The port of the API servers' load balancer; 0 picks a free port.
     #[arg(long, default_value_t = 6443)]
     port: u16,
-    /// How pods run: cri (containers), process (host processes), hollow (not at all, for scale tests) or auto (cri, after
-    /// a check that the machine has what it needs).
+    /// How pods run: cri (containers), process (host processes), hollow (simulated, for scale tests) or auto (cri,
+    /// after checking that this machine supports it).
     #[arg(long, default_value = "auto")]
     runtime: String,
-    /// Makes a new cluster dual-stack: nodes, pods and Services get IPv4 and IPv6 addresses (needs root and cri).
+    /// Creates a dual-stack cluster: nodes, pods and Services get IPv4 and IPv6 addresses (requires root and cri).
     #[arg(long)]
     dual_stack: bool,
-    /// The workers that serve Ingresses from now on, as w1,w2; none, if the flag has no value [default: all].
+    /// The workers that serve Ingresses from now on, as w1,w2. Without a value, no worker does [default: all].
     #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
     ingress_workers: Option<Vec<String>>,
     /// Uses Kubernetes' default timings (a node is NotReady after 50 s, its pods are evicted 300 s later) instead of
     /// short ones.
     #[arg(long)]
     default_timings: bool,
-    /// A plan of faults that the masters started now inject into some users' API requests
-    /// (docs/guides/perturbation.md).
+    /// A plan of faults to inject into the API requests of selected users. It applies only to the masters that this
+    /// command starts (docs/guides/faults.md).
     #[arg(long)]
     perturbation: Option<PathBuf>,
 }
@@ -70,7 +70,7 @@ pub struct KillArguments {
     /// Pauses the processes (SIGSTOP) instead of killing them.
     #[arg(long)]
     stop: bool,
-    /// Resumes them after --stop (SIGCONT).
+    /// Resumes processes that were paused with --stop (SIGCONT).
     #[arg(long = "continue")]
     go_on: bool,
     /// Also kills every container and the Ingress controller of these workers.
@@ -91,7 +91,7 @@ pub fn has_cluster(dir: &Path) -> bool {
 }
 
 pub(super) fn existing(dir: &Path) -> Result<(PathBuf, ClusterSpec, Processes), Error> {
-    let none = || Error::Usage(format!("there is no cluster in {}; `keelstone up` makes one", dir.display()));
+    let none = || Error::Usage(format!("there is no cluster in {}; run `keelstone up` to create one", dir.display()));
     let dir = dir.canonicalize().map_err(|_| none())?;
     let spec = ClusterSpec::load(&dir)?.ok_or_else(none)?;
     let processes = Processes::new(&dir)?;
@@ -149,7 +149,7 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
     cluster.write_kubeconfigs()?;
     cluster.start_all()?;
     if fault::keep(&cluster.dir)? {
-        println!("The cluster may not become ready under these faults; `keelstone fault heal` ends them.");
+        println!("The cluster may not become ready under these faults; `keelstone fault heal` removes them.");
         return Ok(());
     }
     cluster.wait_ready().await?;
@@ -159,7 +159,9 @@ pub async fn up(arguments: UpArguments) -> Result<(), Error> {
 
 fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
     if !(1..=MASTERS_MAX).contains(&arguments.masters) || arguments.workers > WORKERS_MAX {
-        return Err(Error::Usage(format!("1 to {MASTERS_MAX} masters and at most {WORKERS_MAX} workers")));
+        return Err(Error::Usage(format!(
+            "a cluster has 1 to {MASTERS_MAX} masters and at most {WORKERS_MAX} workers"
+        )));
     }
     let runtime = match arguments.runtime.as_str() {
         "auto" => match containerd::usable() {
@@ -172,20 +174,20 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
             }
         },
         "cri" | "process" | "hollow" => arguments.runtime.clone(),
-        other => return Err(Error::Usage(format!("--runtime {other}: it is auto, cri, process or hollow"))),
+        other => return Err(Error::Usage(format!("--runtime {other}: expected auto, cri, process or hollow"))),
     };
     if arguments.dual_stack && runtime != "cri" {
         return Err(Error::Usage("--dual-stack needs the runtime cri".into()));
     }
     if runtime == "hollow" {
-        println!("the hollow runtime only pretends to run containers");
+        println!("the hollow runtime only simulates containers");
     }
     let timings = if arguments.default_timings { Timings::DEFAULT } else { Timings::FAST };
     let (masters, workers, port) = (arguments.masters, arguments.workers, arguments.port);
     let mut request = ClusterRequest { masters, workers, port, runtime, timings, network: None };
     let planned = |request: &ClusterRequest| {
         ClusterSpec::plan(request).map_err(|e| {
-            Error::Usage(format!("port {port} cannot be used ({e}); --port chooses another, 0 any free one"))
+            Error::Usage(format!("cannot use port {port} ({e}); choose another with --port, or 0 for any free port"))
         })
     };
     if request.runtime != "hollow" && geteuid().is_root() {
@@ -204,13 +206,16 @@ fn plan(arguments: &UpArguments, dir: &Path) -> Result<ClusterSpec, Error> {
 }
 
 fn no_network(why: std::io::Error) {
-    println!("the cluster gets no network of its own ({why}): masters and nodes are on loopback addresses, which pods do not reach");
+    println!(
+        "cannot create a network for the cluster ({why}): masters and nodes use loopback addresses, \
+         which pods cannot reach"
+    );
 }
 
 pub fn down(arguments: &ClusterArguments) -> Result<(), Error> {
     let (dir, spec, processes) = existing(&arguments.dir)?;
     if let Err(why) = fault::remove_all(&dir) {
-        eprintln!("keelstone: the injected faults stay: {why}");
+        eprintln!("keelstone: cannot remove the injected faults: {why}");
     }
     let names = processes.names();
     let (containerds, others): (Vec<String>, Vec<String>) =
@@ -254,12 +259,12 @@ pub fn kill(arguments: &KillArguments) -> Result<(), Error> {
         (true, false) => Signal::SIGSTOP,
         (false, true) => Signal::SIGCONT,
         (false, false) => Signal::SIGKILL,
-        (true, true) => return Err(Error::Usage("--stop or --continue, not both".into())),
+        (true, true) => return Err(Error::Usage("use --stop or --continue, not both".into())),
     };
     for name in &arguments.names {
         if !processes.signal(name, signal) {
             return Err(Error::Usage(format!(
-                "{name} does not run; `keelstone status --dir {}` lists the processes",
+                "{name} is not running; `keelstone status --dir {}` lists the processes",
                 dir.display()
             )));
         }

@@ -73,7 +73,7 @@ impl Network {
         let begin = containerd::tag(dir).bytes().fold(0, |sum, letter| (sum * 7 + usize::from(letter)) % NUMBERS.len());
         let mut numbers = NUMBERS.cycle().skip(begin).take(NUMBERS.len());
         let free = numbers.find(|number| Self::numbered(*number).met_by(&taken).is_none());
-        free.ok_or_else(|| io::Error::other("no range of addresses is free"))
+        free.ok_or_else(|| io::Error::other("no free IP address range"))
     }
 
     /// The route among `taken` that leads to addresses of this cluster.
@@ -208,7 +208,7 @@ pub fn make<'a>(dir: &Path, network: &Network, spec: &'a ClusterSpec) -> io::Res
         let taken = routes(&ip(&["-4", "route", "show", "table", "all"])?);
         if let Some(route) = network.met_by(&taken) {
             return Err(io::Error::other(format!(
-                "this machine has a route to {route} by now, which meets the cluster's {} and {}",
+                "this machine now has a route to {route}, which overlaps the cluster's {} and {}",
                 network.node_cidr, network.cluster_cidr
             )));
         }

@@ -73,7 +73,7 @@ impl Processes {
         command.args(arguments).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
         let child = private::with_usual_umask(|| command.spawn())?;
         let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
-        let start_ticks = start_ticks(pid).ok_or_else(|| io::Error::other(format!("{name} ended at once")))?;
+        let start_ticks = start_ticks(pid).ok_or_else(|| io::Error::other(format!("{name} exited immediately")))?;
         fs::write(self.pid_file(name), serde_json::to_string(&Started { pid, start_ticks })?)?;
         Ok(true)
     }
@@ -91,7 +91,7 @@ impl Processes {
         self.wait_gone(names);
         for name in names {
             if self.signal(name, Signal::SIGKILL) {
-                eprintln!("{name} did not end within {STOP_WAIT:?}; killed");
+                eprintln!("{name} did not exit within {STOP_WAIT:?}; killed");
             }
             let _ = fs::remove_file(self.pid_file(name));
         }

@@ -36,7 +36,7 @@ impl Cluster {
             }
             if let Some(dead) = self.dead() {
                 let log = self.processes.log(&dead);
-                return Err(Error::Failed(format!("{dead} has ended; its log is {}", log.display())));
+                return Err(Error::Failed(format!("{dead} has exited; its log is {}", log.display())));
             }
             if Instant::now() > deadline {
                 let said = missing.join("; ");
@@ -64,10 +64,10 @@ impl Cluster {
                         keelstone_probe::get(env, tls, &address, DEFAULT_ACCOUNT, PROBE_LIMIT).await,
                         Ok((200, _))
                     ) {
-                        missing.push(format!("{} does not show the ServiceAccount default/default", master.name));
+                        missing.push(format!("{} does not yet have the ServiceAccount default/default", master.name));
                     }
                 }
-                Ok((code, _)) => missing.push(format!("{} answers /readyz with {code}", master.name)),
+                Ok((code, _)) => missing.push(format!("{} returned HTTP {code} for /readyz", master.name)),
                 Err(error) => missing.push(format!("{}: {error}", master.name)),
             }
         }
@@ -77,7 +77,7 @@ impl Cluster {
         let nodes = keelstone_probe::get(env, tls, &self.spec.balancer_address(), "/api/v1/nodes", PROBE_LIMIT).await;
         let ready = match nodes {
             Ok((200, body)) => ready_nodes(&body),
-            Ok((code, _)) => return vec![format!("the list of nodes is answered with {code}")],
+            Ok((code, _)) => return vec![format!("listing nodes returned HTTP {code}")],
             Err(error) => return vec![format!("the balancer: {error}")],
         };
         let workers = self.spec.workers.iter().filter(|w| !ready.contains(&w.name));
@@ -95,11 +95,15 @@ impl Cluster {
         );
         if *timings != Timings::DEFAULT {
             println!(
-                "Periods are short here: a silent node is NotReady after {} s (Kubernetes: 50 s), its pods are evicted {} s later (300 s).",
+                "This cluster uses short timeouts: an unresponsive node is NotReady after {} s (Kubernetes: 50 s),\n\
+                 and its pods are evicted {} s later (Kubernetes: 300 s).",
                 timings.node_monitor_grace_period_s, timings.eviction_toleration_s
             );
         }
-        println!("\nNow type:\n  export KUBECONFIG={}\n  kubectl get nodes", self.kubeconfig_path().display());
+        println!(
+            "\nTo use the cluster, run:\n  export KUBECONFIG={}\n  kubectl get nodes",
+            self.kubeconfig_path().display()
+        );
         println!("  {} dashboard", self.program.display());
     }
 }

@@ -128,7 +128,8 @@ impl ClusterSpec {
         };
         let spec: Self = serde_json::from_str(&text)?;
         if !(1..=VERSION).contains(&spec.version) {
-            let said = format!("{} is of version {}, not 1 to {VERSION}", Self::file(dir).display(), spec.version);
+            let said =
+                format!("{} has format version {}; expected 1 to {VERSION}", Self::file(dir).display(), spec.version);
             return Err(io::Error::new(io::ErrorKind::InvalidData, said));
         }
         Ok(Some(spec))
@@ -270,6 +271,6 @@ mod tests {
         let mut spec = ClusterSpec::plan(&request(None)).unwrap();
         spec.version = VERSION + 1;
         spec.save(dir.path()).unwrap();
-        assert!(ClusterSpec::load(dir.path()).unwrap_err().to_string().contains("is of version 3, not 1 to 2"));
+        assert!(ClusterSpec::load(dir.path()).unwrap_err().to_string().contains("format version 3; expected 1 to 2"));
     }
 }

@@ -32,22 +32,22 @@ pub struct CertsArguments {
 
 #[derive(Subcommand)]
 enum CertsCommand {
-    /// Replaces the CAs, the token key, and the certificates and secrets of all machines, without a restart.
+    /// Rotates the CAs, the token signing key, and the certificates and secrets of all machines, without a restart.
     Rotate {
-        /// Refuses the old key's tokens at once, not after 25 hours. A program fails to call the API until it reads its
-        /// token again.
+        /// Rejects tokens signed with the old key immediately, instead of after 25 hours. A client's API requests fail
+        /// until it reloads its token.
         #[arg(long)]
         revoke_tokens: bool,
-        /// How long to wait for one step. The rotation goes on without this command.
+        /// The timeout for each step. The rotation continues even if this command exits.
         #[arg(long, default_value = "5m", value_parser = duration)]
         timeout: Duration,
     },
-    /// Lists the names and addresses in the API's certificate, or changes them on all masters without a restart.
+    /// Lists the names and addresses in the API server certificate, or changes them on all masters without a restart.
     Names {
         /// DNS names or IP addresses to add.
         #[arg(long, value_delimiter = ',', value_name = "NAMES")]
         add: Vec<String>,
-        /// Added ones to remove.
+        /// Previously added DNS names or IP addresses to remove.
         #[arg(long, value_delimiter = ',', value_name = "NAMES")]
         remove: Vec<String>,
     },
@@ -61,7 +61,7 @@ pub async fn run(arguments: CertsArguments) -> Result<(), Failure> {
             Ok(())
         }
         None if arguments.dirs.is_empty() => {
-            host::require_root("it reads the directories of keys")?;
+            host::require_root("it reads the key directories")?;
             list(&[Role::Master.pki_dir(), Role::Worker.pki_dir(), CONFIG_DIR.into()])
         }
         None => list(&arguments.dirs),
@@ -107,7 +107,7 @@ fn rows(file: &Path, now: i64) -> Vec<[String; 5]> {
 async fn rotate(revoke_tokens: bool, timeout: Duration) -> Result<(), Failure> {
     master_keys()?;
     operations::rotate(&Systemd::default(), revoke_tokens, timeout).await?;
-    println!("All machines have new certificates. The old CAs and all earlier join tokens are refused.");
+    println!("All machines have new certificates. The old CAs and all earlier join tokens are no longer accepted.");
     println!("Copy {CONFIG_DIR}/{ADMIN_KUBECONFIG} again, and renew the certificates of your users.");
     Ok(())
 }

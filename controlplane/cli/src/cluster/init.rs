@@ -16,12 +16,13 @@ const LIFETIME_S: std::ops::RangeInclusive<i64> = 15..=LIFETIME_S_MAX;
 pub struct InitArguments {
     #[command(flatten)]
     machine: MachineFlags,
-    /// A free address of the masters' network, which one of them holds for the API (docs/guides/api-address.md).
+    /// An unused IP address on the masters' network. One master at a time serves the API on it
+    /// (docs/guides/api-address.md).
     #[arg(long, value_parser = keelstone_virtual_ip::parse)]
     virtual_ip: Option<IpAddr>,
     #[command(flatten)]
     network: NetworkFlags,
-    /// How long certificates last, up to a year. Machines renew theirs after two thirds of that time.
+    /// The lifetime of certificates, at most one year. Machines renew their certificates after two thirds of it.
     #[arg(long, default_value = "8760h", value_parser = lifetime_s)]
     certificate_lifetime: i64,
 }

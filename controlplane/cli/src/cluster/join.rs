@@ -13,13 +13,14 @@ use crate::{failure::Failure, host};
 pub struct JoinArguments {
     /// The address or name of a master, or the cluster's virtual IP.
     host: String,
-    /// Joins as a master, not as a worker.
+    /// Joins as a master instead of a worker.
     #[arg(long)]
     master: bool,
-    /// The token that `keelstone init` or `keelstone token` has printed.
+    /// The join token printed by `keelstone init` or `keelstone token`.
     #[arg(long, env = "KEELSTONE_TOKEN", hide_env_values = true)]
     token: String,
-    /// The hash of the cluster's CA, printed with the token. The CA is verified against it before the token is sent.
+    /// The hash of the cluster's CA, printed with the token. `join` verifies the CA against it before it sends the
+    /// token.
     #[arg(long, value_name = "sha256:HEX")]
     ca_hash: String,
     #[command(flatten)]
@@ -37,7 +38,9 @@ pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
     }
     let role = if arguments.master { Role::Master } else { Role::Worker };
     let peer = (host.as_str(), JOIN_PORT).to_socket_addrs().map(|mut addresses| addresses.next());
-    let peer = peer.map_err(|_| Failure::Usage(format!("{host} is no address and no known name; it takes no port")))?;
+    let peer = peer.map_err(|_| {
+        Failure::Usage(format!("cannot resolve {host}: expected an IP address or a host name, without a port"))
+    })?;
     let request = JoinRequest::new(host, role, &arguments.token, &arguments.ca_hash);
     let (mut machine, wanted) = arguments.machine.parts()?;
     (machine.peer, machine.images) = (peer, arguments.images);
@@ -45,7 +48,7 @@ pub async fn run(arguments: JoinArguments) -> Result<(), Failure> {
     println!("{} has joined as a {role}", joined.name);
     let masters = settings.plan.masters.len();
     if role == Role::Master && masters.is_multiple_of(2) {
-        println!("{masters} masters survive no more losses than {}: let one more join", masters - 1);
+        println!("Warning: {masters} masters tolerate no more failures than {}. Add another master.", masters - 1);
     }
     Ok(())
 }

@@ -20,13 +20,14 @@ pub struct KubeadmArguments {
 
 #[derive(Subcommand)]
 enum KubeadmCommand {
-    /// Lets `kubeadm join` add nodes to this cluster; run it on a master.
+    /// Allows `kubeadm join` to add nodes to this cluster. Run it on a master.
     Enable,
-    /// Takes that permission back, once those nodes are removed; run it on a master.
+    /// Disallows `kubeadm join` again. Remove the kubeadm nodes first, and run it on a master.
     Disable,
-    /// Installs the pod network, Services and cluster DNS on a machine that joins by kubeadm.
+    /// Installs the pod network, the service proxy and cluster DNS on a machine that joins with kubeadm.
     Prepare,
-    /// Runs the pod network, Services and cluster DNS beside a kubelet; started by the unit that `prepare` installs.
+    /// Runs the pod network, the service proxy and cluster DNS on a kubelet node. The systemd unit from `prepare`
+    /// starts it.
     Network(network::NetworkArguments),
 }
 
@@ -41,7 +42,7 @@ pub async fn run(arguments: KubeadmArguments) -> Result<(), Failure> {
 
 async fn enable() -> Result<(), Failure> {
     let record = operations::enable_kubeadm(&master_keys()?).await?;
-    println!("Nodes can join by kubeadm. On each, run `keelstone kubeadm prepare`, then the line that this prints:\n");
+    println!("Nodes can join with kubeadm. On each, run `keelstone kubeadm prepare`, then the command printed by:\n");
     println!("  kubeadm token create --print-join-command --kubeconfig {CONFIG_DIR}/{ADMIN_KUBECONFIG}");
     if record.settings.shared_endpoint().is_none() {
         let only = objects::endpoint(&record);
@@ -52,7 +53,7 @@ async fn enable() -> Result<(), Failure> {
 
 async fn disable() -> Result<(), Failure> {
     operations::disable_kubeadm(&master_keys()?).await?;
-    println!("kubeadm's tokens admit no node any more");
+    println!("nodes can no longer join with kubeadm tokens");
     Ok(())
 }
 
@@ -70,7 +71,8 @@ fn prepare() -> Result<(), Failure> {
     // containerd 1 does not tell the kubelet its driver, and with two drivers pods restart without end.
     if host::containerd().is_some_and(|config| !config.has_systemd_cgroups) {
         println!(
-            "warning: containerd has the cgroup driver cgroupfs, and kubeadm's default is systemd: set SystemdCgroup = true \
+            "warning: containerd uses the cgroup driver cgroupfs, but kubeadm defaults to systemd: set \
+             SystemdCgroup = true \
              in /etc/containerd/config.toml, or cgroupDriver: cgroupfs in the ConfigMap kube-system/kubelet-config"
         );
     }
@@ -81,6 +83,6 @@ fn prepare() -> Result<(), Failure> {
     for command in [&["daemon-reload"][..], &["enable", KUBEADM_UNIT], &["restart", KUBEADM_UNIT]] {
         host::systemctl(command)?;
     }
-    println!("{KUBEADM_UNIT} runs, and sets the network up once `kubeadm join` has added this machine");
+    println!("{KUBEADM_UNIT} is running; it sets up the network after `kubeadm join` has added this machine");
     Ok(())
 }

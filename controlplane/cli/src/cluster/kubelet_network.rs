@@ -32,7 +32,7 @@ const DNS_INDEX: usize = 9;
 
 #[derive(Args)]
 pub struct NetworkArguments {
-    /// The kubelet's kubeconfig. The command waits until `kubeadm join` has written it, and ends when it is removed.
+    /// The kubelet's kubeconfig. The command waits until `kubeadm join` writes it, and exits when it is removed.
     #[arg(long, default_value = "/etc/kubernetes/kubelet.conf")]
     kubeconfig: PathBuf,
     /// The directory in which the runtime looks for CNI configurations [default: containerd's, or /etc/cni/net.d].
@@ -88,7 +88,7 @@ async fn joined(env: &Env, kubeconfig: &Path) -> Result<Joined, String> {
     let credentials = Credentials::read(env, kubeconfig).map_err(|why| format!("{}: {why}", kubeconfig.display()))?;
     let user = keelstone_pki::certificates(credentials.certificate.as_bytes()).into_iter().find_map(Result::ok);
     let name = user.and_then(|user| Some(user.common_name.strip_prefix(NODE_USER_PREFIX)?.to_owned()));
-    let name = name.ok_or_else(|| format!("{} has no certificate of a node", kubeconfig.display()))?;
+    let name = name.ok_or_else(|| format!("{} contains no node certificate", kubeconfig.display()))?;
     let client = credentials.client(env).map_err(|error| error.to_string())?;
     let node = client.resource::<Node>().get(&name).await.map_err(|error| error.to_string())?;
     let pod_cidr = node.spec.and_then(|spec| spec.pod_cidr?.parse().ok()).ok_or("the Node has no pod CIDR")?;

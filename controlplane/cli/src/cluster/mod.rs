@@ -26,11 +26,11 @@ struct MachineFlags {
     /// This machine's name in the cluster [default: its host name].
     #[arg(long)]
     name: Option<String>,
-    /// The address at which the other machines reach this one; pass it again after it has changed [default: the one by
-    /// which it reaches them, or its default gateway].
+    /// The address at which other machines reach this one. Pass it again if it has changed [default: the source address
+    /// of the route to them, or to the default gateway].
     #[arg(long)]
     address: Option<IpAddr>,
-    /// Checks of `keelstone preflight` whose errors count as warnings.
+    /// The `keelstone preflight` checks whose errors are treated as warnings.
     #[arg(long, value_delimiter = ',', value_name = "CHECKS")]
     ignore: Vec<preflight::Check>,
 }

@@ -6,9 +6,10 @@ use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct RemoveArguments {
-    /// The name of a master, a worker or a node of kubeadm.
+    /// The name of a master, a worker or a kubeadm node.
     name: String,
-    /// Removes a worker that still has pods. Only for a machine that is off: its pods start elsewhere at once.
+    /// Removes a worker that still has pods. Use it only if the machine is powered off: its pods start elsewhere
+    /// immediately.
     #[arg(long)]
     force: bool,
 }
@@ -21,15 +22,17 @@ pub async fn run(arguments: RemoveArguments) -> Result<(), Failure> {
         Revoked::All => println!("{name} is removed, and its certificates are revoked."),
         _ => println!(
             "{name} is removed. It may have certificates that the cluster does not know and cannot revoke, for example after a \
-             restore: if the machine may be in other hands, run `keelstone certs rotate`."
+             restore: if the machine may be compromised, run `keelstone certs rotate`."
         ),
     }
     match (removed.role, removed.is_kubelet) {
         (_, true) => println!("If the machine still exists, run `kubeadm reset` and `keelstone reset` on it."),
-        (Role::Worker, _) => println!("It can join again with its local volumes. `keelstone reset` on it destroys them."),
+        (Role::Worker, _) => {
+            println!("It can rejoin with its local volumes. Running `keelstone reset` on it deletes them.")
+        }
         (Role::Master, _) => println!(
-            "It can join again, and `keelstone reset` uninstalls it. A master has the keys of the CAs: if its disk may be in \
-             other hands, run `keelstone certs rotate`."
+            "It can rejoin, or `keelstone reset` uninstalls it. A master holds the CA keys: if its disk may be \
+             compromised, run `keelstone certs rotate`."
         ),
     }
     Ok(())

@@ -26,13 +26,14 @@ pub struct RestoreArguments {
     /// The cluster's recovery key.
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// The key that the masters' --backup-key-file named [default: that in this machine's configuration file, else --key-file].
+    /// The key that the masters used as --backup-key-file [default: the one in this machine's configuration file, or
+    /// --key-file].
     #[arg(long, value_name = "FILE")]
     backup_key_file: Option<PathBuf>,
-    /// An EncryptionConfiguration with keys that the backup lacks.
+    /// An EncryptionConfiguration with keys that are missing from the backup.
     #[arg(long, value_name = "FILE")]
     encryption_provider_config: Option<PathBuf>,
-    /// Restores although some objects cannot be decrypted.
+    /// Restores even if some objects cannot be decrypted.
     #[arg(long)]
     allow_unreadable: bool,
     #[command(flatten)]
@@ -50,7 +51,7 @@ pub async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
     let keys = operations::restore(&machine, &wanted, &request).await?;
     println!("\n{} runs: kubectl --kubeconfig {CONFIG_DIR}/{ADMIN_KUBECONFIG} get nodes", keys.machine.name);
     println!(
-        "It is the only master. Keep the old masters stopped until they join again, which moves their old data aside."
+        "It is the only master. Keep the old masters stopped until they rejoin; joining moves their old data aside."
     );
     print_join_lines(&keys).await
 }

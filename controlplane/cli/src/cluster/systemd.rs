@@ -81,7 +81,7 @@ impl Host for Systemd {
             socket.connect(peer).and_then(|()| socket.local_addr()).ok().map(|own| own.ip())
         };
         let found = self.peer.or_else(|| gateway("-4")).or_else(|| gateway("-6")).and_then(source);
-        found.ok_or_else(|| Error::Usage("no route shows this machine's address: pass --address".into()))
+        found.ok_or_else(|| Error::Usage("cannot detect this machine's address from its routes: pass --address".into()))
     }
 
     fn has_address(&self, address: IpAddr) -> bool {

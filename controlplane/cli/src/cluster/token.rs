@@ -12,13 +12,13 @@ use crate::{commands::duration, failure::Failure};
 
 #[derive(Args)]
 pub struct TokenArguments {
-    /// A token for masters, not for workers.
+    /// Creates a token for masters instead of workers.
     #[arg(long)]
     master: bool,
-    /// How long machines can join with the token [default: 24h for workers, 2h for masters].
+    /// The time until the token expires [default: 24h for workers, 2h for masters].
     #[arg(long, value_parser = duration)]
     ttl: Option<Duration>,
-    /// Revokes all tokens, and makes none.
+    /// Revokes all join tokens instead of creating one.
     #[arg(long, conflicts_with_all = ["master", "ttl"])]
     revoke_all: bool,
 }
@@ -27,7 +27,7 @@ pub async fn run(arguments: TokenArguments) -> Result<(), Failure> {
     let keys = master_keys()?;
     if arguments.revoke_all {
         revoke_tokens(&keys).await?;
-        println!("no token is valid any more");
+        println!("all join tokens are revoked");
         return Ok(());
     }
     let role = if arguments.master { Role::Master } else { Role::Worker };
@@ -39,7 +39,7 @@ pub async fn run(arguments: TokenArguments) -> Result<(), Failure> {
 pub(super) async fn print_join_lines(keys: &MasterKeys) -> Result<(), Failure> {
     for (role, ttl) in [Role::Master, Role::Worker].map(|role| (role, default_ttl(role))) {
         let line = join_line(keys, role, ttl).await?;
-        println!("\nOn each further {role}, within {} hours:\n\n  {line}", ttl.as_secs() / 3_600);
+        println!("\nTo add a {role}, run this on it within {} hours:\n\n  {line}", ttl.as_secs() / 3_600);
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use keelstone_access::{
 };
 use keelstone_apiserver::{ApiServerConfig, HttpsProxy, TokenWebhookConfig};
 
-use super::{duration, read};
+use super::{duration, heading, read};
 use crate::{failure::Failure, status::settings};
 
 const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
@@ -43,7 +43,7 @@ pub struct AccessArguments {
     /// An AuthenticationConfiguration file: JWT (OIDC) issuers and anonymous access (docs/guides/access.md).
     #[arg(long)]
     authentication_config: Option<PathBuf>,
-    /// A file of bearer tokens that never expire, with lines token,user,uid,"group1,group2"; read at the start.
+    /// A file of bearer tokens that never expire, with lines token,user,uid,"group1,group2". It is read at startup.
     #[arg(long)]
     token_auth_file: Option<PathBuf>,
     /// Authenticates the bootstrap tokens in kube-system, for the TLS bootstrapping of kubelets.
@@ -60,24 +60,26 @@ pub struct AccessArguments {
     authentication_token_webhook_cache_ttl: Duration,
     /// An AuthorizationConfiguration file with the chain of authorizers (docs/guides/access.md).
     #[arg(long, conflicts_with_all = ["authorization_mode", "authorization_webhook_config_file"])]
+    #[arg(help_heading = heading::AUTHORIZATION)]
     authorization_config: Option<PathBuf>,
     /// The authorizers, in order: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny.
-    #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
+    #[arg(long, value_delimiter = ',', default_value = "Node,RBAC", help_heading = heading::AUTHORIZATION)]
     authorization_mode: Vec<String>,
     /// The kubeconfig of the webhook for --authorization-mode=Webhook.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::AUTHORIZATION)]
     authorization_webhook_config_file: Option<PathBuf>,
     /// The API version of the SubjectAccessReviews sent to the authorization webhook.
-    #[arg(long, default_value = "v1beta1", value_parser = ["v1", "v1beta1"])]
+    #[arg(long, default_value = "v1beta1", value_parser = ["v1", "v1beta1"], help_heading = heading::AUTHORIZATION)]
     authorization_webhook_version: String,
     /// How long the authorization webhook's "allowed" responses are cached.
-    #[arg(long, default_value = "5m", value_parser = duration)]
+    #[arg(long, default_value = "5m", value_parser = duration, help_heading = heading::AUTHORIZATION)]
     authorization_webhook_cache_authorized_ttl: Duration,
     /// How long the authorization webhook's other responses are cached.
-    #[arg(long, default_value = "30s", value_parser = duration)]
+    #[arg(long, default_value = "30s", value_parser = duration, help_heading = heading::AUTHORIZATION)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
-    /// Admission plugins to enable beside the default ones. DenyServiceExternalIPs rejects new externalIPs on Services.
-    #[arg(long, value_delimiter = ',', value_parser = admission_plugins())]
+    /// Admission plugins to enable in addition to the default ones. DenyServiceExternalIPs rejects new externalIPs on
+    /// Services.
+    #[arg(long, value_delimiter = ',', value_parser = admission_plugins(), help_heading = heading::ADMISSION)]
     enable_admission_plugins: Vec<String>,
 }
 

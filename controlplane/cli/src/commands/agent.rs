@@ -23,7 +23,7 @@ use keelstone_env::{Env, ServerTls};
 use keelstone_lifecycle::{kubeconfig::Credentials, Role};
 
 use super::{
-    asked_to_stop, credentials,
+    asked_to_stop, credentials, heading,
     node_services::{self, NodeServices, Parts},
 };
 use crate::{failure::Failure, skew};
@@ -53,106 +53,109 @@ pub struct AgentArguments {
     /// The kubeconfig with the API servers and this node's client certificate.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The directory for volumes, records and the state of the `process` runtime.
+    /// The directory for volumes, the agent's state and the state of the `process` runtime.
     #[arg(long)]
     pub root_dir: PathBuf,
     /// The directory for the logs of pods [default: /var/log/pods; ROOT-DIR/logs with --cgroup-parent or a runtime other
     /// than `cri`].
-    #[arg(long)]
+    #[arg(long, help_heading = heading::PODS)]
     pod_logs_dir: Option<PathBuf>,
     /// The container runtime: cri, process (host processes in their own namespaces) or hollow (simulated, for scale
     /// tests).
-    #[arg(long, default_value = "cri")]
+    #[arg(long, default_value = "cri", help_heading = heading::RUNTIME)]
     runtime: String,
     /// The socket of the CRI runtime.
-    #[arg(long, default_value = "/run/containerd/containerd.sock")]
+    #[arg(long, default_value = "/run/containerd/containerd.sock", help_heading = heading::RUNTIME)]
     runtime_socket: PathBuf,
     /// The parent cgroup of the node's pods, for `cri`. Nodes that share a machine need one each.
-    #[arg(long, default_value = "")]
+    #[arg(long, default_value = "", help_heading = heading::RUNTIME)]
     cgroup_parent: String,
     /// The cgroup driver, cgroupfs or systemd, if the runtime does not report its own.
-    #[arg(long, default_value = "cgroupfs")]
+    #[arg(long, default_value = "cgroupfs", help_heading = heading::RUNTIME)]
     cgroup_driver: String,
     /// The agent's own oom_score_adj, for `cri` [default: -999; unchanged with --cgroup-parent].
     #[arg(long, allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(-1000..=1000))]
+    #[arg(help_heading = heading::RUNTIME)]
     oom_score_adj: Option<i32>,
     /// The node's pod CIDR, as a.b.c.0/24.
-    #[arg(long, default_value = "10.88.1.0/24")]
+    #[arg(long, default_value = "10.88.1.0/24", help_heading = heading::NETWORK)]
     pod_cidr: String,
     /// The IPv6 pod CIDR of a dual-stack node, as configured in the runtime's network.
-    #[arg(long, requires = "address_ipv6")]
+    #[arg(long, requires = "address_ipv6", help_heading = heading::NETWORK)]
     pod_cidr_ipv6: Option<ipnet::Ipv6Net>,
     /// The bridge of the node's pods, for `process`.
-    #[arg(long, default_value = "keelstone0")]
+    #[arg(long, default_value = "keelstone0", help_heading = heading::NETWORK)]
     bridge: String,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::NETWORK)]
     pub services: NodeServices,
     /// The cluster's DNS domain.
-    #[arg(long, default_value = "cluster.local")]
+    #[arg(long, default_value = "cluster.local", help_heading = heading::NETWORK)]
     pub cluster_domain: String,
-    /// The resolv.conf on which pods' DNS settings are based [default: the machine's, or the one behind
+    /// The resolv.conf on which pods' DNS settings are based [default: the machine's, or the upstream file of
     /// systemd-resolved].
-    #[arg(long)]
+    #[arg(long, help_heading = heading::NETWORK)]
     pub resolv_conf: Option<PathBuf>,
-    /// The directory of static pod manifests; the node runs these pods with or without masters.
-    #[arg(long)]
+    /// The directory of static pod manifests. The node runs these pods even when no master is reachable.
+    #[arg(long, help_heading = heading::PODS)]
     static_pods: Option<PathBuf>,
-    /// The directory that CSI drivers and other plugins know as /var/lib/kubelet. Nodes that share a machine need one
+    /// The directory that CSI drivers and other plugins expect at /var/lib/kubelet. Nodes that share a machine need one
     /// each.
-    #[arg(long, default_value = "/var/lib/kubelet")]
+    #[arg(long, default_value = "/var/lib/kubelet", help_heading = heading::PODS)]
     kubelet_dir: PathBuf,
     /// The hard eviction thresholds; empty disables eviction.
-    #[arg(long, default_value = keelstone_agent::EVICTION_DEFAULT)]
+    #[arg(long, default_value = keelstone_agent::EVICTION_DEFAULT, help_heading = heading::RESOURCES)]
     eviction_hard: String,
     /// The disk usage in percent at which image garbage collection starts; 100 disables it.
     #[arg(long, default_value_t = 85, value_parser = clap::value_parser!(u64).range(..=100))]
+    #[arg(help_heading = heading::RESOURCES)]
     image_gc_high_threshold: u64,
     /// The disk usage in percent at which image garbage collection stops.
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u64).range(..=100))]
+    #[arg(help_heading = heading::RESOURCES)]
     image_gc_low_threshold: u64,
     /// Resources reserved for the system, which pods cannot request: cpu=500m,memory=1Gi,ephemeral-storage=2Gi
-    #[arg(long, visible_alias = "kube-reserved")]
+    #[arg(long, visible_alias = "kube-reserved", help_heading = heading::RESOURCES)]
     system_reserved: Vec<Reserved>,
     /// Unsafe sysctls that pods may set: net.core.somaxconn,kernel.msg*
-    #[arg(long, value_delimiter = ',', value_parser = sysctl_of_a_pod)]
+    #[arg(long, value_delimiter = ',', value_parser = sysctl_of_a_pod, help_heading = heading::PODS)]
     allowed_unsafe_sysctls: Vec<String>,
     /// The time for pods to terminate in a graceful node shutdown (needs systemd), in seconds; 0 disables it.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, help_heading = heading::PODS)]
     shutdown_grace_period_s: u64,
     /// The last part of --shutdown-grace-period-s, which is reserved for critical pods.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, help_heading = heading::PODS)]
     shutdown_grace_period_critical_pods_s: u64,
     /// Labels of the node: key=value,...
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',', help_heading = heading::NODE)]
     node_labels: Vec<String>,
     /// Taints of the Node when the agent creates it: key=value:effect,...
-    #[arg(long, value_delimiter = ',', value_parser = keelstone_agent::parse_taint)]
+    #[arg(long, value_delimiter = ',', value_parser = keelstone_agent::parse_taint, help_heading = heading::NODE)]
     register_with_taints: Vec<Taint>,
-    /// external: a cloud controller manager initialises the Node and sets its addresses.
-    #[arg(long, value_parser = ["external", ""], hide_possible_values = true)]
+    /// Set to `external` if a cloud controller manager initializes the Node and sets its addresses.
+    #[arg(long, value_parser = ["external", ""], hide_possible_values = true, help_heading = heading::NODE)]
     cloud_provider: Option<String>,
     /// The machine's ID at its cloud provider, as spec.providerID of the Node when the agent creates it.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::NODE)]
     provider_id: Option<String>,
     /// The longest interval between updates of the node's status, in seconds.
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 10, help_heading = heading::NODE)]
     node_status_period_s: u64,
     /// The interval between heartbeats, which renew the node's Lease, in seconds.
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 10, help_heading = heading::NODE)]
     node_lease_renew_s: u64,
     /// The duration of the node's Lease, in seconds.
-    #[arg(long, default_value_t = 40)]
+    #[arg(long, default_value_t = 40, help_heading = heading::NODE)]
     node_lease_duration_s: i32,
     /// The maximum number of pods on the node.
-    #[arg(long, default_value_t = 110)]
+    #[arg(long, default_value_t = 110, help_heading = heading::RESOURCES)]
     max_pods: usize,
-    /// The node's CPU capacity in millicores; 0: the machine's.
-    #[arg(long, default_value_t = 0)]
+    /// The node's CPU capacity in millicores; 0 uses the machine's.
+    #[arg(long, default_value_t = 0, help_heading = heading::RESOURCES)]
     cpu_millis: u64,
-    /// The node's memory capacity in bytes; 0: the machine's.
-    #[arg(long, default_value_t = 0)]
+    /// The node's memory capacity in bytes; 0 uses the machine's.
+    #[arg(long, default_value_t = 0, help_heading = heading::RESOURCES)]
     memory_bytes: u64,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = None)]
     skew: skew::SkewArguments,
 }
 
@@ -277,7 +280,7 @@ fn sysctl_of_a_pod(text: &str) -> Result<String, String> {
     let name = text.replace('/', ".");
     match OF_A_POD.iter().any(|start| name.starts_with(start)) {
         true => Ok(name),
-        false => Err(format!("a pod has only parameters of its own that begin with {}", OF_A_POD.join(", "))),
+        false => Err(format!("not a namespaced sysctl: the name must start with one of {}", OF_A_POD.join(", "))),
     }
 }
 
@@ -311,7 +314,9 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
                 cgroup_driver: match arguments.cgroup_driver.as_str() {
                     "cgroupfs" => Driver::Cgroupfs,
                     "systemd" => Driver::Systemd,
-                    other => return Err(Failure::Usage(format!("--cgroup-driver {other}: it is cgroupfs or systemd"))),
+                    other => {
+                        return Err(Failure::Usage(format!("--cgroup-driver {other}: expected cgroupfs or systemd")))
+                    }
                 },
             };
             Ok(Arc::new(CriRuntime::new(env.clone(), options)))
@@ -326,7 +331,7 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
             let prefix = arguments.pod_cidr.rsplit_once('.').map_or("10.88.1", |(prefix, _)| prefix);
             Ok(Arc::new(HollowRuntime::new(env.clone(), HollowMachine::default(), prefix)))
         }
-        other => Err(Failure::Usage(format!("--runtime {other}: it is cri, process or hollow"))),
+        other => Err(Failure::Usage(format!("--runtime {other}: expected cri, process or hollow"))),
     }
 }
 

@@ -14,7 +14,7 @@ pub fn collect(scrape: &mut Scrape, credentials: &Credentials, renew_errors: &At
     let Some(Ok(certificate)) = certificates.first() else { return };
     let left_s = certificate.not_after_unix_s - Env::os().unix_time_s();
     for name in ["kubelet_certificate_manager_client_ttl_seconds", "kubelet_certificate_manager_server_ttl_seconds"] {
-        scrape.gauge(name, "The time until the agent's certificate ends.").value(left_s);
+        scrape.gauge(name, "The time until the agent's certificate expires.").value(left_s);
     }
     for name in ["kubelet_certificate_manager_client_expiration_renew_errors", "kubelet_server_expiration_renew_errors"]
     {

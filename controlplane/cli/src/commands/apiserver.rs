@@ -7,7 +7,7 @@ use keelstone_lifecycle::{pki::Pki, Error};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
 use super::{
-    access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, encryption, perturbation, read,
+    access::AccessArguments, admission, asked_to_stop, audit::AuditArguments, encryption, heading, perturbation, read,
     tokens::TokenArguments,
 };
 use crate::failure::Failure;
@@ -26,10 +26,10 @@ pub struct ApiserverArguments {
     listen: String,
     #[command(flatten)]
     common: CommonArguments,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::NETWORK)]
     kubelets: KubeletArguments,
-    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
-    #[arg(long)]
+    /// A plan of faults to inject into the API requests of selected users (docs/guides/faults.md).
+    #[arg(long, help_heading = heading::TESTING)]
     perturbation: Option<PathBuf>,
 }
 
@@ -39,8 +39,8 @@ pub struct KubeletArguments {
     /// The CAs that verify the serving certificates of kubelets and agents [default: ca.crt in --pki-dir].
     #[arg(long, value_name = "FILE")]
     kubelet_certificate_authority: Option<PathBuf>,
-    /// Does not verify kubelets unless --kubelet-certificate-authority is given, as kube-apiserver does. For kubelets that
-    /// sign their own serving certificates.
+    /// Skips the verification of kubelets, as kube-apiserver does by default. Use it for kubelets with self-signed
+    /// serving certificates. It has no effect with `--kubelet-certificate-authority`.
     #[arg(long)]
     kubelet_insecure_tls: bool,
 }
@@ -61,34 +61,34 @@ impl KubeletArguments {
 #[derive(Args)]
 pub struct CommonArguments {
     /// The client endpoints of the store or of etcd: host:port,... or their URLs.
-    #[arg(long, value_delimiter = ',', required = true)]
+    #[arg(long, value_delimiter = ',', required = true, help_heading = heading::STORE)]
     etcd_servers: Vec<String>,
     /// The CA certificate that verifies the store; without it the connection has no TLS.
-    #[arg(long, alias = "etcd-cafile")]
+    #[arg(long, alias = "etcd-cafile", help_heading = heading::STORE)]
     etcd_ca_file: Option<PathBuf>,
     /// The client certificate for the store.
-    #[arg(long, alias = "etcd-certfile")]
+    #[arg(long, alias = "etcd-certfile", help_heading = heading::STORE)]
     etcd_cert_file: Option<PathBuf>,
     /// The private key of --etcd-cert-file.
-    #[arg(long, alias = "etcd-keyfile")]
+    #[arg(long, alias = "etcd-keyfile", help_heading = heading::STORE)]
     etcd_key_file: Option<PathBuf>,
-    /// The CIDR of Services' cluster IPs: IPv4, and after a comma IPv6 for a dual-stack cluster.
-    #[arg(long, default_value = "10.96.0.0/16")]
+    /// The CIDR of Service cluster IPs. For a dual-stack cluster, give an IPv4 and an IPv6 CIDR, separated by a comma.
+    #[arg(long, default_value = "10.96.0.0/16", help_heading = heading::NETWORK)]
     service_cluster_ip_range: String,
     /// The port range of NodePort Services, inclusive.
-    #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
+    #[arg(long, default_value = "30000-32767", value_parser = super::port_range, help_heading = heading::NETWORK)]
     service_node_port_range: (u16, u16),
     /// An AdmissionConfiguration file, as for kube-apiserver (docs/guides/pod-security.md).
-    #[arg(long)]
+    #[arg(long, help_heading = heading::ADMISSION)]
     admission_control_config_file: Option<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::AUTHENTICATION)]
     access: AccessArguments,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::TOKENS)]
     tokens: TokenArguments,
     /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::STORE)]
     encryption_provider_config: Option<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::AUDIT_LOG)]
     audit: AuditArguments,
 }
 
@@ -152,7 +152,7 @@ impl CommonArguments {
         let identity = match (&self.etcd_cert_file, &self.etcd_key_file) {
             (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
             (None, None) => None,
-            _ => return Err(Failure::Usage("--etcd-cert-file and --etcd-key-file go together".into())),
+            _ => return Err(Failure::Usage("--etcd-cert-file and --etcd-key-file must be set together".into())),
         };
         Ok(Some(ClientTls { ca: read(ca)?, identity, alpn: vec!["h2".into()] }))
     }

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use keelstone_apiserver::audit::{AuditConfig, AuditWebhookConfig, Batches, Files, Format, Mode, Policy};
 
-use super::{duration, read};
+use super::{duration, heading, read};
 use crate::failure::Failure;
 
 const MEGABYTE: u64 = 1024 * 1024;
@@ -51,40 +51,45 @@ pub struct AuditArguments {
     #[arg(long, default_value = "audit.k8s.io/v1", value_parser = ["audit.k8s.io/v1"])]
     audit_log_version: String,
     /// The kubeconfig of a webhook that receives audit events.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_config_file: Option<PathBuf>,
-    /// Whether a request waits for the webhook: as --audit-log-mode.
+    /// Whether a request waits for the webhook. The values are those of --audit-log-mode.
     #[arg(long, default_value = "batch", value_parser = ["batch", "blocking", "blocking-strict"])]
+    #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_mode: String,
     /// The delay before the first retry of a failed request to the webhook; later delays grow.
-    #[arg(long, default_value = "10s", value_parser = duration)]
+    #[arg(long, default_value = "10s", value_parser = duration, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_initial_backoff: Duration,
     /// The number of events that are buffered for the webhook.
-    #[arg(long, default_value_t = 10_000)]
+    #[arg(long, default_value_t = 10_000, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_buffer_size: usize,
     /// The maximum number of events in a batch.
-    #[arg(long, default_value_t = 400)]
+    #[arg(long, default_value_t = 400, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_max_size: usize,
     /// How long a batch that is not full waits before it is sent.
-    #[arg(long, default_value = "30s", value_parser = duration)]
+    #[arg(long, default_value = "30s", value_parser = duration, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_max_wait: Duration,
     /// Rate-limits the batches.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = true, action = clap::ArgAction::Set)]
+    #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_throttle_enable: bool,
     /// The rate limit, in batches per second.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_throttle_qps: u32,
     /// The burst of the rate limit, in batches.
-    #[arg(long, default_value_t = 15)]
+    #[arg(long, default_value_t = 15, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_batch_throttle_burst: u32,
     /// Truncates events that are too large: omits their request and response, or else drops the event.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = false)]
+    #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_truncate_enabled: bool,
     /// The maximum size of a sent event in bytes, with truncation enabled.
-    #[arg(long, default_value_t = 102_400)]
+    #[arg(long, default_value_t = 102_400, help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_truncate_max_event_size: usize,
     /// The API version of the sent events.
     #[arg(long, default_value = "audit.k8s.io/v1", value_parser = ["audit.k8s.io/v1"])]
+    #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_version: String,
 }
 
@@ -107,7 +112,7 @@ impl AuditArguments {
     pub fn webhook(&self) -> Result<Option<AuditWebhookConfig>, Failure> {
         let (Some(policy), Some(connection)) = (self.policy()?, &self.audit_webhook_config_file) else {
             if self.audit_webhook_config_file.is_some() {
-                tracing::warn!("the audit webhook gets nothing: --audit-policy-file names no policy");
+                tracing::warn!("the audit webhook is disabled: --audit-policy-file is not set");
             }
             return Ok(None);
         };
@@ -132,7 +137,7 @@ impl AuditArguments {
     pub fn config(&self) -> Result<Option<AuditConfig>, Failure> {
         let (Some(policy), Some(path)) = (self.policy()?, &self.audit_log_path) else {
             if self.audit_log_path.is_some() {
-                tracing::warn!("the audit log stays empty: --audit-policy-file names no policy");
+                tracing::warn!("the audit log is disabled: --audit-policy-file is not set");
             }
             return Ok(None);
         };

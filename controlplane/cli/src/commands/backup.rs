@@ -42,7 +42,7 @@ pub struct S3Arguments {
     /// [default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, or $AWS_SHARED_CREDENTIALS_FILE].
     #[arg(long, value_name = "FILE")]
     backup_s3_credentials_file: Option<PathBuf>,
-    /// The certificate authorities that verify the S3 server, as PEM [default: this machine's].
+    /// The CA certificates that verify the S3 server, as PEM [default: this machine's].
     #[arg(long, value_name = "FILE")]
     backup_s3_ca_file: Option<PathBuf>,
 }
@@ -72,7 +72,7 @@ pub struct OffsiteArguments {
     /// The time between uploads to --backup-url [default: 3s].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     backup_upload_interval: Option<Duration>,
-    /// The time between trial restores from --backup-url; 0 turns them off [default: 24h].
+    /// The time between trial restores from --backup-url; 0 disables them [default: 24h].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     backup_trial_interval: Option<Duration>,
 }
@@ -161,7 +161,7 @@ fn parse_url(url: &str) -> Result<S3Url, Failure> {
 
 fn read_key(path: &Path) -> Result<Key, Failure> {
     let text = read(path).map_err(|(Failure::Usage(said) | Failure::Failed(said))| {
-        Failure::Usage(format!("{said}; a backup in a bucket needs its key: --backup-key-file names it"))
+        Failure::Usage(format!("{said}; a backup in S3 is encrypted: pass its key with --backup-key-file"))
     })?;
     Key::parse(&text).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
 }
@@ -249,7 +249,7 @@ impl Uploading {
     pub async fn finish(self) {
         self.stop.cancel();
         if tokio::time::timeout(LAST_UPLOAD_TIME_MAX, self.task).await.is_err() {
-            tracing::warn!("the last changes before the stop did not reach the bucket in time");
+            tracing::warn!("timed out uploading the last changes to the bucket at shutdown");
         }
     }
 }

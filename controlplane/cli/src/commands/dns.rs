@@ -18,11 +18,11 @@ pub struct DnsArguments {
     /// The kubeconfig of a user who may list and watch Services, Namespaces and EndpointSlices.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The cluster's DNS addresses. The process puts them on the interface `keelstone-dns` and answers there on port 53
+    /// The cluster DNS addresses. The process adds them to the interface `keelstone-dns` and serves port 53 on them
     /// [default: 10.96.0.10, unless --listen is given].
     #[arg(long, value_delimiter = ',')]
     cluster_dns: Vec<IpAddr>,
-    /// More listen addresses, each with a port.
+    /// Additional listen addresses, each with a port.
     #[arg(long, value_delimiter = ',')]
     listen: Vec<SocketAddr>,
     /// The cluster's DNS domain.
@@ -34,10 +34,10 @@ pub struct DnsArguments {
     /// The upstream resolvers, each with a port, instead of those in --resolv-conf.
     #[arg(long, value_delimiter = ',')]
     forward: Vec<SocketAddr>,
-    /// The file that names the upstream resolvers.
+    /// The file that lists the upstream resolvers.
     #[arg(long, default_value = "/etc/resolv.conf")]
     resolv_conf: PathBuf,
-    /// The file that caches the last known Services, for a start without masters.
+    /// The file that caches the last known Services, so that DNS can start while no master is reachable.
     #[arg(long)]
     state: Option<PathBuf>,
     /// The listen addresses for /ready, /health and /metrics, or `none`.
@@ -61,7 +61,7 @@ fn config(arguments: DnsArguments) -> Result<DnsConfig, Failure> {
         addresses => addresses,
     };
     let address =
-        |text: &String| text.parse().map_err(|_| Failure::Usage(format!("--http {text}: it is address:port")));
+        |text: &String| text.parse().map_err(|_| Failure::Usage(format!("--http {text}: expected address:port")));
     Ok(DnsConfig {
         domain: arguments.cluster_domain,
         addresses,

@@ -37,8 +37,8 @@ pub struct HollowArguments {
     /// An administrator's kubeconfig, which all nodes use.
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// A directory with the cluster's ca.crt and ca.key. Each node then gets a certificate and connections of its own, and
-    /// is authorized and throttled as a real node is; the kubeconfig only names the masters.
+    /// A directory with the cluster's ca.crt and ca.key. Each node then gets its own certificate and connections, and
+    /// is authorized and throttled like a real node. The kubeconfig only provides the masters' addresses.
     #[arg(long)]
     pki_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -81,7 +81,7 @@ pub async fn run(arguments: HollowArguments) -> Result<(), Failure> {
         }
         agents.push(arguments.each.start(&env, number, clients[number as usize % clients.len()].clone()).await?);
     }
-    tracing::info!(nodes = arguments.nodes, "the nodes pretend to run pods");
+    tracing::info!(nodes = arguments.nodes, "the hollow nodes are running");
     asked_to_stop().await
 }
 

@@ -47,7 +47,7 @@ pub async fn run(arguments: IngressArguments) -> Result<(), Failure> {
     };
     let stop = async {
         if let Err(Failure::Usage(error) | Failure::Failed(error)) = asked_to_stop().await {
-            tracing::warn!(%error, "signals are not heard");
+            tracing::warn!(%error, "cannot install the signal handlers");
             std::future::pending::<()>().await;
         }
     };

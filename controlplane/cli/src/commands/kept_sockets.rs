@@ -39,7 +39,7 @@ impl KeptSockets {
         let (socket, name) = (UdpSocket::bind(address)?, address.to_string().replace(':', "_"));
         let stored = sd_notify::notify_with_fds(&[NotifyState::FdStore, NotifyState::FdName(&name)], &[socket.as_fd()]);
         if let Err(error) = stored {
-            tracing::warn!(%address, %error, "systemd does not keep this socket: a restart will interrupt DNS");
+            tracing::warn!(%address, %error, "cannot store this socket in systemd: a restart will interrupt DNS");
         }
         kept.entry(address).or_insert(socket).try_clone()
     }

@@ -8,6 +8,7 @@ mod audit;
 pub mod backup;
 pub mod balancer;
 pub mod dns;
+mod heading;
 pub mod hollow;
 pub mod ingress;
 mod kept_sockets;
@@ -92,7 +93,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 
 pub async fn stop_within(stop: impl Future<Output = ()>) {
     if tokio::time::timeout(STOP_TIME_MAX, stop).await.is_err() {
-        tracing::warn!("the process did not stop in time and ends now");
+        tracing::warn!("graceful shutdown timed out; exiting now");
     }
 }
 

@@ -32,7 +32,7 @@ impl NodeIpamArguments {
     pub fn ranges(&self) -> Result<Vec<PodRange>, Failure> {
         let ranges = self.cluster_cidr();
         if !matches!(ranges[..], [] | [_] | [IpNet::V4(_), IpNet::V6(_)] | [IpNet::V6(_), IpNet::V4(_)]) {
-            return Err(Failure::Usage("--cluster-cidr takes at most one range of each family".into()));
+            return Err(Failure::Usage("--cluster-cidr accepts at most one CIDR for each IP family".into()));
         }
         if !self.allocate_node_cidrs {
             return Ok(Vec::new());

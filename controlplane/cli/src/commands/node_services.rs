@@ -32,8 +32,8 @@ const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub struct NodeServices {
-    /// The node's service proxy. nftables: this process; none: another program; auto: this process, if it is root,
-    /// `nft` is installed and no kube-proxy serves the node.
+    /// The node's service proxy. nftables: this process; none: another program; auto: this process, if it runs as root,
+    /// `nft` is installed and kube-proxy does not run on the node.
     #[arg(long, value_enum, default_value = "auto")]
     service_proxy: ServiceProxy,
     /// The listen address for the service proxy's /metrics, which needs no credentials; empty disables it.
@@ -42,9 +42,9 @@ pub struct NodeServices {
     /// The node's cluster DNS server. none: another program; auto: this process, if it is also the service proxy.
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
-    /// The kubeconfig of the service proxy and DNS. The node's own cannot read the pods of other nodes: network
-    /// policies then have no effect, and the Node's condition NetworkPolicyUnavailable says so [default: the node's
-    /// own].
+    /// The kubeconfig of the service proxy and DNS. The node's own kubeconfig cannot read the pods of other nodes, so
+    /// with it network policies are not enforced, and the Node condition NetworkPolicyUnavailable reports that
+    /// [default: the node's own].
     #[arg(long)]
     services_kubeconfig: Option<PathBuf>,
     /// The nameserver in the pods' resolv.conf [default: 10.96.0.10, if this process serves DNS there].
@@ -60,8 +60,8 @@ pub struct NodeServices {
     /// route between nodes.
     #[arg(long)]
     pod_routes: bool,
-    /// Who sets up the pod network. builtin: `join` and `install` write a CNI configuration with a bridge; external: a
-    /// CNI plugin such as flannel writes its own, and --pod-routes has no effect.
+    /// The provider of the pod network. builtin: `join` and `install` write a CNI configuration with a bridge;
+    /// external: a CNI plugin such as flannel writes its own, and --pod-routes has no effect.
     #[arg(long, value_enum, default_value = "builtin")]
     cni: Cni,
 }
@@ -265,11 +265,11 @@ where
     env.spawn(async move {
         loop {
             let error = match contained(run()).await {
-                Ok(Ok(())) => "it ended".to_owned(),
+                Ok(Ok(())) => "exited unexpectedly".to_owned(),
                 Ok(Err(error)) => error.to_string(),
                 Err(panic) => panic.to_string(),
             };
-            tracing::warn!(part, %error, "a part of the node failed and starts again soon");
+            tracing::warn!(part, %error, "a node component failed and will be restarted");
             tokio::time::sleep(RESTART_PAUSE).await;
         }
     });

@@ -17,7 +17,7 @@ pub struct ProxyArguments {
     /// The name of the node [default: the hostname].
     #[arg(long, alias = "hostname-override")]
     name: Option<String>,
-    /// The node's addresses, until its Node object names them.
+    /// The node's addresses, used until its Node object lists them.
     #[arg(long, value_delimiter = ',')]
     address: Vec<IpAddr>,
     /// The CIDRs of all pods. Traffic to Services from elsewhere is masqueraded.
@@ -54,7 +54,7 @@ fn node_ports(text: &str) -> Result<NodePorts, String> {
         "primary" => Ok(NodePorts::Primary),
         "all" => Ok(NodePorts::All),
         ranges => {
-            let ranges = ranges.split(',').map(|range| range.parse().map_err(|_| format!("{range} is no range")));
+            let ranges = ranges.split(',').map(|range| range.parse().map_err(|_| format!("{range} is not a CIDR")));
             ranges.collect::<Result<_, _>>().map(NodePorts::Within)
         }
     }

@@ -17,7 +17,7 @@ use super::{
     apiserver::KubeletArguments,
     asked_to_stop,
     audit::AuditArguments,
-    duration, encryption,
+    duration, encryption, heading,
     leading::scheduler_config,
     load_balancer::LoadBalancerArguments,
     node_ipam::NodeIpamArguments,
@@ -52,106 +52,108 @@ pub struct ServerArguments {
     #[arg(long)]
     pki_dir: PathBuf,
     /// The API server's listen address, as host:port.
-    #[arg(long, default_value = "127.0.0.1:6443")]
+    #[arg(long, default_value = "127.0.0.1:6443", help_heading = heading::API)]
     listen: String,
-    /// Listens on this address in place of the host of --listen, which clients are still told: 0.0.0.0 or :: for all of the
-    /// machine's addresses, such as one that kube-vip adds.
-    #[arg(long, value_name = "ADDRESS")]
+    /// The IP address to listen on, instead of the host of --listen, which is still advertised to clients. Use 0.0.0.0
+    /// or :: for all of the machine's addresses, including one that kube-vip adds.
+    #[arg(long, value_name = "ADDRESS", help_heading = heading::API)]
     bind_address: Option<std::net::IpAddr>,
     /// The address at which clients reach this API server [default: that of --listen].
-    #[arg(long)]
+    #[arg(long, help_heading = heading::API)]
     advertise_address: Option<String>,
-    /// An unused IP address of the masters' network, at which one master at a time also serves the API
+    /// An unused IP address on the masters' network. One master at a time also serves the API on it
     /// (docs/guides/api-address.md); the same on all masters.
-    #[arg(long, value_name = "ADDRESS", value_parser = keelstone_virtual_ip::parse)]
+    #[arg(long, value_name = "ADDRESS", value_parser = keelstone_virtual_ip::parse, help_heading = heading::API)]
     virtual_ip: Option<std::net::IpAddr>,
     /// The listen address for etcd clients, as host:port.
-    #[arg(long, default_value = "127.0.0.1:2379")]
+    #[arg(long, default_value = "127.0.0.1:2379", help_heading = heading::STORE)]
     listen_store_client: String,
     /// The members of the store with their peer addresses: name=host:port,...
-    #[arg(long)]
+    #[arg(long, help_heading = heading::STORE)]
     initial_cluster: String,
     /// 'existing' for a master that joins a running cluster or replaces a dead one; read only at the first start.
-    #[arg(long, default_value = "new", value_parser = ["new", "existing"])]
+    #[arg(long, default_value = "new", value_parser = ["new", "existing"], help_heading = heading::STORE)]
     initial_cluster_state: String,
-    /// The least time between the heartbeats of the store's leader, in milliseconds.
+    /// The minimum interval between heartbeats of the store's leader, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().heartbeat))]
+    #[arg(help_heading = heading::STORE)]
     heartbeat_interval: u64,
-    /// The least time after which a silent leader of the store is replaced, in milliseconds. Slow disks and links
-    /// extend it automatically, and `keelstone status` names those that take a third of it.
+    /// The minimum time before an unresponsive store leader is replaced, in milliseconds. It grows automatically on
+    /// slow disks and networks, and `keelstone status` reports those whose latency reaches a third of it.
     #[arg(long, value_name = "MS", default_value_t = millis(Timing::default().election_timeout()))]
+    #[arg(help_heading = heading::STORE)]
     election_timeout: u64,
     /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = duration, help_heading = heading::STORE)]
     history_retention: Option<Duration>,
     /// The directory for this master's continuous backup of the store.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::BACKUP)]
     backup_dir: Option<PathBuf>,
     /// The number of full backups to keep in --backup-dir.
-    #[arg(long, default_value_t = FULLS_KEPT)]
+    #[arg(long, default_value_t = FULLS_KEPT, help_heading = heading::BACKUP)]
     backup_keep: usize,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::BACKUP)]
     offsite: super::backup::OffsiteArguments,
     /// All masters' API servers, host:port,...; the scheduler and the controllers fail over among them.
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',', help_heading = heading::API)]
     masters: Vec<String>,
-    /// The CIDR of Services' cluster IPs: IPv4, and after a comma IPv6 for a dual-stack cluster.
-    #[arg(long, default_value = "10.96.0.0/16")]
+    /// The CIDR of Service cluster IPs. For a dual-stack cluster, give an IPv4 and an IPv6 CIDR, separated by a comma.
+    #[arg(long, default_value = "10.96.0.0/16", help_heading = heading::NETWORK)]
     service_cluster_ip_range: String,
     /// The port range of NodePort Services, inclusive.
-    #[arg(long, default_value = "30000-32767", value_parser = super::port_range)]
+    #[arg(long, default_value = "30000-32767", value_parser = super::port_range, help_heading = heading::NETWORK)]
     service_node_port_range: (u16, u16),
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::NETWORK)]
     load_balancer: LoadBalancerArguments,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::NETWORK)]
     node_ipam: NodeIpamArguments,
     /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/concepts/controllers.md); the same on all
     /// masters.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::CONTROLLERS)]
     scheduler_config: Option<PathBuf>,
     /// How long a node may send no heartbeat before it is marked NotReady, in seconds.
-    #[arg(long, default_value_t = 50)]
+    #[arg(long, default_value_t = 50, help_heading = heading::CONTROLLERS)]
     node_monitor_grace_period_s: u64,
     /// The interval between checks of the nodes' heartbeats, in seconds.
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, help_heading = heading::CONTROLLERS)]
     node_monitor_period_s: u64,
     /// The default toleration of pods for a node that is not ready or unreachable, in seconds; then they are evicted.
-    #[arg(long, default_value_t = 300)]
+    #[arg(long, default_value_t = 300, help_heading = heading::CONTROLLERS)]
     default_toleration_s: u64,
     /// The lease duration in the leader election of the scheduler and the controllers, in seconds.
-    #[arg(long, default_value_t = 15)]
+    #[arg(long, default_value_t = 15, help_heading = heading::CONTROLLERS)]
     leader_elect_lease_s: u32,
-    /// The time-out of one renewal of the lease, in seconds.
-    #[arg(long, default_value_t = 10)]
+    /// The timeout of one lease renewal, in seconds.
+    #[arg(long, default_value_t = 10, help_heading = heading::CONTROLLERS)]
     leader_elect_renew_deadline_s: u64,
     /// The interval between attempts to acquire or renew the lease, in seconds; up to twice that after a renewal.
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 2, help_heading = heading::CONTROLLERS)]
     leader_elect_retry_s: u64,
     /// An AdmissionConfiguration file, as for kube-apiserver (docs/guides/pod-security.md).
-    #[arg(long)]
+    #[arg(long, help_heading = heading::ADMISSION)]
     admission_control_config_file: Option<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::AUTHENTICATION)]
     access: AccessArguments,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::TOKENS)]
     tokens: TokenArguments,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::NETWORK)]
     kubelets: KubeletArguments,
     /// An EncryptionConfiguration file for encryption at rest (docs/guides/encryption.md); the same on all masters.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::STORE)]
     encryption_provider_config: Option<PathBuf>,
     /// Maintains routes to the pod CIDRs of all nodes, so that the master reaches webhooks and aggregated API servers
     /// in pods. For machines on one network whose CNI plugin does not route between nodes.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::NETWORK)]
     pod_routes: bool,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::AUDIT_LOG)]
     audit: AuditArguments,
-    /// A plan of faults to inject into some users' API requests (docs/guides/perturbation.md).
-    #[arg(long)]
+    /// A plan of faults to inject into the API requests of selected users (docs/guides/faults.md).
+    #[arg(long, help_heading = heading::TESTING)]
     perturbation: Option<PathBuf>,
-    /// The folder of `keelstone up`, whose injected faults this master follows.
+    /// The directory of `keelstone up`. This master applies the faults that are listed there.
     #[arg(long, hide = true)]
     faults_of: Option<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = None)]
     skew: skew::SkewArguments,
 }
 
@@ -312,7 +314,7 @@ fn millis(duration: Duration) -> u64 {
 fn store_config(arguments: &ServerArguments) -> Result<StoreConfig, Failure> {
     let members = initial_members(&arguments.initial_cluster)?;
     if !members.iter().any(|m| m.name == arguments.name) {
-        return Err(Failure::Usage(format!("--initial-cluster does not name {}", arguments.name)));
+        return Err(Failure::Usage(format!("--initial-cluster does not include {}", arguments.name)));
     }
     let mut store = StoreConfig::new(&arguments.name, members, log_dir(&Env::os(), &arguments.data_dir));
     store.witnesses = witnesses(&arguments.masters, &store.listen_peer);

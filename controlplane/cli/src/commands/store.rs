@@ -23,7 +23,8 @@ pub struct StoreArguments {
     pub arguments: Vec<String>,
 }
 
-/// Snapshots and backups of the store. Without one of these, `keelstone store` runs a member with etcd's flags.
+/// Tools for the store's snapshots, backups and members. Without a subcommand, `keelstone store` runs a member with
+/// etcd's flags.
 #[derive(Parser)]
 #[command(name = "keelstone store", bin_name = "keelstone store")]
 struct ToolArguments {

@@ -27,25 +27,26 @@ pub struct TestArguments {
     /// The file with the operator's command and the steps (docs/guides/operator-test.md).
     #[arg(default_value = "keelstone-test.yaml")]
     file: PathBuf,
-    /// No plan begins later than this.
+    /// The time limit. No new fault plan starts after it.
     #[arg(long, default_value = "10m", value_parser = duration)]
     budget: Duration,
-    /// The number of plans that run side by side [default: twice the processors].
+    /// The number of plans that run concurrently [default: twice the number of CPUs].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=JOBS_MAX))]
     jobs: Option<u16>,
-    /// The number of plans; those beyond the single faults are random combinations [default: one for each fault].
+    /// The number of plans to run. After each single fault has been tried, plans combine faults randomly [default: one
+    /// for each fault].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=PLANS_MAX))]
     plans: Option<u32>,
     /// Tries only these kinds of faults: kill, lost-answer, stale, lag, failover, miss, cut, pause [default: all].
     #[arg(long, value_delimiter = ',', value_parser = |text: &str| serde_json::from_value::<Kind>(text.into()))]
     kinds: Vec<Kind>,
-    /// Picks the combinations.
+    /// The random seed for the combinations of faults.
     #[arg(long, default_value_t = 0)]
     seed: u64,
     /// Runs only the plan in this file.
     #[arg(long, conflicts_with = "plans")]
     replay: Option<PathBuf>,
-    /// The directory for report.html, junit.xml and the plans of findings.
+    /// The directory for report.html, junit.xml and the plans that reproduce the findings.
     #[arg(long, default_value = "keelstone-test-results")]
     output: PathBuf,
 }
@@ -76,19 +77,20 @@ pub async fn run(arguments: TestArguments) -> Result<(), Failure> {
         kinds: arguments.kinds.clone(),
         replay: arguments.replay.as_deref().map(plan).transpose()?,
     };
-    let unwritable = |error| Failure::Usage(format!("{}: {error}; name another --output", arguments.output.display()));
+    let unwritable =
+        |error| Failure::Usage(format!("{}: {error}; choose another --output", arguments.output.display()));
     fs::create_dir_all(&arguments.output).map_err(unwritable)?;
     let outcome = search(&spec, &options, &Sandboxes(std::env::current_exe()?)).await.map_err(Failure::Usage)?;
     arguments.report(&outcome).map_err(unwritable)?;
     let page = arguments.output.join("report.html");
     if !outcome.findings.is_empty() {
-        return Err(Failure::Failed(format!("the operator goes wrong under faults: open {}", page.display())));
+        return Err(Failure::Failed(format!("the operator misbehaves under faults: open {}", page.display())));
     }
     match outcome.verdicts.iter().any(|verdict| verdict.is_complete) {
         true => Ok(()),
         false if outcome.verdicts.is_empty() => Err(Failure::Usage("no plan has run: raise --budget".into())),
         false => Err(Failure::Usage(
-            "no run has reached its faults, so nothing is tested: search again without --replay".into(),
+            "no run reached its faults, so nothing was tested: search again without --replay".into(),
         )),
     }
 }
@@ -102,7 +104,7 @@ impl TestArguments {
             if self.replay.is_none() {
                 fs::write(plan(number), serde_yaml_ng::to_string(&finding.plan).map_err(std::io::Error::other)?)?;
             }
-            let repeats = if finding.repeats { "" } else { " (not in a second run)" };
+            let repeats = if finding.repeats { "" } else { " (not reproduced in a second run)" };
             println!("\nfinding {number}{repeats}: {}", report::describe(&finding.plan));
             finding.violations.iter().take(VIOLATIONS_PRINTED_MAX).for_each(|violation| println!("  {violation}"));
             println!("  replay: {}", replay(number));

@@ -14,24 +14,24 @@ use crate::failure::Failure;
 
 #[derive(Args)]
 pub struct TokenArguments {
-    /// The issuer (iss) of service account tokens. If repeated, the first signs and all are accepted (docs/guides/access.md)
-    /// [default: `https://kubernetes.default.svc.cluster.local`].
+    /// The issuer (iss) of service account tokens. If repeated, new tokens get the first and all are accepted
+    /// (docs/guides/access.md) [default: `https://kubernetes.default.svc.cluster.local`].
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     service_account_issuer: Vec<String>,
-    /// The https URL at which others fetch the public keys, as OIDC discovery tells them [default: that of this API server].
+    /// The HTTPS URL of the public keys that OIDC discovery advertises [default: that of this API server].
     #[arg(long, value_parser = https_url)]
     service_account_jwks_uri: Option<String>,
-    /// The private key that signs service account tokens: EC on P-256 (ES256) or RSA (RS256) [default: sa.key in --pki-dir;
-    /// the keys in sa.pub beside it are accepted too].
+    /// The private key that signs service account tokens: EC on P-256 (ES256) or RSA (RS256) [default: sa.key in
+    /// --pki-dir; the keys in sa.pub there are accepted too].
     #[arg(long)]
     service_account_signing_key_file: Option<PathBuf>,
-    /// A PEM file with further keys or certificates whose service account tokens are accepted; may be repeated.
+    /// A PEM file with additional keys or certificates that verify service account tokens; may be repeated.
     #[arg(long)]
     service_account_key_file: Vec<PathBuf>,
-    /// Signs the tokens of 3607 s that pods get by default for a year, for programs that never read theirs again.
+    /// Extends the default pod tokens (3607 s) to one year, for clients that never reload their token.
     #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true")]
     service_account_extend_token_expiration: bool,
-    /// The audiences of which a token must name one to be good for the API [default: the issuers].
+    /// The audiences of the API. A token must be issued for at least one of them [default: the issuers].
     #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     api_audiences: Vec<String>,
 }
@@ -71,7 +71,7 @@ impl TokenArguments {
         }
         let issuers = &self.service_account_issuer;
         if let Some((_, twice)) = issuers.iter().enumerate().find(|(at, issuer)| issuers[..*at].contains(issuer)) {
-            return Err(Failure::Usage(format!("--service-account-issuer names {twice} twice")));
+            return Err(Failure::Usage(format!("--service-account-issuer lists {twice} twice")));
         }
         if let Some((first, others)) = issuers.split_first() {
             config.service_account_issuer.clone_from(first);

@@ -30,8 +30,8 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The flag, for the help text and the parser; [`Flags::expand`] has read the file by then.
 #[derive(Args)]
 pub struct ConfigArgument {
-    /// A YAML file whose section for this command holds flags (docs/reference/configuration.md). Its values replace the
-    /// flags before --config; flags after it replace its values.
+    /// A YAML file with flags for this command (docs/reference/configuration.md). Its values override the flags before
+    /// --config; flags after --config override its values.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -63,7 +63,7 @@ impl Settings {
                 (_, None) => self.mistakes.push(format!("{place}: expected lines `key: value` below it")),
                 (Some(command), Some(entries)) => {
                     if section.is_repeated {
-                        self.mistakes.push(format!("{place}: the section is there twice: join them"));
+                        self.mistakes.push(format!("{place}: duplicate section: merge the two"));
                     }
                     for entry in &entries {
                         let place = format!("{}:{}: {}.{}", file.display(), entry.line, section.key, entry.key);
@@ -80,7 +80,7 @@ impl Settings {
     fn read_key(&mut self, command: &Command, entry: &Entry<'_>, place: &str, all: &[Command]) -> Result<(), String> {
         let (flag, argument) = find(command, entry.key).ok_or_else(|| unknown_key(entry.key, command, all))?;
         if self.all.iter().any(|earlier| earlier.command == command.get_name() && earlier.flag == flag) {
-            return Err("the key is there twice: remove one".into());
+            return Err("duplicate key: remove one".into());
         }
         let words = words(flag, argument, entry.value()?)?;
         check(command, &words)?;
@@ -129,9 +129,9 @@ fn words(flag: &str, argument: &Arg, value: Value) -> Result<Vec<String>, String
         Value::List(items) if JOINED.contains(&flag) => vec![items.join(",")],
         Value::List(_) => return Err("expected one value, not a list".into()),
         Value::Map(pairs) => {
-            let (_, sign) = PAIRS.iter().find(|(name, _)| *name == flag).ok_or("expected no keys below it")?;
+            let (_, sign) = PAIRS.iter().find(|(name, _)| *name == flag).ok_or("expected a value, not a map")?;
             if let Some((key, _)) = pairs.iter().find(|(key, value)| key.contains(',') || value.contains(',')) {
-                return Err(format!("{key} has a comma, which would begin another entry"));
+                return Err(format!("{key} contains a comma, which would start another entry"));
             }
             let pairs: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}{sign}{value}")).collect();
             return words(flag, argument, Value::List(pairs));
@@ -152,7 +152,7 @@ fn unknown_section(name: &str, commands: &[Command]) -> String {
     match (sections_with(name, commands), nearest(name, COMMANDS.into_iter())) {
         (Some(sections), _) => format!("this is a key: indent it below {sections}"),
         (None, Some(near)) => format!("no such section; did you mean {near}?"),
-        (None, None) => format!("no such section; there are {}", COMMANDS.join(", ")),
+        (None, None) => format!("no such section; the sections are {}", COMMANDS.join(", ")),
     }
 }
 

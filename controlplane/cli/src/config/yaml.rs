@@ -33,11 +33,11 @@ pub fn load(bytes: &[u8]) -> Result<Document, String> {
         let first = Document::load(&mut parser)?;
         Document::load(&mut parser).map(|second| (first, second))
     });
-    let (first, second) = documents.map_err(|_| "this is no YAML")?.map_err(|error| {
+    let (first, second) = documents.map_err(|_| "invalid YAML")?.map_err(|error| {
         let line = error.problem_mark().map(|mark| format!(" in line {}", mark.line + 1)).unwrap_or_default();
         let has_tabs = text.lines().any(|line| line.trim_start_matches(' ').starts_with('\t'));
         let next = if has_tabs { "; indent with spaces, not tabs" } else { "" };
-        format!("this is no YAML: {}{line}{next}", error.problem())
+        format!("invalid YAML: {}{line}{next}", error.problem())
     })?;
     match second.nodes.first().filter(|root| !is_null(root)) {
         Some(root) => Err(format!("a second document begins in line {}: remove the `---` above it", line(root))),
@@ -82,19 +82,24 @@ impl<'a> Entry<'a> {
 
     pub fn value(&self) -> Result<Value, String> {
         let flat = |node: Option<&Node>| {
-            node.and_then(text).map(str::to_owned).ok_or("an item is a list or a map itself: put it in quotes")
+            node.and_then(text).map(str::to_owned).ok_or("an item is a nested list or map: put it in quotes")
         };
         match &self.node.data {
-            _ if is_null(self.node) => Err("it has no value: give it one, or remove the line".into()),
+            _ if is_null(self.node) => Err("missing value: add one, or remove the line".into()),
             NodeData::Sequence { items, .. } => {
                 Ok(Value::List(items.iter().map(|item| flat(self.document.get_node(*item))).collect::<Result<_, _>>()?))
             }
             NodeData::Mapping { .. } => {
                 let pair = |entry: &Entry<'_>| match entry.is_repeated {
-                    true => Err(format!("{} is there twice", entry.key)),
+                    true => Err(format!("duplicate key {}", entry.key)),
                     false => Ok((entry.key.to_owned(), flat(Some(entry.node))?)),
                 };
-                self.entries().ok_or("a key is no text")?.iter().map(pair).collect::<Result<_, _>>().map(Value::Map)
+                self.entries()
+                    .ok_or("a key is not a string")?
+                    .iter()
+                    .map(pair)
+                    .collect::<Result<_, _>>()
+                    .map(Value::Map)
             }
             // A block scalar ends with its line.
             _ => Ok(Value::Text(flat(Some(self.node))?.trim_end_matches('\n').to_owned())),

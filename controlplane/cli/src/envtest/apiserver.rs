@@ -24,13 +24,13 @@ struct Flags {
     /// The directory with apiserver.crt and apiserver.key.
     #[arg(long)]
     cert_dir: PathBuf,
-    /// The serving certificate, in place of that in --cert-dir.
+    /// The serving certificate, instead of the one in --cert-dir.
     #[arg(long, requires = "tls_private_key_file")]
     tls_cert_file: Option<PathBuf>,
-    /// Its private key.
+    /// The private key of --tls-cert-file.
     #[arg(long, requires = "tls_cert_file")]
     tls_private_key_file: Option<PathBuf>,
-    /// The authorities of clients' certificates.
+    /// The CA certificates that verify client certificates.
     #[arg(long)]
     client_ca_file: Option<PathBuf>,
     /// The address to listen on.
@@ -42,28 +42,28 @@ struct Flags {
     /// The address in the Service `kubernetes` [default: --bind-address].
     #[arg(long)]
     advertise_address: Option<IpAddr>,
-    /// Takes requests without credentials, as the user system:anonymous.
+    /// Accepts requests without credentials, as the user system:anonymous.
     #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_value_t = true, default_missing_value = "true")]
     anonymous_auth: bool,
-    /// Admission plugins to turn off.
+    /// Admission plugins to disable.
     #[arg(long, value_delimiter = ',', value_parser = ["ServiceAccount", ""])]
     disable_admission_plugins: Vec<String>,
     /// Privileged containers are always allowed.
     #[arg(long, num_args = 0..=1, require_equals = true, value_parser = ["true"])]
     allow_privileged: Option<String>,
-    /// Has no effect but a warning: the features are those of Kubernetes' defaults.
+    /// Ignored with a warning: Keelstone uses Kubernetes' default features.
     #[arg(long)]
     feature_gates: Vec<String>,
-    /// Has no effect but a warning: the API versions are those of Kubernetes' defaults.
+    /// Ignored with a warning: Keelstone serves Kubernetes' default API versions.
     #[arg(long)]
     runtime_config: Vec<String>,
-    /// Has no effect: KEELSTONE_LOG filters the log.
+    /// Ignored: set KEELSTONE_LOG to filter the log.
     #[arg(short = 'v', long = "v")]
     _verbosity: Option<u8>,
     /// Also runs the controllers, the scheduler, and this number of hollow nodes.
     #[arg(long, env = "KEELSTONE_ENVTEST_NODES", value_parser = clap::value_parser!(u32).range(0..=NODES_MAX))]
     nodes: Option<u32>,
-    /// A plan of faults to inject into some users' requests (docs/guides/perturbation.md).
+    /// A plan of faults to inject into the API requests of selected users (docs/guides/faults.md).
     #[arg(long, env = "KEELSTONE_ENVTEST_PERTURBATION")]
     perturbation: Option<PathBuf>,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub async fn run() -> Result<(), Failure> {
     for (flag, values) in [("--feature-gates", &flags.feature_gates), ("--runtime-config", &flags.runtime_config)] {
         values
             .iter()
-            .for_each(|value| tracing::warn!("{flag}={value} has no effect: Keelstone has Kubernetes' defaults"));
+            .for_each(|value| tracing::warn!("{flag}={value} has no effect: Keelstone uses Kubernetes' defaults"));
     }
     let folder = crate::commands::pki(&flags.cert_dir);
     let file = |given: &Option<PathBuf>, name| given.as_deref().map_or_else(|| read(&folder.path(name)), read);

@@ -19,7 +19,7 @@ pub const APISERVER: &str = "kube-apiserver";
 
 #[derive(Args)]
 pub struct EnvtestArguments {
-    /// The directory for the links; it is made if it is missing.
+    /// The directory for the links; it is created if it does not exist.
     dir: PathBuf,
 }
 
@@ -34,7 +34,7 @@ pub fn run(EnvtestArguments { dir }: &EnvtestArguments) -> Result<(), Failure> {
         None => eprintln!("keelstone: kubectl is not on the PATH; only tests that call it need it"),
     }
     if let Some((name, _)) = links.iter().find(|(name, _)| dir.join(name).exists() && !dir.join(name).is_symlink()) {
-        return Err(Failure::Usage(format!("{} has a program {name} already: name another directory", dir.display())));
+        return Err(Failure::Usage(format!("{} already contains {name}: choose another directory", dir.display())));
     }
     for (name, target) in links {
         // In one step: other packages of the same `go test` may be starting these programs.

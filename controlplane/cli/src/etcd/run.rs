@@ -52,7 +52,7 @@ pub fn run(arguments: &[String]) -> u8 {
         }
     };
     if let Err(error) = log_to(&settings.log) {
-        eprintln!("etcd: the log cannot be written: {error}");
+        eprintln!("etcd: cannot write the log: {error}");
         return EXIT_FAILED;
     }
     match crate::runtime::serve(serve(settings, more)) {
@@ -70,7 +70,7 @@ async fn serve(settings: Settings, more: MoreSettings) -> Result<(), Failure> {
     }
     let data_dir = &settings.store.data_dir;
     if data_dir.join("member").join("wal").exists() {
-        let text = format!("{} holds data of etcd itself; it can come here by a snapshot alone", data_dir.display());
+        let text = format!("{} contains etcd's own data files; migrate them with a snapshot", data_dir.display());
         return Err(Failure::Failed(text));
     }
     let env = unix_sockets::added_to(&Env::os(), &settings.store);

@@ -15,8 +15,8 @@ pub fn ensure(env: &Env, wanted: &SelfSigned) -> Result<(), Failure> {
         return Ok(());
     }
     let path = wanted.certificate.display();
-    make(env, wanted).map_err(|error| Failure::Failed(format!("{path} cannot be made: {error}")))?;
-    tracing::info!(%path, years = wanted.years, "made a self-signed certificate");
+    make(env, wanted).map_err(|error| Failure::Failed(format!("cannot create {path}: {error}")))?;
+    tracing::info!(%path, years = wanted.years, "created a self-signed certificate");
     Ok(())
 }
 

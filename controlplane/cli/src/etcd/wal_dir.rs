@@ -13,18 +13,20 @@ use crate::failure::Failure;
 pub fn link(data_dir: &Path, wal_dir: &Path, has_data: bool) -> Result<(), Failure> {
     let refuse = |why: &str| {
         let (data_dir, wal_dir) = (data_dir.display(), wal_dir.display());
-        Err(Failure::Failed(format!("--wal-dir={wal_dir}: {why} (the data folder is {data_dir})")))
+        Err(Failure::Failed(format!("--wal-dir={wal_dir}: {why} (the data directory is {data_dir})")))
     };
     private::directory(data_dir)?;
     private::directory(wal_dir)?;
     let (place, wal_dir) = (data_dir.join("wal"), wal_dir.canonicalize()?);
     let has_log = holds_log(&wal_dir)?;
     match fs::read_link(&place) {
-        Ok(linked) if linked != wal_dir => refuse("the log lies in another folder"),
-        Ok(_) if has_data && !has_log => refuse("the log is gone; is its disk there?"),
+        Ok(linked) if linked != wal_dir => refuse("the log is in another directory"),
+        Ok(_) if has_data && !has_log => refuse("the log is missing; is its disk mounted?"),
         Ok(_) => Ok(()),
-        Err(_) if place.exists() => refuse("the log lies in the data folder; stop the member, move it and link to it"),
-        Err(_) if has_log => refuse("there is a log already, of another member or of data that is gone"),
+        Err(_) if place.exists() => {
+            refuse("the log is in the data directory; stop the member, move the log and link to it")
+        }
+        Err(_) if has_log => refuse("it already contains a log, of another member or of deleted data"),
         Err(_) => {
             symlink(&wal_dir, &place)?;
             Ok(fs::File::open(data_dir)?.sync_all()?)
@@ -56,12 +58,12 @@ mod tests {
         for _ in 0..2 {
             link(&data, &wal, false).ok().unwrap();
         }
-        assert!(refused(&data, &wal, true).contains("is its disk there?"));
+        assert!(refused(&data, &wal, true).contains("is its disk mounted?"));
         fs::write(data.join("wal/1.wal"), "").unwrap();
         link(&data, &wal, true).ok().unwrap();
-        assert!(refused(&data, &dir.path().join("elsewhere"), true).contains("another folder"));
-        assert!(refused(&other, &wal, false).contains("a log already"));
+        assert!(refused(&data, &dir.path().join("elsewhere"), true).contains("another directory"));
+        assert!(refused(&other, &wal, false).contains("already contains a log"));
         fs::create_dir(other.join("wal")).unwrap();
-        assert!(refused(&other, &dir.path().join("elsewhere"), true).contains("in the data folder"));
+        assert!(refused(&other, &dir.path().join("elsewhere"), true).contains("in the data directory"));
     }
 }

@@ -84,7 +84,7 @@ pub fn lock() -> Result<Flock<fs::File>, Failure> {
     // A folder that every machine has, so that the lock leaves no file behind.
     Flock::lock(fs::File::open("/etc")?, FlockArg::LockExclusiveNonblock).map_err(|_| {
         Failure::Failed(
-            "another `keelstone init`, `join`, `restore` or `reset` runs on this machine: wait for it".into(),
+            "another `keelstone init`, `join`, `restore` or `reset` is running on this machine: wait for it".into(),
         )
     })
 }

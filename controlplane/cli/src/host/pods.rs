@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// `keelstone stop-pods`, which systemd runs at a shutdown.
 pub fn run() -> Result<(), Failure> {
-    require_root("it ends the pods of this node")?;
+    require_root("it terminates the pods of this node")?;
     installed(AGENT_UNIT)?.map_or(Ok(()), |agent| stop(&agent).map(drop))
 }
 
@@ -76,7 +76,9 @@ pub fn stop(agent: &Service) -> Result<usize, Failure> {
     });
     match are_gone {
         true => Ok(all.len()),
-        false => Err(Failure::Failed(format!("the processes {:?} of pods outlast SIGKILL; reboot", processes()))),
+        false => {
+            Err(Failure::Failed(format!("the pod processes {:?} survived SIGKILL; reboot the machine", processes())))
+        }
     }
 }
 

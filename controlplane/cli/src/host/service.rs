@@ -49,7 +49,7 @@ impl Service {
             [program, command, flags @ ..] if program.ends_with("keelstone") => {
                 Ok(Self { command: command.clone(), flags: Flags::expand(command, flags), variables })
             }
-            _ => Err("its ExecStart runs no command of keelstone".into()),
+            _ => Err("its ExecStart is not a keelstone command".into()),
         }
     }
 

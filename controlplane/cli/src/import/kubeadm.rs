@@ -92,7 +92,7 @@ impl ControlPlane {
         let find = |program, name| all.iter().rfind(|flag| (flag.program, &*flag.name) == (program, name));
         let path = |program, name| match find(program, name) {
             Some(flag) if !flag.value.is_empty() => Ok(flag.value.clone()),
-            _ => Err(format!("{program} has no --{name}; a cluster with an external authority cannot be imported")),
+            _ => Err(format!("{program} has no --{name}; a cluster with an external CA cannot be imported")),
         };
         let front_proxy = path(API_SERVER, "requestheader-client-ca-file")?;
         let (ca, kubelet_ca) =
@@ -156,7 +156,7 @@ struct Flag {
 
 fn flags(program: &'static str, manifest: &str) -> Result<Vec<Flag>, String> {
     let pod: Value = serde_yaml_ng::from_str(manifest).map_err(|error| format!("{program}.yaml: {error}"))?;
-    let container = pod.pointer("/spec/containers/0").ok_or_else(|| format!("{program}.yaml is no pod"))?;
+    let container = pod.pointer("/spec/containers/0").ok_or_else(|| format!("{program}.yaml is not a Pod manifest"))?;
     let words = ["command", "args"].into_iter().flat_map(|field| container[field].as_array()).flatten();
     let mut words = words.filter_map(Value::as_str).skip(1).peekable();
     let mut flags = Vec::new();

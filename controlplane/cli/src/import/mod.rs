@@ -39,16 +39,16 @@ const KUBEADM_DIR: &str = "/etc/kubernetes";
 pub struct ImportArguments {
     /// The file that `etcdctl snapshot save` wrote after all kube-apiservers had stopped.
     snapshot: PathBuf,
-    /// A copy of /etc/kubernetes of one of kubeadm's masters, with its `manifests`.
+    /// A copy of /etc/kubernetes from a kubeadm control plane node, including `manifests`.
     #[arg(long, default_value = KUBEADM_DIR)]
     from: PathBuf,
     /// The directory for the new cluster's keys and the machines' files, as for `keelstone machines`.
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
-    /// A master as name=address; kubeadm's masters may stay the masters.
+    /// A new master as name=address. The kubeadm control plane machines can be reused.
     #[arg(long = "master", required = true, value_parser = Machine::parse)]
     masters: Vec<Machine>,
-    /// Leaves out the objects that cannot be imported, where the command would otherwise name them and fail.
+    /// Skips objects that cannot be imported. By default the command lists them and fails.
     #[arg(long)]
     skip_unreadable: bool,
 }
@@ -84,7 +84,7 @@ pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
     snapshot::convert(&snapshot, &dir.join(SNAPSHOT), &old_keys, &new_keys, skip_unreadable).await?;
     if !old.other_flags.is_empty() {
         println!(
-            "\nThese flags are not taken over. Where `keelstone server` has one like it, give it to all masters in\n\
+            "\nThese flags were not imported. If `keelstone server` has an equivalent flag, set it for all masters in\n\
              /etc/keelstone/server.flags before you install them:\n\n  {}",
             old.other_flags.join("\n  ")
         );
@@ -96,7 +96,7 @@ pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
 /// A key that a master cannot use would otherwise show only at its start, while the API is away.
 fn check_keys(keys: &[(&str, String)]) -> Result<(), Failure> {
     let text = |name: &str| keys.iter().find(|(own, _)| *own == name).map_or("", |(_, text)| text);
-    let unusable = |name: &str, why: String| Failure::Usage(format!("kubeadm's {name} cannot be taken over: {why}"));
+    let unusable = |name: &str, why: String| Failure::Usage(format!("kubeadm's {name} cannot be imported: {why}"));
     for ca in ["ca", "front-proxy-ca"] {
         let (crt, key) = (format!("{ca}.crt"), format!("{ca}.key"));
         keelstone_pki::Authority::new(text(&crt), text(&key)).map_err(|why| unusable(&key, why.to_string()))?;
@@ -108,7 +108,7 @@ fn check_keys(keys: &[(&str, String)]) -> Result<(), Failure> {
 fn keep_keys(dir: &Path, keys: &[(&str, String)]) -> Result<(), Failure> {
     let folder = dir.join("pki");
     if fs::read_to_string(folder.join("ca.crt")).is_ok_and(|there| !keys.contains(&("ca.crt", there))) {
-        return Err(Failure::Usage(format!("{} holds another CA: choose another --dir", folder.display())));
+        return Err(Failure::Usage(format!("{} contains another CA: choose another --dir", folder.display())));
     }
     private::directory(dir)?;
     private::directory(&folder)?;

@@ -123,21 +123,21 @@ impl Tally {
         let reasons = reasons.concat();
         if *unreadable > 0 && !skip_unreadable {
             return Err(format!(
-                "{unreadable} objects cannot be imported:{reasons}\nkube-apiserver stores an object in today's version and \
-                 with today's key when it is written: `kubectl get RESOURCE -A -o json | kubectl replace -f -`, then take \
-                 a new snapshot. --skip-unreadable leaves these objects out"
+                "{unreadable} objects cannot be imported:{reasons}\nkube-apiserver stores an object with the current \
+                 version and key when it is written. Run `kubectl get RESOURCE -A -o json | kubectl replace -f -` and \
+                 take a new snapshot, or pass --skip-unreadable to skip these objects"
             ));
         }
         if *objects == 0 {
-            return Err(format!("the snapshot has no objects of Kubernetes under {ROOT}"));
+            return Err(format!("the snapshot has no Kubernetes objects under {ROOT}"));
         }
         let mut text = format!("{objects} objects are imported.");
         if *unreadable > 0 {
-            text += &format!("\n{unreadable} objects are left out:{reasons}");
+            text += &format!("\n{unreadable} objects were skipped:{reasons}");
         }
         if *foreign > 0 {
             text += &format!(
-                "\n{foreign} keys outside {ROOT} are left out: the program that keeps them needs an etcd of its own."
+                "\n{foreign} keys outside {ROOT} were skipped: the program that wrote them needs its own etcd."
             );
         }
         Ok(text)

@@ -27,7 +27,7 @@ pub struct InstallArguments {
     /// Installs a master, not a worker.
     #[arg(long)]
     master: bool,
-    /// Checks of `keelstone preflight` whose errors count as warnings.
+    /// The `keelstone preflight` checks whose errors are treated as warnings.
     #[arg(long, value_delimiter = ',', value_name = "CHECKS")]
     ignore: Vec<preflight::Check>,
 }
@@ -41,7 +41,7 @@ pub async fn run(arguments: InstallArguments) -> Result<(), Failure> {
         true => Some(Kit::parse(&read(Path::new(KIT))?)?),
         false => installed_kit(&machine, if arguments.master { Role::Master } else { Role::Worker })?,
     };
-    let missing = "the keys are missing: call keelstone machines, and copy this machine's directory again";
+    let missing = "the keys are missing: run `keelstone machines`, and copy this machine's directory again";
     let kit = kit.ok_or_else(|| Failure::Failed(missing.into()))?;
     (machine.ignore, machine.images, machine.edited) = (arguments.ignore, Some("images".into()), edited(&kit)?);
 
@@ -60,7 +60,10 @@ pub async fn run(arguments: InstallArguments) -> Result<(), Failure> {
     unless_missing(fs::remove_file(SNAPSHOT))?;
     installation.start().await?;
     match installation.founds() {
-        true => println!("{} is started, and serves once most of the first masters run", kit.machine().name),
+        true => println!(
+            "{} is started; it serves requests once a majority of the initial masters is running",
+            kit.machine().name
+        ),
         false => println!("{} runs", kit.machine().name),
     }
     Ok(())
@@ -82,7 +85,9 @@ fn check_pod_cidr(kit: &Kit, installation: &Installation<'_>, edited: &BTreeMap<
     let (planned, given) = (planned.pod_cidr.to_string(), given.pod_cidr.to_string());
     let has_planned = |file: &&str| edited.get(*file).is_some_and(|text| text.contains(&planned));
     match [AGENT_UNIT, POD_NETWORK].into_iter().find(has_planned).filter(|_| planned != given) {
-        Some(file) => Err(Failure::Failed(format!("{planned} is another worker's: replace it by {given} in {file}"))),
+        Some(file) => {
+            Err(Failure::Failed(format!("{planned} belongs to another worker: replace it with {given} in {file}")))
+        }
         None => Ok(()),
     }
 }

@@ -43,21 +43,21 @@ pub struct MachinesArguments {
     /// The directory for the cluster's keys and the machines' files. Keep it secret: it grants full access.
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
-    /// A master as name=address. A later call may add masters, or move one to another machine with an empty disk.
+    /// A master as name=address. A later run can add masters, or move one to another machine with an empty disk.
     #[arg(long = "master", value_parser = Machine::parse)]
     masters: Vec<Machine>,
-    /// A worker as name=address. Later calls may add workers.
+    /// A worker as name=address. A later run can add workers.
     #[arg(long = "worker", value_parser = Machine::parse)]
     workers: Vec<Machine>,
-    /// A master whose disk is lost. Install it again, and it takes its old place.
+    /// A master that has lost its disk. Install it again to replace its old store member.
     #[arg(long = "replace", value_name = "NAME")]
     replaced: Vec<String>,
-    /// A machine that leaves the cluster.
+    /// A machine to remove from the cluster.
     #[arg(long = "remove", value_name = "NAME")]
     removed: Vec<String>,
     #[command(flatten)]
     network: NetworkFlags,
-    /// Only these workers serve Ingresses, and can read their certificates: w1,w2; none, if the flag has no value.
+    /// The workers that serve Ingresses and can read their certificates, as w1,w2. Without a value, no worker does.
     #[arg(long, value_delimiter = ',', num_args = 0..=1, value_name = "NAMES")]
     ingress_workers: Option<Vec<String>>,
 }
@@ -124,7 +124,7 @@ pub fn plan_import(
 ) -> Result<Change, Failure> {
     if directory(dir).has_cluster() {
         return Err(Failure::Usage(format!(
-            "{} holds a cluster already: move it away, or choose another --dir",
+            "{} already contains a cluster: move it away, or choose another --dir",
             dir.display()
         )));
     }
@@ -171,11 +171,11 @@ fn check_is_new(dir: &Path, request: &PlanRequest) -> Result<(), Failure> {
     let dir = dir.display();
     match other {
         Some(other) if changes || may_add => Err(Failure::Usage(format!(
-            "there is no cluster in {dir}; did you mean --dir {}? For a new cluster make the folder first",
+            "there is no cluster in {dir}; did you mean --dir {}? For a new cluster, create the directory first",
             other.display()
         ))),
         None if changes => {
-            Err(Failure::Usage(format!("there is no cluster in {dir}; a new one begins with --master name=address")))
+            Err(Failure::Usage(format!("there is no cluster in {dir}; to create one, pass --master name=address")))
         }
         _ => Ok(()),
     }

@@ -12,8 +12,9 @@ use crate::host::{AGENT_UNIT, INGRESS_UNIT, SERVER_UNIT};
 /// For the first call on a directory of 0.2.0 or earlier.
 pub fn adoption(dir: &str) -> String {
     format!(
-        "Install every machine again, the masters first and with port {JOIN_PORT} open: the cluster then renews its certificates and\n\
-         backs itself up. Copy {dir}/pki/{RECOVERY_KEY} to a safe place: no backup can be restored without it.\n"
+        "Install every machine again, the masters first and with port {JOIN_PORT} open: the cluster then renews its\n\
+         certificates and takes backups automatically.\n\
+         Copy {dir}/pki/{RECOVERY_KEY} to a safe place: no backup can be restored without it.\n"
     )
 }
 
@@ -27,7 +28,7 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     }
     if let Some(endpoint) = plan.endpoint.as_ref().filter(|_| is_new && plan.imported.is_some()) {
         paragraphs.push(format!(
-            "Kubelets and users know the API as {endpoint}: that address must lead to the new masters.\n"
+            "Kubelets and users reach the API at {endpoint}: that address must route to the new masters.\n"
         ));
     }
     if plan.masters.len().is_multiple_of(2) {
@@ -40,21 +41,27 @@ pub fn next_steps(dir: &str, change: &Change, is_new: bool) -> String {
     paragraphs.extend(leaving.iter().map(|leaving| leave(dir, change, leaving)));
     paragraphs.extend(returning.iter().map(|name| {
         format!(
-            "{name} is the name of a removed worker. This command admits it, and the old machine's keys too; if somebody else\n\
-             may have those, remove {name} again and choose another name:\n\n  {}\n",
+            "{name} is the name of a removed worker. This command readmits the name, and with it the old \
+             keys. If those\n\
+             may be compromised, remove {name} again and choose another name:\n\n  {}\n",
             apply_removed(dir)
         )
     }));
     paragraphs.push(format!(
-        "Each machine has a directory in {dir}. Put the program `keelstone` into each, or install its package there, and install\n\
-         one after the other:\n"
+        "Each machine has a directory in {dir}. Copy the `keelstone` binary into each directory, or install \
+         the package\n\
+         on each machine. Then install the machines one at a time:\n"
     ));
     let mut others = plan.machines();
     others.retain(|machine| !arriving.contains(machine));
     // While a replaced master is away, the restart of another one can cost the quorum.
     if !arriving.is_empty() {
         paragraphs.push(installs(dir, arriving));
-        paragraphs.push("Only when that has succeeded, and only if settings have changed or an earlier release has installed them:\n".to_owned());
+        paragraphs.push(
+            "After that succeeds, reinstall the others if settings have changed or an earlier \
+             release installed them:\n"
+                .to_owned(),
+        );
     }
     paragraphs.push(installs(dir, &others));
     paragraphs.push(format!("Then: kubectl --kubeconfig {dir}/kubeconfig get nodes\n"));
@@ -91,8 +98,9 @@ fn leave(dir: &str, Change { plan, arriving, .. }: &Change, leaving: &Leaving) -
         (steps.collect(), vec![apply_removed(dir), format!("{kubectl} delete node {name}")])
     };
     format!(
-        "{name} leaves the cluster (of a machine that is lost, nothing can be drained or stopped):\n\n  {}\n\n\
-         If the masters were last installed by a script of release 0.2.0 or earlier, use this in place of `keelstone remove`:\n\n  {}\n",
+        "To remove {name} from the cluster (if the machine is lost, skip draining and stopping it):\n\n  {}\n\n\
+         If the masters were last installed by a script of release 0.2.0 or earlier, use this instead of \
+         `keelstone remove`:\n\n  {}\n",
         steps.join("\n  "),
         without_record.join("\n  ")
     )

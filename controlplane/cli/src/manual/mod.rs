@@ -1,5 +1,7 @@
-//! What is generated from the definition of the command line: shell completion, manual pages and docs/reference/cli.md.
+//! What is generated from the definition of the command line: the list of commands, shell completion, manual pages and
+//! docs/reference/cli.md.
 
+mod overview;
 #[cfg(test)]
 mod reference;
 
@@ -9,6 +11,7 @@ use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 use keelstone_env::private;
 
+pub use self::overview::program;
 use crate::{arguments::Arguments, commands::store, failure::Failure};
 
 pub fn completion(shell: Shell) -> Result<(), Failure> {
@@ -32,6 +35,7 @@ fn command_line() -> Command {
     Arguments::command().mut_subcommands(|command| match command.get_name() {
         "store" => store::describe()
             .about(command.get_about().cloned().unwrap_or_default())
+            .long_about(command.get_long_about().cloned().unwrap_or_default())
             .display_order(command.get_display_order()),
         _ => command,
     })

@@ -4,11 +4,13 @@ use std::fs;
 
 use clap::{Arg, Command};
 
+use super::overview::GROUPS;
+
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cli.md");
 const REGENERATE: &str = "UPDATE=1 cargo test --workspace --bin keelstone reference";
 
-/// The commands below `parent` that `--help` shows, depth first, each with its full name.
-fn commands<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
+/// The commands below `parent` that are not internal, depth first, each with its full name.
+pub(super) fn commands<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
     let with_children = |command: &'a Command| {
         let path = format!("{path} {}", command.get_name());
         let children = commands(command, &path);
@@ -20,24 +22,36 @@ fn commands<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
 fn page(program: &Command) -> String {
     let mut page = format!(
         "# Commands and flags\n\n<!-- Generated from the program: {REGENERATE} -->\n\n\
-         `keelstone COMMAND --help` prints the same texts. A wrong command line ends with exit code 2, any other failure \
-         with 1.\n\n| command | description |\n|---|---|\n"
+         `keelstone COMMAND --help` prints the same texts. The exit code is 2 for a usage error, and 1 for any other \
+         failure.\n"
     );
-    let commands = commands(program, "keelstone");
-    for (path, command) in commands.iter().filter(|(path, _)| path.split(' ').count() == 2) {
-        page += &format!("| [`{}`](#{}) | {} |\n", command.get_name(), path.replace(' ', "-"), about(command));
+    let row = |command: &Command| format!("| [`{0}`](#keelstone-{0}) | {1} |\n", command.get_name(), about(command));
+    for (heading, names) in GROUPS {
+        page += &format!("\n**{heading}**\n\n| command | description |\n|---|---|\n");
+        page.extend(names.iter().filter_map(|name| program.find_subcommand(name)).map(row));
     }
-    commands.iter().for_each(|(path, command)| page += &section(path, command));
+    let is_unlisted = |command: &&Command| {
+        !command.is_hide_set() && GROUPS.iter().all(|(_, names)| !names.contains(&command.get_name()))
+    };
+    page += "\n**Not listed by `keelstone --help`**\n\n| command | description |\n|---|---|\n";
+    page.extend(program.get_subcommands().filter(is_unlisted).map(row));
+    commands(program, "keelstone").iter().for_each(|(path, command)| page += &section(path, command));
     page
 }
 
 fn section(path: &str, command: &Command) -> String {
     let level = "#".repeat(path.split(' ').count().min(3));
-    let mut section = format!("\n{level} `{path}`\n\n{}\n", about(command));
+    let text = command.get_long_about().map_or_else(|| about(command), sentence);
+    let mut section = format!("\n{level} `{path}`\n\n{text}\n");
     if let Some(more) = command.get_after_help() {
         section += &format!("\n{}\n", sentence(&more));
     }
-    let arguments: Vec<&Arg> = command.get_arguments().collect();
+    let mut arguments: Vec<&Arg> = command.get_arguments().collect();
+    // As in `--help`: the flags without a heading, then each heading in the order of its first flag.
+    arguments.sort_by_key(|argument| {
+        let heading = argument.get_help_heading()?;
+        command.get_arguments().position(|other| other.get_help_heading() == Some(heading))
+    });
     for group in arguments.chunk_by(|a, b| a.get_help_heading() == b.get_help_heading()) {
         section.extend(group[0].get_help_heading().map(|heading| format!("\n**{heading}**\n")));
         section += "\n| argument | default | description |\n|---|---|---|\n";

@@ -253,13 +253,13 @@ impl Judge<'_> {
         }
         for name in ["cpu", "memory", "pids"].into_iter().filter(|_| has_containers(service)) {
             if !facts.cgroup_controllers.iter().any(|controller| controller == name) {
-                let text = format!("the cgroup controller {name} is off: boot with cgroup_enable={name}");
+                let text = format!("the cgroup controller {name} is disabled: boot with cgroup_enable={name}");
                 self.error_unless_running(Check::Cgroups, text);
             }
         }
         if !facts.silent_masters.is_empty() {
             let masters = facts.silent_masters.join(", ");
-            self.warn(Check::Masters, format!("no answer from {masters}; the agent will keep trying"));
+            self.warn(Check::Masters, format!("no response from {masters}; the agent will keep trying"));
         }
     }
 
@@ -274,7 +274,7 @@ impl Judge<'_> {
                     self.error(Check::Address, text);
                 }
                 ErrorKind::AddrInUse if !facts.is_running => {
-                    let text = format!("port {port} is in use: `ss -lntup sport = {port}` names the program");
+                    let text = format!("port {port} is in use: `ss -lntup sport = {port}` shows the process");
                     self.error(Check::Ports, text);
                 }
                 _ => {}
@@ -306,7 +306,7 @@ impl Judge<'_> {
                     if range.contains(to) {
                         self.error_unless_running(Check::Ranges, format!("{text}: remove it, or change --{flag}"));
                     } else if to.contains(&range) && to.prefix_len() > 0 {
-                        self.warn(Check::Ranges, format!("{text}, and no longer leads to that part"));
+                        self.warn(Check::Ranges, format!("{text}, which takes precedence for those addresses"));
                     }
                 }
             }
@@ -322,8 +322,7 @@ impl Judge<'_> {
         if networks.clone().any(|net| net.addr() == address) {
             self.error(Check::Address, format!("the virtual IP {address} is this machine's own: {next}"));
         } else if !networks.any(|net| net.contains(&address)) {
-            let text =
-                format!("the virtual IP {address} is in no network of this machine, so no neighbour asks for it");
+            let text = format!("the virtual IP {address} is not in any subnet of this machine, so it is unreachable");
             self.error_unless_running(Check::Address, format!("{text}: {next}"));
         }
         for flag in ["cluster-cidr", "service-cluster-ip-range", "load-balancer-range"] {
@@ -341,7 +340,7 @@ impl Judge<'_> {
         let is_agent = service.command == "agent";
         let reached = listeners(service).into_iter().map(|one| one.address).filter(|at| !at.ip().is_loopback());
         let mut open = reached.map(|address| address.port().to_string()).collect::<Vec<_>>().join(", ");
-        open += if is_agent { ", and all from the pods," } else { "" };
+        open += if is_agent { " and all traffic from pods" } else { "" };
         for Chain { table, name, hook, drops } in &facts.chains {
             // firewalld rejects by its last rule, not by a policy.
             let refuses = *drops || (table == "inet firewalld" && name.starts_with("filter_"));
@@ -350,7 +349,7 @@ impl Judge<'_> {
                 has_proxy(service) && ["ip filter", "ip6 filter"].contains(&table.as_str()) && name == "FORWARD";
             match hook.as_str() {
                 "input" if refuses && !open.is_empty() => {
-                    self.warn(Check::Firewall, format!("the table {table} drops incoming packets: let TCP {open} in"));
+                    self.warn(Check::Firewall, format!("the table {table} drops incoming packets: allow TCP {open}"));
                 }
                 "forward" if refuses && is_agent && !is_opened => {
                     let text = format!("the table {table} drops forwarded packets: accept those from and to the pods");
@@ -365,7 +364,7 @@ impl Judge<'_> {
         if let Some(why) = &runtime.silence {
             let next = match &runtime.containerd {
                 Some(config) if config.is_cri_disabled => {
-                    "take \"cri\" out of disabled_plugins in /etc/containerd/config.toml, and restart containerd"
+                    "remove \"cri\" from disabled_plugins in /etc/containerd/config.toml, and restart containerd"
                 }
                 Some(_) => "see journalctl -u containerd",
                 None => "apt-get install containerd runc containernetworking-plugins",
@@ -382,7 +381,7 @@ impl Judge<'_> {
         if runtime.silence.is_none() && !runtime.images.contains(image) && (runtime.has_archives || !has_way_out) {
             let text = format!(
                 "no pod starts without the image {image}: if containerd cannot pull it, put its archive into the \
-                 folder `images`"
+                 directory `images`"
             );
             self.warn(Check::Images, text);
         }
@@ -401,7 +400,7 @@ impl Judge<'_> {
             self.verdict.mends.push(Mend::CgroupDriver(driver));
         } else {
             let file = self.flags_file();
-            let text = format!("containerd has the cgroup driver {driver}: set --cgroup-driver to it in {file}");
+            let text = format!("containerd uses the cgroup driver {driver}: set --cgroup-driver to it in {file}");
             self.error_unless_running(Check::Cgroups, text);
         }
     }
@@ -422,7 +421,7 @@ impl Judge<'_> {
             // Without our routes, another plug-in is meant to join the pods.
             if self.service.has("pod-routes") {
                 let file = config.cni_config_dir.join(first);
-                let text = format!("containerd takes {} in place of {POD_NETWORK}: move it away", file.display());
+                let text = format!("containerd uses {} instead of {POD_NETWORK}: move it away", file.display());
                 self.error_unless_running(Check::Cni, text);
             }
             return;
@@ -441,6 +440,6 @@ impl Judge<'_> {
         };
         let folders: Vec<String> = config.cni_plugin_dirs.iter().map(|folder| folder.display().to_string()).collect();
         let (missing, folders) = (missing.join(", "), folders.join(", "));
-        self.error(Check::Cni, format!("containerd does not find the CNI plug-ins {missing} in {folders}: {next}"));
+        self.error(Check::Cni, format!("containerd cannot find the CNI plugins {missing} in {folders}: {next}"));
     }
 }

@@ -27,7 +27,8 @@ use crate::{
 
 #[derive(Args)]
 pub struct PreflightArguments {
-    /// Unit files, as `keelstone machines` writes them; their flags say what is needed [default: the installed ones].
+    /// systemd unit files from `keelstone machines`. Their flags determine what is checked [default: the installed
+    /// units].
     units: Vec<PathBuf>,
     #[command(flatten)]
     options: Options,
@@ -35,20 +36,20 @@ pub struct PreflightArguments {
 
 #[derive(Args, Default)]
 pub struct Options {
-    /// Also prepares the machine: starts containerd, imports --images, installs --pod-network, and gives the agent
-    /// containerd's cgroup driver.
+    /// Also prepares the machine: starts containerd, imports --images, installs --pod-network, and configures the agent
+    /// with containerd's cgroup driver.
     #[arg(long)]
     pub fix: bool,
-    /// Checks whose errors count as warnings.
+    /// The checks whose errors are treated as warnings.
     #[arg(long, value_delimiter = ',', value_name = "CHECKS")]
     pub ignore: Vec<Check>,
-    /// The CNI configuration that --fix puts where containerd looks for one.
+    /// The CNI configuration that --fix installs for containerd.
     #[arg(long, value_name = "FILE", requires = "fix")]
     pub pod_network: Option<PathBuf>,
     /// A directory of image archives (*.tar) that --fix imports into containerd, if it exists.
     #[arg(long, value_name = "DIR", requires = "fix")]
     pub images: Option<PathBuf>,
-    /// The kubeconfig with which a worker's masters are called [default: the agent's].
+    /// The kubeconfig that a worker uses to contact its masters [default: the agent's].
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
 }
@@ -62,7 +63,9 @@ pub async fn run(arguments: PreflightArguments) -> Result<(), Failure> {
         }
     }
     if services.is_empty() {
-        return Err(Failure::Usage("nothing is installed here: name the unit files of this machine's folder".into()));
+        return Err(Failure::Usage(
+            "nothing is installed here: pass the unit files from this machine's directory".into(),
+        ));
     }
     check(&services, &arguments.options).await.map(drop)
 }
@@ -99,7 +102,7 @@ pub async fn check(services: &[Service], options: &Options) -> Result<Option<Pat
     failed.dedup();
     if !failed.is_empty() {
         let names = failed.join(",");
-        return Err(Failure::Failed(format!("this machine is not ready: mend the errors, or pass --ignore {names}")));
+        return Err(Failure::Failed(format!("this machine is not ready: fix the errors, or pass --ignore {names}")));
     }
     mends.iter().try_for_each(|mend| apply(mend, options))?;
     println!("this machine is ready");
@@ -135,7 +138,7 @@ fn apply(mend: &Mend, options: &Options) -> Result<(), Failure> {
             put(&Path::new(host::CONFIG_DIR).join("runtime.flags"), &text)
         }
         (Mend::CgroupDriver(driver), _) => Err(Failure::Failed(format!(
-            "containerd has the cgroup driver {driver}, and the agent another: pass --fix, then restart the agent"
+            "containerd uses the cgroup driver {driver}, but the agent does not: pass --fix, then restart the agent"
         ))),
     }
 }

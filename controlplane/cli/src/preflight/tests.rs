@@ -78,29 +78,26 @@ fn each_obstacle_is_one_line_with_the_next_step() {
             "error [programs]: nft is missing: apt-get install nftables",
         ),
         (|f| f.missing_modules = vec!["br_netfilter"], "error [modules]: the kernel lacks the module br_netfilter"),
-        (|f| f.cgroup_controllers = names("cpu pids"), "error [cgroups]: the cgroup controller memory is off"),
+        (|f| f.cgroup_controllers = names("cpu pids"), "error [cgroups]: the cgroup controller memory is disabled"),
         (|f| f.unbound = unbound("10.0.0.21:10250", ErrorKind::AddrInUse), "error [ports]: port 10250 is in use"),
         (|f| f.unbound = unbound("10.0.0.21:1", ErrorKind::AddrNotAvailable), "error [address]: this machine does not"),
         (|f| f.built_unix_s = Some(24 * 3600 + 1), "error [clock]: the clock is at least 24 hours behind"),
         (|f| f.is_clock_synchronized = Some(false), "warning [clock]: the clock is not synchronized"),
         (|f| f.routes.push(route("10.88.0.0/16", false)), "error [ranges]: the route to 10.88.0.0/16 on eth0"),
         (|f| f.routes.push(route("10.96.0.0/12", false)), "warning [ranges]: the route to 10.96.0.0/12 on eth0"),
-        (|f| f.chains = vec![chain("ip filter", "INPUT", "input")], "let TCP 10250, 10256, and all from the pods, in"),
+        (|f| f.chains = vec![chain("ip filter", "INPUT", "input")], "allow TCP 10250, 10256 and all traffic from pods"),
         (|f| f.chains = vec![chain("inet filter", "forward", "forward")], "inet filter drops forwarded packets"),
-        (|f| f.silent_masters = names("10.0.0.11:6443"), "warning [masters]: no answer from 10.0.0.11:6443"),
+        (|f| f.silent_masters = names("10.0.0.11:6443"), "warning [masters]: no response from 10.0.0.11:6443"),
         (
             |f| *runtime(f) = RuntimeFacts { silence: Some("no".into()), ..Default::default() },
             "install containerd runc",
         ),
-        (
-            |f| (containerd(f).is_cri_disabled, runtime(f).silence) = (true, Some("no".into())),
-            "out of disabled_plugins",
-        ),
+        (|f| (containerd(f).is_cri_disabled, runtime(f).silence) = (true, Some("no".into())), "from disabled_plugins"),
         (
             |f| containerd(f).cni_plugin_dirs = vec!["/opt/cni/bin".into()],
             "/opt/cni/bin: set its bin_dir to /usr/lib/cni",
         ),
-        (|f| runtime(f).cni_configs = names("10-containerd-net.conflist"), "takes /etc/cni/net.d/10-containerd-net"),
+        (|f| runtime(f).cni_configs = names("10-containerd-net.conflist"), "uses /etc/cni/net.d/10-containerd-net"),
         (|f| runtime(f).has_archives = true, "warning [images]: no pod starts without the image pause:3.6"),
     ];
     for (change, expected) in cases {
@@ -161,7 +158,7 @@ fn the_agent_follows_containerd_unless_its_administrator_has_chosen() {
     assert_eq!(verdict("", other).mends, [Mend::CgroupDriver("systemd"), Mend::PodNetwork("/elsewhere".into())]);
     assert_eq!(said("--cgroup-driver systemd", other), "");
     assert!(said("--cgroup-driver cgroupfs", other)
-        .starts_with("error [cgroups]: containerd has the cgroup driver systemd"));
+        .starts_with("error [cgroups]: containerd uses the cgroup driver systemd"));
 }
 
 #[test]
@@ -201,7 +198,7 @@ fn a_virtual_ip_is_an_unused_address_of_the_network_outside_all_ranges() {
         ("10.0.0.10", None),
         ("fd00::10", None),
         ("10.0.0.11", Some("error [address]: the virtual IP 10.0.0.11 is this machine's own")),
-        ("10.0.1.10", Some("error [address]: the virtual IP 10.0.1.10 is in no network")),
+        ("10.0.1.10", Some("error [address]: the virtual IP 10.0.1.10 is not in any subnet")),
         ("10.0.0.70", Some("error [ranges]: the virtual IP 10.0.0.70 is in --load-balancer-range 10.0.0.64/27")),
         ("10.96.0.9", Some("is in --service-cluster-ip-range 10.96.0.0/16")),
         ("10.0.0.10/24", Some("error [flags]")),

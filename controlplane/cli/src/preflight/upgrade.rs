@@ -105,7 +105,7 @@ fn quorum_at_stake(others: &[(String, bool)]) -> Option<String> {
     let (voters, left) = (others.len() + 1, others.len() - down.len());
     (!down.is_empty() && left <= voters / 2).then(|| {
         format!(
-            "not ready: {}. While this master restarts, {left} of {voters} are left, and the cluster takes no writes: \
+            "not ready: {}. While this master restarts, {left} of {voters} are left, and the cluster rejects writes: \
              bring the others back first",
             down.join(", ")
         )

@@ -35,7 +35,7 @@ pub fn check(folder: &Path) -> Result<(), Failure> {
     let real = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
     match folder.is_relative() || SHARED.iter().any(|shared| Path::new(shared).starts_with(&real)) {
         true => Err(Failure::Usage(format!(
-            "{} is not a folder of Keelstone alone: empty it yourself, take its flag out, and repeat",
+            "{} may be shared with other software: clean it up manually, remove its flag, and retry",
             folder.display()
         ))),
         false => Ok(()),
@@ -96,7 +96,10 @@ fn unmount_below(folder: &Path) -> Result<Vec<Mount>, Failure> {
             }
         }
     }
-    Err(Failure::Failed(format!("{} stays, as volumes are mounted below it{problem}: unmount them", folder.display())))
+    Err(Failure::Failed(format!(
+        "cannot remove {}: volumes are mounted under it{problem}: unmount them",
+        folder.display()
+    )))
 }
 
 #[cfg(test)]

@@ -31,10 +31,10 @@ const CNI_STATE_DIR: &str = "/var/lib/cni";
 
 #[derive(Args)]
 pub struct ResetArguments {
-    /// Destroys a master's data and local persistent volumes without asking.
+    /// Deletes a master's data and local persistent volumes without asking for confirmation.
     #[arg(long)]
     yes: bool,
-    /// Goes on if the container runtime does not answer; it then keeps its records of the pods.
+    /// Continues if the container runtime does not respond. The runtime then keeps its records of the pods.
     #[arg(long)]
     force: bool,
 }
@@ -46,7 +46,7 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     let worker = role(AGENT_UNIT, "agent", "root-dir", "node")?;
     // Each has read the whole file.
     for mistake in master.iter().chain(&worker).take(1).flat_map(|service| &service.flags.mistakes) {
-        println!("not heeded: {mistake}");
+        println!("ignored: {mistake}");
     }
     let mut doomed: Vec<PathBuf> = master.iter().map(|master| master.value("data-dir").into()).collect();
     let mut precious: Vec<(&str, PathBuf)> = doomed.iter().map(|data| ("the master's data", data.clone())).collect();
@@ -90,7 +90,7 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
     for name in host::names_in(Path::new(host::DATA_DIR)) {
         println!("kept {}/{name}", host::DATA_DIR);
     }
-    println!("no master and no worker is installed here; the program, containerd's images and backups elsewhere stay");
+    println!("no master and no worker is installed here; the binary, container images and external backups remain");
     Ok(())
 }
 
@@ -106,14 +106,14 @@ fn confirm(precious: &[(&str, PathBuf)]) -> Result<(), Failure> {
     for (what, folder) in precious {
         println!("This destroys {what} in {}.", folder.display());
     }
-    print!("Type yes to go on: ");
+    print!("Type yes to continue: ");
     io::stdout().flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     println!();
     match answer.trim() {
         "yes" => Ok(()),
-        _ => Err(Failure::Usage("nothing was changed; --yes answers the question in advance".into())),
+        _ => Err(Failure::Usage("nothing was changed; pass --yes to skip the confirmation".into())),
     }
 }
 
@@ -146,14 +146,14 @@ fn remove_file(file: &Path) -> Result<(), Failure> {
 }
 
 async fn remove_pods(agent: &Service, force: bool) -> Result<(), Failure> {
-    println!("ending the pods");
+    println!("terminating the pods");
     let root = PathBuf::from(agent.value("root-dir"));
     match (agent.value("runtime").as_str(), root.parent().zip(root.file_name().and_then(|name| name.to_str()))) {
         ("cri", _) => {
             pods::stop(agent)?;
             match remove_sandboxes(agent).await {
                 Err(error) if !force && host::has_program("containerd") => {
-                    return Err(Failure::Failed(format!("{error}; start containerd and repeat, or pass --force")));
+                    return Err(Failure::Failed(format!("{error}; start containerd and retry, or pass --force")));
                 }
                 Err(error) => println!("the runtime keeps its records of the pods: {error}"),
                 Ok(()) => {}

@@ -22,8 +22,8 @@ pub const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub struct SkewArguments {
-    /// Starts even if this release does not fit those of the masters, or is older than the one that ran here
-    /// (docs/guides/upgrade.md).
+    /// Starts even if this version is incompatible with the masters' versions, or is older than the one that last ran
+    /// here (docs/guides/upgrade.md).
     #[arg(long)]
     ignore_version_skew: bool,
 }
@@ -83,6 +83,6 @@ pub fn note_start(folder: &Path) {
     let written = Env::os().disk().write_atomically(&path, format!("{own}\n").as_bytes());
     // A hollow node has no folder.
     if let Err(error) = unless_missing(written) {
-        tracing::warn!(path = %path.display(), %error, "the release could not be noted");
+        tracing::warn!(path = %path.display(), %error, "cannot record the running version");
     }
 }

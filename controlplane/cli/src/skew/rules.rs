@@ -83,7 +83,7 @@ impl Start {
     pub fn breach(&self) -> Option<Breach> {
         let own = self.own;
         if let Some(last) = self.last.filter(|last| last.ahead_of(own) > 0) {
-            let text = format!("this machine has run {last}, and there is no downgrade to {own}: install {last} again");
+            let text = format!("this machine has run {last}, and cannot be downgraded to {own}: install {last} again");
             return Some(Breach { text, refuses_start: true });
         }
         let misfits: Vec<String> = self.masters.iter().filter_map(|(at, runs)| self.misfit(at, (*runs)?)).collect();
@@ -105,10 +105,11 @@ impl Start {
                 format!("a worker is at most {WORKER_LAG_MAX} minor releases behind: install {theirs} here")
             }
             Role::Master if ahead > MASTER_SKEW_MAX => format!(
-                "masters are at most {MASTER_SKEW_MAX} minor release apart: upgrade all of them to each release between first"
+                "masters are at most {MASTER_SKEW_MAX} minor release apart: upgrade all of them one minor \
+                 release at a time"
             ),
             Role::Master if behind > MASTER_SKEW_MAX || all_are_ahead => {
-                format!("the masters have left {own} behind: install {theirs} here")
+                format!("{own} is too old for the masters: install {theirs} here")
             }
             _ => return None,
         };

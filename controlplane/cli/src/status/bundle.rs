@@ -61,7 +61,7 @@ static SECRETS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
 pub struct BundleArguments {
     #[command(flatten)]
     cluster: KubeconfigArguments,
-    /// The directory of a cluster of `up`, whose logs and kubeconfig are taken [default: ./run, if it has a cluster].
+    /// The directory of a local cluster, whose logs and kubeconfig are used [default: ./run, if it contains a cluster].
     #[arg(long)]
     dir: Option<PathBuf>,
     /// The archive to write [default: keelstone-support-TIME.tar.gz].
@@ -98,11 +98,11 @@ pub async fn run(BundleArguments { mut cluster, dir, output }: BundleArguments) 
         None => bundle.add_machine()?,
     }
     let missing = std::mem::take(&mut bundle.missing);
-    missing.iter().for_each(|line| eprintln!("left out: {line}"));
+    missing.iter().for_each(|line| eprintln!("not collected: {line}"));
     bundle.add("missing.txt", Ok(missing.join("\n").into()))?;
     bundle.archive.into_inner()?.finish()?;
     println!("{}", path.display());
-    eprintln!("It has no keys, tokens or Secrets, but names and addresses: read it before you pass it on.");
+    eprintln!("The archive contains names and addresses, but no keys, tokens or Secrets. Review it before sharing.");
     Ok(())
 }
 
@@ -135,7 +135,7 @@ impl Bundle {
         for master in &status.masters {
             let folder = format!("masters/{}", master.name.replace(['/', '.'], "_"));
             let Some(report) = &master.report else {
-                self.add(&folder, Err("it does not answer, or is of an older release".into()))?;
+                self.add(&folder, Err("the master does not respond, or runs an older release".into()))?;
                 continue;
             };
             eprintln!("collecting the metrics and flags of {}", master.name);

@@ -22,14 +22,14 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
 pub struct StatusArguments {
     #[command(flatten)]
     cluster: KubeconfigArguments,
-    /// The format [default: text].
+    /// The output format [default: text].
     #[arg(short, long)]
     output: Option<Output>,
-    /// Shows the status anew every second, until Ctrl-C; with `-o json`, as one line each.
+    /// Refreshes the status every second, until Ctrl-C. With `-o json`, prints one line for each refresh.
     #[arg(short, long)]
     watch: bool,
-    /// Lists the processes of the cluster that `up` has started in this directory instead, and whether they are running.
-    /// Without any flag, those in ./run are listed if it has a cluster, and its status goes to standard error.
+    /// Lists the processes of the local cluster in this directory instead, and whether they are running. Without any
+    /// flag, if ./run contains a cluster, its processes are listed and its status goes to standard error.
     #[arg(long, conflicts_with_all = ["kubeconfig", "context", "output", "watch"])]
     dir: Option<PathBuf>,
 }

@@ -19,10 +19,10 @@ use crate::{commands::asked_to_stop, failure::Failure, kubeconfig::KubeconfigArg
 pub struct DashboardArguments {
     #[command(flatten)]
     cluster: KubeconfigArguments,
-    /// The port on 127.0.0.1; 0: any free one.
+    /// The port on 127.0.0.1; 0 picks a free port.
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// Only prints the URL, and opens no browser.
+    /// Prints the URL without opening a browser.
     #[arg(long)]
     url: bool,
 }
@@ -31,13 +31,13 @@ pub async fn run(arguments: DashboardArguments) -> Result<(), Failure> {
     let (servers, port) = (Servers::connect(&arguments.cluster).await?, arguments.port);
     let dashboard = Dashboard::bind(&Env::os(), port, Arc::new(servers)).await;
     let dashboard =
-        dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; --port chooses another")))?;
+        dashboard.map_err(|error| Failure::Usage(format!("port {port}: {error}; choose another with --port")))?;
     writeln!(std::io::stdout(), "{}", dashboard.url())?;
-    eprintln!("Whoever has this URL on this machine reads the cluster with your rights. Ctrl-C ends the dashboard.");
+    eprintln!("Anyone on this machine with this URL can read the cluster with your permissions. Press Ctrl-C to stop.");
     let _page = if arguments.url {
         None
     } else {
-        open(&dashboard.url()).inspect_err(|why| eprintln!("No browser was opened: {why}")).ok()
+        open(&dashboard.url()).inspect_err(|why| eprintln!("Cannot open a browser: {why}")).ok()
     };
     tokio::select! {
         never = dashboard.serve() => match never {},

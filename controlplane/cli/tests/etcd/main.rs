@@ -58,7 +58,7 @@ fn what_it_prints_and_how_it_fails_is_etcds() {
     assert!(code == 1 && text.contains("couldn't find local name"), "{text}");
     std::fs::create_dir_all(dir.path().join("old/member/wal")).unwrap();
     let (code, text) = output(with(dir.path(), &["--data-dir=old"]));
-    assert!(code == 1 && text.contains("holds data of etcd itself"), "{text}");
+    assert!(code == 1 && text.contains("contains etcd's own data files"), "{text}");
     // The same command by the project's own name.
     let mut own = Command::new(env!("CARGO_BIN_EXE_keelstone"));
     own.args(["store", "--version"]);

@@ -94,6 +94,6 @@ fn a_reset_that_has_stopped_is_repeated_and_leaves_what_others_have() {
         # Now these are a kubelet's.
         mkdir -p /var/log/pods/p /var/lib/kubelet && "$KEELSTONE" reset && ls -d /var/log/pods/p /var/lib/kubelet"#;
     let Some(said) = on_a_machine(script) else { return };
-    assert!(said.contains("start containerd and repeat, or pass --force"), "{said}");
+    assert!(said.contains("start containerd and retry, or pass --force"), "{said}");
     assert!(said.contains("removed the virtual IP 10.0.0.10") && said.contains("server.mistyped"), "{said}");
 }

@@ -53,14 +53,14 @@ fn a_member_without_its_log_is_refused_whatever_an_earlier_start_has_left() {
     fs::remove_dir_all(&m2.data).unwrap();
     for state in ["new", "existing", "new"] {
         let said = m2.refused(&three.flags(state));
-        assert!(said.contains("has taken part before and its data is gone"), "{state}: {said}");
+        assert!(said.contains("has run before and its data is gone"), "{state}: {said}");
     }
     // What those starts have left is not in the successor's way.
     let join = ["join", "m2", &m2.peer, "--data-dir", m2.data()];
     eventually("the member is replaced", || crate::common::run(&m1.member(&join)).status.success());
     let _second = m2.start(&three.flags("existing"));
     eventually("its successor votes", || m1.voters() == 3 && m2.has("acknowledged"));
-    assert!(ok(&m1.member(&join)).contains("has its data"));
+    assert!(ok(&m1.member(&join)).contains("already has data"));
 }
 
 #[test]
@@ -105,7 +105,9 @@ fn another_members_folder_is_refused() {
     assert!(m2.refused(&three.flags("existing")).contains("holds the data of m1, not of m2"));
     let _first = m1.start(&three.flags("new"));
     let own = format!("m4={}", clone.peer);
-    assert!(clone.refused(&["--initial-cluster", &own]).contains("is a copy of the folder of the member that runs"));
+    assert!(clone
+        .refused(&["--initial-cluster", &own])
+        .contains("is a copy of the data directory of the member that runs"));
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn a_recovery_leaves_one_cluster() {
     let recover = ["store", "recover", "--data-dir", m1.data(), "--yes"];
     for _ in 0..2 {
         ok(&recover);
-        assert!(m1.refused(&flags).contains("still takes writes"));
+        assert!(m1.refused(&flags).contains("still accepts writes"));
     }
 
     second.signal(Signal::SIGKILL);
@@ -127,6 +129,6 @@ fn a_recovery_leaves_one_cluster() {
     let _first = m1.start(&flags);
     eventually("the recovered member goes on", || m1.puts("new"));
     for site in [m2, m3] {
-        assert!(site.refused(&flags).contains("has ended this member's cluster"));
+        assert!(site.refused(&flags).contains("has replaced this member's cluster"));
     }
 }

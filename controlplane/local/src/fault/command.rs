@@ -37,30 +37,30 @@ enum Action {
     Add(NewFault),
     /// Lists the faults with their numbers.
     List,
-    /// Ends all faults, or one.
+    /// Removes all faults, or one.
     Heal {
-        /// As `list` shows it.
+        /// The number of the fault, as shown by `list`.
         number: Option<usize>,
     },
 }
 
 #[derive(Subcommand)]
 enum NewFault {
-    /// Drops all packets between groups of masters and workers, those of their pods too.
+    /// Drops all packets between groups of masters and workers, including those of their pods.
     Partition(LinkArguments),
     /// Delays all packets between groups of masters and workers, in each direction.
     SlowLink {
         #[command(flatten)]
         links: LinkArguments,
-        /// The added time, up to 1m.
+        /// The added latency, up to 1m.
         #[arg(long, default_value = "50ms", value_parser = delay_ms)]
         delay: u64,
     },
-    /// Delays each sync of the log of masters.
+    /// Delays each fsync of the masters' write-ahead log.
     SlowDisk {
-        /// Such as m1 or m1,m2; `masters` for all.
+        /// The masters, such as m1 or m1,m2, or `masters` for all.
         masters: String,
-        /// The added time, up to 1m.
+        /// The added latency, up to 1m.
         #[arg(long, default_value = "100ms", value_parser = delay_ms)]
         delay: u64,
     },
@@ -68,11 +68,11 @@ enum NewFault {
 
 #[derive(Args)]
 struct LinkArguments {
-    /// Each such as m1,w1; `masters` and `workers` stand for all of these. After a single group, all other hosts are the
-    /// second. Otherwise a host of no group reaches all.
+    /// Groups of hosts, such as m1,w1; `masters` and `workers` stand for all hosts of that role. With one group, all
+    /// other hosts form the second group. With several, hosts outside the groups are not affected.
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// Only the packets from the first group to the second.
+    /// Affects only the packets from the first group to the second.
     #[arg(long)]
     one_way: bool,
 }
@@ -80,7 +80,7 @@ struct LinkArguments {
 fn delay_ms(text: &str) -> Result<u64, String> {
     let ms =
         keelstone_store_server::flags::parse_duration(text).and_then(|delay| u64::try_from(delay.as_millis()).ok());
-    ms.filter(|ms| (1..=DELAY_MS_MAX).contains(ms)).ok_or("not a time from 1ms to 1m, such as 250ms".into())
+    ms.filter(|ms| (1..=DELAY_MS_MAX).contains(ms)).ok_or("not a duration from 1ms to 1m, such as 250ms".into())
 }
 
 pub fn run(FaultArguments { dir, action }: FaultArguments) -> Result<(), Error> {
@@ -128,7 +128,7 @@ fn change(
     // The list comes first, so that a command which is broken off leaves no rule that `down` does not know of.
     list::save(dir, &faults)?;
     kernel::apply(dir, spec, processes, &faults).map_err(|error| {
-        Error::Failed(format!("the faults may be in place only in part, until `keelstone fault heal`: {error}"))
+        Error::Failed(format!("the faults may be only partly applied; `keelstone fault heal` removes them: {error}"))
     })?;
     Ok(faults)
 }
@@ -142,13 +142,14 @@ fn print(faults: &[Fault]) {
 
 fn check_running(spec: &ClusterSpec, processes: &Processes) -> Result<(), Error> {
     if processes.names().iter().all(|name| processes.running(name).is_none()) {
-        return Err(Error::Usage("the cluster does not run; `keelstone up` starts it".into()));
+        return Err(Error::Usage("the cluster is not running; `keelstone up` starts it".into()));
     }
     for name in spec.masters.iter().map(|master| &master.name) {
         let Some(process) = processes.running(name) else { continue };
         if !fs::read_to_string(format!("/proc/{}/cmdline", process.pid))?.contains(MASTER_FLAG) {
             return Err(Error::Usage(format!(
-                "{name} runs an earlier release, which faults would miss: `keelstone kill {name}`, then `keelstone up`"
+                "{name} runs an earlier release, without fault support: run `keelstone kill {name}`, then \
+                 `keelstone up`"
             )));
         }
     }
@@ -180,7 +181,7 @@ impl NewFault {
             faults.push(fault);
         }
         if faults.len() > FAULTS_MAX {
-            return Err(format!("a cluster has at most {FAULTS_MAX} faults; `keelstone fault heal` ends some"));
+            return Err(format!("a cluster has at most {FAULTS_MAX} faults; `keelstone fault heal` removes them"));
         }
         Ok(faults)
     }
@@ -189,9 +190,11 @@ impl NewFault {
 impl LinkArguments {
     fn resolve(self, spec: &ClusterSpec) -> Result<Links, String> {
         if spec.network.is_none() {
-            return Err("this cluster has no network of its own: make one as root, in a new --dir and without \
+            return Err(
+                "this cluster has no network of its own: create a cluster as root, in a new --dir and without \
                         --runtime hollow"
-                .into());
+                    .into(),
+            );
         }
         let mut groups = self.groups.iter().map(|names| group(names, spec)).collect::<Result<Vec<_>, _>>()?;
         if let [only] = &groups[..] {
@@ -205,7 +208,7 @@ impl LinkArguments {
             return Err("one side has no host".into());
         }
         if self.one_way && groups.len() > 2 {
-            return Err("--one-way takes one or two groups".into());
+            return Err("--one-way accepts one or two groups".into());
         }
         Ok(Links { groups, one_way: self.one_way })
     }
@@ -220,7 +223,7 @@ fn group(names: &str, spec: &ClusterSpec) -> Result<Hosts, String> {
             "masters" => hosts.extend(masters.clone()),
             "workers" => hosts.extend(workers.clone()),
             _ if all.contains(&name) => hosts.extend([name]),
-            _ => return Err(format!("the cluster has no host {name:?}, but {}", all.join(", "))),
+            _ => return Err(format!("the cluster has no host {name:?}; its hosts are {}", all.join(", "))),
         }
     }
     Ok(hosts)
@@ -266,7 +269,7 @@ mod tests {
             ("partition m1; slow-disk m2; heal 1", "[syncs of m2 take 100 ms longer]"),
             ("partition m1; heal 2", "there is no fault 2"),
             ("partition m1; heal 0", "there is no fault 0"),
-            ("partition m4", "no host \"m4\", but m1, m2, m3, w1, w2"),
+            ("partition m4", "no host \"m4\"; its hosts are m1, m2, m3, w1, w2"),
             ("partition m1 masters", "m1 is in two groups"),
             ("partition masters,workers", "one side has no host"),
             ("partition m1 m2 m3 --one-way", "one or two groups"),

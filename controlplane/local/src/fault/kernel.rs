@@ -59,7 +59,7 @@ fn start_delay(processes: &Processes, name: &str, enter: &str, device: &str, del
     while !is_up() {
         if processes.running(name).is_none() || begun.elapsed() > START_TIME_MAX {
             let log = processes.log(name);
-            return Err(io::Error::other(format!("{name} does not start; its log is {}", log.display())));
+            return Err(io::Error::other(format!("{name} failed to start; its log is {}", log.display())));
         }
         std::thread::sleep(POLL_INTERVAL);
     }

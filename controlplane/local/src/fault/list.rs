@@ -66,7 +66,7 @@ pub fn load(dir: &Path) -> io::Result<Vec<Fault>> {
 }
 
 pub fn parse(file: &Path, content: io::Result<impl AsRef<[u8]>>) -> io::Result<Vec<Fault>> {
-    let damaged = |error| unusable_file(file, format!("{error}; `keelstone fault heal` ends all faults"));
+    let damaged = |error| unusable_file(file, format!("{error}; `keelstone fault heal` removes all faults"));
     match content {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         text => serde_json::from_slice(text?.as_ref()).map_err(damaged),

@@ -58,7 +58,7 @@ pub async fn run(arguments: BackupArguments) -> Result<(), Failure> {
     let env = Env::os();
     if arguments.status {
         let said = read_progress(&Folder::new(&env, &arguments.dir))?;
-        let said = said.ok_or_else(|| Failure::Failed(format!("{} holds no backup", arguments.dir.display())))?;
+        let said = said.ok_or_else(|| Failure::Failed(format!("{} contains no backup", arguments.dir.display())))?;
         println!("{}", text(&env, &said));
         return Ok(());
     }
@@ -72,7 +72,7 @@ pub async fn run(arguments: BackupArguments) -> Result<(), Failure> {
     let telling = env.spawn(tell(env.clone(), recorder.progress()));
     let stop = async {
         if let Err(Failure::Usage(error) | Failure::Failed(error)) = asked_to_stop().await {
-            tracing::error!(error, "signals cannot be waited for");
+            tracing::error!(error, "cannot install the signal handlers");
         }
     };
     let ended = recorder.run(stop).await;
@@ -94,7 +94,7 @@ fn text(env: &Env, said: &Progress) -> String {
     let now_ms = u64::try_from(env.unix_time_s()).unwrap_or(0) * 1000;
     let behind_s = now_ms.saturating_sub(said.unix_ms) / 1000;
     let (revision, behind) = (said.revision, said.behind_revisions());
-    let error = said.error.as_ref().map(|error| format!("; the store does not answer: {error}")).unwrap_or_default();
+    let error = said.error.as_ref().map(|error| format!("; the store does not respond: {error}")).unwrap_or_default();
     if behind_s > STALE_S {
         return format!(
             "complete up to revision {revision}, {behind_s} s ago; the store may be far ahead of it{error}"

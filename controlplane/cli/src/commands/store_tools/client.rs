@@ -96,7 +96,7 @@ impl ClientFlags {
 
     async fn token(&self, env: &Env, endpoint: &str, tls: Option<&ClientTls>, user: &str) -> Result<String, Failure> {
         let Some((name, password)) = user.split_once(':') else {
-            return Err(Failure::Usage("--user is name:password".into()));
+            return Err(Failure::Usage("--user must be name:password".into()));
         };
         let tls = tls.map(|tls| env.tls().client(tls)).transpose()?;
         let options = keelstone_env::ChannelOptions { tls, ..Default::default() };

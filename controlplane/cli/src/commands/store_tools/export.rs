@@ -23,7 +23,7 @@ pub struct ExportArguments {
 pub async fn run(arguments: &ExportArguments) -> Result<(), Failure> {
     let env = Env::os();
     if !env.disk().exists(&arguments.data_dir.join("engine")) {
-        return Err(Failure::Usage(format!("{} holds no engine", arguments.data_dir.display())));
+        return Err(Failure::Usage(format!("{} contains no store database", arguments.data_dir.display())));
     }
     let engine = open_engine(&arguments.data_dir)?;
     let mvcc = Arc::new(env.offload(move || Mvcc::open(engine, MvccOptions::default())).await?);

@@ -30,14 +30,14 @@ enum MemberCommand {
         #[arg(long)]
         learner: bool,
     },
-    /// Admits a member that is about to start with an empty data directory: a new one, or the replacement of one with
-    /// its name.
+    /// Admits a member that is about to start with an empty data directory: a new member, or the replacement of a
+    /// member with the same name.
     Join {
         /// The member's name.
         name: String,
         /// The member's peer URL.
         peer_url: String,
-        /// The member's data directory: if it holds a log, the member has joined already and nothing is done.
+        /// The member's data directory. If it contains a log, the member has already joined and nothing is done.
         #[arg(long)]
         data_dir: Option<PathBuf>,
     },
@@ -62,7 +62,7 @@ enum MemberCommand {
     Replace {
         /// The member's name or hexadecimal id.
         member: String,
-        /// The successor's URL [default: the dead member's].
+        /// The replacement's peer URL [default: the dead member's].
         #[arg(long)]
         peer_url: Option<String>,
     },
@@ -82,7 +82,7 @@ pub async fn run(arguments: MemberArguments) -> Result<(), Failure> {
         }
         MemberCommand::Add { name, peer_url, learner } => say(&name, &admin.add(&name, &peer_url, learner).await?),
         MemberCommand::Join { name, data_dir: Some(dir), .. } if has_log(&env, &log_dir(&env, &dir))? => {
-            println!("{name} has its data in {} already", dir.display());
+            println!("{name} already has data in {}", dir.display());
         }
         MemberCommand::Join { name, peer_url, .. } => {
             admin.join(&name, &peer_url).await?;
@@ -112,6 +112,6 @@ pub async fn run(arguments: MemberArguments) -> Result<(), Failure> {
 }
 
 fn say(name: &str, added: &AddedMember) {
-    println!("added {:x}; start it with an empty folder and", added.id);
+    println!("added {:x}; start it with an empty data directory and", added.id);
     println!("--name {name} --initial-cluster {} --initial-cluster-state existing", added.initial_cluster);
 }

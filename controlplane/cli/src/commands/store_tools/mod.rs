@@ -20,22 +20,31 @@ pub enum StoreTool {
     /// Saves, checks and restores snapshot files, in etcd's format.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
-    /// Creates the data directory of one member of a new cluster from a snapshot file or a point in time of a backup.
+    /// Restores a member's data directory from a snapshot or backup.
+    ///
+    /// Creates the data directory of one member of a new cluster, from a snapshot file or from a point in time of a
+    /// backup.
     Restore(Box<restore::RestoreArguments>),
-    /// Like restore, but keeps the revisions: for a migration from etcd.
+    /// Migrates from etcd: like `restore`, but keeps the revisions.
     Import(Box<restore::RestoreArguments>),
     /// Writes a stopped member's data as an etcd snapshot file.
     Export(export::ExportArguments),
-    /// Checks snapshot files, backups and stopped members' data, and reports every corruption with its location.
+    /// Checks snapshots, backups and data directories for corruption.
+    ///
+    /// Reports each corruption with its location. A member must be stopped before its data directory is checked.
     Verify(verify::VerifyArguments),
-    /// Restores a backup from S3 into a temporary directory, and compares it with the running store.
+    /// Tests that a backup in S3 can be restored.
+    ///
+    /// Restores the backup into a temporary directory, and compares it with the running store.
     TrialRestore(Box<trial::TrialArguments>),
     /// Backs up a running store to a directory, continuously.
     Backup(backup::BackupArguments),
-    /// Lists, adds, removes, moves, promotes and replaces members of a running store.
+    /// Manages the members of a running store.
     Member(member::MemberArguments),
-    /// Recovers from a permanent loss of quorum: makes a stopped member the first of a new store, with all its data.
-    /// Without --yes it only reports which writes may be lost.
+    /// Recovers from a permanent loss of quorum.
+    ///
+    /// Makes a stopped member the first member of a new store, with all its data. Without --yes, only reports which
+    /// writes may be lost.
     Recover(recover::RecoverArguments),
 }
 

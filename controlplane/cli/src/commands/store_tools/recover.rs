@@ -24,11 +24,11 @@ pub async fn run(arguments: RecoverArguments) -> Result<(), Failure> {
     let (env, data_dir) = (Env::os(), arguments.data_dir);
     let log_dir = log_dir(&env, &data_dir);
     if !env.disk().exists(&log_dir.join("wal")) {
-        return Err(Failure::Usage(format!("{} holds no member's data", data_dir.display())));
+        return Err(Failure::Usage(format!("{} contains no member data", data_dir.display())));
     }
     let in_use = |(Failure::Usage(error) | Failure::Failed(error))| {
         let dir = data_dir.display();
-        Failure::Failed(format!("{dir} cannot be opened; is it in use by a member that runs? {error}"))
+        Failure::Failed(format!("cannot open {dir}; is it in use by a running member? {error}"))
     };
     let engine = open_engine(&data_dir).map_err(in_use)?;
     let found = match arguments.yes {
@@ -37,8 +37,8 @@ pub async fn run(arguments: RecoverArguments) -> Result<(), Failure> {
     };
     say(&found);
     match arguments.yes {
-        true => println!("done: start this member as before, and add others with empty folders"),
-        false => println!("nothing was changed; --yes does it"),
+        true => println!("done: start this member as before, and add the others with empty data directories"),
+        false => println!("nothing was changed; pass --yes to recover"),
     }
     Ok(())
 }
@@ -48,7 +48,7 @@ fn say(found: &Recovery) {
     let Recovery { last_index, last_term, committed_index, .. } = found;
     println!("last entry {last_index}, known to be committed up to {committed_index}");
     println!(
-        "the last entry is of term {last_term}; a member with a higher term has more, even with a lower last entry"
+        "the last entry is of term {last_term}; a member with a higher term has newer data, even at a lower index"
     );
     for (id, name) in &found.left_behind {
         println!("left behind: {id:x} {}", super::named(name));

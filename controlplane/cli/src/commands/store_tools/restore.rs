@@ -14,6 +14,7 @@ use keelstone_store_server::{flags::table, Restore, StoreConfig};
 use crate::{
     commands::{
         backup::{is_url, BucketArguments},
+        heading,
         store::{initial_members, open_engine},
     },
     failure::Failure,
@@ -42,7 +43,7 @@ pub struct RestoreArguments {
     /// All members of the new cluster: name=url,name=url,...; for masters name=host:port,...
     #[arg(long, default_value = "default=http://localhost:2380")]
     initial_cluster: String,
-    /// As etcd's; the same for all members. It tells two restores of one backup apart.
+    /// As in etcd; the same for all members. It distinguishes two restores of the same backup.
     #[arg(long)]
     initial_cluster_token: Option<String>,
     /// Accepted for compatibility with etcdctl; must be this member's URL in --initial-cluster.
@@ -51,25 +52,26 @@ pub struct RestoreArguments {
     /// Accepts a file without a checksum, such as a copied database.
     #[arg(long)]
     skip_hash_check: bool,
-    /// The old members' peer addresses, host:port,...: the new members call them, and stop them for good.
+    /// The old members' peer addresses, host:port,... The new members contact them and stop them permanently.
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',', value_parser = peer_address)]
     old_peers: Vec<String>,
-    /// A revision that the old cluster or an earlier restore has had; the new cluster starts far above it.
+    /// A revision that the old cluster or an earlier restore has reached. The new cluster starts far above it.
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["bump_revision", "keep_revisions"])]
+    #[arg(help_heading = heading::REVISIONS)]
     above_revision: Option<i64>,
-    /// Restores although this machine's clock is behind the backup's.
-    #[arg(long)]
+    /// Restores even if this machine's clock is behind the time of the backup.
+    #[arg(long, help_heading = heading::REVISIONS)]
     ignore_clock: bool,
-    /// Adds exactly this to the restored revision [default: the cluster starts at the time in microseconds].
-    #[arg(long)]
+    /// The amount to add to the restored revision [default: the cluster starts at the current time in microseconds].
+    #[arg(long, help_heading = heading::REVISIONS)]
     bump_revision: Option<i64>,
-    /// Marks all earlier revisions as compacted, so that old watches end instead of missing changes.
-    #[arg(long)]
+    /// Marks all earlier revisions as compacted, so that old watches fail instead of missing changes.
+    #[arg(long, help_heading = heading::REVISIONS)]
     mark_compacted: bool,
-    /// Keeps the revisions as they are: for a store that no client has seen.
-    #[arg(long, conflicts_with_all = ["bump_revision", "mark_compacted"])]
+    /// Keeps the revisions unchanged. Use it only for a store that no client has used.
+    #[arg(long, conflicts_with_all = ["bump_revision", "mark_compacted"], help_heading = heading::REVISIONS)]
     keep_revisions: bool,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::S3)]
     bucket: BucketArguments,
 }
 
@@ -109,7 +111,7 @@ fn peer_address(text: &str) -> Result<String, String> {
     let address = text.split_once("://").map_or(text, |(_, address)| address);
     match address.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(address.to_owned()),
-        _ => Err("an address is host:port".into()),
+        _ => Err("expected host:port".into()),
     }
 }
 
@@ -141,7 +143,7 @@ impl RestoreArguments {
         match (self.epoch(revisions), restore.check_clock()) {
             (Some(epoch), _) => Ok(restore.with_epoch(epoch)),
             (None, Err(wrong)) if !self.ignore_clock => {
-                Err(Failure::Failed(format!("{wrong}; if the backup's clock was the wrong one, pass --ignore-clock")))
+                Err(Failure::Failed(format!("{wrong}; if the time of the backup is wrong, pass --ignore-clock")))
             }
             (None, _) => Ok(restore),
         }
@@ -151,12 +153,12 @@ impl RestoreArguments {
         let members = initial_members(&self.initial_cluster)?;
         let own = members.iter().find(|member| member.name == self.name);
         let Some(own) = own else {
-            return Err(Failure::Usage(format!("--initial-cluster does not name {}", self.name)));
+            return Err(Failure::Usage(format!("--initial-cluster does not include {}", self.name)));
         };
         if self.initial_advertise_peer_urls.as_ref().is_some_and(|url| *url != own.peer_url) {
             let url = &own.peer_url;
             return Err(Failure::Usage(format!(
-                "--initial-advertise-peer-urls is not {url}, as --initial-cluster says"
+                "--initial-advertise-peer-urls must be {url}, as in --initial-cluster"
             )));
         }
         let mut config = StoreConfig::new(&self.name, members, store_dir);
@@ -193,7 +195,10 @@ pub async fn run(arguments: RestoreArguments, revisions: Revisions) -> Result<()
         let revision = create(&env, data_dir, &config, &restore).await?;
         println!("restored at revision {revision} in {}", data_dir.display());
         if arguments.epoch(revisions).is_none() && revision < restore.start_revision() {
-            println!("with its first leader the cluster goes on to about revision {}", restore.start_revision());
+            println!(
+                "after the first leader election, the cluster continues at about revision {}",
+                restore.start_revision()
+            );
         }
         Ok(())
     };
@@ -207,7 +212,7 @@ pub async fn run(arguments: RestoreArguments, revisions: Revisions) -> Result<()
 /// Where the new folder `data_dir` is made; it gets its name once it is whole.
 fn part_of(env: &Env, data_dir: &Path) -> Result<PathBuf, Failure> {
     if env.disk().exists(data_dir) {
-        return Err(Failure::Usage(format!("{} is there already: move it away first", data_dir.display())));
+        return Err(Failure::Usage(format!("{} already exists: move it away first", data_dir.display())));
     }
     Ok(beside(data_dir, ".part"))
 }

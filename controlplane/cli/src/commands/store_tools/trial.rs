@@ -16,10 +16,10 @@ use crate::{
 pub struct TrialArguments {
     /// The backup, as s3://bucket/prefix.
     url: String,
-    /// Only restores, where no member of the store can be reached.
+    /// Skips the comparison with the store. Use it where no member is reachable.
     #[arg(long)]
     no_compare: bool,
-    /// The key that opens the cluster's record in the backup, if --backup-key-file is another one.
+    /// The key that decrypts the cluster's CAs and settings in the backup, if it differs from --backup-key-file.
     #[arg(long, value_name = "FILE", default_value = "/etc/keelstone/pki/recovery.key")]
     recovery_key_file: PathBuf,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub async fn run(arguments: TrialArguments) -> Result<(), Failure> {
     let seals = keys.into_iter().filter_map(|key| Seal::new(key.ok()?).ok()).collect();
     let remote = arguments.bucket.remote(&arguments.url).await?.with_trial_check(Arc::new(Trial::new(&env, seals)));
     let store = if arguments.no_compare { None } else { Some(arguments.client.kv(&env).await?) };
-    let silent = |error| Failure::Failed(format!("the store: {error}; name it with --endpoints, or use --no-compare"));
+    let silent = |error| Failure::Failed(format!("the store: {error}; set --endpoints, or use --no-compare"));
     let cluster_id = match &store {
         Some(store) => store.status().await.map_err(silent)?.header.map(|header| header.cluster_id),
         None => None,

@@ -41,7 +41,7 @@ pub async fn run(arguments: VerifyArguments) -> Result<(), Failure> {
     }
     match faults {
         0 => Ok(()),
-        faults => Err(Failure::Failed(format!("{faults} things are wrong"))),
+        faults => Err(Failure::Failed(format!("verification failed; problems found: {faults}"))),
     }
 }
 
@@ -80,7 +80,7 @@ async fn bucket(env: &Env, url: &str, flags: &BucketArguments) -> Result<usize, 
 fn verify(env: &Env, path: &Path) -> Result<Vec<String>, Vec<String>> {
     let disk = env.disk();
     if !disk.exists(path) {
-        return Err(vec!["nothing is there".into()]);
+        return Err(vec!["no such file or directory".into()]);
     }
     let data = [path.to_owned(), path.join("store")].into_iter().find(|dir| disk.exists(&dir.join("wal")));
     if let Some(store_dir) = data {
@@ -117,7 +117,7 @@ fn segment(env: &Env, path: &Path) -> Result<String, keelstone_backup::BackupErr
 fn backup(env: &Env, path: &Path) -> Result<Vec<String>, Vec<String>> {
     let found = archive::verify(&Folder::new(env, path)).map_err(|error| vec![error.to_string()])?;
     if found.fulls == 0 {
-        return Err(vec!["neither a member's data nor a backup with a full snapshot".into()]);
+        return Err(vec!["neither a member's data directory nor a backup with a full snapshot".into()]);
     }
     if !found.faults.is_empty() {
         return Err(found.faults);
@@ -132,7 +132,7 @@ fn member(env: &Env, data_dir: &Path, store_dir: &Path) -> Result<Vec<String>, V
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
     match keelstone_wal::verify(env, &store_dir.join("wal")) {
         Ok(log) => lines.push(format!(
-            "log: {} segments, entries {} to {}, {} bytes of a torn end",
+            "log: {} segments, entries {} to {}, {} bytes of an incomplete last write",
             log.segments,
             log.first.map_or("-".into(), |first| first.to_string()),
             log.last.map_or("-".into(), |(last, _)| last.to_string()),
@@ -153,7 +153,7 @@ fn member(env: &Env, data_dir: &Path, store_dir: &Path) -> Result<Vec<String>, V
 
 fn engine(data_dir: &Path) -> Result<String, String> {
     if !data_dir.join("engine").is_dir() {
-        return Err("the engine's folder is missing".into());
+        return Err("the engine directory is missing".into());
     }
     let engine = open_engine(data_dir).map_err(|failure| match failure {
         Failure::Usage(text) | Failure::Failed(text) => format!("engine: {text}"),

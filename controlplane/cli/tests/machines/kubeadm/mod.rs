@@ -61,13 +61,13 @@ fn import(site: &Site, old: &Path) {
     let key = old.join("kubernetes/pki/sa.key");
     let right = fs::read_to_string(&key).unwrap();
     fs::write(&key, "no key").unwrap();
-    assert!(fails(&arguments).contains("kubeadm's sa.key cannot be taken over"));
+    assert!(fails(&arguments).contains("kubeadm's sa.key cannot be imported"));
     fs::write(&key, right).unwrap();
 
     let said = ok(&arguments);
     println!("{said}");
     assert!(said.contains(":\n\n  kube-apiserver --event-ttl=2h\n\n"), "{said}");
-    assert!(fails(&arguments).contains("holds a cluster already"));
+    assert!(fails(&arguments).contains("already contains a cluster"));
     assert!(fails(&["machines", "--dir", &dir, "--worker", "w2=10.0.0.22"]).contains("kubeadm join"));
     let stored = fs::read(site.cluster().join("snapshot.db")).unwrap();
     let has = |text: &str| stored.windows(text.len()).any(|bytes| bytes == text.as_bytes());

@@ -169,7 +169,7 @@ fn a_master_outlasts_its_bucket_and_mistakes_are_named() {
     for (url, flag, value, expected) in [
         (URL, "--backup-key-file", path(&cluster, "other.key"), "wrong key"),
         (URL, "--backup-key-file", path(&cluster, "pki/ca.crt"), "a key is one line"),
-        (URL, "--backup-key-file", path(&cluster, "none"), "--backup-key-file names it"),
+        (URL, "--backup-key-file", path(&cluster, "none"), "pass its key with --backup-key-file"),
         (URL, "--backup-s3-ca-file", path(&cluster, "pki/store-ca.crt"), "--backup-s3-ca-file names"),
         (URL, "--backup-s3-credentials-file", path(&cluster, "other.key"), "aws_access_key_id = ..."),
         ("s3://backups/other", "--backup-s3-endpoint", s3.https(), "s3://backups/other holds no backup"),
@@ -241,7 +241,7 @@ fn a_large_backup_survives_a_kill_and_shows_every_damage() {
     for damaged in [content[..content.len() - 1].to_vec(), [&content[..], b"more"].concat(), s3.get(&whole[1]), changed]
     {
         s3.put(victim, &damaged);
-        assert!(restore_fails().contains(&format!("{victim}: it was changed, cut or renamed")));
+        assert!(restore_fails().contains(&format!("{victim}: it was changed, truncated or renamed")));
     }
     let verified = run(&[&["store", "verify", URL], &bucket[..]].concat());
     assert!(!verified.status.success() && String::from_utf8_lossy(&verified.stdout).contains(victim));
