@@ -2,6 +2,7 @@
 
 mod connection;
 mod credentials;
+mod listing;
 mod url;
 
 use std::time::Duration;
@@ -16,8 +17,7 @@ use http::{Method, StatusCode};
 use jiff::Timestamp;
 use keelstone_env::Env;
 use md5::{Digest, Md5};
-use percent_encoding::percent_decode_str;
-use rusty_s3::{actions::ListObjectsV2, Credentials, S3Action, UrlStyle};
+use rusty_s3::{Credentials, S3Action, UrlStyle};
 pub use url::S3Url;
 
 use crate::{
@@ -146,22 +146,12 @@ impl Bucket for S3Bucket {
         let (mut objects, mut token) = (Vec::new(), None::<String>);
         for _ in 0..LIST_PAGES_MAX {
             let answer = self.call(Call::List { prefix, token: token.as_deref() }).await?;
-            // Any XML or HTML would pass for an empty listing.
-            let is_listing = String::from_utf8_lossy(&answer).contains("ListBucketResult");
-            let Some(page) = ListObjectsV2::parse_response(&answer).ok().filter(|_| is_listing) else {
+            let Some(page) = listing::parse(&String::from_utf8_lossy(&answer)) else {
                 let url = self.bucket.base_url();
                 return Err(OffsiteError::Request(format!("{url} answers with no listing of S3: check the endpoint")));
             };
-            objects.extend(page.contents.into_iter().map(|object| {
-                let modified = object.last_modified.parse::<Timestamp>().ok();
-                Object {
-                    key: percent_decode_str(&object.key).decode_utf8_lossy().into_owned(),
-                    bytes: object.size,
-                    // An object of unknown age never expires.
-                    modified_unix_ms: modified.map_or(u64::MAX, |time| time.as_millisecond().cast_unsigned()),
-                }
-            }));
-            token = page.next_continuation_token.filter(|token| !token.is_empty());
+            objects.extend(page.objects);
+            token = page.next_token;
             if token.is_none() {
                 return Ok(objects);
             }
@@ -189,8 +179,10 @@ fn locate(name: &str, endpoint: Option<&str>, region: &str) -> Result<rusty_s3::
         None if name.contains('.') => (format!("https://s3.{region}.amazonaws.com"), UrlStyle::Path),
         None => (format!("https://s3.{region}.amazonaws.com"), UrlStyle::VirtualHost),
     };
+    // Host names ignore case, and `rusty-s3` rejects a bucket name that the host name would change.
+    let name = if matches!(style, UrlStyle::VirtualHost) { name.to_ascii_lowercase() } else { name.to_owned() };
     let parsed = url.parse().ok().filter(|_| !url.contains(['@', '?', '#']));
-    let bucket = parsed.and_then(|url| rusty_s3::Bucket::new(url, style, name.to_owned(), region.to_owned()).ok());
+    let bucket = parsed.and_then(|url| rusty_s3::Bucket::new(url, style, name, region.to_owned()).ok());
     bucket.ok_or_else(|| "the S3 endpoint is no URL like https://host:port, without user or password".to_owned())
 }
 
@@ -246,6 +238,7 @@ mod tests {
     fn a_bucket_is_below_its_endpoint() {
         let url = |name, endpoint, region| locate(name, endpoint, region).map(|found| found.base_url().to_string());
         assert_eq!(url("b", None, "eu-west-1").unwrap(), "https://b.s3.eu-west-1.amazonaws.com/");
+        assert_eq!(url("B", None, "eu-west-1").unwrap(), "https://b.s3.eu-west-1.amazonaws.com/");
         assert_eq!(url("b.c", None, "eu-west-1").unwrap(), "https://s3.eu-west-1.amazonaws.com/b.c/");
         assert_eq!(url("b", Some("http://[::1]:8333/"), "r").unwrap(), "http://[::1]:8333/b/");
         assert_eq!(url("b", Some("https://store.example/s3"), "r").unwrap(), "https://store.example/s3/b/");
