@@ -16,7 +16,7 @@ const FILE_LINES_MEDIAN_MAX: usize = 250;
 /// The floors, from the ground: an arrow never points up.
 pub const FLOORS: [&str; 6] = ["store", "apiserver", "node", "controlplane", "sim-tests", "chaos"];
 
-/// The crates of its own floor that a crate may name (docs/architecture.md), beside `env` and `metrics`, which all may.
+/// The crates of its own floor that a crate may depend on, besides `env` and `metrics`, which all may.
 const ARROWS: &[(&str, &[&str])] = &[
     ("madsim", &[]),
     ("env", &["madsim"]),
@@ -141,7 +141,7 @@ fn check_arrows(root: &Path, faults: &mut Vec<String>) {
             }
             if let Some(list) = allowed.get(name.as_str()) {
                 if !list.contains(&need.as_str()) {
-                    faults.push(format!("{name} names {need}: no such arrow in docs/architecture.md"));
+                    faults.push(format!("{name} depends on {need}, which ARROWS in xtask/src/tidy.rs does not allow"));
                 }
             } else if *height < 3 {
                 faults.push(format!("{name} is not in the table of arrows (xtask/src/tidy.rs)"));
