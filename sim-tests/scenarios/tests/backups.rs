@@ -14,6 +14,7 @@ use keelstone_world::{DiskFaults, Host, PowerCut};
 
 /// The part of the unsynced data that a crash keeps is drawn from the seed.
 const SEEDS: u64 = 2;
+const FAILING_SEEDS: u64 = 60;
 const WRITES: u64 = 8;
 const DIR: &str = "/backup";
 /// Some writes fill a segment.
@@ -96,5 +97,22 @@ async fn a_backup_keeps_what_it_said_to_hold_wherever_the_power_goes() {
             boundaries += 1;
         }
         assert!(boundaries > 2 * WRITES, "only {boundaries} boundaries");
+    }
+}
+
+/// After a failed sync the kernel may go on showing a frame that the disk does not have.
+#[tokio::test(start_paused = true)]
+async fn a_backup_keeps_what_it_said_to_hold_after_failed_syncs() {
+    for seed in 0..FAILING_SEEDS {
+        let (host, store) = (Host::new(seed, "m1", 0), Arc::new(empty()));
+        write(&store);
+        let mut said = 0;
+        for error_percent in [0, 5, 0, 5, 5, 0] {
+            host.disk.set_faults(DiskFaults { error_percent, ..DiskFaults::default() });
+            said = back_up(&host, &store).await;
+        }
+        assert_eq!(said, store.revision(), "seed {seed}: the backup does not go on");
+        host.disk.crash();
+        assert_eq!(restored(&host, said).hash_kv(said).unwrap(), store.hash_kv(said).unwrap(), "seed {seed}");
     }
 }

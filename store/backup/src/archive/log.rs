@@ -133,6 +133,13 @@ pub(super) fn append(
 pub(super) fn resume(folder: &Folder) -> Result<Log, BackupError> {
     let mut log = Log::after(folder.fulls()?.last().map_or(0, |full| full.revision));
     let Some(newest) = folder.segments()?.pop() else { return Ok(log) };
+    let unusable = |error| match error {
+        BackupError::Damaged(what) => BackupError::damaged(format!(
+            "{}: {what}; move this file out of the directory, and the backup continues without it",
+            newest.path.display()
+        )),
+        other => other,
+    };
     let mut through = newest.first_revision - 1;
     let mut sealed = false;
     let mut each = |frame: Frame| {
@@ -151,7 +158,7 @@ pub(super) fn resume(folder: &Folder) -> Result<Log, BackupError> {
                 folder.remove(&newest.path)?;
                 return resume(folder);
             }
-            resumed => resumed?,
+            resumed => resumed.map_err(unusable)?,
         };
         if sealed {
             drop(segment);
@@ -160,8 +167,8 @@ pub(super) fn resume(folder: &Folder) -> Result<Log, BackupError> {
             log.segment = Some(segment);
         }
     } else {
-        let mut reader = SegmentReader::open(folder.disk(), &newest.path, false)?;
-        while let Some(frame) = reader.next()? {
+        let mut reader = SegmentReader::open(folder.disk(), &newest.path, false).map_err(unusable)?;
+        while let Some(frame) = reader.next().map_err(unusable)? {
             each(frame);
         }
     }

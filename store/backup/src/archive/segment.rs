@@ -93,29 +93,33 @@ impl SegmentWriter {
     pub fn create(disk: &dyn Disk, path: &Path, header: SegmentHeader) -> Result<Self, BackupError> {
         let mut file = disk.open(path, OpenMode::Truncate).map_err(BackupError::at(path))?;
         file.write_all_at(&header.encode(), 0).map_err(BackupError::at(path))?;
-        file.sync().map_err(BackupError::at(path))?;
-        if let Some(dir) = path.parent() {
-            disk.sync_dir(dir).map_err(BackupError::at(dir))?;
-        }
+        sync_with_name(disk, &mut *file, path)?;
         Ok(Self { file, header, length: HEADER_BYTES as u64, frames: 0 })
     }
 
     /// Opens a segment to go on with; `each` is given its frames. A torn end is cut.
     pub fn resume(disk: &dyn Disk, path: &Path, mut each: impl FnMut(Frame)) -> Result<Self, BackupError> {
         let mut reader = SegmentReader::open(disk, path, true)?;
+        // Where the last frame begins, or the header if there is no frame.
+        let (mut last, mut next) = (0, reader.offset);
         while let Some(frame) = reader.next()? {
+            (last, next) = (next, reader.offset);
             each(frame);
         }
-        let mut file = disk.open(path, OpenMode::Write).map_err(BackupError::at(path))?;
-        if file.len()? > reader.offset {
+        if reader.length > reader.offset {
             tracing::info!(
                 segment = %path.display(),
                 offset = reader.offset,
                 "truncating an incomplete write at the end of a backup's log"
             );
-            file.set_len(reader.offset)?;
         }
-        file.sync()?;
+        // After a failed sync the kernel may show bytes that the disk lacks. A sync saves them only after another write.
+        let mut tail = vec![0; usize::try_from(reader.offset - last).unwrap_or(0)];
+        reader.file.read_exact_at(&mut tail, last)?;
+        let mut file = disk.open(path, OpenMode::Write).map_err(BackupError::at(path))?;
+        file.write_all_at(&tail, last)?;
+        file.set_len(reader.offset)?;
+        sync_with_name(disk, &mut *file, path)?;
         Ok(Self { file, header: reader.header, length: reader.offset, frames: reader.frames })
     }
 
@@ -144,6 +148,11 @@ impl SegmentWriter {
         self.frames += 1;
         Ok(())
     }
+}
+
+fn sync_with_name(disk: &dyn Disk, file: &mut dyn DiskFile, path: &Path) -> Result<(), BackupError> {
+    file.sync().map_err(BackupError::at(path))?;
+    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir).map_err(BackupError::at(dir)))
 }
 
 fn frame_crc(number: u32, length: u32, payload: &[u8]) -> u32 {

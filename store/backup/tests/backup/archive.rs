@@ -398,6 +398,14 @@ async fn damage_that_a_moment_does_not_need_does_not_prevent_it() {
         assert!(said.contains(&format!("--to-revision {} does not need it", revisions[5])), "{said}");
     }
     assert_eq!(restored(dir.path(), Target::Revision(revisions[5])).unwrap(), until(&all, revisions[5]));
+
+    // The log cannot continue after damage in its newest segment, but following the advice repairs the backup.
+    let recorder = Recorder::new(env.clone(), source(&store), options(dir.path())).unwrap();
+    let said = recorder.run(std::future::pending()).await.unwrap_err().to_string();
+    assert!(said.contains(segments[2].path.to_str().unwrap()) && said.contains("move this file"), "{said}");
+    env.disk().remove_file(&segments[2].path).unwrap();
+    catch_up(source(&store), &store, options(dir.path())).await.unwrap();
+    assert_eq!(restored(dir.path(), Target::Latest).unwrap(), all);
 }
 
 #[tokio::test]
