@@ -363,7 +363,7 @@ def the_backup_is_older_than_a_worker() -> None:
     is_healthy(M1)
     W1.run(f"{HOLLOW}; {line(M1)}").ok()
     restore(M1)
-    eventually("status names the worker", lambda: "certificates: w1" in M1.run("keelstone status").out, 90)
+    eventually("status names the worker", lambda: "not renewed: w1" in M1.run("keelstone status").out, 90)
     W2.run(f"{HOLLOW}; {line(M1)}").ok()
     W1.run(line(M1)).ok()
     is_healthy(M1)

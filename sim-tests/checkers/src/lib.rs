@@ -1,5 +1,5 @@
 //! Histories and the invariants they must keep: one file per invariant, pure, shared by the simulation and
-//! the chaos suite. Numbers in brackets are the invariants of docs/architecture.md.
+//! the chaos suite. Numbers in brackets are the guarantees of docs/concepts/guarantees.md.
 
 pub mod access;
 pub mod append_list;
