@@ -86,9 +86,7 @@ function changed(before, after) {
       .pop(),
   );
   const head = h("tr", {}, ...["Field", "Before", "After"].map((title) => h("th", { scope: "col" }, title)));
-  element.append(
-    rows.length ? h("table", { class: "changes" }, head, ...rows) : "Only managedFields changed.",
-  );
+  element.append(rows.length ? h("table", { class: "changes" }, head, ...rows) : "Only managedFields changed.");
   if (changes.length > CHANGES_MAX) element.append(`and ${changes.length - CHANGES_MAX} more fields`);
   return element;
 }

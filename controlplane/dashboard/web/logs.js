@@ -16,7 +16,11 @@ export function showLogs(main, { kind, namespace, name }, pod, signal) {
   const [previous, again] = [h("input", { type: "checkbox" }), h("button", { type: "button" }, "Reload")];
   const [text, state] = [h("pre"), h("p", { class: "faint" })];
   const box = h("div", { class: "card fill", tabindex: 0 }, text);
-  main.append(h("div", { class: "bar" }, container, h("label", {}, previous, " Previous container"), again), box, state);
+  main.append(
+    h("div", { class: "bar" }, container, h("label", {}, previous, " Previous container"), again),
+    box,
+    state,
+  );
   let reading = new AbortController();
 
   async function read() {
