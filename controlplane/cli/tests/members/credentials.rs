@@ -229,7 +229,7 @@ fn a_wrong_flag_of_tokens_starts_no_store() {
     for (flags, expected) in [
         ("--service-account-signing-key-file @/pki/sa.pub", "sa.pub: the service account key cannot be used"),
         ("--service-account-key-file @/pki/encryption.yaml", "encryption.yaml: the service account key cannot be used"),
-        ("--service-account-issuer a --service-account-issuer a", "names a twice"),
+        ("--service-account-issuer a --service-account-issuer a", "lists a twice"),
         ("--service-account-jwks-uri http://id.example", "not a URL like https://"),
         ("--token-auth-file @/pki/sa.pub", "sa.pub: token file line 1"),
     ] {
