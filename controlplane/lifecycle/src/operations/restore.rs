@@ -86,7 +86,7 @@ pub async fn restore(host: &dyn Host, wanted: &Wanted, request: &RestoreRequest)
     let is_restored = known.as_ref().is_some_and(is_repeated) && has_data(env)?;
     let is_in_place = is_restored && prepared == known;
     if is_in_place {
-        host.say("an interrupted run of this command already restored the store; writes since then are kept");
+        host.say("an earlier run of this command already restored the store; writes since then are kept");
     } else if is_restored && host.process(Role::Master).is_some() {
         // Success would claim that the writes since then are undone.
         return refuse(format!(
@@ -104,7 +104,13 @@ pub async fn restore(host: &dyn Host, wanted: &Wanted, request: &RestoreRequest)
         put_in_place(host, &staged)?;
     }
     let started = start(host).await;
-    if started.is_err() && !is_in_place {
+    // This machine's own backup has moved away with its earlier master, so it cannot be restored again under that name.
+    let has_moved = matches!(&request.source, Source::Directory(dir) if dir.starts_with(BACKUP_DIR));
+    if started.is_err() && (is_in_place || has_moved) {
+        // The restore stays unfinished, and a repetition starts its master again.
+        return started;
+    }
+    if started.is_err() {
         // So that a repetition restores again.
         host.stop(Role::Master)?;
     }
