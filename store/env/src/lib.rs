@@ -13,10 +13,12 @@
 extern crate keelstone_madsim as tokio;
 
 mod aligned;
+mod backoff;
 pub mod bug;
 mod contain;
 mod cost;
 mod disk;
+pub mod duration;
 mod env;
 pub mod fault;
 mod file_hooks;
@@ -24,6 +26,7 @@ mod followed_files;
 mod following;
 mod grpc;
 mod hedge;
+mod http_client;
 mod net;
 mod offload;
 #[cfg(not(madsim))]
@@ -34,6 +37,7 @@ mod random;
 mod revocation;
 mod tls;
 
+pub use backoff::Backoff;
 pub use contain::{contain, contained, Panicked};
 pub use cost::Cost;
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode};
@@ -45,12 +49,13 @@ pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES
 pub use grpc::Tasks;
 pub use grpc::{channel, dial, incoming, ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKES_MAX, HANDSHAKE_MS_MAX};
 pub use hedge::{hedged, HEDGES_MAX};
+pub use http_client::HttpClient;
 pub use net::{BoxedIo, Io, Listener, Net};
 pub use offload::Offload;
 #[cfg(not(madsim))]
 pub use one_task::{one_task, Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_MAX};
 #[cfg(not(madsim))]
-pub use os::{lower_thread_priority, private, process_stats, ProcessStats};
+pub use os::{eventually, eventually_blocking, lower_thread_priority, private, process_stats, ProcessStats};
 pub use random::Random;
 pub use revocation::Revocations;
 pub use tls::{ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted};

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod disk;
+mod eventually;
 mod net;
 pub mod private;
 mod process;
@@ -15,6 +16,7 @@ use std::{
 };
 
 pub use disk::OsDisk;
+pub use eventually::{eventually, eventually_blocking};
 use futures::future::BoxFuture;
 pub use net::OsNet;
 pub use process::{process_stats, ProcessStats};
