@@ -66,20 +66,8 @@ pub fn schedule(text: &str) -> Result<Schedule, String> {
 
 /// Numbers with units, as Go writes durations: `1h30m`. Parts of a second do not count, and less than one is one.
 fn duration(text: &str) -> Option<Duration> {
-    const UNITS: [(&str, f64); 7] =
-        [("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    let mut seconds = 0.0;
-    while !rest.is_empty() {
-        let after_number = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-        let number: f64 = rest[..rest.len() - after_number.len()].parse().ok()?;
-        let after_unit = after_number.trim_start_matches(|c: char| !c.is_ascii_digit() && c != '.');
-        let unit = &after_number[..after_number.len() - after_unit.len()];
-        seconds += number * UNITS.iter().find(|(name, _)| *name == unit)?.1;
-        rest = after_unit;
-    }
-    let pause = Duration::try_from_secs_f64(seconds).ok().filter(|_| !text.is_empty())?;
-    Some(Duration::from_secs(pause.as_secs().max(1)))
+    let seconds = keelstone_env::duration::parse_ns(text)? / 1_000_000_000;
+    Some(Duration::from_secs(seconds.max(1).unsigned_abs()))
 }
 
 /// The values from the first to the last, and the step between them.
@@ -132,6 +120,13 @@ fn number(text: &str) -> Result<u32, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_interval_is_any_duration_of_go_and_at_least_a_second() {
+        for (text, seconds) in [("0", Some(1)), ("-5m", Some(1)), ("2.9s", Some(2)), ("+", None), ("9999999h", None)] {
+            assert_eq!(duration(text), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 
     #[test]
     fn what_is_a_schedule_and_what_is_not() {

@@ -30,13 +30,13 @@ use keelstone_access::admission::AdmissionConfig;
 use keelstone_apiserver::{perturb::Plan, Encryption};
 use keelstone_env::Env;
 use keelstone_lifecycle::{kubeconfig::Credentials, pki::Pki};
-use keelstone_store_server::{flags::parse_duration, RunningStore};
+use keelstone_store_server::RunningStore;
 
 use crate::failure::Failure;
 
 /// Reads a time as Go writes it.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| "not a duration like 1h30m".to_owned())
+    keelstone_env::duration::parse(text).ok_or_else(|| "not a duration like 1h30m".to_owned())
 }
 
 /// Reads a range of ports, `first-last`.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::Method;
 use k8s_openapi::{api::autoscaling::v2::MetricSpec, jiff::Timestamp};
 use keelstone_client::{Client, ClientResult, Query};
+use keelstone_env::duration;
 use keelstone_machinery::{quantity::Quantity, selector::LabelSelector};
 use serde_json::Value;
 
@@ -128,24 +129,8 @@ fn sample(item: &Value, value: &Value) -> Option<Sample> {
 
 /// A number of seconds, or a duration as Go writes it: `1m30.5s`.
 fn window_s(window: &Value) -> Option<f64> {
-    if let Some(seconds) = window.as_f64() {
-        return Some(seconds);
-    }
-    let (mut seconds, mut rest) = (0.0, window.as_str()?);
-    while let Some(end) = rest.find(|c: char| c.is_ascii_alphabetic()) {
-        let number: f64 = rest[..end].parse().ok()?;
-        let unit_end = rest[end..].find(|c: char| !c.is_ascii_alphabetic()).map_or(rest.len(), |length| end + length);
-        seconds += number
-            * match &rest[end..unit_end] {
-                "h" => 3600.0,
-                "m" => 60.0,
-                "s" => 1.0,
-                "ms" => 0.001,
-                _ => return None,
-            };
-        rest = &rest[unit_end..];
-    }
-    Some(seconds).filter(|seconds| rest.is_empty() && (0.0..86_400.0).contains(seconds))
+    let seconds = window.as_f64().or_else(|| Some(duration::parse(window.as_str()?)?.as_secs_f64()));
+    seconds.filter(|seconds| (0.0..86_400.0).contains(seconds))
 }
 
 #[cfg(test)]
@@ -159,6 +144,8 @@ mod tests {
             (json!("1m30.5s"), Some(90.5)),
             (json!("10s"), Some(10.0)),
             (json!(15), Some(15.0)),
+            (json!("500000us"), Some(0.5)),
+            (json!(-1), None),
             (json!("10"), None),
             (json!("5y"), None),
             (Value::Null, None),

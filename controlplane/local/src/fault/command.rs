@@ -78,8 +78,7 @@ struct LinkArguments {
 }
 
 fn delay_ms(text: &str) -> Result<u64, String> {
-    let ms =
-        keelstone_store_server::flags::parse_duration(text).and_then(|delay| u64::try_from(delay.as_millis()).ok());
+    let ms = keelstone_env::duration::parse(text).and_then(|delay| u64::try_from(delay.as_millis()).ok());
     ms.filter(|ms| (1..=DELAY_MS_MAX).contains(ms)).ok_or("not a duration from 1ms to 1m, such as 250ms".into())
 }
 
