@@ -11,6 +11,7 @@ use keelstone_env::{
     bug::{self, Bug},
     contained,
     fault::{self, Point, Sight},
+    Backoff,
 };
 use tokio::{task::JoinHandle, time::Instant};
 
@@ -108,19 +109,19 @@ struct Reflector<T> {
 impl<T: Object> Reflector<T> {
     /// Runs the list-and-watch loop, and restarts it after a panic, which must not leave readers with a stale store.
     async fn run(self) {
-        let mut backoff = Backoff::default();
+        let mut backoff = RELIST_BACKOFF;
         while let Err(error) = contained(self.list_and_watch()).await {
             tracing::error!(resource = %self.api.gvr().group_resource(), %error, "an informer failed and is restarted");
-            backoff.pause(&self.api).await;
+            back_off(&mut backoff, &self.api).await;
         }
     }
 
     async fn list_and_watch(&self) {
-        let mut backoff = Backoff::default();
+        let mut backoff = RELIST_BACKOFF;
         let mut wanted = Some(Wanted::Newest);
         // At this time the store's state was part of the cluster's history.
         let mut confirmed = self.now();
-        // A second 410 in a row without an event between is retried only after a backoff.
+        // A second 410 in a row without a healthy watch between is retried only after a backoff.
         let mut hurry = true;
         let mut short = false;
         loop {
@@ -134,7 +135,7 @@ impl<T: Object> Reflector<T> {
                         if error.is_version_too_large() {
                             wanted = Some(Wanted::Newest);
                         }
-                        backoff.pause(&self.api).await;
+                        back_off(&mut backoff, &self.api).await;
                         continue;
                     }
                 }
@@ -143,7 +144,9 @@ impl<T: Object> Reflector<T> {
             let was_short = std::mem::take(&mut short);
             let ended = self.watch(was_short, confirmed).await;
             let progress = self.store.version() > before;
-            hurry |= progress;
+            // A quiet resource has no events, and its rare failures must not add up to long pauses.
+            let was_healthy = progress || self.now() - began >= Duration::from_millis(RELIST_BACKOFF_MS_MAX);
+            hurry |= was_healthy;
             if progress {
                 // Not the time of the last event, which may have waited in a buffer.
                 confirmed = began;
@@ -157,7 +160,7 @@ impl<T: Object> Reflector<T> {
                 Ok(Ended::Resume) => {
                     // A watch that the API server cannot serve from its cache ends without a bookmark.
                     wanted = (was_short && !progress).then_some(Wanted::NotOlder);
-                    backoff = Backoff::default();
+                    backoff.reset();
                     if was_short && progress {
                         continue;
                     }
@@ -170,12 +173,12 @@ impl<T: Object> Reflector<T> {
                 }
                 Err(error) => {
                     self.log("watch", &error);
-                    if progress {
-                        backoff = Backoff::default();
+                    if was_healthy {
+                        backoff.reset();
                     }
                 }
             }
-            backoff.pause(&self.api).await;
+            back_off(&mut backoff, &self.api).await;
         }
     }
 
@@ -327,12 +330,12 @@ impl<T: Object> Reflector<T> {
 
     /// Resolves if a quorum confirms a revision below `seen`.
     async fn gone_back(&self, seen: u64) {
-        let (mut backoff, one) = (Backoff::default(), ListOptions { limit: Some(1), ..self.selection() });
+        let (mut backoff, one) = (RELIST_BACKOFF, ListOptions { limit: Some(1), ..self.selection() });
         loop {
             match Box::pin(self.api.list(&one)).await {
                 Ok(newest) if parse_version(&newest.resource_version) < seen => return,
                 Ok(_) => return pending().await,
-                Err(_) => backoff.pause(&self.api).await,
+                Err(_) => back_off(&mut backoff, &self.api).await,
             }
         }
     }
@@ -345,17 +348,11 @@ impl<T: Object> Reflector<T> {
     }
 }
 
-/// Exponential backoff, with a jitter of up to 100%.
-#[derive(Default)]
-struct Backoff {
-    doublings: u32,
-}
+const RELIST_BACKOFF: Backoff = Backoff::from_millis(RELIST_BACKOFF_MS_MIN, RELIST_BACKOFF_MS_MAX);
 
-impl Backoff {
-    async fn pause<T: Object>(&mut self, api: &Api<T>) {
-        let pause_ms = (RELIST_BACKOFF_MS_MIN << self.doublings.min(10)).min(RELIST_BACKOFF_MS_MAX);
-        self.doublings = self.doublings.saturating_add(1);
-        let jitter_ms = api.client().env().random().below(pause_ms);
-        tokio::time::sleep(Duration::from_millis(pause_ms + jitter_ms)).await;
-    }
+/// Sleeps for the next pause, with a jitter of up to 100%.
+async fn back_off<T: Object>(backoff: &mut Backoff, api: &Api<T>) {
+    let pause = backoff.advance();
+    let jitter_ms = api.client().env().random().below(pause.as_millis() as u64);
+    tokio::time::sleep(pause + Duration::from_millis(jitter_ms)).await;
 }

@@ -5,7 +5,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use keelstone_env::{Cost, Env};
+use keelstone_env::{Backoff, Cost, Env};
 use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
 use tokio::time::{timeout_at, Instant};
@@ -20,6 +20,8 @@ use crate::{
     lease_pool::LeasePool,
     Freshness, Phase,
 };
+
+const RETRY_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE);
 
 /// The store's client, with deadlines, safe retries and shared leases.
 pub struct StoreAccess {
@@ -87,7 +89,7 @@ impl StoreAccess {
         F: Future<Output = Result<T, KvError>> + Send,
         C: Fn() -> F + Send + Sync,
     {
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut backoff = RETRY_BACKOFF;
         loop {
             let why = match timeout_at(self.attempt_end(deadline), call()).await {
                 Ok(Ok(answer)) => return Ok(answer),
@@ -95,17 +97,17 @@ impl StoreAccess {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),
             };
-            self.back_off(deadline, &mut pause, why).await?;
+            self.back_off(deadline, &mut backoff, why).await?;
         }
     }
 
-    /// Waits before a retry, and doubles `pause`: an election takes tens of milliseconds, a lost quorum much longer.
-    async fn back_off(&self, deadline: Deadline, pause: &mut Duration, why: String) -> Result<(), StoreError> {
-        if self.env.now() + *pause >= deadline.0 {
+    /// Waits longer before each retry: an election takes tens of milliseconds, a lost quorum much longer.
+    async fn back_off(&self, deadline: Deadline, backoff: &mut Backoff, why: String) -> Result<(), StoreError> {
+        let pause = backoff.advance();
+        if self.env.now() + pause >= deadline.0 {
             return Err(StoreError::Unavailable(why));
         }
-        tokio::time::sleep(*pause).await;
-        *pause = (*pause * 2).min(RETRY_PAUSE);
+        tokio::time::sleep(pause).await;
         Ok(())
     }
 
@@ -171,7 +173,7 @@ impl StoreAccess {
         unknown: &mut bool,
     ) -> Result<CasOutcome, StoreError> {
         let fence = Fence::current();
-        let (mut lease_lost, mut freshness, mut pause) = (false, Freshness::Any, RETRY_PAUSE_MIN);
+        let (mut lease_lost, mut freshness, mut backoff) = (false, Freshness::Any, RETRY_BACKOFF);
         loop {
             if *unknown && expected == 0 {
                 let current = self.read_at(deadline, key, 0).await?;
@@ -216,7 +218,7 @@ impl StoreAccess {
                     "no answer".to_owned()
                 }
             };
-            self.back_off(deadline, &mut pause, why).await?;
+            self.back_off(deadline, &mut backoff, why).await?;
         }
     }
 

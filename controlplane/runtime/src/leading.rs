@@ -9,6 +9,7 @@ use keelstone_env::{
     bug::{self, Bug},
     contained,
     fault::{self, Point},
+    Backoff,
 };
 use tokio::time::Instant;
 
@@ -131,7 +132,7 @@ pub async fn run_elected<W, F>(
             *panicked.lock().unwrap_or_else(PoisonError::into_inner) = ended.err();
         }
     };
-    let mut pause = pause_min;
+    let mut backoff = Backoff::new(pause_min, Duration::from_millis(RESTART_MS_MAX));
     while !stop.is_cancelled() {
         let began = client.env().now();
         let elected = outlived.beside(contained(Box::pin(elector.run(stop, &mut lead)))).await;
@@ -142,8 +143,9 @@ pub async fn run_elected<W, F>(
         let why =
             elected.err().or(panicked).map_or_else(|| "it exited unexpectedly".to_owned(), |error| error.to_string());
         if client.env().now() - began >= Duration::from_secs(RESTART_CALM_S) {
-            pause = pause_min;
+            backoff.reset();
         }
+        let pause = backoff.advance();
         tracing::error!(
             part = name,
             why,
@@ -156,6 +158,5 @@ pub async fn run_elected<W, F>(
             () = stop.cancelled() => return,
             () = tokio::time::sleep(pause) => {}
         }
-        pause = (pause * 2).min(Duration::from_millis(RESTART_MS_MAX));
     }
 }

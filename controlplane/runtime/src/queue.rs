@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::Env;
+use keelstone_env::{Backoff, Env};
 use tokio::{
     sync::Notify,
     time::{sleep_until, Instant},
@@ -95,7 +95,7 @@ impl WorkQueue {
             *failures = failures.saturating_add(1);
             *failures
         };
-        self.add_after(key, Duration::from_millis(retry_pause_ms(failures)))
+        self.add_after(key, retry_pause(failures))
     }
 
     /// How often the key was added rate limited since it was last forgotten.
@@ -254,9 +254,8 @@ impl State {
 }
 
 /// The pause after the n-th failure in a row, n from 1.
-fn retry_pause_ms(failures: u32) -> u64 {
-    let doublings = failures.saturating_sub(1).min(40);
-    RETRY_MS_MIN.saturating_mul(1 << doublings).min(RETRY_MS_MAX)
+fn retry_pause(failures: u32) -> Duration {
+    Backoff::from_millis(RETRY_MS_MIN, RETRY_MS_MAX).nth(failures.saturating_sub(1))
 }
 
 #[cfg(test)]
@@ -325,8 +324,8 @@ mod tests {
         assert_eq!(queue.failures("a"), 4);
         queue.forget("a");
         assert_eq!(queue.failures("a"), 0);
-        assert_eq!(retry_pause_ms(1), RETRY_MS_MIN);
-        assert_eq!(retry_pause_ms(u32::MAX), RETRY_MS_MAX);
+        assert_eq!(retry_pause(1), Duration::from_millis(RETRY_MS_MIN));
+        assert_eq!(retry_pause(u32::MAX), Duration::from_millis(RETRY_MS_MAX));
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::Env;
+use keelstone_env::{Backoff, Env};
 use tokio::time::Instant;
 
 use crate::constants::{
@@ -92,7 +92,7 @@ impl Row {
 
     fn pause(&self) -> Duration {
         let Some(doublings) = self.times.checked_sub(CREATIONS_FREE_MAX) else { return Duration::ZERO };
-        Duration::from_millis((RETRY_MS_MIN << doublings.min(20)).min(CREATIONS_PAUSE_MS_MAX))
+        Backoff::from_millis(RETRY_MS_MIN, CREATIONS_PAUSE_MS_MAX).nth(doublings)
     }
 }
 

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use keelstone_env::Backoff;
 use keelstone_runtime::devices::names_of;
 use tokio::time::Instant;
 
@@ -219,8 +220,7 @@ impl Queue {
 }
 
 fn backoff(attempts: u32) -> Duration {
-    let doublings = attempts.saturating_sub(1).min(20);
-    Duration::from_millis((BACKOFF_MS_MIN << doublings).min(BACKOFF_MS_MAX))
+    Backoff::from_millis(BACKOFF_MS_MIN, BACKOFF_MS_MAX).nth(attempts.saturating_sub(1))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use k8s_openapi::{
     Resource,
 };
 use keelstone_client::{object_key, Client, ClientResult, Informer, InformerOptions, Object};
-use keelstone_env::Env;
+use keelstone_env::{Backoff, Env};
 use tokio::time::Instant;
 
 use crate::constants::{FOLLOWED_WAIT_S_MAX, FORBIDDEN_PAUSE_MS, FORBIDDEN_TRIES_MAX, OBJECT_AGE_S_MAX};
@@ -124,13 +124,12 @@ impl Objects {
         &self,
         ask: impl Fn() -> F,
     ) -> ClientResult<T> {
-        let mut pause = Duration::from_millis(FORBIDDEN_PAUSE_MS);
+        let mut backoff = Backoff::new(Duration::from_millis(FORBIDDEN_PAUSE_MS), Duration::MAX);
         for _ in 1..FORBIDDEN_TRIES_MAX {
             match ask().await {
-                Err(error) if error.is_forbidden() => tokio::time::sleep(pause).await,
+                Err(error) if error.is_forbidden() => tokio::time::sleep(backoff.advance()).await,
                 answered => return answered,
             }
-            pause *= 2;
         }
         ask().await
     }

@@ -3,24 +3,20 @@
 
 use std::time::Duration;
 
-use keelstone_env::Env;
+use keelstone_env::{Backoff, Env};
 
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// Exponential back-off up to half of the heartbeat's period, with a jitter of up to 50%.
-pub struct Retry {
-    next: Duration,
-    longest: Duration,
-}
+pub struct Retry(Backoff);
 
 impl Retry {
     pub fn within(period: Duration) -> Self {
-        Self { next: PAUSE_MIN.min(period / 2), longest: period / 2 }
+        Self(Backoff::new(PAUSE_MIN.min(period / 2), period / 2))
     }
 
     pub fn pause(&mut self, env: &Env) -> Duration {
-        let pause = self.next;
-        self.next = self.longest.min(pause * 2);
+        let pause = self.0.advance();
         pause + pause / 2000 * env.random().below(1000) as u32
     }
 }

@@ -163,14 +163,8 @@ impl World {
     }
 
     async fn until(&self, what: &str, holds: impl Fn() -> bool) {
-        let looking = async {
-            while !holds() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        if tokio::time::timeout(WAIT, looking).await.is_err() {
-            panic!("not so: {what}\npods: {:#?}\nsandboxes: {:#?}", self.api.all("pods"), self.sandboxes());
-        }
+        let held = keelstone_env::eventually(WAIT, Duration::from_millis(20), || std::future::ready(holds())).await;
+        assert!(held, "not so: {what}\npods: {:#?}\nsandboxes: {:#?}", self.api.all("pods"), self.sandboxes());
     }
 
     async fn event(&self, start: &str) {

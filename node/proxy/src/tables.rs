@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
-use keelstone_env::Env;
+use keelstone_env::{Backoff, Env};
 use tokio::time::{sleep_until, Instant};
 
 use crate::{
@@ -161,10 +161,10 @@ impl Tables {
 }
 
 fn pause(failures: u32) -> Duration {
-    Duration::from_millis(match failures.checked_sub(1) {
-        None => COLLECT_MS,
-        Some(doublings) => (RETRY_MS_MIN << doublings.min(10)).min(RETRY_MS_MAX),
-    })
+    match failures.checked_sub(1) {
+        None => Duration::from_millis(COLLECT_MS),
+        Some(doublings) => Backoff::from_millis(RETRY_MS_MIN, RETRY_MS_MAX).nth(doublings),
+    }
 }
 
 async fn bring(

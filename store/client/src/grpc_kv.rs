@@ -7,8 +7,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use keelstone_env::fault::{self, Point};
-use keelstone_env::{ChannelOptions, ClientTls, Env};
+use keelstone_env::{
+    fault::{self, Point},
+    Backoff, ChannelOptions, ClientTls, Env,
+};
 use keelstone_etcd_api::pb::{
     self, kv_client::KvClient, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
     watch_client::WatchClient,
@@ -115,7 +117,7 @@ impl GrpcKv {
     {
         self.watched_over.get_or_init(|| drop(self.env.spawn(Members::watch_over(Arc::downgrade(&self.members)))));
         let end = Instant::now() + self.request_timeout;
-        let mut backoff = Duration::from_millis(BACKOFF_MS_MIN);
+        let mut backoff = Backoff::from_millis(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
         let mut tried = BTreeSet::new();
         let mut last = None;
         loop {
@@ -157,12 +159,12 @@ impl GrpcKv {
                 break;
             }
             if tried.len() == self.members.len() {
-                if Instant::now() + backoff >= end {
+                let pause = backoff.advance();
+                if Instant::now() + pause >= end {
                     break;
                 }
                 tried.clear();
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(Duration::from_millis(BACKOFF_MS_MAX));
+                tokio::time::sleep(pause).await;
             }
         }
         Err(last.unwrap_or(KvError::Api(ApiError::DeadlineExceeded)))

@@ -1,7 +1,8 @@
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_stream::stream;
 use futures::StreamExt;
+use keelstone_env::Backoff;
 use keelstone_etcd_api::{mvccpb::Event, pb};
 
 use crate::{
@@ -17,7 +18,7 @@ use crate::{
 pub fn resume(kv: Arc<dyn EtcdKv>, request: pb::WatchCreateRequest) -> WatchStream {
     stream! {
         let mut progress = Progress { next: request.start_revision, created: false, fragments: Vec::new() };
-        let mut backoff = Duration::from_millis(BACKOFF_MS_MIN);
+        let mut backoff = Backoff::from_millis(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
         loop {
             let from = pb::WatchCreateRequest { start_revision: progress.next, ..request.clone() };
             let ended = match kv.watch(from).await {
@@ -25,7 +26,7 @@ pub fn resume(kv: Arc<dyn EtcdKv>, request: pb::WatchCreateRequest) -> WatchStre
                 Ok(mut watch) => loop {
                     match watch.next().await {
                         Some(Ok(response)) => {
-                            backoff = Duration::from_millis(BACKOFF_MS_MIN);
+                            backoff.reset();
                             let last = response.canceled;
                             if let Some(response) = progress.take(response) {
                                 yield Ok(response);
@@ -45,8 +46,7 @@ pub fn resume(kv: Arc<dyn EtcdKv>, request: pb::WatchCreateRequest) -> WatchStre
                 return;
             }
             tracing::debug!(error = %ended, next = progress.next, "a watch is opened again");
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(Duration::from_millis(BACKOFF_MS_MAX));
+            tokio::time::sleep(backoff.advance()).await;
         }
     }
     .boxed()

@@ -11,6 +11,7 @@ use keelstone_backup::{
     archive::{Folder, RecorderOptions},
     BackupError,
 };
+use keelstone_env::Backoff;
 use keelstone_metrics::Scrape;
 use keelstone_mvcc::Mvcc;
 use serde::{Deserialize, Serialize};
@@ -195,18 +196,21 @@ impl Offsite {
         let last_unix_ms = self.status().trial_unix_ms;
         let age = Duration::from_millis(self.remote.env.unix_time_ms().saturating_sub(last_unix_ms));
         let mut pause = if last_unix_ms == 0 { Duration::ZERO } else { interval.saturating_sub(age) };
-        let mut retry_pause = TRIAL_RETRY_PAUSE_MIN;
+        let mut backoff = Backoff::new(TRIAL_RETRY_PAUSE_MIN, TRIAL_RETRY_PAUSE);
         loop {
             sleep(pause).await;
             self.until_complete().await;
             let tried = self.try_once(dir, id).await;
             lock(&self.status).trial_error = tried.as_ref().err().map(ToString::to_string);
-            (pause, retry_pause) = match tried {
-                Ok(()) => (interval, TRIAL_RETRY_PAUSE_MIN),
+            pause = match tried {
+                Ok(()) => {
+                    backoff.reset();
+                    interval
+                }
                 Err(error) => {
                     tracing::error!(%error, "the trial restore from the bucket failed; it will be tried again");
                     *lock(&self.lost) = error.lost_object().map(str::to_owned);
-                    (retry_pause.min(interval), (2 * retry_pause).min(TRIAL_RETRY_PAUSE))
+                    backoff.advance().min(interval)
                 }
             };
         }

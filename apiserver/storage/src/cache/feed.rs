@@ -9,8 +9,10 @@ use std::{
 
 use bytes::Bytes;
 use futures::StreamExt;
-use keelstone_env::fault::{self, Point, Sight};
-use keelstone_env::Env;
+use keelstone_env::{
+    fault::{self, Point, Sight},
+    Backoff, Env,
+};
 use keelstone_etcd_api::{mvccpb, pb, ApiError};
 use keelstone_machinery::{gvk::GroupResource, status::ApiResult};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
@@ -273,12 +275,12 @@ fn root_of(key: &[u8]) -> Option<&str> {
 
 /// Keeps the feed open, and reopens it whenever it ends.
 async fn run(shared: Arc<Shared>) {
-    let mut pause = FEED_RETRY_PAUSE_MIN;
+    let mut backoff = Backoff::new(FEED_RETRY_PAUSE_MIN, FEED_RETRY_PAUSE_MAX);
     let mut resume: Option<i64> = None;
     loop {
         match open(&shared, resume).await {
             Some((stream, from)) => {
-                pause = FEED_RETRY_PAUSE_MIN;
+                backoff.reset();
                 match follow(&shared, stream).await {
                     FeedEnd::Broken => resume = Some(from.max(*shared.revision.borrow())),
                     FeedEnd::Lost => {
@@ -290,9 +292,9 @@ async fn run(shared: Arc<Shared>) {
                     }
                 }
             }
-            None => pause = (pause * 2).min(FEED_RETRY_PAUSE_MAX),
+            None => _ = backoff.advance(),
         }
-        tokio::time::sleep(jittered(shared.access.env(), pause)).await;
+        tokio::time::sleep(jittered(shared.access.env(), backoff.current())).await;
     }
 }
 

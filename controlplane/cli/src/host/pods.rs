@@ -3,10 +3,11 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use keelstone_agent::cgroups::{Driver, Qos};
+use keelstone_env::eventually_blocking;
 use nix::{
     sys::signal::{kill, Signal},
     unistd::Pid,
@@ -68,8 +69,8 @@ pub fn stop(agent: &Service) -> Result<usize, Failure> {
     let all = processes();
     signal(&all, Signal::SIGTERM);
     let status = |pid: &i32| fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    until(GRACE, || !processes().iter().any(|pid| handles_sigterm(&status(pid))));
-    let are_gone = until(KILLED_TIME_MAX, || {
+    let _ = eventually_blocking(GRACE, POLL, || !processes().iter().any(|pid| handles_sigterm(&status(pid))));
+    let are_gone = eventually_blocking(KILLED_TIME_MAX, POLL, || {
         let left = processes();
         signal(&left, Signal::SIGKILL);
         left.is_empty()
@@ -80,17 +81,6 @@ pub fn stop(agent: &Service) -> Result<usize, Failure> {
             Err(Failure::Failed(format!("the pod processes {:?} survived SIGKILL; reboot the machine", processes())))
         }
     }
-}
-
-fn until(limit: Duration, holds: impl Fn() -> bool) -> bool {
-    let begun = Instant::now();
-    while !holds() {
-        if begun.elapsed() > limit {
-            return false;
-        }
-        std::thread::sleep(POLL);
-    }
-    true
 }
 
 /// Whether /proc/PID/status shows a handler for SIGTERM, or that it is blocked to be read later. The first process of a

@@ -7,7 +7,7 @@ mod ports;
 
 use std::{
     process::{Child, Command, ExitStatus, Output, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use nix::{
@@ -67,12 +67,9 @@ impl Drop for Running {
     }
 }
 
-pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < TIME_MAX, "this did not come true in time: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+pub fn eventually(what: &str, holds: impl FnMut() -> bool) {
+    let held = keelstone_env::eventually_blocking(TIME_MAX, Duration::from_millis(50), holds);
+    assert!(held, "this did not come true in time: {what}");
 }
 
 fn keelstone(arguments: &[&str]) -> Command {

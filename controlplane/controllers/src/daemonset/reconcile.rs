@@ -10,7 +10,10 @@ use k8s_openapi::api::{
     core::v1::{Node, Pod},
 };
 use keelstone_client::{split_key, Client, Object, Store};
-use keelstone_env::bug::{self, Bug};
+use keelstone_env::{
+    bug::{self, Bug},
+    Backoff,
+};
 use keelstone_runtime::{
     constants::CATCH_UP_RETRY_MS, Action, Controller, ReconcileError, Reconciler, SharedInformers,
 };
@@ -63,8 +66,8 @@ impl DaemonSetController {
         let (times, from) = failed.entry((set.uid().to_owned(), node.to_owned())).or_insert((0, now));
         let wait = from.saturating_duration_since(now);
         if wait.is_zero() {
-            let pause = FAILED_POD_PAUSE_S.saturating_mul(1 << (*times).min(16)).min(FAILED_POD_PAUSE_S_MAX);
-            (*times, *from) = (times.saturating_add(1), now + Duration::from_secs(pause));
+            let pause = Backoff::from_secs(FAILED_POD_PAUSE_S, FAILED_POD_PAUSE_S_MAX).nth(*times);
+            (*times, *from) = (times.saturating_add(1), now + pause);
         }
         wait
     }

@@ -8,6 +8,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
+use keelstone_env::Backoff;
 
 use super::{
     count::{self, Counts},
@@ -193,8 +194,8 @@ fn pause(all: &[Arc<Pod>], job: &Job, now: Timestamp) -> Duration {
     let failures: Vec<_> =
         ends(pods::End::Failed).filter(|at| last_success.is_none_or(|success| *at > success)).collect();
     let Some(last) = failures.iter().max() else { return Duration::ZERO };
-    let times = u32::try_from(failures.len() - 1).unwrap_or(u32::MAX).min(16);
-    let pause = Duration::from_secs(JOB_BACKOFF_S.saturating_mul(1 << times).min(JOB_BACKOFF_S_MAX));
+    let times = u32::try_from(failures.len() - 1).unwrap_or(u32::MAX);
+    let pause = Backoff::from_secs(JOB_BACKOFF_S, JOB_BACKOFF_S_MAX).nth(times);
     pause.saturating_sub(clock::between(*last, now))
 }
 

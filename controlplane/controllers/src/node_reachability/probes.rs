@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use k8s_openapi::jiff::Timestamp;
+use keelstone_env::Backoff;
 use tokio::time::Instant;
 
 use crate::constants::{
@@ -94,7 +95,9 @@ impl Probe {
         self.idle_since
             + match self.state {
                 State::Unproven { misses: 0 } => Duration::ZERO,
-                State::Unproven { misses } => interval * (1 << (misses - 1).min(PROBE_BACKOFF_DOUBLINGS_MAX)),
+                State::Unproven { misses } => {
+                    Backoff::new(interval, interval * (1 << PROBE_BACKOFF_DOUBLINGS_MAX)).nth(misses - 1)
+                }
                 _ => interval,
             }
     }

@@ -227,13 +227,8 @@ impl World {
 
     /// Waits for a condition, at most two minutes (of virtual time).
     pub async fn until<F: std::future::Future<Output = bool>>(&self, what: &str, condition: impl Fn() -> F) {
-        for _ in 0..1_200 {
-            if condition().await {
-                return;
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-        panic!("not in time: {what}");
+        let held = keelstone_env::eventually(Duration::from_secs(120), Duration::from_millis(100), condition).await;
+        assert!(held, "not in time: {what}");
     }
 
     /// All objects but leases and events (which may come late), with their versions.

@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use k8s_openapi::api::{core::v1::Node, storage::v1::VolumeAttachment};
 use keelstone_client::Object;
+use keelstone_env::Backoff;
 use tokio::sync::{watch, Notify};
 
 use super::{record::Id, request::Texts, Csi};
@@ -74,14 +75,13 @@ impl Csi {
                 self.in_use.changed();
                 let _ = self.in_use.told.subscribe().wait_for(|told| told.contains(&name)).await;
             }
-            let mut pause_ms = ATTACH_POLL_MS;
+            let mut backoff = Backoff::from_millis(ATTACH_POLL_MS, ATTACH_POLL_MS_MAX);
             loop {
                 match self.attachment(id, &name).await {
                     Err(Obstacle::Other(said)) => why = said,
                     decided => return decided,
                 }
-                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-                pause_ms = (pause_ms * 2).min(ATTACH_POLL_MS_MAX);
+                tokio::time::sleep(backoff.advance()).await;
             }
         };
         let found = tokio::time::timeout(Duration::from_secs(ATTACH_WAIT_S_MAX), poll).await;

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use keelstone_env::Backoff;
 use keelstone_plugin_api::registration::{registration_client::RegistrationClient, InfoRequest, RegistrationStatus};
 use tokio::task::JoinHandle;
 use tonic::{transport::Channel, Status};
@@ -107,14 +108,13 @@ fn sockets(folder: &Path) -> io::Result<Vec<Socket>> {
 
 /// Takes a plug-in on, however long it takes.
 async fn register(shared: Arc<Shared>, path: PathBuf, driver: Arc<Mutex<Option<Registered>>>) {
-    let mut pause_s = PLUGIN_RETRY_S;
+    let mut backoff = Backoff::from_secs(PLUGIN_RETRY_S, PLUGIN_RETRY_S_MAX);
     loop {
         match take_on(&shared, &path, &driver).await {
             Ok(name) => return tracing::info!(driver = name, "a driver has registered"),
             Err(error) => tracing::info!(socket = %path.display(), %error, "failed to register a plugin"),
         }
-        tokio::time::sleep(Duration::from_secs(pause_s)).await;
-        pause_s = (pause_s * 2).min(PLUGIN_RETRY_S_MAX);
+        tokio::time::sleep(backoff.advance()).await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Pod;
+use keelstone_env::Backoff;
 
 use super::{
     ending::Ending,
@@ -182,7 +183,7 @@ pub fn backoff_s(failures: u32) -> i64 {
 /// Exponential back-off after `failures` in a row: none, the shortest, twice as long ... the longest.
 pub fn pause_s(failures: u32, shortest_s: u64, longest_s: u64) -> i64 {
     let Some(doublings) = failures.checked_sub(1) else { return 0 };
-    let seconds = shortest_s.saturating_mul(1_u64 << doublings.min(32)).min(longest_s);
+    let seconds = Backoff::from_secs(shortest_s.min(longest_s), longest_s).nth(doublings).as_secs();
     i64::try_from(seconds).unwrap_or(i64::MAX)
 }
 

@@ -75,14 +75,8 @@ impl World {
     }
 
     pub async fn until(&self, what: &str, holds: impl Fn() -> bool) {
-        let looking = async {
-            while !holds() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        if tokio::time::timeout(WAIT, looking).await.is_err() {
-            panic!("not so: {what}\npods: {:#?}\nevents: {:#?}", self.api.all("pods"), self.events());
-        }
+        let held = keelstone_env::eventually(WAIT, Duration::from_millis(50), || std::future::ready(holds())).await;
+        assert!(held, "not so: {what}\npods: {:#?}\nevents: {:#?}", self.api.all("pods"), self.events());
     }
 
     pub async fn phase(&self, name: &str, phase: &str) {

@@ -46,14 +46,11 @@ pub fn free_port() -> SocketAddr {
 
 /// Waits until something is so.
 #[track_caller]
-pub fn eventually<F: Future<Output = bool>>(mut is_so: impl FnMut() -> F) -> impl Future<Output = ()> {
+pub fn eventually<F: Future<Output = bool>>(is_so: impl FnMut() -> F) -> impl Future<Output = ()> {
     let caller = std::panic::Location::caller();
     async move {
-        let begun = std::time::Instant::now();
-        while !is_so().await {
-            assert!(begun.elapsed() < LONGEST, "{caller}: it has not come to be in {LONGEST:?}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let held = keelstone_env::eventually(LONGEST, Duration::from_millis(50), is_so).await;
+        assert!(held, "{caller}: it has not come to be in {LONGEST:?}");
     }
 }
 

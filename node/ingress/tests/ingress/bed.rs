@@ -30,12 +30,8 @@ pub struct Bed {
 }
 
 pub async fn eventually<F: Future<Output = bool>>(what: &str, is_so: impl Fn() -> F) {
-    let wait = async {
-        while !is_so().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(LONGEST, wait).await.unwrap_or_else(|_| panic!("not in time: {what}"));
+    let held = keelstone_env::eventually(LONGEST, Duration::from_millis(20), is_so).await;
+    assert!(held, "not in time: {what}");
 }
 
 impl Bed {

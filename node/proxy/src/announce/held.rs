@@ -4,6 +4,7 @@ use std::{
     time::Duration,
 };
 
+use keelstone_env::Backoff;
 use tokio::time::Instant;
 
 use crate::constants::{ADDRESS_RENEW_S, ANNOUNCE_FIRST_MS};
@@ -16,7 +17,7 @@ struct Due {
     renew: Instant,
     /// Neighbours are told again after a pause that doubles: they may have missed it, or heard another node last.
     announce: Instant,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 /// The actions to take now.
@@ -42,7 +43,8 @@ impl Held {
             Step { leave: self.0.keys().filter(|held| !wanted.contains(held)).copied().collect(), ..Step::default() };
         self.0.retain(|held, _| wanted.contains(held));
         for address in wanted {
-            let first = Due { renew: now, announce: now, pause: Duration::from_millis(ANNOUNCE_FIRST_MS) };
+            let backoff = Backoff::from_millis(ANNOUNCE_FIRST_MS, ADDRESS_RENEW_S * 1_000);
+            let first = Due { renew: now, announce: now, backoff };
             let due = self.0.entry(*address).or_insert(first);
             if due.renew <= now {
                 step.take.push(*address);
@@ -50,8 +52,7 @@ impl Held {
             }
             if due.announce <= now {
                 step.announce.push(*address);
-                due.announce = now + due.pause;
-                due.pause = (due.pause * 2).min(Duration::from_secs(ADDRESS_RENEW_S));
+                due.announce = now + due.backoff.advance();
             }
         }
         step

@@ -10,7 +10,7 @@ mod scale;
 use std::{
     io::ErrorKind::{ConnectionRefused, TimedOut},
     net::UdpSocket,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use bed::{Bed, NODE, OUTSIDE};
@@ -76,15 +76,11 @@ fn config() -> ProxyConfig {
 
 /// Waits until something holds; fails with what it was last.
 fn until<T: std::fmt::Debug + PartialEq>(wanted: T, look: impl Fn() -> T) {
-    let begun = Instant::now();
-    loop {
-        let seen = look();
-        if seen == wanted {
-            return;
-        }
-        assert!(begun.elapsed() < Duration::from_secs(10), "{seen:?} instead of {wanted:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    let mut seen = None;
+    let held = keelstone_env::eventually_blocking(Duration::from_secs(10), Duration::from_millis(50), || {
+        *seen.insert(look()) == wanted
+    });
+    assert!(held, "{:?} instead of {wanted:?}", seen.unwrap());
 }
 
 #[test]

@@ -9,7 +9,10 @@
 use std::{collections::BTreeMap, io, time::Duration};
 
 use futures::{stream::FuturesUnordered, StreamExt};
-use keelstone_env::bug::{self, Bug};
+use keelstone_env::{
+    bug::{self, Bug},
+    Backoff,
+};
 use tokio::time::{sleep, sleep_until, timeout, Instant};
 use tonic::Status;
 
@@ -92,7 +95,7 @@ impl Core {
 
     /// Calls `member` until it answers or its port refuses. `Describe` is answered from memory, by every release.
     pub(super) async fn call_until_decided(&self, member: u64, mut client: Client) -> Finding {
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, self.config.timing.heartbeat);
         loop {
             match client.describe(peer::DescribeRequest::default()).await.map(tonic::Response::into_inner) {
                 Ok(found) if (found.cluster_id, found.member_id) == (self.config.cluster_id, member) => {
@@ -101,9 +104,8 @@ impl Core {
                 }
                 Err(status) if is_refused(&status) => return Finding::Refuses,
                 // Another process at the member's address, or a broken connection.
-                Ok(_) | Err(_) => sleep(pause).await,
+                Ok(_) | Err(_) => sleep(backoff.advance()).await,
             }
-            pause = (2 * pause).min(self.config.timing.heartbeat);
         }
     }
 

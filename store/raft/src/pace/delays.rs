@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use keelstone_env::Backoff;
+
 use crate::{
     constants::{ELECTION_ROUND_MAX, ELECTION_TIMEOUT_MAX},
     peer, Timing,
@@ -23,7 +25,7 @@ pub(crate) struct Delays {
 impl Delays {
     /// `configured`, or longer time-outs if these delays need them.
     pub(super) fn stretch(&self, configured: Timing) -> Timing {
-        // A leader sends nothing while it purges its log, and a follower's read takes up to three round trips.
+        // A write may wait for the syncs of two batches before it, and a follower's read takes up to three round trips.
         let needed = (3 * self.sync + 4 * self.round_trip).max(self.gap * 3 / 2).min(ELECTION_TIMEOUT_MAX);
         Timing {
             heartbeat: configured.heartbeat,
@@ -37,7 +39,7 @@ impl Delays {
     /// winner syncs it again. Doubling covers members that are slower than this one knows.
     pub(super) fn election_round(&self, failed: u32) -> Duration {
         let first = ROUND_MIN + 4 * (self.sync + self.round_trip);
-        first.saturating_mul(2u32.saturating_pow(failed)).min(ELECTION_ROUND_MAX)
+        Backoff::new(first.min(ELECTION_ROUND_MAX), ELECTION_ROUND_MAX).nth(failed)
     }
 }
 

@@ -377,12 +377,9 @@ pub fn local_get(mvcc: &Mvcc, key: &str) -> Option<String> {
     Some(String::from_utf8(found.value.to_vec()).unwrap())
 }
 
-pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = tokio::time::Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(20), "this did not come true in time: {what}");
-        pause(Duration::from_millis(10));
-    }
+pub fn eventually(what: &str, holds: impl FnMut() -> bool) {
+    let held = keelstone_env::eventually_blocking(Duration::from_secs(20), Duration::from_millis(10), holds);
+    assert!(held, "this did not come true in time: {what}");
 }
 
 pub fn pause(duration: Duration) {

@@ -22,12 +22,9 @@ fn error<T: std::fmt::Debug>(result: Result<T, Status>) -> ApiError {
 }
 
 async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let came_true = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), came_true).await.unwrap_or_else(|_| panic!("in time: {what}"));
+    let (limit, interval) = (Duration::from_secs(20), Duration::from_millis(20));
+    let held = keelstone_env::eventually(limit, interval, || std::future::ready(holds())).await;
+    assert!(held, "not in time: {what}");
 }
 
 /// Starts a member of its own folder.

@@ -104,12 +104,8 @@ fn cluster(dir: &TempDir, ports: &[u16]) -> Vec<Disk> {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let waiting = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIME_MAX, waiting).await.expect(what);
+    let held = keelstone_env::eventually(TIME_MAX, Duration::from_millis(10), || std::future::ready(holds())).await;
+    assert!(held, "not in time: {what}");
 }
 
 async fn write(member: &RunningStore) -> i64 {

@@ -86,11 +86,8 @@ fn latency_of_writes() {
 }
 
 fn until(holds: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < PHASE_TIME_MAX, "the master does not get on");
-        sleep(Duration::from_millis(500));
-    }
+    let held = keelstone_env::eventually_blocking(PHASE_TIME_MAX, Duration::from_millis(500), holds);
+    assert!(held, "the master does not get on");
 }
 
 /// Waits until the bucket has all that is written now.
