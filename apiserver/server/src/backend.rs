@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use http::{header, HeaderName, Request, Response, StatusCode};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::{body::Incoming, client::conn::http1, upgrade::OnUpgrade};
+use hyper::{body::Incoming, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
-use keelstone_env::{BoxedIo, Env, TlsConnector};
+use keelstone_env::{BoxedIo, Env, HttpClient, TlsConnector};
 use tokio::{
     io::{copy, sink, AsyncRead, AsyncWrite, AsyncWriteExt},
     select,
@@ -104,12 +104,7 @@ impl Backend {
     /// The reason if there is no answer.
     pub async fn send(&self, env: &Env, request: Request<Body>) -> Result<Response<Incoming>, String> {
         let io = self.connect(env).await?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|error| error.to_string())?;
-        env.spawn(async move {
-            if let Err(error) = connection.with_upgrades().await {
-                tracing::debug!(%error, "a connection to a backend was closed");
-            }
-        });
+        let mut sender = HttpClient::new(io).await.map_err(|error| error.to_string())?.spawn(env, self.authority());
         sender.send_request(request).await.map_err(|error| error.to_string())
     }
 

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use keelstone_env::{BoxedIo, TlsConnector};
-use keelstone_probe::Answer;
+use keelstone_env::TlsConnector;
+use keelstone_probe::{exchange, open, split, Answer, Connection};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -61,7 +61,7 @@ struct Checker<'a> {
     logged: Health,
     is_foreign: bool,
     /// The connection on which the master was last ready, and the number of checks on it.
-    kept: Option<(BoxedIo, u32)>,
+    kept: Option<(Connection, u32)>,
 }
 
 impl Checker<'_> {
@@ -70,12 +70,10 @@ impl Checker<'_> {
         let (masters, master) = (self.masters, self.master);
         // The most lenient, until an attempt has timed out.
         let mut contact = Contact::Refused;
-        if let Some((mut io, checks)) = self.kept.take() {
+        if let Some((mut connection, checks)) = self.kept.take() {
             // Without a quick answer, a new connection tells a frozen master from an unreachable one.
-            match timeout(Duration::from_millis(STEP_MS), keelstone_probe::exchange(&mut io, master, "/readyz", true))
-                .await
-            {
-                Ok(Ok(answer)) => return Ok(self.keep(io, checks + 1, answer)),
+            match timeout(Duration::from_millis(STEP_MS), exchange(&mut connection, master, "/readyz", true)).await {
+                Ok(Ok(answer)) => return Ok(self.keep(connection, checks + 1, answer)),
                 Ok(Err(_)) => {}
                 Err(_) => self.count(STEP_MS, contact),
             }
@@ -89,17 +87,17 @@ impl Checker<'_> {
             }
         };
         let answer = timeout(CHECK_TIMEOUT, async {
-            let mut io = tls.connect(io, keelstone_probe::split(master)?.0).await?.io;
-            io::Result::Ok((keelstone_probe::exchange(&mut io, master, "/readyz", true).await?, io))
+            let mut connection = open(tls, io, split(master)?.0).await?;
+            io::Result::Ok((exchange(&mut connection, master, "/readyz", true).await?, connection))
         });
-        let Ok(Ok((answer, io))) = self.counting_silence(Contact::Accepted, answer).await else {
+        let Ok(Ok((answer, connection))) = self.counting_silence(Contact::Accepted, answer).await else {
             return Err(Contact::Accepted);
         };
-        Ok(self.keep(io, 1, answer))
+        Ok(self.keep(connection, 1, answer))
     }
 
-    fn keep(&mut self, io: BoxedIo, checks: u32, answer: Answer) -> Answer {
-        self.kept = (answer.code == 200 && checks < CHECKS_PER_CONNECTION_MAX).then_some((io, checks));
+    fn keep(&mut self, connection: Connection, checks: u32, answer: Answer) -> Answer {
+        self.kept = (answer.code == 200 && checks < CHECKS_PER_CONNECTION_MAX).then_some((connection, checks));
         answer
     }
 

@@ -63,13 +63,16 @@ async fn serve(name: String, mut io: DuplexStream, condition: Arc<Mutex<Conditio
         match now() {
             Condition::Dying => break,
             _ if !request.starts_with(b"GET /readyz") => io.write_all(name.as_bytes()).await?,
-            Condition::Busy => loop {
-                io.write_all(b"H").await?;
-                sleep(Duration::from_secs(2)).await;
-            },
-            Condition::Unready => return io.write_all(b"HTTP/1.0 500 \r\n\r\n[-]etcd failed").await,
-            Condition::Stopping => return io.write_all(b"HTTP/1.0 500 \r\n\r\n[-]shutdown failed").await,
-            _ => io.write_all(b"HTTP/1.0 200 \r\nContent-Length: 2\r\n\r\nok").await?,
+            Condition::Busy => {
+                io.write_all(b"HTTP/1.1 200 ").await?;
+                loop {
+                    io.write_all(b"O").await?;
+                    sleep(Duration::from_secs(2)).await;
+                }
+            }
+            Condition::Unready => return io.write_all(b"HTTP/1.1 500 \r\n\r\n[-]etcd failed").await,
+            Condition::Stopping => return io.write_all(b"HTTP/1.1 500 \r\n\r\n[-]shutdown failed").await,
+            _ => io.write_all(b"HTTP/1.1 200 \r\nContent-Length: 2\r\n\r\nok").await?,
         }
         request.clear();
     }

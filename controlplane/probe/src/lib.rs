@@ -2,14 +2,16 @@
 
 use std::{io, time::Duration};
 
-use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
+use bytes::Bytes;
+use http::{header, Request};
+use http_body_util::Empty;
+use keelstone_env::{BoxedIo, ClientTls, Env, HttpClient, TlsConnector};
 use keelstone_machinery::cluster_header::{ANY_CLUSTER, CLUSTER_HEADER};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
-};
+use tokio::time::timeout;
 
-const ANSWER_BYTES_MAX: u64 = 4 << 20;
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+pub type Connection = HttpClient<Empty<Bytes>>;
 
 /// Splits `host:port`.
 pub fn split(address: &str) -> io::Result<(&str, u16)> {
@@ -27,8 +29,8 @@ pub async fn get(
 ) -> io::Result<(u16, String)> {
     let answer = async {
         let (host, port) = split(address)?;
-        let mut io = tls.connect(env.net().connect(host, port).await?, host).await?.io;
-        exchange(&mut io, address, path, false).await
+        let mut connection = open(tls, env.net().connect(host, port).await?, host).await?;
+        exchange(&mut connection, address, path, false).await
     };
     timeout(limit, answer).await?.map(|answer| (answer.code, answer.body))
 }
@@ -59,43 +61,23 @@ pub struct Answer {
     pub body: String,
 }
 
-/// GETs `path` on `io`, a TLS connection to `address`. With `keep_alive` the server is asked to keep the connection.
-pub async fn exchange(io: &mut BoxedIo, address: &str, path: &str, keep_alive: bool) -> io::Result<Answer> {
-    // HTTP/1.0: the body has a length or ends with the connection, and is never chunked.
-    let connection = if keep_alive { "keep-alive" } else { "close" };
-    let request = format!(
-        "GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: {connection}\r\nAccept: application/json\r\n\
-         {CLUSTER_HEADER}: {ANY_CLUSTER}\r\n\r\n"
-    );
-    io.write_all(request.as_bytes()).await?;
-    io.flush().await?;
-    let (mut io, mut answer) = (io.take(ANSWER_BYTES_MAX), Vec::new());
-    while !keep_alive || length(&answer).is_none_or(|length| answer.len() < length) {
-        match io.read_buf(&mut answer).await {
-            Ok(0) => break,
-            Ok(_) => {}
-            // A server may end the connection without TLS's farewell.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
-            Err(error) => return Err(error),
-        }
-    }
-    parse(&answer)
+/// Starts HTTPS on a TCP connection to `host`.
+pub async fn open(tls: &dyn TlsConnector, io: BoxedIo, host: &str) -> io::Result<Connection> {
+    let io = tls.connect(io, host).await?.io;
+    HttpClient::new(io).await.map_err(io::Error::other)
 }
 
-/// The bytes of the whole answer, once its head has arrived and has a `Content-Length`.
-fn length(answer: &[u8]) -> Option<usize> {
-    let head_bytes = answer.windows(4).position(|end| end == b"\r\n\r\n")? + 4;
-    let mut headers = std::str::from_utf8(&answer[..head_bytes]).ok()?.lines().filter_map(|line| line.split_once(':'));
-    let (_, body_bytes) = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
-    head_bytes.checked_add(body_bytes.trim().parse().ok()?)
-}
-
-fn parse(answer: &[u8]) -> io::Result<Answer> {
-    let text = String::from_utf8_lossy(answer);
-    let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-    let code = head.split(' ').nth(1).and_then(|c| c.parse().ok());
-    let code = code.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an HTTP response"))?;
-    let cluster = head.lines().find_map(|line| line.strip_prefix(CLUSTER_HEADER)?.strip_prefix(": "));
-    let cluster = cluster.filter(|uid| *uid != ANY_CLUSTER);
-    Ok(Answer { code, cluster: cluster.map(str::to_owned), body: body.to_owned() })
+/// GETs `path` on a connection to `address`. With `keep_alive` the server is asked to keep the connection.
+pub async fn exchange(connection: &mut Connection, address: &str, path: &str, keep_alive: bool) -> io::Result<Answer> {
+    let request = Request::get(path)
+        .header(header::HOST, address)
+        .header(header::CONNECTION, if keep_alive { "keep-alive" } else { "close" })
+        .header(header::ACCEPT, "application/json")
+        .header(CLUSTER_HEADER, ANY_CLUSTER)
+        .body(Empty::new())
+        .map_err(io::Error::other)?;
+    let (head, body) = connection.fetch(request, ANSWER_BYTES_MAX).await?.into_parts();
+    let cluster = head.headers.get(CLUSTER_HEADER).and_then(|uid| uid.to_str().ok());
+    let cluster = cluster.filter(|uid| *uid != ANY_CLUSTER).map(str::to_owned);
+    Ok(Answer { code: head.status.as_u16(), cluster, body: String::from_utf8_lossy(&body).into_owned() })
 }

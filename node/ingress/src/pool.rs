@@ -9,12 +9,8 @@ use std::{
 };
 
 use http::{Request, Response};
-use hyper::{
-    body::Incoming,
-    client::conn::http1::{self, SendRequest},
-};
-use hyper_util::rt::TokioIo;
-use keelstone_env::Env;
+use hyper::{body::Incoming, client::conn::http1::SendRequest};
+use keelstone_env::{Env, HttpClient};
 use tokio::time::{timeout, Instant};
 
 use crate::{
@@ -124,13 +120,7 @@ impl Pool {
     async fn connect(&self, pod: SocketAddr) -> io::Result<SendRequest<Body>> {
         let host = pod.ip().to_string();
         let io = timeout(CONNECT_TIMEOUT, self.env.net().connect(&host, pod.port())).await??;
-        let (connection, work) = http1::handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
-        self.env.spawn(async move {
-            if let Err(error) = work.with_upgrades().await {
-                tracing::debug!(%pod, %error, "a connection to a pod was closed");
-            }
-        });
-        Ok(connection)
+        Ok(HttpClient::new(io).await.map_err(io::Error::other)?.spawn(&self.env, pod))
     }
 
     /// Keeps a connection for further requests once the answer has been read.

@@ -20,7 +20,7 @@ use hyper::{
     client::conn::{http1, http2, TrySendError},
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use keelstone_env::{one_task, BoxedIo, Calls, Env, TlsConnector};
+use keelstone_env::{one_task, BoxedIo, Calls, Env, HttpClient, TlsConnector};
 use tokio::{
     sync::watch,
     task::AbortHandle,
@@ -256,7 +256,7 @@ impl Master {
             self.has_broken.store(false, Ordering::Relaxed);
             return Ok(Link::Http2(lock(&self.streams).add(link)));
         }
-        let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
+        let (mut link, connection) = HttpClient::new(io).await.map_err(io::Error::other)?.split();
         self.drive(connection);
         link.ready().await.map_err(io::Error::other)?;
         Ok(Link::Http1(link))

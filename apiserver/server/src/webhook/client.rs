@@ -12,7 +12,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use keelstone_access::Lister;
-use keelstone_env::{BoxedIo, ClientTls, Env, TlsConnector};
+use keelstone_env::{BoxedIo, ClientTls, Env, HttpClient, TlsConnector};
 use keelstone_machinery::status::ApiStatus;
 use serde_json::Value;
 use tokio::{sync::Semaphore, time::timeout};
@@ -212,12 +212,8 @@ impl Client {
             }
             None => backend.connect(&self.env).await?,
         };
-        let (mut link, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|error| error.to_string())?;
-        self.env.spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "a connection to a webhook was closed");
-            }
-        });
+        let client = HttpClient::new(io).await.map_err(|error| error.to_string())?;
+        let mut link = client.spawn(&self.env, backend.authority());
         link.ready().await.map_err(|error| error.to_string())?;
         Ok(link)
     }

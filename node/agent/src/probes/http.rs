@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{header, HeaderName, HeaderValue, Request};
-use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::Empty;
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, HTTPHeader};
-use keelstone_env::{BoxedIo, Env};
+use keelstone_env::{BoxedIo, Env, HttpClient};
 use keelstone_machinery::percent;
 use tokio::time::timeout;
 use url::Position;
@@ -121,31 +119,10 @@ async fn ask(env: &Env, url: &Url, headers: &[HTTPHeader], purpose: &str) -> Res
         true => env.tls().unverified().map_err(|e| said(&e))?.connect(io, &url.host).await.map_err(|e| said(&e))?.io,
         false => io,
     };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(io)).await.map_err(|e| said(&e))?;
-    let answered = async {
-        let response = sender.send_request(request).await.map_err(|e| said(&e))?;
-        let (parts, mut body) = response.into_parts();
-        let mut begin = Vec::new();
-        while let Some(frame) = body.frame().await {
-            let Ok(frame) = frame else { break };
-            begin.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
-            if begin.len() >= BODY_BYTES_MAX {
-                begin.truncate(BODY_BYTES_MAX);
-                break;
-            }
-        }
-        let location = parts.headers.get(header::LOCATION).and_then(|l| l.to_str().ok()).map(str::to_owned);
-        Ok(Answer { code: parts.status.as_u16(), body: String::from_utf8_lossy(&begin).into_owned(), location })
-    };
-    tokio::pin!(answered);
-    // The connection lives as long as the question.
-    tokio::select! {
-        answer = &mut answered => answer,
-        ended = connection => match ended {
-            Ok(()) => answered.await,
-            Err(error) => Err(error.to_string()),
-        },
-    }
+    let mut client = HttpClient::new(io).await.map_err(|e| said(&e))?;
+    let (head, body) = client.fetch(request, BODY_BYTES_MAX).await.map_err(|e| said(&e))?.into_parts();
+    let location = head.headers.get(header::LOCATION).and_then(|l| l.to_str().ok()).map(str::to_owned);
+    Ok(Answer { code: head.status.as_u16(), body: String::from_utf8_lossy(&body).into_owned(), location })
 }
 
 /// The given headers replace the usual ones; an empty `Accept` removes it, `Host` names the host.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{header, HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
-use hyper::{client::conn::http1, upgrade::OnUpgrade};
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use keelstone_env::{BoxedIo, Env};
+use keelstone_env::{BoxedIo, Env, HttpClient};
 use tokio::{
     io::{copy, sink, AsyncRead, AsyncWrite, AsyncWriteExt},
     select,
@@ -82,8 +82,7 @@ pub async fn ask(
 ) -> Result<(HeaderMap, BoxedIo), Refusal> {
     let failed = |said: String| Refusal(StatusCode::INTERNAL_SERVER_ERROR, said);
     let asking = async {
-        let (mut sender, connection) = http1::handshake(TokioIo::new(server.io)).await?;
-        drop(env.spawn(async move { connection.with_upgrades().await }));
+        let mut sender = HttpClient::new(server.io).await?.spawn(env, "the container runtime");
         let mut request = Request::new(Empty::<Bytes>::new());
         *request.method_mut() = method;
         *request.uri_mut() = server.path;

@@ -9,9 +9,8 @@ use std::{
 use bytes::Bytes;
 use http::{header::HOST, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{handshake, SendRequest};
-use hyper_util::rt::TokioIo;
-use keelstone_env::{ClientTls, Env};
+use hyper::client::conn::http1::SendRequest;
+use keelstone_env::{ClientTls, Env, HttpClient};
 
 use super::credentials::read_text;
 use crate::constants::ANSWER_BYTES_MAX;
@@ -91,9 +90,6 @@ impl Connection {
             let connector = self.env.tls().client(&tls).map_err(hint)?;
             io = connector.connect(io, host).await.map_err(hint)?.io;
         }
-        let (sender, connection) = handshake(TokioIo::new(io)).await?;
-        // It ends with its sender, and its errors reach the request.
-        self.env.spawn(connection);
-        Ok(sender)
+        Ok(HttpClient::new(io).await?.spawn(&self.env, host.to_owned()))
     }
 }
