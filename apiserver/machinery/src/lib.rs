@@ -1,5 +1,5 @@
 //! The Kubernetes API's rules, pure: names, metadata, selectors, quantities, schema facts, codecs, patches,
-//! server-side apply, Status errors. No I/O, no clock, no randomness.
+//! server-side apply, Status errors. No clock, no randomness, and no I/O but the files that a kubeconfig names.
 //!
 //! Objects are `serde_json::Value` maps; what a field is and may be comes from one table of facts.
 
@@ -14,6 +14,7 @@ pub mod field;
 pub mod gvk;
 pub mod history_header;
 pub mod kept;
+pub mod kubeconfig;
 pub mod lookup;
 pub mod meta;
 pub mod names;

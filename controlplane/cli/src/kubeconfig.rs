@@ -8,8 +8,11 @@ use std::{
 use clap::Args;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use keelstone_env::Env;
-use keelstone_lifecycle::{kubeconfig::pem, layout::ADMIN_KUBECONFIG};
-use keelstone_machinery::percent;
+use keelstone_lifecycle::layout::ADMIN_KUBECONFIG;
+use keelstone_machinery::{
+    kubeconfig::{Config, Entry},
+    percent,
+};
 use serde_json::{json, Value};
 
 use crate::host::CONFIG_DIR;
@@ -44,16 +47,6 @@ pub struct Login {
     pub headers: HeaderMap,
 }
 
-/// A cluster, a context or a user, with the folder that its paths count from.
-#[derive(Clone, Debug, Default)]
-struct Entry {
-    fields: Value,
-    folder: PathBuf,
-}
-
-/// The files of `$KUBECONFIG`. The first one that has a name decides.
-struct Files(Vec<Entry>);
-
 impl KubeconfigArguments {
     /// The error names the files.
     pub fn read(&self) -> Result<UserConfig, String> {
@@ -63,13 +56,11 @@ impl KubeconfigArguments {
         }
         let read = |path: &PathBuf| {
             let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-            let fields = serde_yaml_ng::from_str(text.trim_start_matches('\u{feff}'));
-            let fields = fields.map_err(|error| format!("{} is not a kubeconfig: {error}", path.display()))?;
-            Ok(Entry { fields, folder: path.parent().unwrap_or(path).to_owned() })
+            Config::parse(&text, path.parent().unwrap_or(path)).map_err(|why| format!("{}: {why}", path.display()))
         };
-        let files = Files(paths.iter().map(read).collect::<Result<_, String>>()?);
+        let config: Config = paths.iter().map(read).collect::<Result<_, String>>()?;
         let names: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
-        files.context(self.context.as_deref()).map_err(|why| format!("{}: {why}", names.join(":")))
+        UserConfig::new(&config, self.context.as_deref()).map_err(|why| format!("{}: {why}", names.join(":")))
     }
 
     fn paths(&self) -> Vec<PathBuf> {
@@ -86,70 +77,46 @@ impl KubeconfigArguments {
     }
 }
 
-impl Files {
-    /// `kind` is `cluster`, `context` or `user`.
-    fn all<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = (&'a Value, Entry)> {
-        self.0.iter().flat_map(move |file| {
-            let items = file.fields[format!("{kind}s")].as_array().into_iter().flatten();
-            items.map(move |item| (&item["name"], Entry { fields: item[kind].clone(), folder: file.folder.clone() }))
-        })
-    }
+fn server(cluster: &Entry) -> Result<String, String> {
+    let url = cluster.text("server").unwrap_or_default();
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme_str() == Some("https") && uri.path() == "/");
+    let address = uri.and_then(|uri| Some(format!("{}:{}", uri.host()?, uri.port_u16().unwrap_or(443))));
+    address.ok_or_else(|| format!("the server {url:?} is not https://HOST:PORT"))
+}
 
-    fn named(&self, kind: &str, name: &Value) -> Result<Entry, String> {
-        let found = self.all(kind).find(|(other, _)| *other == name);
-        found.map(|(_, entry)| entry).ok_or_else(|| format!("there is no {kind} {name}"))
-    }
-
-    fn context(&self, name: Option<&str>) -> Result<UserConfig, String> {
-        let name = name.or_else(|| self.0.iter().find_map(|file| file.text("current-context")));
-        let context = self.named("context", &name.ok_or("current-context is not set: pass --context")?.into())?.fields;
-        let (cluster, user) = (self.named("cluster", &context["cluster"])?, self.named("user", &context["user"])?);
+impl UserConfig {
+    fn new(config: &Config, context: Option<&str>) -> Result<Self, String> {
+        let (env, name) = (Env::os(), context.map_or_else(|| config.current_context(), str::to_owned));
+        if name.is_empty() {
+            return Err("current-context is not set: pass --context".into());
+        }
+        let context = config.named("context", &name)?;
+        let cluster_of = |context: &Entry| config.named("cluster", &context.reference("cluster"));
+        let (cluster, user) = (cluster_of(&context)?, config.named("user", &context.reference("user"))?);
         let is_set = |field: &&str| cluster.text(field).is_some() || cluster.fields[field] == true;
         if let Some(field) = ["insecure-skip-tls-verify", "proxy-url", "tls-server-name"].into_iter().find(is_set) {
             return Err(format!("{field} is not supported: use a master's own address and the cluster's CA"));
         }
-        let (mut servers, ca) = (vec![cluster.server()?], cluster.pem("certificate-authority")?);
+        let (mut servers, ca) = (vec![server(&cluster)?], cluster.pem(&env, "certificate-authority")?);
         // Unrelated clusters may share an authority and a login plug-in, but not an authority and a client certificate.
-        if ca.is_some() && user.pem("client-certificate")?.is_some() {
-            let of_user = self.all("context").filter(|(_, other)| other.fields["user"] == context["user"]);
-            for other in of_user.filter_map(|(_, other)| self.named("cluster", &other.fields["cluster"]).ok()) {
-                let is_same = other.pem("certificate-authority").as_ref() == Ok(&ca);
-                servers.extend(other.server().ok().filter(|server| is_same && !servers.contains(server)));
+        if ca.is_some() && user.pem(&env, "client-certificate")?.is_some() {
+            let of_user = config.all("context").filter(|other| other.reference("user") == user.name);
+            for other in of_user.filter_map(|other| cluster_of(&other).ok()) {
+                let is_same = other.pem(&env, "certificate-authority").as_ref() == Ok(&ca);
+                servers.extend(server(&other).ok().filter(|server| is_same && !servers.contains(server)));
             }
         }
-        Ok(UserConfig { servers, ca, user })
-    }
-}
-
-impl Entry {
-    fn text(&self, field: &str) -> Option<&str> {
-        self.fields[field].as_str().filter(|text| !text.is_empty())
+        Ok(Self { servers, ca, user })
     }
 
-    fn pem(&self, field: &str) -> Result<Option<String>, String> {
-        let is_given = self.text(field).or(self.text(&format!("{field}-data"))).is_some();
-        is_given.then(|| pem(&Env::os(), &self.fields, field, &self.folder).map(|(text, _)| text)).transpose()
-    }
-
-    fn server(&self) -> Result<String, String> {
-        let url = self.text("server").unwrap_or_default();
-        let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme_str() == Some("https") && uri.path() == "/");
-        let address = uri.and_then(|uri| Some(format!("{}:{}", uri.host()?, uri.port_u16().unwrap_or(443))));
-        address.ok_or_else(|| format!("the server {url:?} is not https://HOST:PORT"))
-    }
-}
-
-impl UserConfig {
     /// Reads the user's files and runs the user's plug-in, which may ask questions on the terminal.
     pub fn login(&self) -> Result<Login, String> {
-        let user = &self.user;
-        let plugin = if user.fields["exec"].is_object() { self.run_plugin()? } else { Entry::default() };
-        let of_plugin = plugin.text("clientCertificateData").zip(plugin.text("clientKeyData"));
-        let identity = user.pem("client-certificate")?.zip(user.pem("client-key")?);
-        let identity = identity.or(of_plugin.map(|(certificate, key)| (certificate.to_owned(), key.to_owned())));
-        let read = |file| std::fs::read_to_string(user.folder.join(file)).map_err(|e| format!("tokenFile {file}: {e}"));
-        let from_file = user.text("tokenFile").map(read).transpose()?;
-        let token = from_file.as_deref().or(user.text("token")).or(plugin.text("token"));
+        let (env, user) = (Env::os(), &self.user);
+        let plugin = if user.fields["exec"].is_object() { self.run_plugin()? } else { Value::Null };
+        let of_plugin = |field: &str| plugin[field].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+        let identity = user.pem(&env, "client-certificate")?.zip(user.pem(&env, "client-key")?);
+        let identity = identity.or_else(|| of_plugin("clientCertificateData").zip(of_plugin("clientKeyData")));
+        let token = user.token(&env)?.or_else(|| of_plugin("token"));
         let mut headers =
             Vec::from_iter(token.map(|token| ("authorization".to_owned(), format!("Bearer {}", token.trim()))));
         let mut impersonate = |what: &str, given: &Value| {
@@ -171,10 +138,10 @@ impl UserConfig {
     }
 
     /// Returns the `status` of the plug-in's ExecCredential.
-    fn run_plugin(&self) -> Result<Entry, String> {
+    fn run_plugin(&self) -> Result<Value, String> {
         let exec = &self.user.fields["exec"];
         let name = exec["command"].as_str().unwrap_or_default();
-        let mut command = Command::new(if name.contains('/') { self.user.folder.join(name) } else { name.into() });
+        let mut command = Command::new(if name.contains('/') { self.user.dir.join(name) } else { name.into() });
         let list = |field: &str| exec[field].as_array().into_iter().flatten();
         let is_interactive = exec["interactiveMode"] != "Never" && std::io::IsTerminal::is_terminal(&std::io::stdin());
         let request = json!({"apiVersion": exec["apiVersion"], "kind": "ExecCredential", "spec": {"interactive": is_interactive}});
@@ -188,7 +155,7 @@ impl UserConfig {
         let answer = serde_json::from_slice::<Value>(&output.stdout).ok().filter(|_| output.status.success());
         let answer =
             answer.ok_or_else(|| format!("the credential plugin {name} returned no credential ({})", output.status))?;
-        Ok(Entry { fields: answer["status"].clone(), ..Entry::default() })
+        Ok(answer["status"].clone())
     }
 }
 
@@ -214,8 +181,8 @@ current-context: foreign";
 
     fn read(user: &str, context: Option<&str>) -> Result<UserConfig, String> {
         let first = format!("{{current-context: vip, users: [{{name: u, user: {{{user}}}}}]}}");
-        let entry = |text: &str| Entry { fields: serde_yaml_ng::from_str(text).unwrap(), folder: "/".into() };
-        Files(vec![entry(&first), entry(CLUSTERS)]).context(context)
+        let parse = |text: &str| Config::parse(text, Path::new("/")).unwrap();
+        UserConfig::new(&Config::from_iter([parse(&first), parse(CLUSTERS)]), context)
     }
 
     fn headers(user: &str) -> Vec<String> {

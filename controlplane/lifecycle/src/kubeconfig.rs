@@ -10,6 +10,10 @@ use std::{
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_client::{ChangingTransport, Client, ClusterPin, TcpOptions};
 use keelstone_env::{follow_files, unusable_file, ClientTls, Env, TlsFiles};
+use keelstone_machinery::{
+    codec,
+    kubeconfig::{Config, Entry},
+};
 use serde_json::{json, Value};
 use tokio::sync::watch;
 
@@ -61,7 +65,7 @@ fn document(contexts: &[(String, String)], (field, ca): &(&str, Value), user: &s
         "current-context": contexts.first().map(|(name, _)| name),
         "users": [{"name": user, "user": credentials}],
     });
-    serde_yaml_ng::to_string(&document).unwrap_or_default()
+    codec::encode_yaml(&document).unwrap_or_default()
 }
 
 /// The parts of a kubeconfig that a component needs: addresses of all clusters in it, and the current user's
@@ -96,8 +100,8 @@ impl Source {
         }
         let path = self.path.clone();
         let masters = follow_files(env, vec![path.clone()], move |contents| {
-            let current = Current::parse(contents.text(&path)?).map_err(|why| unusable_file(&path, why))?;
-            Ok(current.masters())
+            let current = Current::parse(contents.text(&path)?, path.parent().unwrap_or(&path));
+            Ok(current.map_err(|why| unusable_file(&path, why))?.masters())
         })?;
         Ok(self.masters.get_or_init(|| masters).clone())
     }
@@ -105,45 +109,28 @@ impl Source {
 
 /// What a kubeconfig says for its current context.
 struct Current {
-    user: Value,
+    user: Entry,
     /// At least one, the current context's first.
-    clusters: Vec<Value>,
+    clusters: Vec<Entry>,
 }
 
 impl Current {
-    fn parse(text: &str) -> Result<Self, String> {
-        let config: Value = serde_yaml_ng::from_str(text).map_err(|e| format!("not a kubeconfig: {e}"))?;
-        let list = |field: &str| config[field].as_array().cloned().unwrap_or_default();
-        let current = config["current-context"].as_str().unwrap_or_default().to_owned();
-        let context = list("contexts").into_iter().find(|c| c["name"] == current.as_str());
-        let context = context.ok_or("the kubeconfig has no current context")?;
-        let user_name = context["context"]["user"].as_str().unwrap_or_default().to_owned();
-        let user = list("users").into_iter().find(|u| u["name"] == user_name.as_str());
-        let user = user.ok_or("the kubeconfig lacks the current context's user")?;
-        let mut clusters = list("clusters");
+    fn parse(text: &str, dir: &Path) -> Result<Self, String> {
+        let config = Config::parse(text, dir)?;
+        let context = config.named("context", &config.current_context());
+        let context = context.map_err(|_| "the kubeconfig has no current context")?;
+        let user = config.named("user", &context.reference("user"))?;
+        let mut clusters: Vec<Entry> = config.all("cluster").collect();
         if clusters.is_empty() {
             return Err("the kubeconfig names no cluster".into());
         }
-        clusters.sort_by_key(|c| c["name"] != context["context"]["cluster"]);
-        Ok(Self { user: user["user"].clone(), clusters: clusters.iter().map(|c| c["cluster"].clone()).collect() })
+        clusters.sort_by_key(|cluster| cluster.name != context.reference("cluster"));
+        Ok(Self { user, clusters })
     }
 
     fn masters(&self) -> Vec<String> {
-        self.clusters.iter().filter_map(|c| Some(c["server"].as_str()?.strip_prefix("https://")?.to_owned())).collect()
+        self.clusters.iter().filter_map(|c| Some(c.text("server")?.strip_prefix("https://")?.to_owned())).collect()
     }
-}
-
-/// The PEM text that `field` of `entry` embeds, or else that of the file which it names, with that file.
-pub fn pem(env: &Env, entry: &Value, field: &str, dir: &Path) -> Result<(String, Option<PathBuf>), String> {
-    let given = |name: &str| entry[name].as_str().filter(|text| !text.is_empty());
-    let embedded = format!("{field}-data");
-    if let Some(data) = given(&embedded) {
-        let bytes = STANDARD.decode(data).map_err(|_| format!("{embedded} is not base64"))?;
-        return Ok((String::from_utf8(bytes).map_err(|_| format!("{embedded} is not text"))?, None));
-    }
-    let file = dir.join(given(field).ok_or(format!("the kubeconfig lacks {embedded} or {field}"))?);
-    let text = read_text(env, &file).map_err(|error| format!("{field} {}: {error}", file.display()))?;
-    Ok((text, Some(file)))
 }
 
 fn read_text(env: &Env, path: &Path) -> io::Result<String> {
@@ -206,10 +193,14 @@ impl Credentials {
 
     /// Reads the text of a kubeconfig. Relative paths count from `dir`.
     pub fn parse(env: &Env, text: &str, dir: &Path) -> Result<Self, String> {
-        let current = Current::parse(text)?;
-        let (ca, ca_file) = pem(env, &current.clusters[0], "certificate-authority", dir)?;
-        let (certificate, certificate_file) = pem(env, &current.user, "client-certificate", dir)?;
-        let (key, key_file) = pem(env, &current.user, "client-key", dir)?;
+        let current = Current::parse(text, dir)?;
+        let pem = |entry: &Entry, field: &str| {
+            let text = entry.pem(env, field)?.ok_or_else(|| format!("the kubeconfig lacks {field}-data or {field}"));
+            text.map(|text| (text, entry.file(field)))
+        };
+        let (ca, ca_file) = pem(&current.clusters[0], "certificate-authority")?;
+        let (certificate, certificate_file) = pem(&current.user, "client-certificate")?;
+        let (key, key_file) = pem(&current.user, "client-key")?;
         let files = TlsFiles { certificate: certificate_file, key: key_file, ca: ca_file };
         Ok(Self {
             masters: current.masters(),

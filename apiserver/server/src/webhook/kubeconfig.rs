@@ -4,8 +4,7 @@ use std::path::Path;
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_env::Env;
-use keelstone_machinery::codec;
-use serde_json::Value;
+use keelstone_machinery::kubeconfig::Config;
 
 use super::Target;
 use crate::files;
@@ -27,74 +26,42 @@ pub fn read(env: &Env, file: &Path) -> Result<Target, String> {
 }
 
 fn target(env: &Env, file: &Path, text: &str) -> Result<Target, String> {
-    let config = codec::decode_yaml(text.as_bytes()).map_err(|error| error.message)?.object;
-    let named = |kind: &str, name: &Value| {
-        let mut all = config[format!("{kind}s")].as_array().into_iter().flatten();
-        all.find(|one| one["name"] == *name).map_or(&Value::Null, |one| &one[kind])
-    };
-    let context = named("context", &config["current-context"]);
-    let (cluster, user) = (named("cluster", &context["cluster"]), named("user", &context["user"]));
+    let config = Config::parse(text, file.parent().unwrap_or(file))?;
+    // A file may leave out the user, and needs no context if its entries have no names.
+    let named = |kind: &str, name: String| config.named(kind, &name).unwrap_or_default();
+    let context = named("context", config.current_context());
+    let (cluster, user) = (named("cluster", context.reference("cluster")), named("user", context.reference("user")));
     for (kind, fields) in REFUSED {
-        let given = if kind == "user" { user } else { cluster };
+        let given = if kind == "user" { &user.fields } else { &cluster.fields };
         let is_set = |field: &&&str| !given[**field].is_null() && given[**field] != false;
         if let Some(field) = fields.iter().find(is_set) {
             return Err(format!("{field} of the {kind} is not supported"));
         }
     }
-    let source = ConfigFile { env, file };
-    let server = cluster["server"].as_str().ok_or("the current context names no cluster with a server")?;
-    let mut target = Target::at(server)?;
-    if let Some(name) = cluster["tls-server-name"].as_str() {
+    let mut target = Target::at(cluster.text("server").ok_or("the current context names no cluster with a server")?)?;
+    if let Some(name) = cluster.text("tls-server-name") {
         name.clone_into(&mut target.server_name);
     }
-    target.ca = source.text(cluster, "certificate-authority")?.trim().to_owned();
-    let (certificate, key) = (source.text(user, "client-certificate")?, source.text(user, "client-key")?);
-    if certificate.is_empty() != key.is_empty() {
+    target.ca = cluster.pem(env, "certificate-authority")?.unwrap_or_default().trim().to_owned();
+    let (certificate, key) = (user.pem(env, "client-certificate")?, user.pem(env, "client-key")?);
+    if certificate.is_some() != key.is_some() {
         return Err("client-certificate and client-key must be specified together".into());
     }
-    target.identity = (!key.is_empty()).then_some((certificate, key));
-    let token = match (user["token"].as_str(), user["tokenFile"].as_str()) {
-        (_, Some(token)) => source.read(token)?,
-        (token, None) => token.unwrap_or_default().to_owned(),
-    };
-    target.authorization = match (token.trim(), user["username"].as_str()) {
-        ("", None) => String::new(),
-        ("", Some(name)) => {
-            let password = user["password"].as_str().unwrap_or_default();
+    target.identity = certificate.zip(key);
+    target.authorization = match (user.token(env)?, user.text("username")) {
+        (Some(token), _) => format!("Bearer {token}"),
+        (None, Some(name)) => {
+            let password = user.text("password").unwrap_or_default();
             format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
         }
-        (token, _) => format!("Bearer {token}"),
+        (None, None) => String::new(),
     };
     Ok(target)
 }
 
-/// Where the file is, and what it names.
-struct ConfigFile<'a> {
-    env: &'a Env,
-    file: &'a Path,
-}
-
-impl ConfigFile<'_> {
-    fn read(&self, named: &str) -> Result<String, String> {
-        files::text(self.env, &self.file.with_file_name(named))
-    }
-
-    /// The text of a field, given inline or in a file; empty if there is neither.
-    fn text(&self, of: &Value, field: &str) -> Result<String, String> {
-        if let Some(data) = of[format!("{field}-data")].as_str().filter(|data| !data.is_empty()) {
-            let bytes = STANDARD.decode(data).map_err(|error| format!("{field}-data: {error}"))?;
-            return String::from_utf8(bytes).map_err(|_| format!("{field}-data: not valid PEM"));
-        }
-        match of[field].as_str() {
-            None | Some("") => Ok(String::new()),
-            Some(named) => self.read(named),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{json, Value};
 
     use super::*;
 
