@@ -37,9 +37,9 @@ impl Default for Style {
 pub fn object(code: StatusCode, object: &Value, style: Style) -> Response<Body> {
     match style.encoding {
         Encoding::Json => bytes(code, JSON, to_json(object, style.pretty)),
-        Encoding::Yaml => match serde_yaml_ng::to_string(object) {
+        Encoding::Yaml => match codec::encode_yaml(object) {
             Ok(text) => bytes(code, YAML, text.into()),
-            Err(error) => status(&ApiStatus::internal(error.to_string()), Style::default()),
+            Err(error) => status(&error, Style::default()),
         },
         Encoding::Protobuf => match codec::encode_protobuf(object) {
             Ok(encoded) => bytes(code, PROTOBUF, encoded.into()),

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_apiserver::Encryption;
 use keelstone_env::{bug::LifecycleBug, Random};
+use keelstone_machinery::codec;
 use serde_json::Value;
 
 use crate::{record::Record, Error};
@@ -44,8 +45,8 @@ impl Secrets {
         fn items(list: &Value) -> impl Iterator<Item = &Value> {
             list.as_array().into_iter().flatten()
         }
-        let (parsed, mut found) =
-            (serde_yaml_ng::from_str::<Value>(configuration).unwrap_or_default(), Self::default());
+        let parsed = codec::decode_yaml(configuration.as_bytes()).map(|decoded| decoded.object).unwrap_or_default();
+        let mut found = Self::default();
         for (at, provider) in items(&parsed["resources"]).flat_map(|rule| items(&rule["providers"]).enumerate()) {
             let keys =
                 provider.as_object().into_iter().flat_map(|kinds| kinds.values()).flat_map(|kind| items(&kind["keys"]));

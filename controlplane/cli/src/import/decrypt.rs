@@ -10,6 +10,7 @@ use aes_gcm::{
 };
 use base64::{engine::general_purpose::STANDARD, Engine};
 use crypto_secretbox::XSalsa20Poly1305;
+use keelstone_machinery::codec;
 use serde_json::Value;
 
 const PREFIX: &str = "k8s:enc:";
@@ -29,7 +30,7 @@ impl Keys {
     /// # Errors
     /// If the text is no YAML.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let document: Value = serde_yaml_ng::from_str(text).map_err(|error| error.to_string())?;
+        let document = codec::decode_yaml(text.as_bytes()).map_err(|error| error.message)?.object;
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let mut keys = Vec::new();
         for provider in list(&document["resources"]).iter().flat_map(|rule| list(&rule["providers"])) {
@@ -100,7 +101,8 @@ mod tests {
 
     #[test]
     fn what_kube_apiserver_has_encrypted_opens_with_each_provider() {
-        let (keys, recorded) = (Keys::parse(RECORDED).unwrap(), serde_yaml_ng::from_str::<Value>(RECORDED).unwrap());
+        let (keys, recorded) =
+            (Keys::parse(RECORDED).unwrap(), codec::decode_yaml(RECORDED.as_bytes()).unwrap().object);
         for (key, has) in [
             ("/registry/secrets/shop/word", "swordfish"),
             ("/registry/configmaps/shop/settings", "été"),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use keelstone_lifecycle::plan::Machine;
+use keelstone_machinery::codec;
 use serde_json::Value;
 
 const API_SERVER: &str = "kube-apiserver";
@@ -155,7 +156,8 @@ struct Flag {
 }
 
 fn flags(program: &'static str, manifest: &str) -> Result<Vec<Flag>, String> {
-    let pod: Value = serde_yaml_ng::from_str(manifest).map_err(|error| format!("{program}.yaml: {error}"))?;
+    let pod = codec::decode_yaml(manifest.as_bytes());
+    let pod = pod.map_err(|error| format!("{program}.yaml: {}", error.message))?.object;
     let container = pod.pointer("/spec/containers/0").ok_or_else(|| format!("{program}.yaml is not a Pod manifest"))?;
     let words = ["command", "args"].into_iter().flat_map(|field| container[field].as_array()).flatten();
     let mut words = words.filter_map(Value::as_str).skip(1).peekable();

@@ -9,7 +9,7 @@ use k8s_openapi::api::{
 use keelstone_access::user::NODES_GROUP;
 use keelstone_apiserver::constants::GIT_VERSION;
 use keelstone_client::{Client, ClientResult, DeleteOptions, Informer, InformerOptions, Patch, PatchOptions, Store};
-use keelstone_machinery::gvk::GroupVersionResource;
+use keelstone_machinery::{codec, gvk::GroupVersionResource};
 use serde::Deserialize;
 use serde_json::{json, Value};
 
@@ -50,13 +50,14 @@ impl Networking {
         }
         let found = client.namespaced::<ConfigMap>(SYSTEM).get(KUBEADM_CONFIG).await.map_err(|e| e.to_string())?;
         let text = found.data.unwrap_or_default().remove(CLUSTER_CONFIGURATION).unwrap_or_default();
-        let read = serde_yaml_ng::from_str(&text).map(|all: Configuration| all.networking);
-        read.map_err(|error| format!("the ConfigMap {SYSTEM}/{KUBEADM_CONFIG}: {error}"))
+        let invalid = |why: String| format!("the ConfigMap {SYSTEM}/{KUBEADM_CONFIG}: {why}");
+        let document = codec::decode_yaml(text.as_bytes()).map_err(|error| invalid(error.message))?.object;
+        Ok(Configuration::deserialize(document).map_err(|error| invalid(error.to_string()))?.networking)
     }
 }
 
 fn yaml(value: &Value) -> String {
-    serde_yaml_ng::to_string(value).unwrap_or_default()
+    codec::encode_yaml(value).unwrap_or_default()
 }
 
 /// The one address by which kubelets reach the API.

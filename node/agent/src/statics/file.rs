@@ -1,6 +1,7 @@
 //! A pod from a file of the node. Pure.
 
 use k8s_openapi::api::core::v1::{Pod, Toleration};
+use keelstone_machinery::codec;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
@@ -32,7 +33,7 @@ const REFERENCES: [&str; 14] = [
 /// # Errors
 /// Why it is none.
 pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
-    let value: Value = serde_yaml_ng::from_slice(text).map_err(|e| e.to_string())?;
+    let value = codec::decode_yaml(text).map_err(|error| error.message)?.object;
     if value["kind"] != "Pod" || value["apiVersion"] != "v1" {
         return Err("the file is not a v1 Pod".into());
     }
@@ -97,6 +98,16 @@ spec:
         assert_eq!(parse(WEB, "N1").unwrap(), pod);
         assert_ne!(parse(WEB, "N2").unwrap().uid(), pod.uid());
         assert_ne!(parse(&WEB.replace("image: i", "image: j"), "N1").unwrap().uid(), pod.uid());
+    }
+
+    #[test]
+    fn a_file_is_yaml_as_the_api_server_reads_it() {
+        let more = "  <<: {hostNetwork: yes}\n  volumes: [{name: v, downwardAPI: {defaultMode: 0644}}]\n---\nsecond";
+        let spec = parse(format!("{WEB}{more}").as_bytes(), "", "n1").unwrap().spec.unwrap();
+        assert_eq!(spec.host_network, Some(true));
+        assert_eq!(spec.volumes.unwrap()[0].downward_api.as_ref().unwrap().default_mode, Some(0o644));
+        let unquoted = WEB.replace("image: i", "image: i, args: [on]");
+        assert!(parse(unquoted.as_bytes(), "", "n1").unwrap_err().contains("expected a string"));
     }
 
     #[test]

@@ -10,8 +10,7 @@ use std::{
 };
 
 /// Nothing in the repository calls these functions. They stay because they were released: other programs may call them.
-const RELEASED: [&str; 12] = [
-    "encode_yaml",
+const RELEASED: [&str; 11] = [
     "has_synced",
     "instant",
     "is_too_many_requests",
