@@ -1,0 +1,210 @@
+//! Starts the real kube-apiserver and etcd, for comparisons with Keelstone.
+//!
+//! There are three levels. [`Disposable`] needs only the two programs. [`Servers`] uses the caller's keys and keeps its
+//! data. A caller that runs the programs on its own hosts uses only [`etcd_flags`] and [`server_flags`].
+//!
+//! kube-apiserver calls the webhooks and API servers that its objects name. Before you send it arbitrary objects, call
+//! [`keelstone_chaos_bed::isolation::leave_network`].
+
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::{Child, Stdio},
+    time::{Duration, Instant},
+};
+
+use keelstone_chaos_bed::{found, interrupt::ends_with_us, shell, Failure, Outcome};
+use tempfile::TempDir;
+use tokio::{process::Command, time::sleep};
+
+/// How long kube-apiserver may take to become ready.
+const START_TIME_MAX: Duration = Duration::from_secs(120);
+const READY_POLL: Duration = Duration::from_millis(200);
+/// How many of a log's last lines an error quotes.
+const LOG_LINES_MAX: usize = 20;
+const LOOPBACK: &str = "127.0.0.1";
+
+/// The flags of one etcd member, which `keelstone store` accepts too. `cluster` lists all members as `name=peer URL`.
+pub fn etcd_flags(name: &str, data: &Path, client_url: &str, peer_url: &str, cluster: &[String]) -> Vec<String> {
+    vec![
+        format!("--name={name}"),
+        file_flag("data-dir", data),
+        format!("--listen-client-urls={client_url}"),
+        format!("--advertise-client-urls={client_url}"),
+        format!("--listen-peer-urls={peer_url}"),
+        format!("--initial-advertise-peer-urls={peer_url}"),
+        format!("--initial-cluster={}", cluster.join(",")),
+    ]
+}
+
+/// The flags of a kube-apiserver that is known by `address`. `pki` has `sa.key` and `sa.pub`, for service account tokens.
+pub fn server_flags(address: &str, etcd_urls: &[String], pki: &Path) -> Vec<String> {
+    vec![
+        format!("--advertise-address={address}"),
+        format!("--etcd-servers={}", etcd_urls.join(",")),
+        "--allow-privileged".into(),
+        "--authorization-mode=Node,RBAC".into(),
+        "--service-cluster-ip-range=10.96.0.0/16".into(),
+        "--service-account-issuer=https://kubernetes.default.svc.cluster.local".into(),
+        file_flag("service-account-key-file", &pki.join("sa.pub")),
+        file_flag("service-account-signing-key-file", &pki.join("sa.key")),
+    ]
+}
+
+/// The flags with which kube-apiserver uses the CA and the certificate of Keelstone's `master` in `pki`.
+pub fn certificate_flags(pki: &Path, master: &str) -> Vec<String> {
+    vec![
+        file_flag("client-ca-file", &pki.join("ca.crt")),
+        file_flag("tls-cert-file", &pki.join(format!("{master}.crt"))),
+        file_flag("tls-private-key-file", &pki.join(format!("{master}.key"))),
+    ]
+}
+
+fn file_flag(flag: &str, file: &Path) -> String {
+    format!("--{flag}={}", file.display())
+}
+
+/// kube-apiserver on one etcd, both on loopback. They are killed when this value is dropped, or when the thread that
+/// started them exits.
+pub struct Servers {
+    /// Fields are dropped in order, so kube-apiserver does not outlive its etcd.
+    server: Process,
+    etcd: Process,
+    port: u16,
+}
+
+impl Servers {
+    /// Starts both on three free `ports` and returns at once. Their data and logs are in `directory`, which may be that
+    /// of an earlier start. `pki` is as for [`server_flags`], and `flags` are added to those.
+    ///
+    /// # Errors
+    /// A program is missing, or `directory` is not writable.
+    pub fn start(
+        kube_apiserver: &Path,
+        etcd: &Path,
+        directory: &Path,
+        pki: &Path,
+        ports: [u16; 3],
+        flags: &[String],
+    ) -> Outcome<Self> {
+        fs::create_dir_all(directory)?;
+        let [port, etcd_ports @ ..] = ports;
+        let [client_url, peer_url] = etcd_ports.map(|port| format!("http://{LOOPBACK}:{port}"));
+        let mut store = etcd_flags("m1", &directory.join("etcd"), &client_url, &peer_url, &[format!("m1={peer_url}")]);
+        store.push("--log-level=error".into());
+        let mut server = server_flags(LOOPBACK, &[client_url], pki);
+        server.extend([format!("--bind-address={LOOPBACK}"), format!("--secure-port={port}")]);
+        // The Service `kubernetes` cannot have an endpoint on loopback.
+        server.push("--endpoint-reconciler-type=none".into());
+        server.extend_from_slice(flags);
+        Ok(Self {
+            etcd: Process::start(etcd, &store, directory.join("etcd.log"))?,
+            server: Process::start(kube_apiserver, &server, directory.join("kube-apiserver.log"))?,
+            port,
+        })
+    }
+
+    /// kube-apiserver's host and port.
+    pub fn address(&self) -> (&'static str, u16) {
+        (LOOPBACK, self.port)
+    }
+
+    pub fn pids(&self) -> [u32; 2] {
+        [self.server.child.id(), self.etcd.child.id()]
+    }
+}
+
+/// Empty [`Servers`] in a temporary directory. kube-apiserver has a self-signed certificate and kubeadm's admission
+/// plugins, and accepts an administrator's token.
+pub struct Disposable {
+    servers: Servers,
+    token: String,
+    _directory: TempDir,
+}
+
+impl Disposable {
+    /// Starts both programs as [`Servers::start`] does, and waits until kube-apiserver is ready.
+    ///
+    /// # Errors
+    /// A program is missing, exits or does not become ready. The error quotes its log.
+    pub async fn start(kube_apiserver: &Path, etcd: &Path, ports: [u16; 3], flags: &[String]) -> Outcome<Self> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path();
+        let [private, public] = ["sa.key", "sa.pub"].map(|name| path.join(name).display().to_string());
+        shell(&["openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", &private])?;
+        shell(&["openssl", "ec", "-in", &private, "-pubout", "-out", &public])?;
+        let token = shell(&["openssl", "rand", "-hex", "16"])?.trim().to_owned();
+        fs::write(path.join("tokens"), format!("{token},kubernetes-admin,1,system:masters\n"))?;
+        let own = [
+            file_flag("cert-dir", &path.join("certificates")),
+            file_flag("token-auth-file", &path.join("tokens")),
+            "--enable-admission-plugins=NodeRestriction".into(),
+        ];
+        let servers = Servers::start(kube_apiserver, etcd, path, path, ports, &[&own, flags].concat())?;
+        let mut disposable = Self { servers, token, _directory: directory };
+        disposable.wait_until_ready().await?;
+        Ok(disposable)
+    }
+
+    /// kube-apiserver's address as `host:port`.
+    pub fn address(&self) -> String {
+        let (host, port) = self.servers.address();
+        format!("{host}:{port}")
+    }
+
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
+    async fn wait_until_ready(&mut self) -> Outcome<()> {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--insecure", "--noproxy", "*", "--max-time", "5", "--oauth2-bearer", &self.token]);
+        curl.arg(format!("https://{}/readyz", self.address())).kill_on_drop(true);
+        let started = Instant::now();
+        while curl.output().await.map_err(|error| Failure::impossible(format!("curl: {error}")))?.stdout != b"ok" {
+            for process in [&mut self.servers.etcd, &mut self.servers.server] {
+                if let Some(status) = process.child.try_wait()? {
+                    return Err(process.failure(&format!("ended with {status}")));
+                }
+            }
+            if started.elapsed() > START_TIME_MAX {
+                return Err(self.servers.server.failure(&format!("is not ready after {START_TIME_MAX:?}")));
+            }
+            sleep(READY_POLL).await;
+        }
+        Ok(())
+    }
+}
+
+struct Process {
+    program: PathBuf,
+    child: Child,
+    log: PathBuf,
+}
+
+impl Process {
+    fn start(program: &Path, flags: &[String], log: PathBuf) -> Outcome<Self> {
+        if !program.is_file() && found(&program.to_string_lossy()).is_none() {
+            return Err(Failure::impossible(format!("{} is not a file", program.display())));
+        }
+        let output = File::options().create(true).append(true).open(&log)?;
+        let mut command = ends_with_us(program);
+        command.args(flags).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
+        Ok(Self { program: program.into(), child: command.spawn()?, log })
+    }
+
+    fn failure(&self, what: &str) -> Failure {
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        let last = lines[lines.len().saturating_sub(LOG_LINES_MAX)..].join("\n");
+        Failure::impossible(format!("{} {what}; its log ends with:\n{last}", self.program.display()))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
