@@ -91,6 +91,10 @@ impl Collector {
         let dependents = self.graph.dependents(object);
         let waits = dependents.iter().any(|(_, dependent)| dependent.is_held_by(FOREGROUND));
         match plan::decide(object, &owners, !dependents.is_empty(), waits) {
+            // An informer that lists again may never see that owner, so no event may come when it is deleted.
+            Decision::Keep if owners.iter().any(|(owner, _)| self.graph.find(&owner.uid).is_none()) => {
+                Err(ReconcileError::Other("the cache does not show all owners yet".into()))
+            }
             Decision::Keep => Ok(()),
             Decision::Disown(uids) => Ok(self.disown(api, object, &uids).await?),
             Decision::Delete { propagation, unblock } => {

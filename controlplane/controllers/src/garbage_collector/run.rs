@@ -227,21 +227,25 @@ impl GarbageCollector {
                 StoreEvent::Added(object) => self.consider(&kind, &object),
                 StoreEvent::Updated { old, new } => {
                     self.consider(&kind, &new);
-                    if old.owners() != new.owners() {
+                    if old.uid() != new.uid() {
+                        self.note_deleted(&old);
+                    } else if old.owners() != new.owners() {
                         self.wake_owners(&old);
                     }
                 }
-                StoreEvent::Deleted(object) => {
-                    let dependents = self.collector.graph.dependents(&*object);
-                    dependents.iter().for_each(|(kind, dependent)| self.collector.enqueue(kind, dependent));
-                    self.wake_owners(&object);
-                }
+                StoreEvent::Deleted(object) => self.note_deleted(&object),
                 // At first all kinds are looked at, each by its own pump.
                 StoreEvent::Resync if first => self.consider_kind(&kind).await,
                 StoreEvent::Resync => self.consider_all().await,
             }
             first = false;
         }
+    }
+
+    fn note_deleted(&self, object: &Outline) {
+        let dependents = self.collector.graph.dependents(object);
+        dependents.iter().for_each(|(kind, dependent)| self.collector.enqueue(kind, dependent));
+        self.wake_owners(object);
     }
 
     async fn consider_all(&self) {
@@ -298,9 +302,45 @@ fn is_collectable(resource: &ServedResource) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use keelstone_machinery::gvk::GroupVersionResource;
+    use keelstone_client::{Body, Store, Transport, TransportError};
+    use serde_json::{json, Value};
 
-    use super::{is_collectable, ServedResource};
+    use super::*;
+
+    struct Silent;
+
+    #[async_trait::async_trait]
+    impl Transport for Silent {
+        async fn send(&self, _: http::Request<bytes::Bytes>) -> Result<http::Response<Body>, TransportError> {
+            std::future::pending().await
+        }
+    }
+
+    /// After a new list, an informer reports that as one update.
+    #[tokio::test(start_paused = true)]
+    async fn an_owner_that_is_replaced_under_its_name_counts_as_deleted() {
+        let client = Client::new(keelstone_env::Env::os(), Silent);
+        let (collector, store) = (GarbageCollector::new(&client, &SharedInformers::new(&client)), Store::new());
+        let gvr = GroupVersionResource::new("", "v1", "secrets");
+        let resource = ServedResource { gvr, kind: "Secret".into(), namespaced: true, verbs: Default::default() };
+        let kind = collector.collector.graph.add(resource, store.clone());
+        let put = |name: &str, uid: &str, version: u64, owners: Value| {
+            let version = version.to_string();
+            let metadata = json!({"name": name, "namespace": "n", "uid": uid, "resourceVersion": version,
+                "ownerReferences": owners});
+            store.apply(serde_json::from_value(json!({"metadata": metadata})).unwrap());
+        };
+        store.replace(Vec::new(), 0);
+        put("owner", "old", 1, json!([]));
+        put("owned", "any", 2, json!([{"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": "old"}]));
+        let mut pump = Box::pin(collector.pump(kind, CancellationToken::new()));
+        let queue = &collector.collector.queue;
+        timeout(Duration::from_secs(1), &mut pump).await.unwrap_err();
+        assert!(queue.is_empty());
+        put("owner", "new", 3, json!([]));
+        timeout(Duration::from_secs(1), &mut pump).await.unwrap_err();
+        assert_eq!(queue.get().now_or_never().flatten().as_deref(), Some("/v1/secrets|n/owned"));
+    }
 
     #[test]
     fn only_built_in_events_are_left_out() {

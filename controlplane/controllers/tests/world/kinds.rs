@@ -1,10 +1,10 @@
 //! StatefulSets with volumes, DaemonSets, Jobs, CronJobs and disruption budgets, from creation to deletion.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::support::{deployment, gvr, World, ENDS};
 use keelstone_client::{DeleteOptions, Patch, PatchOptions};
-use keelstone_controllers::ControllersConfig;
+use keelstone_controllers::{constants::SYNC_S_MAX, ControllersConfig};
 use serde_json::{json, Value};
 
 pub async fn start(nodes: &[&str]) -> World {
@@ -283,6 +283,23 @@ async fn the_dependents_of_a_new_kind_are_collected_without_waiting_for_the_next
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(world.get("configmaps", "default", "owned").await, None, "{served_after_ms}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_dependents_of_an_owner_that_no_cache_has_seen_are_collected() {
+    let world = World::start().await;
+    let hangs = Arc::new(|path: &str| path.starts_with("/api/v1/secrets"));
+    let _stop = world.controllers_through("one", ControllersConfig::default(), hangs);
+    let secret = world.create("secrets", json!({"metadata": {"name": "owner", "namespace": "default"}})).await.unwrap();
+    let owner = json!({"apiVersion": "v1", "kind": "Secret", "name": "owner", "uid": secret.0["metadata"]["uid"]});
+    let metadata = json!({"name": "owned", "namespace": "default", "ownerReferences": [owner]});
+    world.create("configmaps", json!({"metadata": metadata})).await.unwrap();
+    // The collector has stopped waiting for the Secrets by then, and has read the owner.
+    tokio::time::sleep(Duration::from_secs(SYNC_S_MAX + 10)).await;
+    let is_gone = || async { world.get("configmaps", "default", "owned").await.is_none() };
+    assert!(!is_gone().await);
+    world.delete("secrets", "default", "owner", DeleteOptions::default()).await;
+    world.until("the dependent is deleted", is_gone).await;
 }
 
 #[tokio::test(start_paused = true)]
