@@ -181,3 +181,15 @@ async fn a_term_ends_when_a_restore_undoes_its_writes() {
     api.restore(&snapshot);
     assert!(timeout(SETTLE, elector.hold(&leadership)).await.is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_informer_of_a_quiet_resource_follows_each_restart_as_fast_as_the_first() {
+    let api = FakeApi::new();
+    let _informer = Informer::spawn(api.client().resource::<ConfigMap>(), InformerOptions::default());
+    for restarts in 1..=4 {
+        sleep(Duration::from_secs(10)).await;
+        api.restart();
+        sleep(Duration::from_millis(2 * keelstone_client::constants::RELIST_BACKOFF_MS_MIN + 10)).await;
+        assert_eq!(api.lists().len(), 1 + restarts);
+    }
+}
