@@ -21,7 +21,7 @@ pub(crate) const CACHE_ENTRIES_MAX: u64 = 4_096;
 pub const READ_BYTES_MAX: usize = 4 << 20;
 /// Memory for encoding a batch that is kept for the next one; what a larger batch needed is given back.
 pub const BUFFER_KEPT_BYTES_MAX: usize = 1 << 20;
-/// Segments that are removed beside one batch. Each takes a sync of the folder, and writes wait for them.
+/// Segments that are removed after one batch. Each may take a sync of the directory, and writes wait for them.
 pub const SEGMENTS_REMOVED_MAX: usize = 2;
 /// How long the writer waits before it tries a full disk again; what waits meanwhile keeps its place.
 pub const FULL_DISK_RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);

@@ -125,11 +125,14 @@ fn not_full(what: &str, error: io::Error) -> io::Error {
     io::Error::other(format!("{what}: {error}"))
 }
 
-/// Removes segments, oldest first, so that a crash in between leaves no gap.
-pub(crate) fn remove(disk: &dyn Disk, dir: &Path, sequences: &[u64]) -> io::Result<()> {
+/// Removes segments, oldest first. Each removal is durable before the next, so that a crash leaves no gap. The last one
+/// is not synced; `is_synced` says whether the directory has been synced since the last call.
+pub(crate) fn remove(disk: &dyn Disk, dir: &Path, sequences: &[u64], mut is_synced: bool) -> io::Result<()> {
     for sequence in sequences {
+        if !std::mem::take(&mut is_synced) {
+            disk.sync_dir(dir)?;
+        }
         disk.remove_file(&path(dir, *sequence))?;
-        disk.sync_dir(dir)?;
     }
     Ok(())
 }

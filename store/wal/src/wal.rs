@@ -227,13 +227,21 @@ impl Wal {
 
     /// Removes entry `through` and all earlier ones; `through` may lie beyond the end. Durable on return.
     pub async fn purge(&self, through: u64, mark: Bytes) -> Result<(), WalError> {
-        let published = Arc::clone(&self.shared);
-        self.durably(move |memory, done| {
+        self.durably(self.purging(through, mark)).await
+    }
+
+    /// Like [`Wal::purge`], but does not wait for the disk, so that the next append can share the sync. A crash may
+    /// bring the entries back.
+    pub async fn queue_purge(&self, through: u64, mark: Bytes) -> Result<(), WalError> {
+        self.queue(self.purging(through, mark)).await.map(drop)
+    }
+
+    fn purging(&self, through: u64, mark: Bytes) -> impl FnOnce(&mut Memory, Done) -> Operation + '_ {
+        move |memory, done| {
             memory.purge(through, mark.clone());
-            published.publish(Ok(memory.durable));
+            self.shared.publish(Ok(memory.durable));
             Operation::Purge { through, mark, done }
-        })
-        .await
+        }
     }
 
     /// Returns once everything queued before is durable.
@@ -272,16 +280,21 @@ impl Wal {
         self.shared.memory().slots(index, index.saturating_add(1), u64::MAX).first().map(|(_, slot)| slot.term)
     }
 
-    async fn durably(&self, queue: impl FnOnce(&mut Memory, Done) -> Operation) -> Result<(), WalError> {
+    async fn durably(&self, change: impl FnOnce(&mut Memory, Done) -> Operation) -> Result<(), WalError> {
+        self.queue(change).await?.await.map_err(|_| self.failure())?
+    }
+
+    async fn queue(
+        &self,
+        change: impl FnOnce(&mut Memory, Done) -> Operation,
+    ) -> Result<oneshot::Receiver<Result<(), WalError>>, WalError> {
         let (done, result) = oneshot::channel();
         let permit = self.operations.reserve().await.map_err(|_| self.failure())?;
-        {
-            // Memory and queue change together, so that they agree on the order.
-            let mut memory = self.shared.memory();
-            let operation = queue(&mut memory, done);
-            permit.send(queued(&memory, operation));
-        }
-        result.await.map_err(|_| self.failure())?
+        // Memory and queue change together, so that they agree on the order.
+        let mut memory = self.shared.memory();
+        let operation = change(&mut memory, done);
+        permit.send(queued(&memory, operation));
+        Ok(result)
     }
 
     /// Why the writer is gone.

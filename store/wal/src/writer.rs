@@ -27,6 +27,9 @@ pub(crate) struct Writer {
     marks: Marks,
     /// Segments may be left whose entries are all purged.
     has_more_purged: bool,
+    /// All removals of segments are durable. Creating a segment syncs the directory, so most removals need no sync of
+    /// their own, for which writes would wait.
+    are_removals_synced: bool,
     /// The buffer in which batches are encoded, reused for each.
     buffer: Vec<u8>,
 }
@@ -48,7 +51,8 @@ struct Batch {
 
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>, current: OpenSegment, closed: Vec<(u64, u64)>, marks: Marks) -> Self {
-        Self { shared, current: Some(current), closed, marks, has_more_purged: true, buffer: Vec::new() }
+        let (current, buffer) = (Some(current), Vec::new());
+        Self { shared, current, closed, marks, has_more_purged: true, are_removals_synced: false, buffer }
     }
 
     /// Starts the writer: on a thread of its own if there are threads, because handing each batch to another
@@ -189,6 +193,7 @@ impl Writer {
                     "segments are closed in their order"
                 );
                 self.closed.extend(closed);
+                self.are_removals_synced |= closed.is_some();
                 if purge || closed.is_some() || std::mem::take(&mut self.has_more_purged) {
                     self.remove_purged().await;
                 }
@@ -210,10 +215,9 @@ impl Writer {
         self.has_more_purged = purged > count;
         fault::pause(Point::WalRemove).await;
         let sequences: Vec<u64> = self.closed.iter().take(count).map(|(sequence, _)| *sequence).collect();
-        let shared = Arc::clone(&self.shared);
-        let removed =
-            self.blocking(move || segment::remove(&**shared.env.disk(), &shared.options.dir, &sequences)).await;
-        match removed {
+        let (shared, is_synced) = (Arc::clone(&self.shared), std::mem::take(&mut self.are_removals_synced));
+        let remove = move || segment::remove(&**shared.env.disk(), &shared.options.dir, &sequences, is_synced);
+        match self.blocking(remove).await {
             Ok(()) => {
                 fault::sight(Sight::SegmentRemoved);
                 self.closed.drain(..count);

@@ -155,6 +155,19 @@ async fn segments_are_closed_and_removed() {
 }
 
 #[tokio::test]
+async fn a_queued_purge_shows_at_once_and_is_durable_with_the_next_append() {
+    let dir = tempfile::tempdir().unwrap();
+    let wal = open_small(dir.path()).await;
+    append(&wal, entries(0..=4, 1)).await;
+    wal.queue_purge(2, "purged 2".into()).await.unwrap();
+    assert_eq!(all(&wal).await, entries(3..=4, 1));
+    append(&wal, entries(5..=5, 1)).await;
+    drop(wal);
+    let wal = open_small(dir.path()).await;
+    assert_eq!((all(&wal).await, wal.state().purged), (entries(3..=5, 1), Some((2, "purged 2".into()))));
+}
+
+#[tokio::test]
 async fn a_purge_may_go_beyond_the_end() {
     let dir = tempfile::tempdir().unwrap();
     let wal = open_small(dir.path()).await;

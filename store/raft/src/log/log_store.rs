@@ -205,6 +205,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, through: LogId) -> Result<(), io::Error> {
         fault::pause(Point::LogPurge).await;
         fault::sight(Sight::LogPurged);
-        Ok(self.wal.purge(through.index(), encode_log_id(&through)).await?)
+        let (index, mark) = (through.index(), encode_log_id(&through));
+        // openraft appends nothing until this returns. Only a purge after a snapshot, which moves the log's end, waits.
+        match index < self.wal.durable_end() {
+            true => Ok(self.wal.queue_purge(index, mark).await?),
+            false => Ok(self.wal.purge(index, mark).await?),
+        }
     }
 }
