@@ -112,6 +112,8 @@ pub(crate) const FASTER_RATIO: u32 = 3;
 /// A leader whose round trip to a quorum is at least this long for [`DISTANT_TIME_MAX`] looks for a nearer member.
 pub(crate) const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(200);
 pub(crate) const DISTANT_TIME_MAX: Duration = Duration::from_secs(5);
+/// More unreplicated bytes than this may explain a long round trip: a link of 1 Mbit/s needs 130 ms for them.
+pub(crate) const BACKLOG_BYTES_MIN: u64 = 16 << 10;
 /// How long a measurement of a disk or a link keeps the time-outs long.
 pub(crate) const PACE_MEMORY: Duration = Duration::from_secs(30);
 /// A leader's silence of this length is an outage and no hiccup: it does not make the election time-out longer.

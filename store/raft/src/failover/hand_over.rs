@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::{
-    constants::{DISTANT_TIME_MAX, FASTER_RATIO, SLOW_WRITE_MAX},
+    constants::{BACKLOG_BYTES_MIN, DISTANT_ROUND_TRIP, DISTANT_TIME_MAX, FASTER_RATIO, SLOW_WRITE_MAX},
     core::Core,
     members::membership::{has_answered, MemberProgress},
     pace::micros_in,
@@ -66,12 +66,27 @@ impl Core {
         for (id, _) in self.member_progress().heirs(self.config.id) {
             let Some(round_trip) = self.quorum_round_trip_of(id).await else { continue };
             // Measured afterwards, or a network that has just recovered would count for the other member alone.
-            let own = self.quorum_round_trip().await?.min(pacer.cluster().round_trip);
+            let own = self.unloaded_round_trip().await?.min(pacer.cluster().round_trip);
+            if own < DISTANT_ROUND_TRIP {
+                return None;
+            }
             if (round_trip + pacer.of_follower(id).sync) * FASTER_RATIO < own + pacer.cluster().sync {
                 return Some(id);
             }
         }
         None
+    }
+
+    /// This leader's round trip to a quorum; `None` while it sends a backlog, which would delay any other leader as much.
+    async fn unloaded_round_trip(&self) -> Option<Duration> {
+        let (first, end) = (self.member_progress().least_matched()? + 1, self.wal.state().last?.0 + 1);
+        let entries = self.wal.read(first, end, Some(BACKLOG_BYTES_MIN)).await.ok()?;
+        let bytes: usize = entries.iter().map(|entry| entry.body.len()).sum();
+        // Entries are missing if they exceed the limit, or were purged and go by snapshot.
+        if first + (entries.len() as u64) < end || bytes as u64 > BACKLOG_BYTES_MIN {
+            return None;
+        }
+        self.quorum_round_trip().await
     }
 
     /// `None` if that member declines leadership, reaches no quorum, or runs an older release.

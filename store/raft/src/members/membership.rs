@@ -110,10 +110,9 @@ impl Core {
     /// Waits until a majority of `voters` has answered a heartbeat that is sent from now on. A membership counts once it is
     /// appended, so earlier answers will not do: with a member that has just died, the change would cost the quorum.
     async fn confirm_quorum(&self, voters: &[u64], deadline: Instant) -> Result<(), RaftError> {
-        let start = self.env.now();
+        let (start, voters) = (self.env.now(), [voters.iter().copied().collect()]);
         let has_quorum = |metrics: &RaftMetrics<TypeConfig>| {
-            let answered = voters.iter().filter(|id| has_answered(self, metrics, **id, self.env.now() - start));
-            answered.count() > voters.len() / 2
+            rules::is_quorum(&voters, |id| has_answered(self, metrics, *id, self.env.now() - start))
         };
         self.raft.trigger().heartbeat().await?;
         let time_max = silence_max(self).min(deadline - start);
@@ -229,6 +228,11 @@ impl MemberProgress {
             self.matched.iter().map(|(id, last)| (*id, *last)).filter(|(id, _)| is_able(id)).collect();
         heirs.sort_unstable_by_key(|&(id, last)| std::cmp::Reverse((last, id)));
         heirs
+    }
+
+    /// The last entry that all answering members have.
+    pub(crate) fn least_matched(&self) -> Option<u64> {
+        self.matched.values().copied().min()
     }
 
     /// The last entry of the slowest other member that can go on from the log, which begins with `first`. A member that
