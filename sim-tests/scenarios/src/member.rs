@@ -52,6 +52,8 @@ struct State {
     hashes: BTreeMap<u64, StateHashes>,
     /// When they are compared next.
     hashes_at: Duration,
+    /// All disks were rolled back, and a member may have applied an entry that the others have lost.
+    may_differ: bool,
     /// By the id of the cluster.
     terms: BTreeMap<u64, Terms>,
     /// When each newest revision was first applied by some member.
@@ -165,6 +167,25 @@ impl Members {
         state.joining.clear();
     }
 
+    /// All members start from older disks. Their states are not compared until [`Self::are_equal_again`] succeeds.
+    pub fn roll_back(&self) {
+        self.begin_anew();
+        self.state().may_differ = true;
+    }
+
+    /// # Errors
+    /// Fewer than `count` members run, or they do not have the same state at this moment.
+    pub fn are_equal_again(&self, count: usize) -> Result<(), Violation> {
+        let mut state = self.state();
+        let hashes: BTreeMap<_, _> = state.members.iter().map(|(name, one)| (name, one.mvcc.state_hash())).collect();
+        if hashes.len() < count || hashes.values().min() != hashes.values().max() {
+            let story = format!("after a rollback of {count} members, their indexes and hashes are {hashes:x?}");
+            return Err(Violation::new("equal state (4)", story));
+        }
+        state.may_differ = false;
+        Ok(())
+    }
+
     /// Sets the feature level of a host's member from its next start on.
     pub fn set_level(&self, host: &str, level: u32) {
         match level < FEATURE_LEVEL {
@@ -202,8 +223,8 @@ impl Members {
     /// Now and then compares the state hashes of members of one cluster that have applied the same index.
     pub fn compare_states(&self, now: Duration) -> Result<(), Violation> {
         let mut guard = self.state();
-        let State { members, hashes, hashes_at, .. } = &mut *guard;
-        if now >= *hashes_at {
+        let State { members, hashes, hashes_at, may_differ, .. } = &mut *guard;
+        if now >= *hashes_at && !*may_differ {
             *hashes_at = now + STATE_HASH_INTERVAL;
             for (name, member) in members.iter() {
                 let (index, hash) = member.mvcc.state_hash();

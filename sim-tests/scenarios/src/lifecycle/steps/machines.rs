@@ -227,7 +227,7 @@ impl Operator {
             victim.put_image(image).await;
         }
         if is_all {
-            self.site.members.begin_anew();
+            self.site.members.roll_back();
             // No member can know which revisions it has handed out since its snapshot.
             self.ledger.borrow_mut().acknowledged.clear();
         }
@@ -237,6 +237,8 @@ impl Operator {
         if is_all {
             let era = self.ledger.borrow().era();
             self.memory.last_restore = None;
+            // The member with the newest disk may serve its own state until it is repaired.
+            self.eventually(LIVENESS_TIME_MAX, async || self.site.members.are_equal_again(victims.len())).await?;
             self.begin_era(era, moment).await?;
         }
         self.ledger.borrow_mut().is_resting = false;
