@@ -140,6 +140,17 @@ fn an_enum_that_a_macro_declares_is_checked_like_any_other() {
 }
 
 #[test]
+fn macros_are_expanded_within_each_other_up_to_a_limit() {
+    let is_read = |depth: usize| {
+        let rules = "() => { pub struct A; }; ($first:tt $($rest:tt)*) => { deep!($($rest)*); }";
+        let source = format!("macro_rules! deep {{ {rules} }} deep!({});", "x ".repeat(depth - 1));
+        inventory(tree(&source, "").path(), Members::AtEveryPath).is_ok()
+    };
+    assert!(is_read(super::workspace::MACRO_DEPTH_MAX));
+    assert!(!is_read(super::workspace::MACRO_DEPTH_MAX + 1));
+}
+
+#[test]
 fn a_public_item_in_a_macro_that_cannot_be_expanded_is_an_error() {
     let source = "macro_rules! alias { ($ty:ty) => { pub type A = $ty; } } alias!(Vec<u8>);";
     let error = inventory(tree(source, "").path(), Members::AtEveryPath).err().unwrap();

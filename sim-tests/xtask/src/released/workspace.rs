@@ -12,6 +12,9 @@ use syn::{Attribute, Item, Meta, Type, UseTree, Visibility};
 use super::{macros::Macro, Result};
 use crate::tidy::{crate_folders, FLOORS};
 
+/// Macros that may be expanded within each other; a deeper call is an error.
+pub const MACRO_DEPTH_MAX: usize = 16;
+
 /// An index into [`Workspace::modules`].
 pub type ModuleId = usize;
 
@@ -24,6 +27,8 @@ pub struct Workspace {
     pub modules: Vec<Module>,
     /// The latest definition of each `macro_rules!` name, if that macro declares something public.
     macros: BTreeMap<String, Macro>,
+    /// The expansions that are in progress.
+    macro_depth: usize,
 }
 
 #[derive(Default)]
@@ -148,8 +153,12 @@ impl Workspace {
         let Some(definition) = self.macros.get(&name) else { return Ok(()) };
         let expanded =
             definition.expand(item.mac.tokens.clone()).and_then(|tokens| syn::parse2::<syn::File>(tokens).ok());
+        let expanded = expanded.filter(|_| self.macro_depth < MACRO_DEPTH_MAX);
         let expanded = expanded.ok_or_else(|| format!("{package}: cannot expand `{name}!`; see released/macros.rs"))?;
-        self.add_items(id, expanded.items, folder)
+        self.macro_depth += 1;
+        self.add_items(id, expanded.items, folder)?;
+        self.macro_depth -= 1;
+        Ok(())
     }
 
     fn add_child(&mut self, parent: ModuleId, module: syn::ItemMod, folder: &Path) -> Result<ModuleId> {
