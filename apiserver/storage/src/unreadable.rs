@@ -59,7 +59,7 @@ impl From<Unreadable> for ApiStatus {
 pub(crate) fn check<'a>(unreadable: impl IntoIterator<Item = &'a Unreadable>, intact_max: usize) -> ApiResult<()> {
     let Some(one) = unreadable.into_iter().filter(|object| object.may_be_intact).nth(intact_max) else { return Ok(()) };
     Err(ApiStatus::service_unavailable(format!(
-        "this API server lists no resource of which it cannot decrypt more than {UNDECRYPTABLE_OBJECTS_MAX} object: \
+        "the resource has more than {UNDECRYPTABLE_OBJECTS_MAX} object that this API server cannot decrypt: \
          check its --encryption-provider-config ({one})"
     )))
 }
