@@ -33,14 +33,10 @@ const REFERENCES: [&str; 14] = [
 /// # Errors
 /// Why it is none.
 pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
-    let value = codec::decode_yaml(text).map_err(|error| error.message)?.object;
-    if value["kind"] != "Pod" || value["apiVersion"] != "v1" {
-        return Err("the file is not a v1 Pod".into());
-    }
-    if let Some(reference) = reference(&value["spec"]) {
-        return Err(format!("static pods may not refer to objects of the API: {reference}"));
-    }
-    let mut pod: Pod = serde_json::from_value(value).map_err(|e| e.to_string())?;
+    let read = codec::decode_yaml(text).map_err(|error| error.message).and_then(|decoded| pod_of(decoded.object));
+    // Up to 0.2.0 these files were YAML 1.2, where a plain `on` is a string. An upgrade must not stop such a pod.
+    let as_before = || pod_of(serde_yaml_ng::from_slice(text).ok()?).ok();
+    let mut pod = read.or_else(|error| as_before().ok_or(error))?;
     let spec = pod.spec.as_mut().filter(|spec| !spec.containers.is_empty()).ok_or("it has no containers")?;
     spec.node_name = Some(node.to_owned());
     // No taint of the node ends it.
@@ -61,6 +57,16 @@ pub fn parse(text: &[u8], path: &str, node: &str) -> Result<Pod, String> {
     metadata.uid = Some(hash);
     pod.status = None;
     Ok(pod)
+}
+
+fn pod_of(value: Value) -> Result<Pod, String> {
+    if value["kind"] != "Pod" || value["apiVersion"] != "v1" {
+        return Err("the file is not a v1 Pod".into());
+    }
+    if let Some(reference) = reference(&value["spec"]) {
+        return Err(format!("static pods may not refer to objects of the API: {reference}"));
+    }
+    serde_json::from_value(value).map_err(|e| e.to_string())
 }
 
 /// The first field that refers to an object of the API.
@@ -106,8 +112,13 @@ spec:
         let spec = parse(format!("{WEB}{more}").as_bytes(), "", "n1").unwrap().spec.unwrap();
         assert_eq!(spec.host_network, Some(true));
         assert_eq!(spec.volumes.unwrap()[0].downward_api.as_ref().unwrap().default_mode, Some(0o644));
+    }
+
+    #[test]
+    fn a_file_that_only_earlier_releases_accepted_keeps_its_meaning() {
         let unquoted = WEB.replace("image: i", "image: i, args: [on]");
-        assert!(parse(unquoted.as_bytes(), "", "n1").unwrap_err().contains("expected a string"));
+        let spec = parse(unquoted.as_bytes(), "", "n1").unwrap().spec.unwrap();
+        assert_eq!(spec.containers[0].args, Some(vec!["on".to_owned()]));
     }
 
     #[test]
