@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use keelstone_link::{Delay, Link};
+use keelstone_link::Delay;
 
 use crate::{
     clock,
@@ -18,7 +18,7 @@ use crate::{
     host::Host,
     isolation::require,
     mounts::Mounts,
-    shell, tool, Failure, Outcome,
+    network, shell, tool, Failure, Outcome,
 };
 
 /// The optional equipment of the hosts.
@@ -54,11 +54,7 @@ impl Bed {
         if options.own_disks {
             require(&["mkfs.ext4", "mount", "umount"])?;
         }
-        shell(&["ip", "link", "add", BRIDGE, "type", "bridge"])?;
-        shell(&["ip", "link", "set", BRIDGE, "up"])?;
-        for i in 0..u32::from(CLIENTS_MAX) {
-            shell(&["ip", "address", "add", &format!("{}/24", client_address(i)), "dev", BRIDGE])?;
-        }
+        network::create_bridge(client_address(0), (1..u32::from(CLIENTS_MAX)).map(client_address))?;
         fs::create_dir_all(run.join("logs"))?;
         let mut hosts = Vec::new();
         // Else a container of a worker, with its copy of all mounts, would keep the disk of a master that lost its power.
@@ -119,8 +115,7 @@ impl Bed {
     /// The kernel refuses.
     pub fn remove(self) -> Outcome<()> {
         for (i, host) in self.hosts.iter().enumerate() {
-            shell(&["ip", "link", "del", &port_name(i)])?;
-            shell(&["ip", "netns", "del", &host.name])?;
+            network::disconnect(&host.name, &port_name(i))?;
         }
         shell(&["ip", "link", "del", BRIDGE]).map(drop)
     }
@@ -137,21 +132,8 @@ fn port_name(i: usize) -> String {
 
 fn make_host(work: &Path, run: &Path, name: &str, i: usize, options: BedOptions) -> Outcome<Host> {
     let address = host_address(i);
-    let (port, delay) = (port_name(i), options.slow_links.then(Delay::default));
-    shell(&["ip", "netns", "add", name])?;
-    let mut link = None;
-    if let Some(delay) = &delay {
-        let card = format!("card{i}");
-        link = Some(Link::make(&card, &port, delay)?);
-        shell(&["ip", "link", "set", &card, "netns", name])?;
-        shell(&["ip", "-n", name, "link", "set", &card, "name", "eth0"])?;
-    } else {
-        shell(&["ip", "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", name])?;
-    }
-    shell(&["ip", "link", "set", &port, "master", BRIDGE, "up"])?;
-    shell(&["ip", "-n", name, "address", "add", &format!("{address}/24"), "dev", "eth0"])?;
-    shell(&["ip", "-n", name, "link", "set", "eth0", "up"])?;
-    shell(&["ip", "-n", name, "link", "set", "lo", "up"])?;
+    let delay = options.slow_links.then(Delay::default);
+    let link = network::connect(name, &port_name(i), address, delay.as_ref())?;
     let folder = work.join(name);
     let data = folder.join("disk");
     fs::create_dir_all(&data)?;

@@ -15,6 +15,16 @@ const FS_IOC_SHUTDOWN: libc::c_ulong = 0x8004_587d;
 const NO_LOG_FLUSH: u32 = 2;
 const BALLAST: &str = "ballast";
 
+/// Creates an ext4 filesystem in the new sparse file `image`, with more `options` for mkfs.
+pub(crate) fn format(image: &Path, bytes: u64, options: &[&str]) -> Outcome<()> {
+    File::create(image)?.set_len(bytes)?;
+    shell(&[&["mkfs.ext4", "-q", "-F"], options, &[&image.to_string_lossy()]].concat()).map(drop)
+}
+
+pub(crate) fn mount(image: &Path, target: &Path, options: &str) -> Outcome<()> {
+    shell(&["mount", "-o", options, &image.to_string_lossy(), &target.to_string_lossy()]).map(drop)
+}
+
 #[derive(Debug)]
 pub struct Disk {
     image: PathBuf,
@@ -27,8 +37,7 @@ impl Disk {
     /// # Errors
     /// No ext4 tools, no loop device, no right to mount.
     pub fn make(image: &Path, mount: &Path, bytes: u64) -> Outcome<Self> {
-        File::create(image)?.set_len(bytes)?;
-        shell(&["mkfs.ext4", "-q", "-F", "-m", "0", &image.to_string_lossy()])?;
+        format(image, bytes, &["-m", "0"])?;
         fs::create_dir_all(mount)?;
         let disk = Self { image: image.to_owned(), mount: mount.to_owned() };
         disk.mount()?;
@@ -36,7 +45,7 @@ impl Disk {
     }
 
     fn mount(&self) -> Outcome<()> {
-        shell(&["mount", "-o", "loop", &self.image.to_string_lossy(), &self.mount.to_string_lossy()]).map(drop)
+        mount(&self.image, &self.mount, "loop")
     }
 
     /// Fills the filesystem but for [`FULL_LEFT_BYTES`]. Another call also takes the space that was freed since.

@@ -23,7 +23,7 @@ use crate::{
     disk::Disk,
     faulty::FaultyDisk,
     mounts::Mounts,
-    shell, Failure, Outcome,
+    network, shell, Failure, Outcome,
 };
 
 /// The command that a host runs.
@@ -87,7 +87,7 @@ impl Host {
     /// The arguments with which `nsenter` enters this host.
     pub fn namespaces(&self) -> Vec<String> {
         let mounts = self.mounts.as_ref().map(|m| format!("--mount={}", m.path().display()));
-        std::iter::once(format!("--net=/run/netns/{}", self.name)).chain(mounts).collect()
+        std::iter::once(format!("--net={}", network::namespace(&self.name))).chain(mounts).collect()
     }
 
     /// The pid of the process if it runs (or is frozen).
@@ -153,7 +153,7 @@ impl Host {
     /// # Errors
     /// The command failed; the error has its output.
     pub fn inside(&self, words: &[&str]) -> Outcome<String> {
-        let namespace = format!("--net=/run/netns/{}", self.name);
+        let namespace = format!("--net={}", network::namespace(&self.name));
         shell(&[&["nsenter", &namespace, "--"], words].concat())
     }
 

@@ -2,9 +2,16 @@
 //! started ends with it, also after a failure.
 
 use std::{
+    ffi::OsStr,
+    fs,
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::Command,
+};
+
+use nix::{
+    sched::{unshare, CloneFlags},
+    unistd::{getegid, geteuid},
 };
 
 use crate::{found, shell, sweep, work::Work, Failure, Outcome};
@@ -13,6 +20,18 @@ use crate::{found, shell, sweep, work::Work, Failure, Outcome};
 const MARK: &str = "KEELSTONE_CHAOS_ISOLATED";
 /// Below it every run has a folder for what it does not keep.
 pub const WORK_ROOT: &str = "/var/tmp/keelstone-chaos";
+/// Runs a command as the first process of new mount and PID namespaces. More options may follow.
+pub(crate) const UNSHARE: [&str; 6] = ["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child=KILL"];
+/// Named network namespaces are files in /run/netns, so a private one leaves nothing behind.
+const PREPARE: &str = r#"ip link set lo up && mkdir -p /run/netns && mount -t tmpfs netns /run/netns || exit 2
+exec "$@""#;
+
+/// A command that runs `program` as the first process of new network, mount and PID namespaces. It needs root.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(UNSHARE[0]);
+    command.args(&UNSHARE[1..]).args(["--net", "--", "sh", "-c", PREPARE, "sh"]).arg(program);
+    command
+}
 
 /// Returns inside the namespaces; outside, the process is replaced by one inside.
 ///
@@ -20,13 +39,9 @@ pub const WORK_ROOT: &str = "/var/tmp/keelstone-chaos";
 /// [`Failure::Impossible`]: not root, or a program is missing; one line says which.
 pub fn enter() -> Outcome<Work> {
     if let Some(folder) = std::env::var_os(MARK) {
-        let work = Work::taken_over(PathBuf::from(folder));
-        prepare()?;
-        return Ok(work);
+        return Ok(Work::taken_over(PathBuf::from(folder)));
     }
-    if !nix::unistd::geteuid().is_root() {
-        return Err(Failure::impossible("this needs root: it makes namespaces"));
-    }
+    require_root()?;
     require(&["unshare", "ip", "mount"])?;
     let root = Path::new(WORK_ROOT);
     let swept = sweep(root);
@@ -34,12 +49,7 @@ pub fn enter() -> Outcome<Work> {
         eprintln!("removed what {swept} interrupted runs had left in {WORK_ROOT}");
     }
     let folder = Work::make(root)?.hand_over();
-    let error = Command::new("unshare")
-        .args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child=KILL", "--"])
-        .arg(std::env::current_exe()?)
-        .args(std::env::args_os().skip(1))
-        .env(MARK, folder)
-        .exec();
+    let error = command(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(MARK, folder).exec();
     Err(Failure::impossible(format!("unshare (of util-linux): {error}")))
 }
 
@@ -53,9 +63,24 @@ pub fn require(programs: &[&str]) -> Outcome<()> {
     Err(Failure::impossible(format!("not installed: {}", missing.join(", "))))
 }
 
-fn prepare() -> Outcome<()> {
-    // Named network namespaces are files here: private ones leave nothing behind.
-    std::fs::create_dir_all("/run/netns")?;
-    shell(&["ip", "link", "set", "lo", "up"])?;
-    shell(&["mount", "-t", "tmpfs", "netns", "/run/netns"]).map(drop)
+pub(crate) fn require_root() -> Outcome<()> {
+    geteuid().is_root().then_some(()).ok_or_else(|| Failure::impossible("this needs root: it makes namespaces"))
+}
+
+/// Moves this process, which must have only one thread, into a network with only loopback. Unlike [`enter`], it works
+/// without root, through a user namespace.
+///
+/// # Errors
+/// [`Failure::Impossible`]: the kernel refuses.
+pub fn leave_network() -> Outcome<()> {
+    let (user, group) = (geteuid(), getegid());
+    let create = |flags| unshare(flags).map_err(|error| Failure::impossible(format!("creating a namespace: {error}")));
+    if !user.is_root() {
+        create(CloneFlags::CLONE_NEWUSER)?;
+        fs::write("/proc/self/uid_map", format!("0 {user} 1"))?;
+        fs::write("/proc/self/setgroups", "deny")?;
+        fs::write("/proc/self/gid_map", format!("0 {group} 1"))?;
+    }
+    create(CloneFlags::CLONE_NEWNET)?;
+    shell(&["ip", "link", "set", "lo", "up"]).map(drop)
 }

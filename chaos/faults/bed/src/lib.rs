@@ -3,7 +3,8 @@
 //!
 //! Invariant: a run lives in network, mount and PID namespaces of its own ([`isolation`]). Whatever it makes there
 //! ends with it, also when the suite is killed, and a second run beside it cannot see it; what it leaves on the disk
-//! is named after the process and removed by the next run.
+//! is named after the process and removed by the next run. The exception is a bed of [`machines`], which
+//! scripts create and which lasts until `bed down`.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // a leaf: it starts processes and changes the kernel
 
 mod bed;
@@ -18,7 +19,9 @@ mod host;
 pub mod interrupt;
 pub mod isolation;
 mod limits;
+pub mod machines;
 mod mounts;
+mod network;
 mod shell;
 mod work;
 
