@@ -16,6 +16,8 @@ BEDS ?= 1
 CHAOS ?= run/chaos
 BIN := $(CARGO_TARGET_DIR)/debug
 SCRIPTS := sim-tests/xtask/scripts
+# For chaos/e2e/tool.
+export KEELSTONE_E2E = $(abspath $(BIN))/keelstone-e2e
 HELP := $(SCRIPTS)/help $(firstword $(MAKEFILE_LIST))
 
 # COMPLETE=1 fails where a check cannot run on this machine; without it, the check is skipped and named (sim-tests/skip).
@@ -40,6 +42,16 @@ SUBMAKE := MAKEFLAGS= $(MAKE) --no-print-directory BUILT=$(BUILT)
 programs = $(if $(BUILT),true,$(ROCKS) && cargo build --workspace $(addprefix --bin ,$(1)))
 release-programs = $(ROCKS_RELEASE) && cargo build --release --workspace $(addprefix --bin ,$(1))
 
+# `up` and `demo` use the profile that compiles fastest, and link its programs into $(BIN), where scripts expect them.
+# A dev build replaces the links, and is used from then on (docs/decisions/0007-build-profiles.md).
+HAS_DEV_BUILD = $(shell [ -f $(BIN)/keelstone ] && [ ! -L $(BIN)/keelstone ] && echo yes)
+local-programs = $(if $(HAS_DEV_BUILD),$(programs),$(quick-programs))
+# CFLAGS: lz4 asks for full optimization in every profile, and zstd for inlining.
+quick-programs = ROCKSDB_LIB_DIR="$$($(SCRIPTS)/rocksdb quick)" && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 && \
+	CFLAGS="-O0 -g0 -Dalways_inline= $$CFLAGS" cargo build --profile quick --no-default-features \
+		-p keelstone -p keelstone-chaos $(addprefix --bin ,$(1)) && \
+	mkdir -p $(BIN) && ln -sf $(addprefix ../quick/,$(1)) $(BIN)
+
 # Makes the targets $1, then counts and names what they skipped, also after a failure.
 with-summary = export KEELSTONE_SKIPS=$(abspath $(CARGO_TARGET_DIR))/skips.txt && : >"$$KEELSTONE_SKIPS" && $(SUBMAKE) $(1); \
 	status=$$?; echo; $(BIN)/keelstone-skip summary && [ $$status = 0 ] && echo "All checks that ran have passed." || \
@@ -60,18 +72,20 @@ list-suites = $(if $(suite-targets),:,$(HELP) suites $(1) '$(subst ',,$(SUITE))'
 ##@ Daily
 
 ## Start three masters and three workers on this machine
-## Options: DIR=run PORT=6443 RUNTIME=auto
+## Downloads kubectl if there is none on PATH.
+## Options: DIR=run PORT=6443 RUNTIME=auto KUBECTL_MIRROR=url
 up: $(DEPS_UP)
 	@[ -e $(BIN)/keelstone ] || printf '%s\n' \
 		"The first build compiles RocksDB (C++), then about 400 Rust crates, into $(CACHE)." \
-		"It takes about 14 minutes on two idle cores. Later builds compile only what has changed."
+		"It takes about 10 minutes on two idle cores. Later builds compile only what has changed."
 	@echo "This build is not optimized. For production use and benchmarks, run \`make release\`."
-	@$(call programs,keelstone)
+	@$(call local-programs,keelstone)
+	@$(SCRIPTS)/kubectl $(DIR)/bin
 	@$(BIN)/keelstone up --dir $(DIR) --port $(PORT) --runtime $(RUNTIME)
 
 ## Fail a master, the quorum and workers of that cluster, and time the recovery
-demo: build-chaos
-	@$(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
+demo: build-local
+	@PATH="$$PATH:$(abspath $(DIR))/bin" $(BIN)/keelstone-chaos demo --dir $(DIR) --keelstone $(BIN)/keelstone
 
 ## Stop that cluster and keep its data
 down:
@@ -107,11 +121,19 @@ package: $(if $(PROGRAM),,release)
 build: deps-build
 	@$(ROCKS) && cargo build --workspace --all-targets
 
+## Build keelstone and keelstone-chaos for the tutorial, as `make up` does
+build-local: $(DEPS_UP)
+	@$(call local-programs,keelstone keelstone-chaos)
+
 build-sim: deps-build
 	@$(call programs,keelstone-sim)
 
 build-chaos: $(DEPS_UP)
-	@$(call programs,keelstone keelstone-chaos keelstone-skip)
+	@$(call programs,keelstone keelstone-chaos keelstone-e2e keelstone-skip)
+
+# It does not need RocksDB.
+build-e2e: deps-build
+	@$(if $(BUILT),true,cargo build --workspace --bin keelstone-e2e)
 
 ## Install the missing Debian packages for `make test` (starts no service)
 deps:
@@ -330,7 +352,7 @@ DRIVERS ?= cgroupfs systemd
 
 ## Test the package on Debian virtual machines (root)
 ## Options: DRIVERS="cgroupfs systemd" KEEP=1 ONLY='part of a title' PROGRAM=path
-e2e-machines: deps-build $(if $(PROGRAM),,release)
+e2e-machines: build-e2e deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package machines
 	@$(call programs,keelstone-chaos)
 	@chaos/e2e/machines/run $(PACKED) $(BIN)/keelstone-chaos $(DIR)/machines $(DRIVERS)
@@ -341,7 +363,7 @@ e2e-machines-down:
 
 ## Run docs/guides/cluster.md on machines made of namespaces (root, micromamba)
 ## Options: PROGRAM=path OLD=path KEEP=1
-e2e-guide: deps-run $(if $(PROGRAM),,release)
+e2e-guide: build-e2e deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps package python
 	@chaos/e2e/guide/run guide $(PACKED) $(DIR)/guide
 
@@ -414,7 +436,7 @@ e2e-envtest: deps-build
 
 ## Run `keelstone test` on an example operator and three public ones (Go)
 ## Options: PARTS="guide bugs correct public"
-e2e-operator-test: deps-build
+e2e-operator-test: build-e2e
 	@$(call programs,keelstone)
 	@chaos/e2e/operator-test/run $(BIN)/keelstone $(DIR)/operator-test $(PARTS)
 
@@ -460,12 +482,12 @@ chaos-short: deps build-chaos
 
 ## Run init, join, rotate, remove, reset and restore, as in `make test` (root)
 commands-short:
-	@$(call programs,keelstone keelstone-skip)
+	@$(call programs,keelstone keelstone-e2e keelstone-skip)
 	@$(if $(IS_ROOT),chaos/e2e/guide/run nemesis $(BIN)/keelstone $(CHAOS)-commands short,$(BIN)/keelstone-skip check commands-short "not root")
 
 ## Run init, join, remove, rotate, restore and reset at bad moments (root)
 ## Options: SEED=n ACTS="a b" PROGRAM=path
-chaos-operator: deps-run $(if $(PROGRAM),,release)
+chaos-operator: build-e2e deps-run $(if $(PROGRAM),,release)
 	@$(SCRIPTS)/deps python
 	@chaos/e2e/guide/run nemesis $(PACKED) $(CHAOS)-nemesis $(SEED) $(ACTS)
 
@@ -514,7 +536,7 @@ CONFORMANCE_FLAGS = --revision $(REVISION) --procs $(PROCS) $(if $(GATE),--gate 
 ## Options: GATE=a,b FOCUS='part of a name' PASSED=1 PROCS=4
 conformance: deps
 	@$(if $(filter-out wider,$(SUITE)),$(error unknown suite "$(SUITE)": use SUITE=wider or leave SUITE unset))
-	@$(call programs,keelstone keelstone-conformance)
+	@$(call programs,keelstone keelstone-conformance keelstone-e2e)
 ifeq ($(SUITE),wider)
 	@chaos/e2e/conformance/wider $(BIN)/keelstone $(BIN)/keelstone-conformance $(DIR)/wider $(CONFORMANCE_FLAGS)
 else
@@ -549,7 +571,7 @@ upstream:
 
 ## Record kube-apiserver's responses in apiserver/server/tests/recorded (Go)
 ## Options: RECORDED='part of a file name'
-record: deps
+record: deps build-e2e
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
 		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
@@ -654,9 +676,9 @@ bench-proxy: deps-build deps-run
 perf-check: build-chaos
 	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 
-## Kill the leader 20 times and measure how long writes stop
-failover:
-	@nice cargo run -p keelstone-store-server --example failover
+# The old name of the row `store-leader` of `make bench SUITE=failover`, with the unoptimized build.
+failover: build-chaos
+	@$(BIN)/keelstone-chaos bench failover --keelstone $(BIN)/keelstone --dir $(DIR)
 
 ## Measure the remaining figures on a temporary cluster (root)
 figures: deps build-chaos

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 
 /// Runs a command that serves for a long time: unused memory goes back to the system.
 pub fn serve(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    #[cfg(feature = "jemalloc")]
     keelstone_allocator::purge_in_background();
     run(command)
 }

@@ -1,6 +1,8 @@
-//! Waiting until a cluster serves, and what is said then.
+//! Waiting until a cluster serves, and the instructions that are printed then.
 
 use std::{
+    ffi::OsStr,
+    path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -100,11 +102,22 @@ impl Cluster {
                 timings.node_monitor_grace_period_s, timings.eviction_toleration_s
             );
         }
-        println!(
-            "\nTo use the cluster, run:\n  export KUBECONFIG={}\n  kubectl get nodes",
-            self.kubeconfig_path().display()
-        );
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        println!("\n{}", how_to_get_kubectl(&path, &self.dir.join("bin")));
+        println!("  export KUBECONFIG={}\n  kubectl get nodes", self.kubeconfig_path().display());
         println!("  {} dashboard", self.program.display());
+    }
+}
+
+/// The first lines of the instructions. `make up` puts a kubectl into `provided` if there is none on `path`.
+fn how_to_get_kubectl(path: &OsStr, provided: &Path) -> String {
+    let has_kubectl = |directory: &Path| directory.join("kubectl").is_file();
+    if std::env::split_paths(path).any(|directory| has_kubectl(&directory)) {
+        "To use the cluster, run:".into()
+    } else if has_kubectl(provided) {
+        format!("To use the cluster, run:\n  export PATH=\"$PATH:{}\"", provided.display())
+    } else {
+        "To use the cluster, install kubectl (https://kubernetes.io/docs/tasks/tools/) and run:".into()
     }
 }
 
@@ -117,4 +130,23 @@ fn ready_nodes(list: &str) -> Vec<String> {
         conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True")
     };
     items.iter().filter(ready).filter_map(|n| Some(n["metadata"]["name"].as_str()?.to_owned())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_instructions_depend_on_where_kubectl_is() -> std::io::Result<()> {
+        let (installed, provided) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        let instructions = || how_to_get_kubectl(installed.path().as_os_str(), provided.path());
+        assert!(instructions().contains("install kubectl"));
+
+        std::fs::write(provided.path().join("kubectl"), "")?;
+        assert!(instructions().ends_with(&format!("export PATH=\"$PATH:{}\"", provided.path().display())));
+
+        std::fs::write(installed.path().join("kubectl"), "")?;
+        assert_eq!(instructions(), "To use the cluster, run:");
+        Ok(())
+    }
 }
