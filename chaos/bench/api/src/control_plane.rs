@@ -13,6 +13,7 @@ use keelstone_bench::{
     process::{free_ports, Process},
     usage, Failure, Outcome,
 };
+use keelstone_e2e::kube_apiserver;
 use serde_json::{json, Value};
 use tokio::time::sleep;
 
@@ -32,7 +33,7 @@ pub struct ControlPlane {
 #[allow(dead_code)] // held for its end
 enum Running {
     Keelstone(Keelstone),
-    Processes(Vec<Process>),
+    Kubernetes(kube_apiserver::Servers),
 }
 
 /// A cluster that `keelstone up` made.
@@ -84,35 +85,13 @@ impl ControlPlane {
 
     /// kube-apiserver on an etcd of its own, with the certificates in `pki`.
     pub async fn kubernetes(kube_apiserver: &Path, etcd: &Path, dir: &Path, pki: &Path) -> Outcome<Self> {
-        io(dir.display().to_string(), std::fs::create_dir_all(dir))?;
-        let ports = free_ports(3)?;
-        let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
-        let mut store = Command::new(etcd);
-        store.args(["--name", "m1", "--log-level", "error", "--data-dir"]).arg(dir.join("etcd"));
-        store.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        store.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        store.args(["--initial-cluster", &format!("m1={peer}")]);
-        let store = Process::start(store, &dir.join("etcd.log"))?;
-        let mut server = Command::new(kube_apiserver);
-        server.args(["--bind-address=127.0.0.1", "--endpoint-reconciler-type=none", "--authorization-mode=Node,RBAC"]);
-        server.args(["--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=https://kubernetes.default"]);
-        // It refuses to be known by an address of the loopback interface, and nobody asks for this one.
-        server.arg("--advertise-address=198.51.100.1");
-        server.arg(format!("--secure-port={}", ports[2])).arg(format!("--etcd-servers={client}"));
-        for (flag, file) in [
-            ("client-ca-file", "ca.crt"),
-            ("tls-cert-file", "m1.crt"),
-            ("tls-private-key-file", "m1.key"),
-            ("service-account-key-file", "sa.pub"),
-            ("service-account-signing-key-file", "sa.key"),
-        ] {
-            server.arg(format!("--{flag}={}", pki.join(file).display()));
-        }
-        let server = Process::start(server, &dir.join("kube-apiserver.log"))?;
-        let pids = vec![store.pid(), server.pid()];
-        // The server first, then what it needs.
-        let running = Running::Processes(vec![server, store]);
-        Self { access: access("127.0.0.1", ports[2], pki)?, pki: pki.to_owned(), pids, _running: running }.ready().await
+        let (ports, flags) = (free_ports(3)?, kube_apiserver::certificate_flags(pki, "m1"));
+        let ports = [ports[0], ports[1], ports[2]];
+        let servers = kube_apiserver::Servers::start(kube_apiserver, etcd, dir, pki, ports, &flags)
+            .map_err(|failure| Failure::Failed(failure.text().into()))?;
+        let ((host, port), pids) = (servers.address(), servers.pids().into());
+        let running = Running::Kubernetes(servers);
+        Self { access: access(host, port, pki)?, pki: pki.to_owned(), pids, _running: running }.ready().await
     }
 
     /// Starts a program with an administrator's kubeconfig; that file and the program's log are in `dir`.

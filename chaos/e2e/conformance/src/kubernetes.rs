@@ -9,6 +9,7 @@ use std::{
 };
 
 use keelstone_chaos_bed::{shell, Failure, Outcome};
+use keelstone_e2e::kube_apiserver::{certificate_flags, etcd_flags, server_flags};
 use tokio::{
     process::{Child, Command},
     time::sleep,
@@ -126,10 +127,7 @@ impl Kubernetes {
         let (client, peer) = (url(CLIENT_PORT, member), url(PEER_PORT, member));
         let name = format!("s{member}");
         let mut command = self.etcd.as_ref().map_or_else(|| self.ours("store"), Command::new);
-        command.args(["--name", &name, "--data-dir"]).arg(self.dir.join(&name));
-        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args(["--initial-cluster", &all.join(",")]);
+        command.args(etcd_flags(&name, &self.dir.join(&name), &client, &peer, &all));
         self.run(command, &name)
     }
 
@@ -145,22 +143,11 @@ impl Kubernetes {
             ]);
             return self.with_keys(command, &[("pki-dir", "")]);
         }
-        let mut command = Command::new(self.programs.join("kube-apiserver"));
-        command.arg(format!("--etcd-servers={}", stores.join(","))).arg(format!("--advertise-address={ADDRESS}"));
-        command.args(["--authorization-mode=Node,RBAC", "--service-cluster-ip-range=10.96.0.0/16"]);
-        command.args(["--service-account-issuer=https://kubernetes.default.svc", "--allow-privileged=true"]);
+        let (mut command, pki) = (Command::new(self.programs.join("kube-apiserver")), self.dir.join("pki"));
+        command.args(server_flags(ADDRESS, &stores, &pki)).args(certificate_flags(&pki, "m1"));
         // A compaction that meets a loss is not repeated, and tests wait for one.
         command.arg("--etcd-compaction-interval=1m");
-        self.with_keys(
-            command,
-            &[
-                ("client-ca-file", "ca.crt"),
-                ("tls-cert-file", "m1.crt"),
-                ("tls-private-key-file", "m1.key"),
-                ("service-account-key-file", "sa.pub"),
-                ("service-account-signing-key-file", "sa.key"),
-            ],
-        )
+        command
     }
 
     fn controllers(&self) -> Command {

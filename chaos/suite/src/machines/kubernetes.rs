@@ -11,6 +11,7 @@ use keelstone_chaos_store::{
     constants::{CLIENT_PORT, PEER_PORT},
     target,
 };
+use keelstone_e2e::kube_apiserver::{certificate_flags, etcd_flags, server_flags};
 use serde_json::json;
 
 use super::lease::LEASES;
@@ -71,35 +72,19 @@ impl Kubernetes {
         let (name, client_url, peer_url) = (&host.name, url(host, CLIENT_PORT), url(host, PEER_PORT));
         let file = |flag: &str, file: &str| format!("--{flag}={}", pki.join(file).display());
         let peers: Vec<String> = masters.iter().map(|peer| format!("{}={}", peer.name, url(peer, PEER_PORT))).collect();
-        let mut etcd = vec![
-            format!("--name={name}"),
-            format!("--data-dir={}", host.data.display()),
-            format!("--listen-client-urls={client_url}"),
-            format!("--advertise-client-urls={client_url}"),
-            format!("--listen-peer-urls={peer_url}"),
-            format!("--initial-advertise-peer-urls={peer_url}"),
-            format!("--initial-cluster={}", peers.join(",")),
-        ];
+        let mut etcd = etcd_flags(name, &host.data, &client_url, &peer_url, &peers);
         for side in ["", "peer-"] {
             etcd.push(file(&format!("{side}cert-file"), &format!("{name}-store.crt")));
             etcd.push(file(&format!("{side}key-file"), &format!("{name}-store.key")));
             etcd.push(file(&format!("{side}trusted-ca-file"), "store-ca.crt"));
         }
-        let apiserver = vec![
-            format!("--advertise-address={}", host.address),
-            format!("--etcd-servers={client_url}"),
-            "--authorization-mode=Node,RBAC".into(),
-            "--service-cluster-ip-range=10.96.0.0/16".into(),
-            "--service-account-issuer=https://kubernetes.default".into(),
+        let mut apiserver = server_flags(&host.address.to_string(), &[client_url], pki);
+        apiserver.extend(certificate_flags(pki, name));
+        apiserver.extend([
             file("etcd-cafile", "store-ca.crt"),
             file("etcd-certfile", "store-client.crt"),
             file("etcd-keyfile", "store-client.key"),
-            file("client-ca-file", "ca.crt"),
-            file("tls-cert-file", &format!("{name}.crt")),
-            file("tls-private-key-file", &format!("{name}.key")),
-            file("service-account-key-file", "sa.pub"),
-            file("service-account-signing-key-file", "sa.key"),
-        ];
+        ]);
         [
             Launch { program: self.etcd.clone(), arguments: etcd },
             Launch { program: self.programs.join("kube-apiserver"), arguments: apiserver },
