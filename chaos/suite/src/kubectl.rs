@@ -37,7 +37,7 @@ pub fn find_all() -> Outcome<Vec<Program>> {
     let found = std::env::split_paths(&paths).map(|dir| dir.join("kubectl")).find(|p| p.is_file());
     let found = found.and_then(|p| p.canonicalize().ok());
     let found = found.ok_or_else(|| {
-        Failure::impossible("there is no kubectl on PATH; set KUBECTL=/path/to/kubectl (1.27 or newer)")
+        Failure::impossible("there is no kubectl on PATH; set KUBECTL=/path/to/kubectl (1.28 or newer)")
     })?;
     let beside: Vec<Program> = MINORS
         .filter_map(|minor| {
