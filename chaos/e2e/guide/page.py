@@ -1,15 +1,20 @@
 """The code blocks of a guide, from which its test takes every command."""
 
+import json
 import re
+import subprocess
 from pathlib import Path
 
 from machines import Fault, demand
+
+TOOL = Path(__file__).resolve().parents[1] / "tool"
 
 
 class Page:
     def __init__(self, path: Path) -> None:
         self.name = path.name
-        self._blocks: list[tuple[str, str]] = re.findall(r"^```(\w+)\n(.*?)^```", path.read_text(), re.M | re.S)
+        blocks = json.loads(subprocess.check_output([TOOL, "blocks", path]))
+        self._blocks: list[tuple[str, str]] = [(block["language"], block["text"]) for block in blocks]
         lines = "".join(text for language, text in self._blocks if language == "sh").splitlines()
         self._commands = {re.sub(r"\s+#.*", "", line) for line in lines if line and not line.startswith("#")}
         self._taken: set[str] = set()

@@ -5,10 +5,11 @@
 use std::{
     env, fs,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
 
 use keelstone_chaos_bed::isolation::{self, WORK_ROOT};
+use keelstone_e2e::guide::{Page, COMMANDS};
 
 const PAGE: &str = include_str!("../../../docs/getting-started/tutorial.md");
 /// The file that the page tells its reader to open.
@@ -24,13 +25,13 @@ struct Step<'a> {
     expected: &'a str,
 }
 
-fn steps(page: &str) -> Vec<Step<'_>> {
+fn steps(page: &Page) -> Vec<Step<'_>> {
     let mut steps = Vec::new();
-    for block in page.split("```").skip(1).step_by(2) {
-        match block.split_once('\n') {
-            Some(("sh", commands)) => steps.push(Step { commands, expected: "" }),
-            Some(("text", expected)) => steps.last_mut().expect("commands before their output").expected = expected,
-            _ => panic!("a block that is neither `sh` nor `text` would not be tested:\n{block}"),
+    for block in &page.blocks {
+        match block.language.as_str() {
+            COMMANDS => steps.push(Step { commands: &block.text, expected: "" }),
+            "text" => steps.last_mut().expect("commands before their output").expected = &block.text,
+            _ => panic!("a block that is neither `sh` nor `text` would not be tested:\n{}", block.text),
         }
     }
     steps
@@ -54,16 +55,13 @@ fn run_isolated(script: &str, folder: &Path, path: &[PathBuf]) -> Output {
     // A chaos run removes the work folders of processes that it cannot see, so it gets a root of its own for them.
     // `down` also removes the containers' cgroups, which outlive the namespaces.
     let wrapper = format!(
-        "ip link set lo up
-         mkdir -p /run/netns {WORK_ROOT} work
-         mount -t tmpfs netns /run/netns
+        "mkdir -p {WORK_ROOT} work
          mount --bind work {WORK_ROOT}
          trap 'keelstone down >/dev/null || true' EXIT
          timeout --verbose {TIMEOUT_S} bash -e -o pipefail -c \"$0\" 2>&1"
     );
-    Command::new("unshare")
-        .args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child=KILL"])
-        .args(["bash", "-e", "-c", &wrapper, script])
+    isolation::command("bash")
+        .args(["-e", "-c", &wrapper, script])
         .current_dir(folder)
         .env_clear()
         .env("HOME", folder)
@@ -92,7 +90,8 @@ fn the_commands_of_the_tutorial_print_what_the_page_shows() {
     let mut path = vec![built.to_owned(), folder.path().to_owned()];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap()));
 
-    let steps = steps(PAGE);
+    let page = Page::parse(PAGE).unwrap();
+    let steps = steps(&page);
     let script: String = steps.iter().map(|step| format!("{}echo '{END_OF_STEP}'\n", step.commands)).collect();
     let ended = run_isolated(&script, folder.path(), &path);
 
