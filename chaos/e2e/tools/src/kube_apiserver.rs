@@ -37,7 +37,7 @@ pub fn etcd_flags(name: &str, data: &Path, client_url: &str, peer_url: &str, clu
     ]
 }
 
-/// The flags of a kube-apiserver that is known by `address`. `pki` has `sa.key` and `sa.pub`, for service account tokens.
+/// The flags of a kube-apiserver that is known by `address`. `pki` has `sa.key` and `sa.pub`, for service accounts.
 pub fn server_flags(address: &str, etcd_urls: &[String], pki: &Path) -> Vec<String> {
     vec![
         format!("--advertise-address={address}"),

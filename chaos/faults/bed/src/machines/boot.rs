@@ -1,5 +1,5 @@
-//! What the first process of a machine does before it becomes the script `boot`. The machine sees the files of its host,
-//! and keeps its changes to them on its own disk.
+//! What the first process of a machine does before it becomes the script `boot`. The machine sees the files of its
+//! host, and keeps its changes to them on its own disk.
 
 use std::{fs, path::Path, process::Command};
 
