@@ -676,9 +676,9 @@ bench-proxy: deps-build deps-run
 perf-check: build-chaos
 	@programs="$$($(SCRIPTS)/etcd etcdctl)" && $(SCRIPTS)/perf-check $(BIN)/keelstone "$$programs" $(LOADS)
 
-# The old name of the row `store-leader` of `make bench SUITE=failover`, with the unoptimized build.
-failover: build-chaos
-	@$(BIN)/keelstone-chaos bench failover --keelstone $(BIN)/keelstone --dir $(DIR)
+## Kill the leader 20 times and measure how long writes stop
+failover:
+	@nice cargo run -p keelstone-store-server --example failover
 
 ## Measure the remaining figures on a temporary cluster (root)
 figures: deps build-chaos

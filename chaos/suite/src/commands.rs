@@ -58,7 +58,7 @@ enum Command {
     KubectlE2e(E2eArguments),
     /// A table of shell snippets and what they must say, here and with these variables; it starts no cluster.
     Cases(e2e::here::CasesArguments),
-    /// Runs a benchmark; by default, measures idle memory and the API on a cluster of its own.
+    /// Figures; all of them on a cluster of its own, unless one is asked for.
     Bench(BenchArguments),
 }
 
@@ -119,10 +119,8 @@ struct BenchArguments {
 enum Bench {
     /// The table of fail-over: every kind of loss with default settings, beside Kubernetes, on clusters of its own.
     FailoverTable(bench::FailoverTableArguments),
-    /// The older name of `failover-table --rows store-leader`.
-    #[command(hide = true)]
+    /// Time without acknowledged writes over kills of the leading master.
     Failover {
-        /// The results go to failover-store-leader in this directory.
         #[arg(long, default_value = "run")]
         dir: PathBuf,
         #[arg(long, default_value_t = 20)]
@@ -220,7 +218,7 @@ fn bench(arguments: BenchArguments) -> Outcome<()> {
     let keelstone = keelstone(arguments.keelstone)?;
     match arguments.which {
         Some(Bench::FailoverTable(table)) => bench::failover_table(&keelstone, &table),
-        Some(Bench::Failover { dir, rounds }) => bench::failover(&keelstone, &dir, rounds),
+        Some(Bench::Failover { dir, rounds }) => block_on(bench::failover(Cluster::open(&dir, &keelstone)?, rounds)),
         Some(Bench::Api { dir, pods }) => block_on(bench::api(Cluster::open(&dir, &keelstone)?, pods)),
         Some(Bench::Losses { rounds, default_timings }) => {
             let _work = isolation::enter()?;

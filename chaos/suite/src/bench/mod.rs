@@ -1,6 +1,7 @@
 //! Figures. Nothing here asserts anything about time.
 
 mod api;
+mod failover;
 mod failover_table;
 mod idle;
 mod losses;
@@ -11,7 +12,8 @@ mod up;
 use std::{path::Path, time::Duration};
 
 pub use api::api;
-pub use failover_table::{failover, failover_table, FailoverTableArguments};
+pub use failover::failover;
+pub use failover_table::{failover_table, FailoverTableArguments};
 pub use idle::{idle, IdleArguments};
 pub use losses::losses;
 pub use partitions::{partitions, PartitionsArguments};
@@ -21,12 +23,14 @@ pub use up::up;
 use crate::{failure::Outcome, own_cluster::with_cluster};
 
 const ALL_PODS: u32 = 5_000;
+const ALL_ROUNDS: u32 = 20;
 
-/// The figures of `up` and `api`, on a cluster of its own.
+/// All figures on a cluster of its own.
 pub async fn all(keelstone: &Path, runtime: &str) -> Outcome<()> {
     with_cluster(keelstone, runtime, |cluster| async move {
         up::idle(&cluster).await?;
-        api(cluster, ALL_PODS).await
+        api(cluster.clone(), ALL_PODS).await?;
+        failover(cluster, ALL_ROUNDS).await
     })
     .await
 }

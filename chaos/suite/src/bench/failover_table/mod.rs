@@ -15,7 +15,6 @@ mod table;
 mod worker;
 
 use std::{
-    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     time::Instant,
 };
@@ -146,15 +145,6 @@ pub fn failover_table(keelstone: &Path, arguments: &FailoverTableArguments) -> O
             Err(Failure::impossible(format!("{failed} of {} scenarios failed; their cells say why", chosen.len())))
         }
     }
-}
-
-/// The older command `bench failover`: replaces this process with the table's row for a killed leader of the store.
-pub fn failover(keelstone: &Path, dir: &Path, rounds: u32) -> Outcome<()> {
-    let mut command = std::process::Command::new(std::env::current_exe()?);
-    command.args(["bench", "failover-table", "--rows", &name(&Scenario::StoreLeader), "--rounds", &rounds.to_string()]);
-    // Not the table's own directory, whose results `--merge` reuses.
-    command.arg("--folder").arg(dir.join("failover-store-leader")).arg("--keelstone").arg(keelstone);
-    Err(command.exec().into())
 }
 
 /// Runs the scenarios that mostly wait side by side, then the others one at a time.
