@@ -56,7 +56,8 @@ impl<T: Object> Index<T> {
 #[derive(Clone, Debug)]
 pub enum StoreEvent<T> {
     Added(Arc<T>),
-    /// After a restore or a rollback of the cluster, the resourceVersion of `new` may be lower than that of `old`, or the same.
+    /// Both have the same uid. After a restore or a rollback of the cluster, the resourceVersion of `new` may be lower
+    /// than that of `old`, or the same.
     Updated {
         old: Arc<T>,
         new: Arc<T>,
@@ -410,6 +411,11 @@ impl<T: Object> Objects<T> {
     fn put(&mut self, new: Arc<T>) {
         match self.insert(new.clone()) {
             None => self.publish(&StoreEvent::Added(new)),
+            // A new list shows no deletion of an object whose name was used again.
+            Some(old) if old.uid() != new.uid() => {
+                self.publish(&StoreEvent::Deleted(old));
+                self.publish(&StoreEvent::Added(new));
+            }
             Some(old) => self.publish(&StoreEvent::Updated { old, new }),
         }
     }

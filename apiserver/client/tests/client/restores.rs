@@ -70,6 +70,7 @@ impl Reader {
                 StoreEvent::Added(new) => assert_eq!(self.heard.insert(new.key(), new), None),
                 StoreEvent::Updated { old, new } => {
                     assert_ne!(old, new);
+                    assert_eq!(old.uid(), new.uid());
                     assert_eq!(self.heard.insert(new.key(), new), Some(old));
                 }
                 StoreEvent::Deleted(old) => assert!(self.heard.remove(&old.key()).is_some()),

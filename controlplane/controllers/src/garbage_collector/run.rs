@@ -227,9 +227,7 @@ impl GarbageCollector {
                 StoreEvent::Added(object) => self.consider(&kind, &object),
                 StoreEvent::Updated { old, new } => {
                     self.consider(&kind, &new);
-                    if old.uid() != new.uid() {
-                        self.note_deleted(&old);
-                    } else if old.owners() != new.owners() {
+                    if old.owners() != new.owners() {
                         self.wake_owners(&old);
                     }
                 }
@@ -316,7 +314,6 @@ mod tests {
         }
     }
 
-    /// After a new list, an informer reports that as one update.
     #[tokio::test(start_paused = true)]
     async fn an_owner_that_is_replaced_under_its_name_counts_as_deleted() {
         let client = Client::new(keelstone_env::Env::os(), Silent);

@@ -55,9 +55,6 @@ impl Scheduler {
         match change {
             StoreEvent::Added(pod) => self.set_pod(&pod),
             StoreEvent::Updated { old, new } => {
-                if old.uid() != new.uid() {
-                    self.pod_gone(&old);
-                }
                 let freed =
                     !node_of(&new).is_empty() && (is_terminal(&new) && !is_terminal(&old) || shrunk(&old, &new));
                 let lost_node = !nominated_node_of(&old).is_empty() && nominated_node_of(&new).is_empty();
