@@ -110,12 +110,12 @@ fn restart(host: &Host) -> bool {
 
 /// The log's content after a crash at this boundary, and the contents that are allowed; `None` if the script has fewer
 /// boundaries.
-async fn crash_the_log(seed: u64, boundaries: u64, before: bool) -> Option<(Content, [Content; 2])> {
+async fn crash_the_log(steps: &[Step], seed: u64, boundaries: u64, before: bool) -> Option<(Content, [Content; 2])> {
     let host = Host::new(seed, "m1", 0);
     cut(&host, boundaries, before);
     let (mut acknowledged, mut next) = (Content::default(), Content::default());
     if let Ok(wal) = open(&host).await {
-        for step in script() {
+        for &step in steps {
             next = acknowledged.after(step);
             if !carry_out(&wal, step).await {
                 break;
@@ -137,7 +137,7 @@ async fn crash_the_log(seed: u64, boundaries: u64, before: bool) -> Option<(Cont
 async fn the_log_keeps_what_it_acknowledged_wherever_the_power_goes() {
     for (seed, before) in (0..SEEDS).flat_map(|seed| [(seed, true), (seed, false)]) {
         let mut boundaries = 0;
-        while let Some((found, right)) = crash_the_log(seed, boundaries, before).await {
+        while let Some((found, right)) = crash_the_log(&script(), seed, boundaries, before).await {
             assert!(
                 right.contains(&found),
                 "seed {seed}, boundary {boundaries}, before: {before}: {found:?}, {right:?}"
@@ -146,6 +146,23 @@ async fn the_log_keeps_what_it_acknowledged_wherever_the_power_goes() {
         }
         assert!(boundaries > script().len() as u64, "only {boundaries} boundaries");
     }
+}
+
+/// The simulated disk never reorders removals, so only their syncs show that a crash cannot leave a gap.
+#[tokio::test(start_paused = true)]
+async fn a_removal_syncs_the_directory_only_if_the_one_before_it_is_not_durable_yet() {
+    let mut steps: Vec<Step> = (0..7).map(|index| Step::Append { index, term: 1 }).collect();
+    let mut syncs = Vec::new();
+    for purge in [None, Some(1), Some(3)] {
+        steps.extend(purge.map(|through| Step::Purge { through }));
+        let mut boundaries = 0;
+        while crash_the_log(&steps, 0, boundaries, true).await.is_some() {
+            boundaries += 1;
+        }
+        syncs.push(boundaries);
+    }
+    // Each purge syncs the log. The last new segment has synced the directory for the first removal.
+    assert_eq!([syncs[1] - syncs[0], syncs[2] - syncs[1]], [1, 2]);
 }
 
 /// The same of the engine: batches that were flushed, and the applied index with its data.
