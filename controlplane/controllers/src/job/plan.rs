@@ -170,7 +170,8 @@ fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Time
 /// The indexes without a pod that works on them, each with the number of its failures.
 fn free_indexes(job: &Job, counts: &Counts, all: &[Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> {
     let mut taken = Indexes::default();
-    taken.extend(counts.active.iter().filter_map(|pod| pods::index(pod)));
+    // With the policy `Failed`, that includes a pod that is terminating.
+    taken.extend(all.iter().filter(|pod| pods::end(job, pod).is_none()).filter_map(|pod| pods::index(pod)));
     let mut failures: BTreeMap<i32, i32> = BTreeMap::new();
     for pod in all.iter().filter(|pod| all_pods::phase(pod) == "Failed") {
         let Some(index) = pods::index(pod) else { continue };
@@ -316,6 +317,17 @@ mod tests {
 
     fn holds_both(status: &JobStatus) -> bool {
         finish::holds(status, SUCCESS_MET) && finish::holds(status, COMPLETE)
+    }
+
+    #[test]
+    fn a_terminating_pod_keeps_its_index_if_the_job_replaces_only_failed_pods() {
+        let spec =
+            json!({"completions": 3, "parallelism": 2, "completionMode": "Indexed", "podReplacementPolicy": "Failed"});
+        let mut world = World::new(spec);
+        world.step(false);
+        world.change("001", |pod| pod.metadata.deletion_timestamp = Some(Time(at(0))));
+        world.change("002", |pod| pod.status = serde_json::from_value(json!({"phase": "Succeeded"})).unwrap());
+        assert_eq!(world.step(false).create.iter().map(pods::index).collect::<Vec<_>>(), [Some(2)]);
     }
 
     #[test]
