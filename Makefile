@@ -575,6 +575,15 @@ record: deps build-e2e
 	@$(ROCKS) && cargo test -p keelstone-apiserver --test api --no-run && \
 		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
+SEEDS_PARITY ?= 1..500
+
+## Compare the API with kube-apiserver on generated programs (root, Go)
+## Options: SEEDS_PARITY=1..500 PROGRAM=path FLAGS='--shrink 10'
+parity: deps
+	@$(call programs,keelstone keelstone-parity)
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(BIN)/keelstone-parity --keelstone $(or $(PROGRAM),$(BIN)/keelstone) \
+		--kube-apiserver "$$programs/kube-apiserver" --etcd $$ETCD_FOLDER/etcd --seeds $(SEEDS_PARITY) --out $(DIR)/parity $(FLAGS)
+
 ##@ Benchmarks
 
 ## Run a benchmark: SUITE=name, or SUITE=list to list them

@@ -20,10 +20,6 @@ pub fn fill(schema: &Schema, value: &mut Value) {
                     map.insert(name.clone(), default.clone());
                 }
             }
-            map.retain(|name, value| {
-                let schema = schema.properties.get(name).or(entry(schema));
-                schema.is_none_or(|schema| !missing(value, schema) || schema.default.is_some())
-            });
             for (name, below) in map {
                 if let Some(field) = schema.properties.get(name) {
                     fill(field, below);
@@ -43,6 +39,21 @@ pub fn fill(schema: &Schema, value: &mut Value) {
                 }
                 fill(item, below);
             }
+        }
+        _ => {}
+    }
+}
+
+/// Drops the fields that are null although their schema does not allow that, and has no default to put there.
+pub fn drop_nulls(schema: &Schema, value: &mut Value) {
+    match value {
+        Value::Object(map) => map.retain(|name, below| {
+            let Some(field) = schema.field(name) else { return true };
+            drop_nulls(field, below);
+            !below.is_null() || field.nullable || field.default.is_some()
+        }),
+        Value::Array(list) => {
+            schema.items.iter().for_each(|items| list.iter_mut().for_each(|item| drop_nulls(items, item)));
         }
         _ => {}
     }
@@ -132,6 +143,7 @@ mod tests {
         }}));
         // A null that neither the schema allows nor a default replaces goes, as if nobody had written it.
         let mut value = json!({"none": null, "n": null, "m": null, "list": [{}, {"x": "1"}], "map": {"k": null}});
+        drop_nulls(&schema, &mut value);
         fill(&schema, &mut value);
         let filled =
             json!({"a": {"b": 1, "c": 2}, "n": null, "m": 1, "list": [{"x": "y"}, {"x": "1"}], "map": {"k": "z"}});

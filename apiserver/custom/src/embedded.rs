@@ -50,7 +50,7 @@ pub fn read(
 }
 
 /// Gives the paths of unknown fields, from `metadata` on.
-fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
+pub fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
     // The kind that has nothing but metadata.
     let kind = GroupVersionKind::new("meta.k8s.io", "v1", "PartialObjectMetadata");
     let mut object = json!({ "metadata": metadata.take() });
@@ -58,6 +58,10 @@ fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
     *metadata = object["metadata"].take();
     if metadata.is_null() {
         *metadata = json!({});
+    }
+    // Go omits these, so a patch does not find them. An empty managedFields asks to clear them.
+    if let Some(fields) = metadata.as_object_mut() {
+        fields.retain(|name, value| name == "managedFields" || ![json!({}), json!([]), json!("")].contains(value));
     }
     let path = |text: String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
     Ok(unknown.into_iter().map(path).collect())

@@ -5,6 +5,7 @@
 //! all that its requests need, read once.
 
 mod columns;
+mod configuration;
 pub mod constants;
 mod defaults;
 pub mod definition;

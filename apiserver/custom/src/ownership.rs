@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{
-    facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId},
+    facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId, ENTRIES},
     gvk::GroupVersionKind,
 };
 
@@ -19,9 +19,10 @@ pub fn facts(schema: &Schema, gvk: &GroupVersionKind) -> Facts {
 
 fn add(facts: &mut Facts, schema: &Schema, name: &str, gvk: Option<&GroupVersionKind>) -> TypeId {
     let mut fields = BTreeMap::new();
-    for (field, inner) in &schema.properties {
+    let entries = if let Additional::Of(entry) = &schema.additional { Some((ENTRIES, &**entry)) } else { None };
+    for (field, inner) in schema.properties.iter().map(|(field, inner)| (field.as_str(), inner)).chain(entries) {
         let shape = shape(facts, inner, &format!("{name}.{field}"));
-        fields.insert(field.clone(), field_facts(shape, inner));
+        fields.insert(field.to_owned(), field_facts(shape, inner));
     }
     if gvk.is_some() || schema.embedded {
         if let Some(id) = Facts::global().by_name("meta.v1.ObjectMeta") {
@@ -58,15 +59,12 @@ fn field_facts(shape: Shape, schema: &Schema) -> FieldFacts {
 }
 
 fn shape(facts: &mut Facts, schema: &Schema, name: &str) -> Shape {
-    match (schema.kind.as_str(), &schema.additional, &schema.items) {
+    match (schema.kind.as_str(), &schema.items) {
         _ if schema.int_or_string => Shape::IntOrString,
-        ("array", _, Some(items)) => Shape::List(Box::new(shape(facts, items, name))),
-        ("object", Additional::Of(entry), _) if schema.properties.is_empty() => {
-            Shape::Map(Box::new(shape(facts, entry, name)))
-        }
+        ("array", Some(items)) => Shape::List(Box::new(shape(facts, items, name))),
         // One without fields is owned entry by entry.
-        ("object", ..) => Shape::Struct(add(facts, schema, name, None)),
-        ("", ..) if schema.preserve => Shape::Struct(add(facts, schema, name, None)),
+        ("object", _) => Shape::Struct(add(facts, schema, name, None)),
+        ("", _) if schema.preserve => Shape::Struct(add(facts, schema, name, None)),
         _ => Shape::String,
     }
 }

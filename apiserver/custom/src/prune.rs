@@ -1,6 +1,6 @@
 //! Drops the fields that a schema does not know.
 
-use keelstone_machinery::field::Step;
+use keelstone_machinery::{codec, field::Step};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -17,6 +17,7 @@ const META: [&str; 3] = ["apiVersion", "kind", "metadata"];
 /// The text for metadata that cannot be read.
 pub fn object(schema: &Schema, object: &mut Value) -> Result<Vec<String>, String> {
     let mut unknown = Vec::new();
+    codec::whole_floats_to_integers(object);
     if let Some(map) = object.as_object_mut() {
         fields(Some(schema), true, map, &Step::Root, &mut unknown);
     }

@@ -10,8 +10,8 @@ use keelstone_machinery::{
 use serde_json::{json, Value};
 
 use crate::{
-    columns::Columns, constants::FILLED_VALUES_MAX, defaults, embedded, json_path::JsonPath, lists, openapi, ownership,
-    prune, scale::Scale, schema::Schema, values,
+    columns::Columns, configuration, constants::FILLED_VALUES_MAX, defaults, embedded, json_path::JsonPath, lists,
+    openapi, ownership, prune, scale::Scale, schema::Schema, values,
 };
 
 const VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -153,6 +153,16 @@ impl CustomFields for Version {
     }
 
     fn prune(&self, object: &mut Value) -> Result<Vec<String>, String> {
+        let unknown = self.prune_applied(object)?;
+        defaults::drop_nulls(&self.schema, object);
+        Ok(unknown)
+    }
+
+    fn check_configuration(&self, config: &Value) -> Result<(), String> {
+        configuration::check(&self.schema, config)
+    }
+
+    fn prune_applied(&self, object: &mut Value) -> Result<Vec<String>, String> {
         let unknown = prune::object(&self.schema, object)?;
         Ok(unknown.into_iter().map(|path| format!("unknown field {path:?}")).collect())
     }

@@ -1,10 +1,17 @@
 //! Server-side apply and the ownership of fields (`metadata.managedFields`).
 
+mod compare;
 mod configuration;
+mod conflict;
 mod fields;
+mod last_applied;
 mod managed;
+mod merge;
+mod prune;
+mod reach;
 mod scale;
 mod typed;
+mod versions;
 
 #[cfg(test)]
 mod tests;
@@ -12,27 +19,40 @@ mod tests;
 pub use configuration::merge_configuration;
 pub use fields::{Element, FieldSet};
 pub use scale::{scale_owners, settle_scale};
+pub use versions::Versions;
 
-use serde_json::{Map, Value};
+use futures::FutureExt;
+use serde_json::{json, Value};
 
-use crate::constants::CONFLICT_PATHS_BYTES_MAX;
 use crate::field::Step;
-use crate::meta;
 use crate::schema::Schema;
-use crate::status::{ApiResult, ApiStatus, Cause};
+use crate::status::{ApiResult, ApiStatus};
+use crate::{meta, zeros};
 
+use compare::{compare, compare_stored, Comparison};
+use conflict::conflict;
 use managed::Entry;
+use merge::merge;
+use reach::owned_by_writes;
+use versions::Changes;
 
 /// Owns the fields of an object that had no owners when it was first applied to.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 
-/// Applies `config` to `live` as `manager`; gives the new object, managedFields and all. `live` is `None` if
-/// the object does not exist yet. `now` is RFC 3339. Both have been through `schema::check_fields`. The result
-/// equals `live` if nothing changes.
+/// Who writes an object, and how.
+#[derive(Clone, Copy)]
+pub struct Writer<'a> {
+    schema: &'a Schema,
+    manager: &'a str,
+    subresource: &'a str,
+    now: &'a str,
+    versions: Option<&'a dyn Versions>,
+}
+
+/// [`Writer::apply`] for a kind with one version.
 ///
 /// # Errors
-/// 409 that names the managers whose fields the configuration changes, unless `force`; 400 for a
-/// configuration that does not fit its schema.
+/// As [`Writer::apply`].
 pub fn apply(
     schema: &Schema,
     live: Option<&Value>,
@@ -42,72 +62,11 @@ pub fn apply(
     subresource: &str,
     now: &str,
 ) -> ApiResult<Value> {
-    if !meta::managed_fields(config).is_empty() {
-        return Err(ApiStatus::bad_request("metadata.managedFields must be nil"));
-    }
-    if manager.is_empty() {
-        return Err(ApiStatus::bad_request("fieldManager is required for apply patch"));
-    }
-    let node = typed::root(schema);
-    let mut config = config.clone();
-    meta::set(&mut config, "managedFields", Value::Null);
-    let set = typed::applied_set(node, &config, &Step::Root).map_err(|error| {
-        let (namespace, name) = (meta::namespace(&config), meta::name(&config));
-        ApiStatus::bad_request(format!(
-            "failed to create typed patch object ({namespace}/{name}; {}, Kind={}): {error}",
-            schema.gvk().api_version(),
-            schema.gvk().kind
-        ))
-    })?;
-    let empty = Value::Object(Map::new());
-    let mut before = live.unwrap_or(&empty).clone();
-    let mut entries = managed::read(&before).unwrap_or_default();
-    take_managed_fields(&mut before);
-    if live.is_some() && entries.is_empty() {
-        let mut first = managed::entry(schema.gvk(), BEFORE_FIRST_APPLY, false, "", now);
-        first.fields = owned_by_writes(schema, "", typed::compare(typed::stored(schema), &empty, &before).added);
-        entries.push(first);
-    }
-
-    let mut mine = managed::entry(schema.gvk(), manager, true, subresource, now);
-    let previous = take(&mut entries, &mine);
-    mine.fields = owned_by_writes(schema, subresource, set);
-    let mut kept = mine.fields.clone();
-    for entry in &entries {
-        kept.union(entry.fields.clone());
-    }
-    let mut after = typed::merge(node, &before, &restricted(schema, subresource, &config));
-    if let Some(previous) = &previous {
-        typed::remove(node, &mut after, &previous.fields, &kept);
-    }
-
-    let difference = typed::compare(node, &before, &after);
-    let mut touched = difference.modified;
-    touched.union(difference.added);
-    // Fields that the write does not reach are put back, so they change no owner.
-    let touched = owned_by_writes(schema, subresource, touched);
-    let removed = owned_by_writes(schema, subresource, difference.removed);
-    let conflicts: Vec<(usize, FieldSet)> =
-        entries.iter().enumerate().map(|(at, entry)| (at, entry.fields.intersection(&touched))).collect();
-    let conflicts: Vec<(usize, FieldSet)> = conflicts.into_iter().filter(|(_, set)| !set.is_empty()).collect();
-    if !force && !conflicts.is_empty() {
-        return Err(conflict(&entries, &conflicts));
-    }
-    for (at, set) in &conflicts {
-        entries[*at].fields.subtract(set);
-    }
-    for entry in &mut entries {
-        entry.fields.subtract(&removed);
-    }
-    keep_time(&mut mine, previous.as_ref());
-    entries.push(mine);
-    managed::write(&mut after, entries);
-    Ok(after)
+    let applied = Writer::new(schema, manager, subresource, now).apply(live, config, force).now_or_never();
+    applied.unwrap_or_else(|| Err(ApiStatus::internal("an apply without conversions has nothing to wait for")))
 }
 
-/// Notes in `new`'s managedFields what a write other than apply by `manager` changed from `old` (`None` on
-/// creation). `now` is RFC 3339. `new` may carry managedFields of its own, which then count; a single empty
-/// entry clears them all.
+/// [`Writer::track`] for a kind with one version.
 pub fn track_update(
     schema: &Schema,
     old: Option<&Value>,
@@ -116,51 +75,166 @@ pub fn track_update(
     subresource: &str,
     now: &str,
 ) {
-    if !new.is_object() {
-        return;
-    }
-    let given = meta::managed_fields(new);
-    if subresource.is_empty() && given.len() == 1 && given[0].as_object().is_some_and(Map::is_empty) {
-        meta::set(new, "managedFields", Value::Null);
-        return;
-    }
-    let stored = old.map_or(&[][..], meta::managed_fields);
-    let is_changed = subresource.is_empty() && !given.is_empty() && given != stored;
-    let given = is_changed.then(|| managed::read(new)).flatten();
-    let copy = take_managed_fields(new);
-    // Fields that the write does not reach are put back, so they change no owner.
-    let reached = |mut set: FieldSet| {
-        managed::strip(&mut set);
-        owned_by_writes(schema, subresource, set)
-    };
-    let difference = typed::compare(typed::stored(schema), old.unwrap_or(&Value::Object(Map::new())), new);
-    let (removed, mut touched) = (reached(difference.removed), reached(difference.modified));
-    touched.union(reached(difference.added));
+    Writer::new(schema, manager, subresource, now).track(old, new).now_or_never();
+}
 
-    let mut mine = managed::entry(schema.gvk(), manager, false, subresource, now);
-    let (mut entries, untouched) = match (given, copy) {
-        (Some(given), _) => (given, Vec::new()),
-        (None, Value::Array(copy)) if copy == stored => managed::read_concerned(copy, &mine, [&touched, &removed]),
-        (None, _) => managed::read_concerned(stored.to_vec(), &mine, [&touched, &removed]),
-    };
-    let previous = take(&mut entries, &mine);
-    for entry in &mut entries {
-        entry.fields.subtract(&touched);
-        entry.fields.subtract(&removed);
+impl<'a> Writer<'a> {
+    /// `now` is RFC 3339.
+    pub fn new(schema: &'a Schema, manager: &'a str, subresource: &'a str, now: &'a str) -> Self {
+        Self { schema, manager, subresource, now, versions: None }
     }
-    match previous {
-        // An entry whose fields do not change keeps its time.
-        Some(previous) if previous.fields.covers(&touched) && previous.fields.intersection(&removed).is_empty() => {
-            mine = previous;
-        }
-        previous => {
-            mine.fields = previous.map(|previous| previous.fields).unwrap_or_default();
-            mine.fields.subtract(&removed);
-            mine.fields.union(touched);
-        }
+
+    #[must_use]
+    pub fn with_versions(self, versions: &'a dyn Versions) -> Self {
+        Self { versions: Some(versions), ..self }
     }
-    entries.push(mine);
-    managed::write_beside(new, entries, untouched);
+
+    /// Applies `config` to `live`, and gives the new object with its managedFields. `live` is `None` if the object does
+    /// not exist yet.
+    ///
+    /// # Errors
+    /// 409 that names the managers whose fields the configuration changes, unless `force`; 400 for a
+    /// configuration that does not fit its schema; those of [`Versions::convert`].
+    pub async fn apply(&self, live: Option<&Value>, config: &Value, force: bool) -> ApiResult<Value> {
+        let (given, config) = (config, self.read_configuration(config)?);
+        let (schema, node) = (self.schema, typed::root(self.schema));
+        let mut before = live.cloned().unwrap_or_else(|| json!({}));
+        let mut entries = managed::read(&before).unwrap_or_default();
+        take_managed_fields(&mut before);
+        let before_as_go = zeros::as_go(schema, before.clone());
+        if live.is_some() && entries.is_empty() {
+            let fields = self.reached(compare(node, &zeros::as_go(schema, json!({})), &before_as_go).written);
+            entries.push(Entry { manager: BEFORE_FIRST_APPLY.into(), fields, ..self.entry(false) });
+        }
+        self.adapt(&mut entries);
+
+        let mut mine =
+            Entry { fields: owned_by_writes(schema, self.subresource, node.paths(&config)), ..self.entry(true) };
+        let last = take(&mut entries, &mine);
+        let mut after = merge(node, &before, &config);
+        let drops_fields = |last: &&Entry| last.api_version != mine.api_version || !mine.fields.covers(&last.fields);
+        if let Some(last) = last.as_ref().filter(drops_fields) {
+            after = self.prune(after, last, &[&entries[..], std::slice::from_ref(&mine)].concat()).await?;
+        }
+
+        let mut after_as_go = zeros::as_go(schema, after.clone());
+        if !schema.is_custom() && last.as_ref().is_none_or(|last| last.api_version == mine.api_version) {
+            // The configuration's zeros count, although Go would not store them. Only a conversion drops them earlier.
+            after_as_go = merge(node, &after_as_go, &config);
+        }
+        let own = self.reach(compare(node, &before_as_go, &after_as_go));
+        let changes = self.in_all_versions(own, &before, &after, &entries).await?;
+        if !force {
+            self.check_conflicts(&entries, &changes, &before_as_go)?;
+        }
+        disown(&mut entries, &changes);
+        schema.finish_applied(&mut after)?;
+        zeros::spell_like(schema, &mut after, &before);
+        managed::strip(&mut mine.fields);
+        let is_repeated = last.as_ref().is_some_and(|last| last.fields == mine.fields) && after == before;
+        if is_repeated || after_as_go == before_as_go {
+            mine.time = last.map(|last| last.time).unwrap_or_default();
+        }
+        entries.push(mine);
+        managed::write(&mut after, entries);
+        if self.manager == last_applied::MANAGER {
+            last_applied::renew(&mut after, given);
+        }
+        Ok(after)
+    }
+
+    fn read_configuration(&self, given: &Value) -> ApiResult<Value> {
+        if given["metadata"]["managedFields"].is_array() {
+            return Err(ApiStatus::bad_request("metadata.managedFields must be nil"));
+        }
+        if self.manager.is_empty() {
+            return Err(ApiStatus::bad_request("fieldManager is required for apply patch"));
+        }
+        let mut config = given.clone();
+        take_managed_fields(&mut config);
+        let read = self.schema.read_configuration(&mut config);
+        read.and_then(|()| typed::check_keys(typed::root(self.schema), &config, &Step::Root)).map_err(|error| {
+            let (namespace, name, gvk) = (meta::namespace(given), meta::name(given), self.schema.gvk());
+            let kind = format!("{}/{}, Kind={}", gvk.group, gvk.version, gvk.kind);
+            ApiStatus::bad_request(format!("failed to create typed patch object ({namespace}/{name}; {kind}): {error}"))
+        })?;
+        Ok(config)
+    }
+
+    fn check_conflicts(&self, entries: &[Entry], changes: &Changes, live: &Value) -> ApiResult<()> {
+        let taken = |entry: &Entry| entry.fields.intersection(&changes.of(entry).written);
+        let mut conflicts: Vec<(usize, FieldSet)> = entries.iter().map(taken).enumerate().collect();
+        if self.manager == last_applied::MANAGER {
+            let allowed = last_applied::unchanged(typed::root(self.schema), live);
+            conflicts.iter_mut().for_each(|(_, fields)| fields.subtract(&allowed));
+        }
+        conflicts.retain(|(_, fields)| !fields.is_empty());
+        conflicts.is_empty().then_some(()).ok_or_else(|| conflict(entries, &conflicts))
+    }
+
+    /// Notes in `new`'s managedFields what a write other than apply changed from `old` (`None` on creation). `new` may
+    /// carry managedFields of its own, which then count; an empty list or a single empty entry clears them. An object
+    /// without any gets none until it is applied to.
+    pub async fn track(&self, old: Option<&Value>, new: &mut Value) {
+        if !new.is_object() {
+            return;
+        }
+        let stored = old.map_or(&[][..], meta::managed_fields);
+        let given = match take_managed_fields(new) {
+            Value::Array(given) if self.subresource.is_empty() => Some(given),
+            _ => None,
+        };
+        let listed = match given {
+            Some(given) if given.len() <= 1 && given.iter().all(|entry| entry == &json!({})) => Vec::new(),
+            Some(given) if given == stored || given.iter().all(|entry| Entry::from_value(entry).is_some()) => given,
+            _ => stored.to_vec(),
+        };
+        if old.is_some() && listed.is_empty() {
+            return;
+        }
+        let empty = json!({});
+        let (old, mut mine) = (old.unwrap_or(&empty), self.entry(false));
+        let own = self.reach(compare_stored(self.schema, old, new));
+        let (mut entries, unread) = match self.schema.is_custom() {
+            // Its schema may have changed, so the written paths do not say which entries are concerned.
+            true => (listed.iter().filter_map(Entry::from_value).collect(), Vec::new()),
+            false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
+        };
+        self.adapt(&mut entries);
+        let Ok(changes) = self.in_all_versions(own, old, new, &entries).await else {
+            // The write must not fail for this.
+            return meta::set(new, "managedFields", if stored.is_empty() { Value::Null } else { stored.into() });
+        };
+        disown(&mut entries, &changes);
+        if !changes.own.written.is_empty() {
+            mine.fields = take(&mut entries, &mine).map(|last| last.fields).unwrap_or_default();
+            mine.fields.union(changes.own.written);
+            entries.push(mine);
+        }
+        managed::write_beside(new, entries, unread);
+    }
+
+    fn entry(&self, applied: bool) -> Entry {
+        managed::entry(self.schema.gvk(), self.manager, applied, self.subresource, self.now)
+    }
+
+    /// Fields that the write does not reach are put back, so they change no owner.
+    fn reached(&self, mut set: FieldSet) -> FieldSet {
+        managed::strip(&mut set);
+        owned_by_writes(self.schema, self.subresource, set)
+    }
+
+    fn reach(&self, all: Comparison) -> Comparison {
+        Comparison { written: self.reached(all.written), removed: self.reached(all.removed) }
+    }
+}
+
+fn disown(entries: &mut [Entry], changes: &Changes) {
+    for entry in entries {
+        let change = changes.of(entry);
+        entry.fields.subtract(&change.written);
+        entry.fields.subtract(&change.removed);
+    }
 }
 
 fn take_managed_fields(object: &mut Value) -> Value {
@@ -171,78 +245,4 @@ fn take_managed_fields(object: &mut Value) -> Value {
 fn take(entries: &mut Vec<Entry>, like: &Entry) -> Option<Entry> {
     let at = entries.iter().position(|entry| entry.same_owner(like))?;
     Some(entries.remove(at))
-}
-
-/// An entry whose fields did not change keeps its time, so that a write without effect stays one.
-fn keep_time(mine: &mut Entry, previous: Option<&Entry>) {
-    if let Some(previous) = previous {
-        let owned = |entry: &Entry| {
-            let mut set = entry.fields.clone();
-            managed::strip(&mut set);
-            set
-        };
-        if mine.api_version == previous.api_version && owned(mine) == owned(previous) {
-            previous.time.clone_into(&mut mine.time);
-        }
-    }
-}
-
-/// The top-level fields that a write to a subresource does not reach.
-fn out_of_reach(schema: &Schema, subresource: &str) -> &'static [&'static str] {
-    match subresource {
-        "" if schema.has_status() => &["status"],
-        "status" => &["spec", "data"],
-        _ => &[],
-    }
-}
-
-fn owned_by_writes(schema: &Schema, subresource: &str, mut set: FieldSet) -> FieldSet {
-    for name in out_of_reach(schema, subresource) {
-        set.children.remove(&Element::Field((*name).to_owned()));
-    }
-    if subresource == "status" && schema.is_custom() {
-        // `out_of_reach` does not name it, because a configuration must keep the preconditions in its metadata.
-        set.children.remove(&Element::Field("metadata".into()));
-    } else if subresource == "status" && schema.gvk().kind == "Deployment" {
-        set.field("metadata").children.remove(&Element::Field("labels".into()));
-    }
-    set
-}
-
-fn restricted(schema: &Schema, subresource: &str, config: &Value) -> Value {
-    let mut out = config.clone();
-    if let Some(map) = out.as_object_mut() {
-        for name in out_of_reach(schema, subresource) {
-            map.remove(*name);
-        }
-    }
-    out
-}
-
-fn conflict(entries: &[Entry], conflicts: &[(usize, FieldSet)]) -> ApiStatus {
-    let mut causes = Vec::new();
-    let mut lines = Vec::new();
-    let mut sorted: Vec<(String, Vec<String>)> =
-        conflicts.iter().map(|(at, set)| (entries[*at].shown(), set.first_paths(CONFLICT_PATHS_BYTES_MAX))).collect();
-    sorted.sort();
-    for (owner, paths) in &sorted {
-        lines.push(format!("conflicts with {owner}:"));
-        for path in paths {
-            lines.push(format!("- {path}"));
-            causes.push(Cause {
-                reason: "FieldManagerConflict".into(),
-                message: format!("conflict with {owner}"),
-                field: path.clone(),
-            });
-        }
-    }
-    let count: usize = conflicts.iter().map(|(_, set)| set.count()).sum();
-    if count > causes.len() {
-        lines.push(format!("and {} more", count - causes.len()));
-    }
-    let message = match causes.as_slice() {
-        [one] if count == 1 => format!("Apply failed with 1 conflict: {}: {}", one.message, one.field),
-        _ => format!("Apply failed with {count} conflicts: {}", lines.join("\n")),
-    };
-    ApiStatus::apply_conflict(causes, message)
 }

@@ -119,9 +119,9 @@ pub fn decode_yaml(body: &[u8]) -> ApiResult<Decoded> {
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiStatus::too_large(&format!("limit is {BODY_BYTES_MAX}")));
     }
-    // JSON is the common case, and faster to read as such.
+    // JSON is the common case, and faster to read as such. Only the YAML reader knows the lines of duplicates.
     if body.trim_ascii_start().starts_with(b"{") {
-        if let Ok(decoded) = json::decode_as_yaml(body) {
+        if let Some(decoded) = json::decode_as_yaml(body).ok().filter(|decoded| decoded.duplicates.is_empty()) {
             return Ok(decoded);
         }
     }
@@ -135,6 +135,18 @@ fn yaml_fraction(value: f64) -> Option<Value> {
         return Some(Value::from(value as i64));
     }
     Number::from_f64(value).map(Value::Number)
+}
+
+/// Turns `2.0` into `2`, as Go writes it. Go clients cannot read the former into an integer.
+pub fn whole_floats_to_integers(value: &mut Value) {
+    match value {
+        Value::Number(number) if number.is_f64() => {
+            number.as_f64().and_then(yaml_fraction).into_iter().for_each(|written| *value = written);
+        }
+        Value::Array(list) => list.iter_mut().for_each(whole_floats_to_integers),
+        Value::Object(map) => map.values_mut().for_each(whole_floats_to_integers),
+        _ => {}
+    }
 }
 
 /// Refuses what is no object, and an apiVersion or kind that is no text: read as absent, it would let the object

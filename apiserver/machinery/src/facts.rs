@@ -24,6 +24,9 @@ pub struct Facts {
     by_gvk: BTreeMap<GroupVersionKind, TypeId>,
 }
 
+/// The name of the field that describes every entry of a map, for a map whose entries need more facts than a [`Shape`] has.
+pub const ENTRIES: &str = "\0";
+
 /// A type's index in its table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeId(usize);

@@ -50,6 +50,22 @@ pub trait CustomFields: Send + Sync {
     /// # Errors
     /// The text for the first value that cannot be read.
     fn prune(&self, object: &mut Value) -> Result<Vec<String>, String>;
+
+    /// Checks the types and field names of an applied configuration, which may have null anywhere.
+    ///
+    /// # Errors
+    /// The text for the first value that does not fit.
+    fn check_configuration(&self, _config: &Value) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// As [`CustomFields::prune`], for the result of an apply. Its nulls are left to validation.
+    ///
+    /// # Errors
+    /// As [`CustomFields::prune`].
+    fn prune_applied(&self, object: &mut Value) -> Result<Vec<String>, String> {
+        self.prune(object)
+    }
 }
 
 /// A kind and what is known of its fields.
@@ -122,6 +138,34 @@ impl Schema {
             None => prune(&self.gvk, object),
             Some(custom) => custom.prune(object),
         }
+    }
+
+    /// Checks an applied configuration, and gives its values their canonical form. Nulls stay, because they can be owned.
+    pub(crate) fn read_configuration(&self, config: &mut Value) -> Result<(), String> {
+        if let Some(custom) = &self.custom {
+            return custom.check_configuration(config);
+        }
+        let path = |text: &String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
+        let unknown = walk(&self.gvk, config, Mode::Configuration)?;
+        let errors: Vec<_> =
+            unknown.iter().map(|text| format!(".{}: field not declared in schema", path(text))).collect();
+        match errors.as_slice() {
+            [] => Ok(()),
+            [error] => Err(error.clone()),
+            errors => Err(format!("errors:\n  {}", errors.join("\n  "))),
+        }
+    }
+
+    /// Brings the result of an apply into the form of a decoded object.
+    pub(crate) fn finish_applied(&self, object: &mut Value) -> ApiResult<()> {
+        let pruned = match &self.custom {
+            Some(custom) => custom.prune_applied(object),
+            None => walk(&self.gvk, object, Mode::Object).or_else(|_| {
+                mend(&self.gvk, object);
+                walk(&self.gvk, object, Mode::Object)
+            }),
+        };
+        pruned.map(drop).map_err(|error| wrong(&self.gvk, &error))
     }
 
     /// As [`mend`].
@@ -206,6 +250,8 @@ enum Mode {
     /// A whole object, in which times that are not set are shown as null where the reference shows them so.
     Object,
     Part,
+    /// A part that keeps its nulls.
+    Configuration,
     Mend,
 }
 
@@ -248,12 +294,14 @@ impl Pruner {
                 }
                 continue;
             };
-            if value.is_null() || disabled.contains(&name.as_str()) {
+            if disabled.contains(&name.as_str()) {
                 drop.push(name.clone());
                 continue;
             }
-            self.value(ty, &field.shape, value, &step);
-            if value.is_null() {
+            if !value.is_null() {
+                self.value(ty, &field.shape, value, &step);
+            }
+            if value.is_null() && self.mode != Mode::Configuration {
                 drop.push(name.clone());
             }
         }
@@ -277,6 +325,7 @@ impl Pruner {
 
     fn value(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
         match shape {
+            _ if value.is_null() && self.mode == Mode::Configuration => {}
             Shape::Struct(id) => match value {
                 Value::Object(map) => self.fields(*id, map, at, false),
                 Value::Null => *value = zero(shape),
@@ -318,10 +367,10 @@ impl Pruner {
             Shape::String => value.is_string(),
             Shape::Bool => value.is_boolean(),
             Shape::Int32 => value.as_i64().is_some_and(|v| i32::try_from(v).is_ok()),
-            Shape::Int64 => value.is_i64() || value.as_i64().is_some(),
+            Shape::Int64 => value.is_i64(),
             Shape::Float64 => value.is_number(),
             Shape::IntOrString => value.is_string() || value.as_i64().is_some_and(|v| i32::try_from(v).is_ok()),
-            _ => return self.text_form(shape, value),
+            _ => return self.text_form(owner, shape, value, at),
         };
         if !fits {
             self.mistyped(owner, shape, value, at);
@@ -329,7 +378,10 @@ impl Pruner {
     }
 
     /// Values whose text has a canonical form.
-    fn text_form(&mut self, shape: &Shape, value: &mut Value) {
+    fn text_form(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
+        if !value.is_string() && *shape != Shape::Quantity && self.mode != Mode::Mend {
+            return self.mistyped(owner, shape, value, at);
+        }
         let text = value.as_str().unwrap_or_default();
         let canonical = match shape {
             Shape::Quantity => Quantity::from_value(value).map(|q| q.to_string()).map_err(|error| error.to_string()),

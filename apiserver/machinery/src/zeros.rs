@@ -1,8 +1,9 @@
 //! Fields whose zero value means that they are not set. Charts write `hostNetwork: false`; a program in Go reads the object and writes
 //! it back without the field. That must neither start a rollout nor count as a change of what is immutable.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use crate::codec::protobuf::zero;
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::schema::Schema;
 
@@ -19,14 +20,72 @@ pub(crate) fn is_unset(field: &FieldFacts, value: &Value) -> bool {
     is_zero && field.omit && !field.pointer
 }
 
-/// Writes each field of `new.spec` that is unset in both objects as `old` writes it. Stored objects keep their zeros, because the
-/// hashes of templates are made from them.
+/// The value that Go writes for this field if it is not set; `None` if it leaves the field out. Go leaves out no struct.
+pub(crate) fn always_written(field: &FieldFacts) -> Option<Value> {
+    match &field.shape {
+        _ if field.pointer => (!field.omit).then_some(Value::Null),
+        Shape::Struct(_) | Shape::Quantity | Shape::IntOrString | Shape::Duration => Some(zero(&field.shape)),
+        _ if field.omit => None,
+        Shape::List(_) | Shape::NamedList(_) | Shape::Map(_) | Shape::Bytes => Some(Value::Null),
+        shape => Some(zero(shape)),
+    }
+}
+
+/// An object of a built-in kind as kube-apiserver holds it, which decides what patches find and what managers own. Nulls
+/// stay.
+pub fn as_go(schema: &Schema, mut object: Value) -> Value {
+    if !schema.is_custom() {
+        let facts = schema.facts();
+        facts.by_gvk(schema.gvk()).into_iter().for_each(|id| write_as_go(facts, &Shape::Struct(id), &mut object));
+    }
+    object
+}
+
+fn write_as_go(facts: &Facts, shape: &Shape, value: &mut Value) {
+    match (shape, value) {
+        (Shape::Struct(id), Value::Object(map)) => {
+            let ty = facts.get(*id);
+            map.retain(|name, value| !ty.fields.get(name).is_some_and(|field| is_unset(field, value)));
+            for (name, field) in &ty.fields {
+                let is_shown =
+                    || matches!(field.shape, Shape::Time | Shape::MicroTime) && ty.times_shown.contains(name);
+                if let Some(zero) = always_written(field).or_else(|| is_shown().then_some(Value::Null)) {
+                    map.entry(name).or_insert(zero);
+                }
+            }
+            for (name, value) in map {
+                ty.fields.get(name).into_iter().for_each(|field| write_as_go(facts, &field.shape, value));
+            }
+        }
+        (Shape::List(inner) | Shape::NamedList(inner), Value::Array(list)) => {
+            list.iter_mut().for_each(|item| write_as_go(facts, inner, item));
+        }
+        (Shape::Map(inner), Value::Object(map)) => map.values_mut().for_each(|item| write_as_go(facts, inner, item)),
+        _ => {}
+    }
+}
+
+/// True if Go reads this value of the field as it reads none.
+fn is_blank(facts: &Facts, field: &FieldFacts, value: &Value) -> bool {
+    let all_blank = |ty: &TypeFacts, map: &Map<String, Value>| {
+        map.iter().all(|(name, value)| ty.fields.get(name).is_some_and(|field| is_blank(facts, field, value)))
+    };
+    match (&field.shape, value) {
+        (Shape::Struct(id), Value::Object(map)) => !field.pointer && all_blank(facts.get(*id), map),
+        (Shape::List(_) | Shape::NamedList(_), Value::Array(list)) => !field.pointer && list.is_empty(),
+        _ => value.is_null() || is_unset(field, value) || always_written(field).as_ref() == Some(value),
+    }
+}
+
+/// Writes each field that is unset in both objects as `old` writes it, except in the status. Stored objects keep their zeros,
+/// because the hashes of templates are made from them.
 pub fn spell_like(schema: &Schema, new: &mut Value, old: &Value) {
     let facts = schema.facts();
-    let spec = facts.kind(schema.gvk()).and_then(|kind| facts.struct_of(&kind.fields.get("spec")?.shape));
-    if let (Some(spec), Some(new), false) = (spec, new.get_mut("spec"), schema.is_custom()) {
-        respell(facts, spec, new, &old["spec"]);
-    }
+    let (Some(kind), Some(map), false) = (facts.kind(schema.gvk()), new.as_object_mut(), schema.is_custom()) else {
+        return;
+    };
+    let fields = kind.fields.iter().filter(|(name, _)| *name != "status");
+    fields.for_each(|(name, field)| respell_field(facts, name, field, map, old.get(name)));
 }
 
 /// Drops the counts of zero that Go leaves out of a status: scripts take the presence of `status.succeeded` for a success. Other
@@ -47,17 +106,18 @@ fn respell(facts: &Facts, ty: &TypeFacts, new: &mut Value, old: &Value) {
             new.iter_mut().zip(old).for_each(|(new, old)| respell(facts, ty, new, old))
         }
         (Value::Object(new), Value::Object(old)) => {
-            for (name, field) in &ty.fields {
-                match (new.get_mut(name), old.get(name), facts.struct_of(&field.shape)) {
-                    (Some(zero), None, _) if is_unset(field, zero) => drop(new.remove(name)),
-                    (None, Some(zero), _) if is_unset(field, zero) => drop(new.insert(name.clone(), zero.clone())),
-                    (Some(new), Some(old), Some(ty)) if !matches!(field.shape, Shape::Map(_)) => {
-                        respell(facts, ty, new, old)
-                    }
-                    _ => {}
-                }
-            }
+            let fields = ty.fields.iter().filter(|(name, _)| *name != "managedFields");
+            fields.for_each(|(name, field)| respell_field(facts, name, field, new, old.get(name)));
         }
+        _ => {}
+    }
+}
+
+fn respell_field(facts: &Facts, name: &str, field: &FieldFacts, new: &mut Map<String, Value>, old: Option<&Value>) {
+    match (new.get_mut(name), old, facts.struct_of(&field.shape)) {
+        (Some(zero), None, _) if is_blank(facts, field, zero) => drop(new.remove(name)),
+        (None, Some(zero), _) if is_blank(facts, field, zero) => drop(new.insert(name.to_owned(), zero.clone())),
+        (Some(new), Some(old), Some(ty)) if !matches!(field.shape, Shape::Map(_)) => respell(facts, ty, new, old),
         _ => {}
     }
 }

@@ -1,5 +1,4 @@
 use keelstone_machinery::{
-    apply,
     field::Causes,
     meta,
     status::{ApiResult, ApiStatus},
@@ -26,7 +25,7 @@ impl ResourceStore {
         self.check_identity(namespace, None, &mut object)?;
         let has_version = !matches!(meta::resource_version(&object), "" | "0");
         self.fill_defaults(&mut object)?;
-        self.track_new(request, &mut object);
+        self.track_new(request, &mut object).await;
         hook.mutate(Operation::Create, &mut object, None).await?;
         self.fill_defaults(&mut object)?;
         let generated = meta::name(&object).is_empty() && !meta::generate_name(&object).is_empty();
@@ -106,12 +105,10 @@ impl ResourceStore {
     /// The manager that creates an object owns the fields that it sent and their defaults, but no field that admission
     /// or the strategy adds.
     /// The status is the server's, so it belongs to no manager yet.
-    pub(crate) fn track_new(&self, request: &WriteRequest, object: &mut Value) {
+    pub(crate) async fn track_new(&self, request: &WriteRequest, object: &mut Value) {
         let has_status = self.info().subresource("status").is_some();
         let status = if has_status { object.as_object_mut().and_then(|o| o.remove("status")) } else { None };
-        let schema = self.resource.schema();
-        meta::set(object, "managedFields", Value::Null);
-        apply::track_update(&schema, None, object, &request.manager, &request.subresource, &self.now());
+        self.track(request, None, object).await;
         if let (Some(status), Some(object)) = (status, object.as_object_mut()) {
             object.insert("status".into(), status);
         }

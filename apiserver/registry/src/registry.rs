@@ -65,7 +65,13 @@ impl Registry {
         let (stored, version) = (store.storage().clone(), resource.info().gvk().api_version());
         let convert = there.convert;
         let storage = ConvertedStorage::new(stored, &there.api_version, &version, config(&resource), convert.clone());
-        self.insert(ResourceStore::new(self.env.clone(), resource, Arc::new(storage)).with_versions(convert))
+        let schemas = vec![store.resource().schema(), resource.schema()];
+        let serve = |resource: SharedResource, storage| {
+            let store = ResourceStore::new(self.env.clone(), resource, storage);
+            self.insert(store.with_versions(convert.clone()).with_schemas(schemas.clone()))
+        };
+        serve(store.resource().clone(), store.storage().clone());
+        serve(resource, Arc::new(storage))
     }
 
     fn insert(&self, store: ResourceStore) -> Arc<ResourceStore> {
@@ -99,6 +105,7 @@ impl Registry {
         }
         let storage = storage_of(&self.cacher, config_of_stored.optional());
         let versions: Vec<GroupVersionResource> = kind.served.iter().map(|served| served.info().gvr()).collect();
+        let schemas: Vec<_> = kind.served.iter().map(|served| served.schema()).chain([stored.schema()]).collect();
         for served in kind.served {
             let served = SharedResource::from(served);
             let version = served.info().gvk().api_version();
@@ -109,7 +116,7 @@ impl Registry {
                 Arc::new(ConvertedStorage::new(stored, &stored_version, &version, config, convert))
             };
             let store = ResourceStore::new(self.env.clone(), served, storage);
-            self.insert(store.with_versions(kind.convert.clone()));
+            self.insert(store.with_versions(kind.convert.clone()).with_schemas(schemas.clone()));
         }
         let mut stores = self.stores.write().unwrap_or_else(PoisonError::into_inner);
         stores.retain(|gvr, _| !is_version_of(gvr, &resource) || versions.contains(gvr));

@@ -32,17 +32,25 @@ impl ResourceStore {
         let make = |current: Option<&Value>| {
             let current = current.ok_or_else(missing)?;
             let (mut seen, replicas) = (self.scale_of(current), self.resource.replicas_path());
-            if !change.apply {
-                return self.with_scale(name, current, &(change.make)(Some(&seen))?);
-            }
             meta::set(&mut seen, "managedFields", apply::scale_owners(current, &replicas));
-            let scale = (change.make)(Some(&seen))?;
+            let mut scale = (change.make)(Some(&seen))?;
+            if !change.apply {
+                apply::track_update(
+                    &meta::gvk(&seen).into(),
+                    Some(&seen),
+                    &mut scale,
+                    &request.manager,
+                    "scale",
+                    &self.now(),
+                );
+            }
             let mut object = self.with_scale(name, current, &scale)?;
             apply::settle_scale(&mut object, &replicas, &scale);
             Ok(object)
         };
         let request = WriteRequest { subresource: "scale".into(), ..request.clone() };
-        let patch = PatchRequest { make: &make, apply: change.apply };
+        // The owners are settled either way.
+        let patch = PatchRequest { make: &make, apply: true };
         let written = self.patch(&request, namespace, name, &patch, hook).await?;
         Ok(self.scale_of(written.object.value()))
     }

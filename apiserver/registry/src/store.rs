@@ -1,10 +1,13 @@
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use keelstone_env::Env;
 use keelstone_machinery::{
+    apply::Versions,
     codec,
     gvk::GroupResource,
     meta,
+    schema::Schema,
     status::{ApiResult, ApiStatus},
     validation, ResourceInfo,
 };
@@ -21,6 +24,8 @@ pub struct ResourceStore {
     pub(crate) group_resource: GroupResource,
     /// `None` if the resource has one version.
     convert: Option<Arc<dyn Convert>>,
+    /// The schemas of all its versions, if it has several.
+    schemas: Vec<Schema>,
 }
 
 /// The result of a create, update or patch.
@@ -34,13 +39,26 @@ pub struct Written {
 impl ResourceStore {
     pub fn new(env: Env, resource: impl Into<SharedResource>, storage: Arc<dyn Storage>) -> Self {
         let resource = resource.into();
-        Self { env, group_resource: resource.info().group_resource(), resource, storage, convert: None }
+        Self {
+            env,
+            group_resource: resource.info().group_resource(),
+            resource,
+            storage,
+            convert: None,
+            schemas: Vec::new(),
+        }
     }
 
     /// Adds the conversion for a resource with several versions.
     #[must_use]
     pub fn with_versions(self, convert: Arc<dyn Convert>) -> Self {
         Self { convert: Some(convert), ..self }
+    }
+
+    /// Lets field ownership follow an object through these versions.
+    #[must_use]
+    pub(crate) fn with_schemas(self, schemas: Vec<Schema>) -> Self {
+        Self { schemas, ..self }
     }
 
     /// Brings objects of this resource to another version.
@@ -165,5 +183,16 @@ impl ResourceStore {
             }
         }
         Ok(())
+    }
+}
+
+#[async_trait]
+impl Versions for ResourceStore {
+    fn schema(&self, api_version: &str) -> Option<Schema> {
+        self.schemas.iter().find(|schema| schema.gvk().api_version() == api_version).cloned()
+    }
+
+    async fn convert(&self, object: Value, api_version: &str) -> ApiResult<Value> {
+        Ok(Self::convert(self, vec![object], api_version).await?.pop().unwrap_or_default())
     }
 }

@@ -4,7 +4,7 @@ use keelstone_env::{
     fault::{self, Point, Sight},
 };
 use keelstone_machinery::{
-    apply,
+    apply::Writer,
     field::{Causes, Path},
     gvk::{GroupKind, GroupResource},
     meta,
@@ -50,7 +50,7 @@ impl ResourceStore {
             namespace,
             name,
             make: &make,
-            track: true,
+            owners: Owners::Tracked,
             creates,
             hook,
             old: None,
@@ -72,20 +72,43 @@ impl ResourceStore {
         patch: &PatchRequest<'_>,
         hook: &dyn WriteHook,
     ) -> ApiResult<Written> {
-        let creates = patch.apply && request.subresource.is_empty();
-        let step = Step {
-            store: self,
-            request,
-            namespace,
-            name,
-            make: patch.make,
-            track: !patch.apply,
-            creates,
-            hook,
-            old: None,
-            last: None,
-        };
+        let owners = if patch.apply { Owners::Settled } else { Owners::Tracked };
+        self.change_by(request, (namespace, name), patch.make, owners, hook).await
+    }
+
+    /// Applies a configuration on the server's side, and creates the object if it is not there.
+    ///
+    /// # Errors
+    /// As [`ResourceStore::update`] and [`Writer::apply`].
+    pub async fn apply(
+        &self,
+        request: &WriteRequest,
+        namespace: &str,
+        name: &str,
+        config: &Value,
+        force: bool,
+        hook: &dyn WriteHook,
+    ) -> ApiResult<Written> {
+        let make = |_: Option<&Value>| Ok(config.clone());
+        self.change_by(request, (namespace, name), &make, Owners::Applied { force }, hook).await
+    }
+
+    async fn change_by(
+        &self,
+        request: &WriteRequest,
+        (namespace, name): (&str, &str),
+        make: Make<'_>,
+        owners: Owners,
+        hook: &dyn WriteHook,
+    ) -> ApiResult<Written> {
+        let creates = owners != Owners::Tracked && request.subresource.is_empty();
+        let step = Step { store: self, request, namespace, name, make, owners, creates, hook, old: None, last: None };
         self.run_update(step, &Preconditions::default()).await
+    }
+
+    pub(crate) async fn track(&self, request: &WriteRequest, old: Option<&Value>, new: &mut Value) {
+        let (schema, now) = (self.resource.schema(), self.now());
+        Writer::new(&schema, &request.manager, &request.subresource, &now).with_versions(self).track(old, new).await;
     }
 
     /// Changes an existing object for the server's own purposes: bindings, conditions, allocations.
@@ -128,6 +151,17 @@ impl ResourceStore {
     }
 }
 
+/// How a write changes managedFields.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owners {
+    /// By what differs afterwards.
+    Tracked,
+    /// The function that makes the object has set them.
+    Settled,
+    /// That function gives a configuration to apply.
+    Applied { force: bool },
+}
+
 /// One update in its compare-and-set loop.
 struct Step<'a> {
     store: &'a ResourceStore,
@@ -135,7 +169,7 @@ struct Step<'a> {
     namespace: &'a str,
     name: &'a str,
     make: Make<'a>,
-    track: bool,
+    owners: Owners,
     creates: bool,
     hook: &'a dyn WriteHook,
     /// The state that the last decision was based on.
@@ -145,6 +179,14 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    async fn made(&self, current: Option<&Value>) -> ApiResult<Value> {
+        let made = (self.make)(current)?;
+        let Owners::Applied { force } = self.owners else { return Ok(made) };
+        let (schema, now, request) = (self.store.resource.schema(), self.store.now(), self.request);
+        let writer = Writer::new(&schema, &request.manager, &request.subresource, &now);
+        writer.with_versions(self.store).apply(current, &made, force).await
+    }
+
     async fn create(&self) -> ApiResult<Verdict> {
         let store = self.store;
         if !self.creates {
@@ -152,14 +194,14 @@ impl Step<'_> {
         }
         store.check_new()?;
         self.hook.may_create().await?;
-        let mut object = (self.make)(None)?;
+        let mut object = self.made(None).await?;
         store.check_identity(self.namespace, Some(self.name), &mut object)?;
         if !matches!(meta::resource_version(&object), "" | "0") {
             return Err(ApiStatus::conflict_modified(&store.group_resource, self.name));
         }
         store.fill_defaults(&mut object)?;
-        if self.track {
-            store.track_new(self.request, &mut object);
+        if self.owners == Owners::Tracked {
+            store.track_new(self.request, &mut object).await;
         }
         self.hook.mutate(Operation::Create, &mut object, None).await?;
         store.fill_defaults(&mut object)?;
@@ -196,13 +238,12 @@ impl Step<'_> {
 
     async fn change(&self, current: &StoredObject) -> ApiResult<Verdict> {
         let (store, old) = (self.store, current.value());
-        let mut new = (self.make)(Some(old))?;
+        let mut new = self.made(Some(old)).await?;
         store.check_identity(self.namespace, Some(self.name), &mut new)?;
         self.check_version(&mut new, old)?;
         store.fill_defaults(&mut new)?;
-        if self.track {
-            let (schema, request) = (store.resource.schema(), self.request);
-            apply::track_update(&schema, Some(old), &mut new, &request.manager, &request.subresource, &store.now());
+        if self.owners == Owners::Tracked {
+            store.track(self.request, Some(old), &mut new).await;
         }
         self.hook.mutate(Operation::Update, &mut new, Some(old)).await?;
         store.fill_defaults(&mut new)?;

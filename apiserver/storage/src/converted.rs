@@ -1,4 +1,4 @@
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -110,12 +110,9 @@ impl Storage for ConvertedStorage {
     }
 
     async fn watch(&self, prefix: &str, mut options: WatchOptions) -> ApiResult<WatchEvents> {
-        let selected = options.predicate.selects_fields().then(|| Selected {
-            predicate: options.predicate.clone(),
-            shown: BTreeSet::new(),
-            began_before: matches!(options.start, WatchStart::After(_)),
-        });
-        if selected.is_some() {
+        let mut selected = None;
+        if options.predicate.selects_fields() {
+            selected = Some(self.selected_at_start(prefix, &mut options).await?);
             options.predicate = options.predicate.without_fields();
         }
         let events = self.stored.watch(prefix, options).await?;
@@ -186,33 +183,45 @@ impl Update for Converting<'_> {
 /// A watch that is asked for objects with certain fields, which only the converted object has.
 struct Selected {
     predicate: Predicate,
-    /// The keys of the objects that the watcher knows.
-    shown: BTreeSet<String>,
-    /// The watcher may know further objects from an earlier list.
-    began_before: bool,
+    /// The objects that the watcher has, by their keys.
+    shown: BTreeMap<String, StoredObject>,
 }
 
 impl Selected {
     /// The event as the watcher sees it; `None` if it concerns no object that it asked for.
     fn see(&mut self, event: WatchEvent) -> Option<WatchEvent> {
-        let (object, is_new, is_gone) = match event {
-            WatchEvent::Added(object) => (object, true, false),
-            WatchEvent::Modified(object) => (object, false, false),
-            WatchEvent::Deleted(object) => (object, false, true),
+        let (object, is_gone) = match event {
+            WatchEvent::Added(object) | WatchEvent::Modified(object) => (object, false),
+            WatchEvent::Deleted(object) => (object, true),
             other => return Some(other),
         };
-        let key = object.key().to_owned();
         if is_gone || !self.predicate.matches(&object) {
-            let was_known = self.shown.remove(&key) || (self.began_before && !is_new);
-            return was_known.then_some(WatchEvent::Deleted(object));
+            let last = self.shown.remove(object.key())?.into_value();
+            return Some(WatchEvent::Deleted(StoredObject::new(object.key(), object.revision(), last)));
         }
-        let is_first = self.shown.insert(key);
-        let is_new = is_first && (is_new || !self.began_before);
-        Some(if is_new { WatchEvent::Added(object) } else { WatchEvent::Modified(object) })
+        Some(match self.shown.insert(object.key().to_owned(), object.clone()) {
+            None => WatchEvent::Added(object),
+            Some(_) => WatchEvent::Modified(object),
+        })
     }
 }
 
 impl ConvertedStorage {
+    /// Events do not say what an object was before, so a watch that begins without the state lists it.
+    async fn selected_at_start(&self, prefix: &str, options: &mut WatchOptions) -> ApiResult<Selected> {
+        let mut selected = Selected { predicate: options.predicate.clone(), shown: BTreeMap::new() };
+        let freshness = match options.start {
+            WatchStart::After(revision) => Freshness::Exact(revision),
+            WatchStart::Now => Freshness::Latest,
+            _ => return Ok(selected),
+        };
+        let predicate = options.predicate.clone();
+        let page = self.list(prefix, ListOptions { freshness, predicate, ..ListOptions::default() }).await?;
+        options.start = WatchStart::After(page.revision);
+        selected.shown.extend(page.objects.into_iter().map(|object| (object.key().to_owned(), object)));
+        Ok(selected)
+    }
+
     fn events(self, events: WatchEvents, mut selected: Option<Selected>) -> WatchEvents {
         let mut some = events.ready_chunks(CONVERTED_AT_ONCE_OBJECTS_MAX);
         Box::pin(async_stream::stream! {

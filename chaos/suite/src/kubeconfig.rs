@@ -2,25 +2,23 @@
 
 use std::path::Path;
 
-use base64::{engine::general_purpose::STANDARD, Engine};
+use keelstone_env::Env;
+use keelstone_machinery::{codec, kubeconfig::Config};
 use serde_json::Value;
 
 use crate::failure::{Failure, Outcome};
 pub use keelstone_chaos_cluster::http_client::Access;
 
-pub struct Kubeconfig(Value);
+pub struct Kubeconfig {
+    config: Config,
+    text: String,
+}
 
 impl Kubeconfig {
     pub fn load(path: &Path) -> Outcome<Self> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|e| Failure::impossible(format!("{}: {e}; `keelstone up` writes it", path.display())))?;
-        let value = serde_yaml_ng::from_str(&text)
-            .map_err(|e| Failure::impossible(format!("{} is not a kubeconfig: {e}", path.display())))?;
-        Ok(Self(value))
-    }
-
-    fn named(&self, list: &str, name: &str) -> Option<&Value> {
-        self.0[list].as_array()?.iter().find(|entry| entry["name"] == name)
+        let failed = |why: String| Failure::impossible(format!("{}: {why}; `keelstone up` writes it", path.display()));
+        let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
+        Ok(Self { config: Config::parse(&text, path.parent().unwrap_or(path)).map_err(failed)?, text })
     }
 
     /// Addresses and credentials of a context.
@@ -29,21 +27,20 @@ impl Kubeconfig {
     }
 
     fn read(&self, context: &str) -> Option<Access> {
-        let context = &self.named("contexts", context)?["context"];
-        let cluster = &self.named("clusters", context["cluster"].as_str()?)?["cluster"];
-        let user = &self.named("users", context["user"].as_str()?)?["user"];
-        let pem = |value: &Value| String::from_utf8(STANDARD.decode(value.as_str()?).ok()?).ok();
+        let (context, env) = (self.config.named("context", context).ok()?, Env::os());
+        let [cluster, user] = ["cluster", "user"].map(|kind| self.config.named(kind, &context.reference(kind)).ok());
+        let (cluster, user) = (cluster?, user?);
         Some(Access {
-            address: cluster["server"].as_str()?.strip_prefix("https://")?.to_owned(),
-            ca: pem(&cluster["certificate-authority-data"])?,
-            certificate: pem(&user["client-certificate-data"])?,
-            key: pem(&user["client-key-data"])?,
+            address: cluster.text("server")?.strip_prefix("https://")?.to_owned(),
+            ca: cluster.pem(&env, "certificate-authority").ok()??,
+            certificate: user.pem(&env, "client-certificate").ok()??,
+            key: user.pem(&env, "client-key").ok()??,
         })
     }
 
     /// The same file with `namespace` as the default of every context, and without credentials if asked for.
     pub fn variant(&self, namespace: &str, anonymous: bool) -> String {
-        let mut config = self.0.clone();
+        let mut config = codec::decode_yaml(self.text.as_bytes()).map(|file| file.object).unwrap_or_default();
         for context in config["contexts"].as_array_mut().into_iter().flatten() {
             context["context"]["namespace"] = namespace.into();
         }

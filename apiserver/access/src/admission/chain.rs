@@ -159,7 +159,7 @@ impl Admission {
             Operation::Delete => namespace::check_delete(request)?,
             Operation::Update | Operation::Connect => {}
         }
-        limit_range::check(request, object, &self.lister)?;
+        limit_range::check(request, object, old, &self.lister)?;
         if self.config.service_accounts {
             account::check(request, object, &self.lister).await?;
         }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use keelstone_machinery::status::ApiResult;
+use keelstone_machinery::{meta, status::ApiResult};
 use serde_json::{json, Map, Value};
 
 use super::{Operation, Request};
@@ -62,8 +62,15 @@ fn fill(amounts: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
 }
 
 /// Refuses what is out of bounds. A pod's amounts are set on creation and by `resize`.
-pub(super) fn check(request: &Request, object: Option<&Value>, lister: &Arc<dyn Lister>) -> ApiResult<()> {
-    let Some(object) = object else { return Ok(()) };
+pub(super) fn check(
+    request: &Request,
+    object: Option<&Value>,
+    old: Option<&Value>,
+    lister: &Arc<dyn Lister>,
+) -> ApiResult<()> {
+    // A range that came later must not keep anybody from removing finalizers.
+    let is_deleted = old.and_then(meta::deletion_timestamp).is_some();
+    let Some(object) = object.filter(|_| !is_deleted) else { return Ok(()) };
     let resized = request.operation == Operation::Update && request.subresource == "resize";
     let pod = request.resource == "pods" && (resized || request.operation == Operation::Create);
     if !request.group.is_empty() || !(pod || request.resource == "persistentvolumeclaims") {
@@ -158,7 +165,7 @@ mod tests {
     }
 
     fn refused(resource: &str, limit: Value, object: Value) -> String {
-        let outcome = check(&request(resource, "x"), Some(&object), &lister(limit));
+        let outcome = check(&request(resource, "x"), Some(&object), None, &lister(limit));
         outcome.err().map_or_else(String::new, |error| error.message)
     }
 

@@ -10,7 +10,7 @@ pub fn counts(quota: &Value, group: &str, resource: &str, object: &Value) -> boo
     let holds = |scope: &Value, operator: &str, values: &Value| {
         let scope = scope.as_str().unwrap_or_default();
         match (group, resource) {
-            ("", "pods") => of_pod(&object["spec"], scope, operator, values),
+            ("", "pods") => of_pod(object, scope, operator, values),
             ("", "persistentvolumeclaims") => scope == "VolumeAttributesClass" && of_claim(object, operator, values),
             _ => false,
         }
@@ -19,12 +19,13 @@ pub fn counts(quota: &Value, group: &str, resource: &str, object: &Value) -> boo
         && selected.all(|one| holds(&one["scopeName"], one["operator"].as_str().unwrap_or_default(), &one["values"]))
 }
 
-fn of_pod(spec: &Value, scope: &str, operator: &str, values: &Value) -> bool {
+fn of_pod(pod: &Value, scope: &str, operator: &str, values: &Value) -> bool {
+    let spec = &pod["spec"];
     match scope {
         "Terminating" => !spec["activeDeadlineSeconds"].is_null(),
         "NotTerminating" => spec["activeDeadlineSeconds"].is_null(),
-        "BestEffort" => is_best_effort(spec),
-        "NotBestEffort" => !is_best_effort(spec),
+        "BestEffort" => is_best_effort(pod),
+        "NotBestEffort" => !is_best_effort(pod),
         "PriorityClass" => is_in(&spec["priorityClassName"], operator, values),
         "CrossNamespacePodAffinity" => {
             ["podAffinity", "podAntiAffinity"].iter().any(|kind| looks_elsewhere(&spec["affinity"][kind]))
@@ -60,13 +61,10 @@ fn is_in(name: &Value, operator: &str, values: &Value) -> bool {
     }
 }
 
-/// No container asks for processor or memory.
-fn is_best_effort(spec: &Value) -> bool {
-    let containers =
-        ["containers", "initContainers"].iter().flat_map(|list| spec[list].as_array().into_iter().flatten());
-    let mut lists = containers.flat_map(|container| ["requests", "limits"].map(|list| &container["resources"][list]));
-    lists.all(|list| {
-        let amounts = amounts::read(list);
+/// The pod asks for no CPU and no memory.
+fn is_best_effort(pod: &Value) -> bool {
+    ["requests", "limits"].iter().all(|list| {
+        let amounts = amounts::of_pod(pod, list);
         ["cpu", "memory"].iter().all(|name| amounts.get(*name).is_none_or(|amount| amount.is_zero()))
     })
 }

@@ -1,6 +1,6 @@
 use serde_json::Value;
 
-use super::typed;
+use super::{merge::merge, typed};
 use crate::{constants::BODY_DEPTH_MAX, field::Step, readable, schema::Schema};
 
 /// Lays a configuration over an object, as an applied one, but without owners. Lists, maps and structs that are owned as one
@@ -11,12 +11,12 @@ use crate::{constants::BODY_DEPTH_MAX, field::Step, readable, schema::Schema};
 pub fn merge_configuration(schema: &Schema, live: &Value, config: &Value) -> Result<Value, String> {
     readable::check(config, BODY_DEPTH_MAX).map_err(|fault| fault.to_string())?;
     let node = typed::root(schema);
-    typed::applied_set(node, config, &Step::Root)
+    typed::check_keys(node, config, &Step::Root)
         .map_err(|error| format!("failed to convert patch object to typed object: {error}"))?;
     let mut whole = Vec::new();
     typed::find_whole(node, config, "", &mut whole);
     if whole.is_empty() {
-        return Ok(typed::merge(node, live, config));
+        return Ok(merge(node, live, config));
     }
     let parts = whole.join(", ");
     Err(format!("invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: {parts}"))
@@ -42,7 +42,7 @@ mod tests {
         );
         let wrong = merge(json!({"spec": {"containers": [{"name": "c", "args": ["a"]}]}})).unwrap_err();
         assert!(wrong.ends_with("structs: .spec.containers[0].args"), "{wrong}");
-        assert!(merge(json!({"spec": {"containers": [{"image": "i"}]}})).is_err());
+        assert!(merge(json!({"spec": {"containers": [{"name": "c"}, {"name": "c"}]}})).is_err());
         let deep = (0..BODY_DEPTH_MAX).fold(json!({}), |inner, _| json!({ "a": inner }));
         assert!(merge(deep).unwrap_err().contains("exceeded max depth"));
     }

@@ -50,7 +50,7 @@ impl Element {
     }
 
     /// As conflicts show it: `.name`, `[name="a"]`, `[="a"]`, `[0]`.
-    fn shown(&self) -> String {
+    pub(super) fn shown(&self) -> String {
         match self {
             Self::Field(name) => format!(".{name}"),
             Self::Key(json) => {

@@ -48,7 +48,7 @@ impl Entry {
         out
     }
 
-    fn from_value(value: &Value) -> Option<Self> {
+    pub fn from_value(value: &Value) -> Option<Self> {
         let text = |key: &str| text(value, key).to_owned();
         let applied = match text("operation").as_str() {
             "Apply" => true,
@@ -89,12 +89,13 @@ pub fn read(object: &Value) -> Option<Vec<Entry>> {
 }
 
 /// Reads the stored entries that a write changes: the writer's own, and the entries that own one of the `changed`
-/// paths. The others are returned unread, as they are about half of an object.
+/// paths or have those of another version. The others are returned unread, as they are about half of an object.
 pub fn read_concerned(stored: Vec<Value>, writer: &Entry, changed: [&FieldSet; 2]) -> (Vec<Entry>, Vec<Value>) {
     let may_be_merged = stored.len() >= UPDATE_MANAGERS_MAX;
     let (concerned, others): (Vec<Value>, Vec<Value>) = stored.into_iter().partition(|entry| {
         let is_own = text(entry, "manager") == writer.manager && text(entry, "subresource") == writer.subresource;
-        may_be_merged || is_own || changed.iter().any(|set| set.meets(&entry["fieldsV1"]))
+        let is_foreign = text(entry, "apiVersion") != writer.api_version;
+        may_be_merged || is_own || is_foreign || changed.iter().any(|set| set.meets(&entry["fieldsV1"]))
     });
     (concerned.iter().filter_map(Entry::from_value).collect(), others)
 }
@@ -122,7 +123,7 @@ pub fn write_beside(object: &mut Value, mut entries: Vec<Entry>, mut list: Vec<V
 }
 
 /// The fields that no manager can own.
-static FIXED: LazyLock<FieldSet> = LazyLock::new(|| {
+pub static FIXED: LazyLock<FieldSet> = LazyLock::new(|| {
     let mut fixed = FieldSet::default();
     for name in ["apiVersion", "kind", "metadata"] {
         fixed.field(name).member = true;

@@ -1,4 +1,4 @@
-use crate::gvk::GroupVersionKind;
+use crate::{gvk::GroupVersionKind, status::Cause};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -132,8 +132,8 @@ fn wrong_configurations_are_bad_requests() {
         error.message,
         "failed to create typed patch object (n/a; apps/v1, Kind=Deployment): .spec.template.spec.containers: duplicate entries for key [name=\"a\"]"
     );
-    let error = applied(None, json!({"template": {"spec": {"containers": [{"image": "a"}]}}}), "me").unwrap_err();
-    assert!(error.message.contains("omits key field \"name\""), "{}", error.message);
+    let error = applied(None, json!({"template": {"spec": {"containers": [null]}}}), "me").unwrap_err();
+    assert!(error.message.contains("element 0: associative list with keys may not have a null"), "{}", error.message);
     let mut owned = config(json!({}));
     owned["metadata"]["managedFields"] = json!([{}]);
     assert_eq!(
@@ -182,7 +182,7 @@ fn a_created_object_reads_as_the_reference_writes_it() {
 
 #[test]
 fn the_number_of_update_managers_is_bounded() {
-    let mut object = config(json!({}));
+    let mut object = applied(None, json!({"paused": true}), "me").unwrap();
     for index in 0..30 {
         let before = object.clone();
         meta::set_label(&mut object, &format!("l{index}"), Some("x"));
@@ -196,10 +196,24 @@ fn the_number_of_update_managers_is_bounded() {
         );
     }
     let owners = owners(&object);
-    assert_eq!(owners.len(), crate::constants::UPDATE_MANAGERS_MAX);
+    assert_eq!(owners.len(), 1 + crate::constants::UPDATE_MANAGERS_MAX);
     assert!(owners
         .iter()
         .any(|(name, fields)| name == "ancient-changes" && fields.contains(&".metadata.labels.l0".to_owned())));
+}
+
+#[test]
+fn the_annotation_of_kubectl_is_dropped_when_it_outgrows_the_limit() {
+    const KEY: &str = "kubectl.kubernetes.io/last-applied-configuration";
+    let mut live = config(json!({}));
+    meta::set_annotation(&mut live, KEY, Some("{}"));
+    let after = |bytes: usize| {
+        let spec = json!({"template": {"spec": {"hostname": "x".repeat(bytes)}}});
+        meta::annotation(&applied(Some(&live), spec, "kubectl").unwrap(), KEY).map(str::len)
+    };
+    let room = crate::constants::ANNOTATIONS_BYTES_MAX - KEY.len();
+    let fitting = room - after(0).unwrap();
+    assert_eq!((after(fitting), after(fitting + 1)), (Some(room), None));
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub fn merge_patch(document: &Value, patch: &Value) -> ApiResult<Value> {
 fn merge(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();
-        return;
+        return drop_nulls(target);
     };
     if !target.is_object() {
         *target = Value::Object(Map::new());
@@ -34,6 +34,18 @@ fn merge(target: &mut Value, patch: &Value) {
         } else {
             merge(target.entry(key.clone()).or_insert(Value::Null), value);
         }
+    }
+}
+
+/// The RFC leaves the objects within a list as they are, but Kubernetes does not.
+pub(super) fn drop_nulls(value: &mut Value) {
+    match value {
+        Value::Array(list) => list.iter_mut().for_each(drop_nulls),
+        Value::Object(map) => map.retain(|_, value| {
+            drop_nulls(value);
+            !value.is_null()
+        }),
+        _ => {}
     }
 }
 

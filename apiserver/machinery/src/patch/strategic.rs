@@ -10,8 +10,9 @@ use crate::constants::STRATEGIC_REPEATED_BYTES_MAX;
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::gvk::GroupVersionKind;
 use crate::status::{ApiResult, ApiStatus};
+use crate::{codec, zeros};
 
-use super::{JSON_PATCH, MERGE_PATCH};
+use super::{merge::drop_nulls, JSON_PATCH, MERGE_PATCH};
 
 const DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
@@ -25,12 +26,14 @@ const DELETE_PRIMITIVES: &str = "$deleteFromPrimitiveList/";
 pub fn strategic_merge_patch(gvk: &GroupVersionKind, document: &Value, patch: &Value) -> ApiResult<Value> {
     let facts = Facts::global();
     let ty = facts.kind(gvk).ok_or_else(|| ApiStatus::unsupported_media_type(&[JSON_PATCH, MERGE_PATCH]))?;
+    let mut patch = patch.clone();
+    codec::whole_floats_to_integers(&mut patch);
     let (Value::Object(original), Value::Object(patch)) = (document, patch) else {
         return Err(ApiStatus::bad_request("invalid JSON document"));
     };
     let merger = Merger { facts, repeated_bytes: Cell::new(0) };
     let mut out = original.clone();
-    merger.map(&mut out, patch, Schema::Struct(ty)).map_err(ApiStatus::bad_request)?;
+    merger.map(&mut out, &patch, Schema::Struct(ty)).map_err(ApiStatus::bad_request)?;
     Ok(Value::Object(out))
 }
 
@@ -73,7 +76,8 @@ impl Merger {
         match patch.get(DIRECTIVE).map(Value::as_str) {
             None => {}
             Some(Some("replace")) => {
-                *original = clean_map(patch);
+                original.clone_from(patch);
+                original.remove(DIRECTIVE);
                 return Ok(());
             }
             Some(Some("delete")) => {
@@ -118,11 +122,17 @@ impl Merger {
             original.remove(key);
             return Ok(());
         }
+        // The patch finds the object as Go holds it: without empty maps and lists, and with all structs.
+        if let Some(field) = self.field(schema, key) {
+            if original.get(key).is_none_or(|value| zeros::is_unset(field, value)) {
+                original.insert(key.to_owned(), zeros::always_written(field).unwrap_or_default());
+            }
+        }
         match (original.get_mut(key), value) {
             (Some(Value::Object(below)), Value::Object(patch)) => self.map(below, patch, self.below(schema, key)),
             (Some(Value::Array(list)), Value::Array(items)) => {
                 let Some(field) = self.field(schema, key).filter(|field| field.patch_merge) else {
-                    *list = clean_list(items);
+                    list.clone_from(items);
                     return Ok(());
                 };
                 let before = self.list(list, items, field)?;
@@ -172,13 +182,13 @@ impl Merger {
                 return Err("invalid patch format of primitive list".to_owned());
             }
             let before = indexes(list, field);
-            let mut new = BTreeSet::new();
-            let is_new = |item: &&Value| !before.contains_key(&identity(item, field)) && new.insert(item.to_string());
-            list.extend(items.iter().filter(is_new).cloned());
+            let mut seen = BTreeSet::new();
+            list.extend_from_slice(items);
+            list.retain(|item| seen.insert(item.to_string()));
             return Ok(before);
         };
         if items.iter().any(|item| item.get(DIRECTIVE).is_some_and(|d| d == "replace")) {
-            *list = clean_list(items);
+            *list = items.iter().filter(|item| item.get(DIRECTIVE).is_none()).cloned().collect();
             return Ok(BTreeMap::new());
         }
         let (mut gone, mut kept) = (BTreeSet::new(), Vec::new());
@@ -207,7 +217,8 @@ impl Merger {
                 Some(Value::Object(found)) => self.map(found, item, schema)?,
                 _ => {
                     there.insert(key, list.len());
-                    list.push(Value::Object(clean_map(item)));
+                    list.push(Value::Object(item.clone()));
+                    list.last_mut().into_iter().for_each(drop_nulls);
                 }
             }
         }
@@ -238,27 +249,17 @@ fn retain_keys(original: &mut Map<String, Value>, patch: &Map<String, Value>, ke
     Ok(())
 }
 
-/// The content that a patch's value makes where no value was before: no directives, no nulls. `None` for a deletion.
+/// The content that a patch's value makes where no value was before: no nulls, and no map that has a `$patch`.
 fn clean(value: &Value) -> Option<Value> {
     match value {
-        Value::Object(map) if map.get(DIRECTIVE).is_some_and(|d| d == "delete") => None,
-        Value::Object(map) => Some(Value::Object(clean_map(map))),
-        Value::Array(items) => Some(Value::Array(clean_list(items))),
+        Value::Object(map) if map.contains_key(DIRECTIVE) => None,
+        Value::Object(map) => {
+            let entries = map.iter().filter(|(_, value)| !value.is_null());
+            Some(Value::Object(entries.filter_map(|(key, value)| Some((key.clone(), clean(value)?))).collect()))
+        }
+        Value::Array(items) => Some(items.iter().filter_map(clean).collect()),
         other => Some(other.clone()),
     }
-}
-
-fn clean_map(map: &Map<String, Value>) -> Map<String, Value> {
-    let content = |key: &str| {
-        key != DIRECTIVE && key != RETAIN_KEYS && !key.starts_with(ELEMENT_ORDER) && !key.starts_with(DELETE_PRIMITIVES)
-    };
-    let entries = map.iter().filter(|(key, value)| content(key) && !value.is_null());
-    entries.filter_map(|(key, value)| Some((key.clone(), clean(value)?))).collect()
-}
-
-fn clean_list(items: &[Value]) -> Vec<Value> {
-    let only_directive = |item: &Value| item.as_object().is_some_and(|m| m.len() == 1 && m.contains_key(DIRECTIVE));
-    items.iter().filter(|item| !only_directive(item)).filter_map(clean).collect()
 }
 
 /// The key that tells an item from the others: its merge key's value, or the item itself.

@@ -68,7 +68,7 @@ impl Resource for CustomResource {
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
         if context.subresource == "status" {
             // Nothing else changes, not even a label.
-            let status = new.get("status").cloned();
+            let status = new.get("status").filter(|status| !status.is_null()).cloned();
             let (owners, version) = (new["metadata"]["managedFields"].take(), meta::resource_version(new).to_owned());
             new.clone_from(old);
             meta::set(new, "managedFields", owners);

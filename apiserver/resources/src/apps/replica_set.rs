@@ -6,7 +6,7 @@ use super::workload;
 use crate::check;
 use crate::columns::{self, column, wide};
 use crate::equal;
-use crate::json::{at, child, default_if_absent, get_mut, int, set, text};
+use crate::json::{at, child, default_if_absent, int, set, text};
 use crate::pod_spec::defaults;
 use crate::pod_spec::warnings;
 use crate::strategy;
@@ -49,7 +49,7 @@ impl Resource for ReplicaSets {
     fn default(&self, object: &mut Value) {
         let Some(spec) = child(object, "spec") else { return };
         default_if_absent(spec, "replicas", 1);
-        if let Some(template) = get_mut(spec, "template").filter(|t| t.is_object()) {
+        if let Some(template) = child(spec, "template") {
             defaults::template(template);
         }
     }

@@ -91,7 +91,7 @@ fn default(object: &mut Value) {
     }
     default_if_absent(spec, "replicas", 1);
     default_if_absent(spec, "revisionHistoryLimit", REVISION_HISTORY_LIMIT);
-    if let Some(template) = get_mut(spec, "template").filter(|t| t.is_object()) {
+    if let Some(template) = child(spec, "template") {
         defaults::template(template);
     }
     for claim in items_mut(spec, "volumeClaimTemplates") {

@@ -96,8 +96,12 @@ pub static HORIZONTAL_POD_AUTOSCALERS_1: Version = Version {
     to_stored,
     from_stored,
     default: |object| {
+        let has_other_metrics = object["metadata"]["annotations"].get(format!("{ANNOTATIONS}metrics")).is_some();
         if let Some(spec) = child(object, "spec") {
             default_if_absent(spec, "minReplicas", 1);
+            if !has_other_metrics {
+                default_if_absent(spec, "targetCPUUtilizationPercentage", CPU_PERCENT);
+            }
         }
     },
     check: |object, causes| HORIZONTAL_POD_AUTOSCALERS.validate(object, causes),

@@ -14,6 +14,7 @@ impl Call<'_> {
         let hook = Hook::new(self, request.dry_run);
         let outcome = self.store.create(&request, self.list_namespace(), object, &hook).await;
         hook.settle(outcome.as_ref().map(|o| o.value()).map_err(|e| e.code)).await;
-        self.written(&Written { object: outcome?, created: true }, &warnings)
+        self.warn(warnings);
+        self.written(&Written { object: outcome?, created: true })
     }
 }

@@ -279,8 +279,7 @@ impl WriteHook for Hook<'_> {
     }
 
     fn warn(&self, warnings: Vec<String>) {
-        let mut notes = self.call.notes();
-        warnings.into_iter().for_each(|warning| notes.warn(warning));
+        self.call.warn(warnings);
     }
 
     async fn validate(&self, operation: Operation, object: Option<&Value>, old: Option<&Value>) -> ApiResult<()> {

@@ -48,7 +48,7 @@ pub struct Call<'a> {
     pub state: &'a Arc<State>,
     pub context: &'a Context,
     pub store: Arc<ResourceStore>,
-    /// The warnings and audit annotations of admission.
+    /// The request's warnings, and the audit annotations of admission.
     pub notes: Mutex<Notes>,
 }
 
@@ -179,12 +179,10 @@ impl Call<'_> {
     }
 
     /// The answer of a write.
-    pub fn written(&self, written: &Written, warnings: &[String]) -> ApiResult<Response<Body>> {
+    pub fn written(&self, written: &Written) -> ApiResult<Response<Body>> {
         let code = if written.created { StatusCode::CREATED } else { StatusCode::OK };
         self.wrote(&written.object);
-        let mut response = self.one(code, &written.object)?;
-        respond::add_warnings(&mut response, warnings);
-        Ok(response)
+        self.one(code, &written.object)
     }
 
     /// One object in the form that the client wants.

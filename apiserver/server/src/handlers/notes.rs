@@ -12,7 +12,7 @@ impl Call<'_> {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds admission's warnings to the response and its annotations to the audit event, and logs Pod
+    /// Adds the warnings to the response and admission's annotations to the audit event, and logs Pod
     /// Security's audit violations.
     pub(super) fn pass_notes_on(&self, answer: ApiResult<Response<Body>>) -> ApiResult<Response<Body>> {
         let notes = self.notes();
@@ -26,11 +26,19 @@ impl Call<'_> {
             let (resource, namespace) = (&info.resource, &info.namespace);
             tracing::info!(%user, verb = %info.verb, %resource, %namespace, name = %info.name, "{violations}");
         }
-        answer.map(|mut response| {
-            respond::add_warnings(&mut response, notes.warnings());
-            let deprecation = self.store.resource().deprecation().map(str::to_owned);
-            respond::add_warnings(&mut response, deprecation.as_slice());
-            response
-        })
+        let deprecation = self.store.resource().deprecation().map(str::to_owned);
+        let warnings = [notes.warnings(), deprecation.as_slice()].concat();
+        let mut response = match answer {
+            // A warning may explain a refusal, as that of a misspelled field does.
+            Err(error) if !warnings.is_empty() => respond::status(&error, self.context.error_style()),
+            answer => answer?,
+        };
+        respond::add_warnings(&mut response, &warnings);
+        Ok(response)
+    }
+
+    pub(super) fn warn(&self, warnings: Vec<String>) {
+        let mut notes = self.notes();
+        warnings.into_iter().for_each(|warning| notes.warn(warning));
     }
 }

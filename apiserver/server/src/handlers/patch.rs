@@ -8,6 +8,7 @@ use keelstone_machinery::{
     meta, patch as patches,
     schema::{self, FieldValidation, Schema},
     status::{ApiResult, ApiStatus},
+    zeros,
 };
 use keelstone_registry::PatchRequest;
 use serde_json::Value;
@@ -112,17 +113,20 @@ impl Patch {
 
     fn try_on(&self, current: Option<&Value>) -> ApiResult<Value> {
         if self.kind == PatchKind::Apply {
-            let mut config = self.body.clone();
-            self.check_config(&mut config)?;
             let (manager, subresource) = (&self.manager, &self.subresource);
-            let mut applied =
-                apply::apply(&self.schema, current, &config, manager, self.force, subresource, &self.now)?;
-            self.schema.check_fields(&mut applied, &[], FieldValidation::Ignore)?;
-            return Ok(applied);
+            return apply::apply(
+                &self.schema,
+                current,
+                self.configuration()?,
+                manager,
+                self.force,
+                subresource,
+                &self.now,
+            );
         }
         let current = current.ok_or_else(ApiStatus::no_such_path)?;
         let mut patched = match self.kind {
-            PatchKind::Json => patches::json_patch(current, &self.body)?,
+            PatchKind::Json => patches::json_patch(&zeros::as_go(&self.schema, current.clone()), &self.body)?,
             PatchKind::Merge => patches::merge_patch(current, &self.body)?,
             _ => patches::strategic_merge_patch(self.schema.gvk(), current, &self.body)?,
         };
@@ -130,24 +134,15 @@ impl Patch {
         Ok(patched)
     }
 
-    /// A configuration must say its kind, and nothing that the kind does not have.
-    fn check_config(&self, config: &mut Value) -> ApiResult<()> {
-        let version = meta::api_version(config);
-        let kind = format!("{}{version}, Kind={}", if version.contains('/') { "" } else { "/" }, meta::kind(config));
-        if meta::gvk(config) != *self.schema.gvk() {
-            return Err(ApiStatus::bad_request(format!("invalid object type: {kind}")));
+    /// The body of an apply, which must say its kind.
+    fn configuration(&self) -> ApiResult<&Value> {
+        let given = meta::gvk(&self.body);
+        if given != *self.schema.gvk() {
+            let (group, version, kind) = (given.group, given.version, given.kind);
+            return Err(ApiStatus::bad_request(format!("invalid object type: {group}/{version}, Kind={kind}")));
         }
-        let wrong = match self.schema.prune(config) {
-            Ok(unknown) if unknown.is_empty() => {
-                self.warn(schema::report(self.schema.gvk(), unknown, &self.duplicates, self.validation)?);
-                return Ok(());
-            }
-            Ok(unknown) => undeclared(&unknown),
-            Err(error) => error,
-        };
-        let (namespace, name) = (meta::namespace(config), meta::name(config));
-        let text = format!("failed to create typed patch object ({namespace}/{name}; {kind}): {wrong}");
-        Err(ApiStatus::bad_request(text))
+        self.warn(schema::report(self.schema.gvk(), Vec::new(), &self.duplicates, self.validation)?);
+        Ok(&self.body)
     }
 
     /// The object must still be of its kind and fit its schema. A strategic merge patch cannot change the kind.
@@ -180,17 +175,6 @@ impl Patch {
     }
 }
 
-/// The message of an apply for fields that other verbs report as `unknown field "spec.foo"`.
-fn undeclared(unknown: &[String]) -> String {
-    let path = |text: &String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
-    let errors: Vec<String> =
-        unknown.iter().map(|text| format!(".{}: field not declared in schema", path(text))).collect();
-    match errors.as_slice() {
-        [error] => error.clone(),
-        errors => format!("errors:\n  {}", errors.join("\n  ")),
-    }
-}
-
 /// The forms of patches that the kind takes.
 fn unknown_patch(schema: &Schema) -> ApiStatus {
     let accepted: &[&str] = if schema.is_custom() {
@@ -212,11 +196,18 @@ impl Call<'_> {
         let body = self.read_body(body).await?;
         let schema = self.store.resource().schema();
         let patch = Patch::read(self.context, &body, &schema, &request.manager, self.now_rfc3339())?;
-        let make = |current: Option<&Value>| patch.put_on(current);
-        let hook = Hook::new(self, request.dry_run);
-        let how = PatchRequest { make: &make, apply: patch.is_apply() };
-        let outcome = self.store.patch(&request, self.list_namespace(), self.name(), &how, &hook).await;
+        let (hook, namespace, name) = (Hook::new(self, request.dry_run), self.list_namespace(), self.name());
+        let outcome = if patch.is_apply() {
+            self.store.apply(&request, namespace, name, patch.configuration()?, patch.force, &hook).await
+        } else {
+            let make = |current: Option<&Value>| patch.put_on(current);
+            self.store.patch(&request, namespace, name, &PatchRequest { make: &make, apply: false }, &hook).await
+        };
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
-        self.written(&outcome?, &patch.warnings())
+        // Kubernetes looks for the duplicate keys of a configuration only after it has merged it.
+        if !patch.is_apply() || !outcome.as_ref().is_err_and(|error| [400, 409].contains(&error.code)) {
+            self.warn(patch.warnings());
+        }
+        self.written(&outcome?)
     }
 }

@@ -7,7 +7,8 @@ use keelstone_access::{
     quota::{charge, growth_in, Amounts},
 };
 use keelstone_machinery::{
-    meta,
+    apply, meta,
+    schema::Schema,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_storage::{Preconditions, StoredObject, Update, Verdict};
@@ -39,7 +40,8 @@ impl Call<'_> {
                 continue;
             }
             let key = format!("{}/{}", request.namespace, meta::name(&quota));
-            let mut charge = Charge { request, more, new_pod };
+            let mut charge =
+                Charge { request, more, new_pod, schema: store.resource().schema(), now: self.now_rfc3339() };
             store.storage().update(&key, &Preconditions::default(), &mut charge, dry_run).await?;
         }
         Ok(())
@@ -51,6 +53,8 @@ struct Charge<'a> {
     request: &'a Request,
     more: Amounts,
     new_pod: Option<&'a Value>,
+    schema: Schema,
+    now: String,
 }
 
 #[async_trait]
@@ -63,6 +67,7 @@ impl Update for Charge<'_> {
         };
         let mut object = current.value().clone();
         object["status"]["used"] = used;
+        apply::track_update(&self.schema, Some(current.value()), &mut object, "kube-apiserver", "status", &self.now);
         Ok(Verdict::Write { object, ttl_s: None })
     }
 }

@@ -13,6 +13,7 @@ impl Call<'_> {
         let hook = Hook::new(self, request.dry_run);
         let outcome = self.store.update(&request, self.list_namespace(), self.name(), object, &hook).await;
         hook.settle(outcome.as_ref().map(|w| w.object.value()).map_err(|e| e.code)).await;
-        self.written(&outcome?, &warnings)
+        self.warn(warnings);
+        self.written(&outcome?)
     }
 }

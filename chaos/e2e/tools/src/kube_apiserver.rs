@@ -23,6 +23,8 @@ const READY_POLL: Duration = Duration::from_millis(200);
 /// How many of a log's last lines an error quotes.
 const LOG_LINES_MAX: usize = 20;
 const LOOPBACK: &str = "127.0.0.1";
+/// kube-apiserver refuses an endpoint on loopback for the Service `kubernetes`.
+const NO_ENDPOINTS: &str = "--endpoint-reconciler-type=none";
 
 /// The flags of one etcd member, which `keelstone store` accepts too. `cluster` lists all members as `name=peer URL`.
 pub fn etcd_flags(name: &str, data: &Path, client_url: &str, peer_url: &str, cluster: &[String]) -> Vec<String> {
@@ -87,6 +89,17 @@ impl Servers {
         ports: [u16; 3],
         flags: &[String],
     ) -> Outcome<Self> {
+        Self::launch(kube_apiserver, etcd, directory, pki, ports, &[&[NO_ENDPOINTS.into()], flags].concat())
+    }
+
+    fn launch(
+        kube_apiserver: &Path,
+        etcd: &Path,
+        directory: &Path,
+        pki: &Path,
+        ports: [u16; 3],
+        flags: &[String],
+    ) -> Outcome<Self> {
         fs::create_dir_all(directory)?;
         let [port, etcd_ports @ ..] = ports;
         let [client_url, peer_url] = etcd_ports.map(|port| format!("http://{LOOPBACK}:{port}"));
@@ -94,8 +107,6 @@ impl Servers {
         store.push("--log-level=error".into());
         let mut server = server_flags(LOOPBACK, &[client_url], pki);
         server.extend([format!("--bind-address={LOOPBACK}"), format!("--secure-port={port}")]);
-        // The Service `kubernetes` cannot have an endpoint on loopback.
-        server.push("--endpoint-reconciler-type=none".into());
         server.extend_from_slice(flags);
         Ok(Self {
             etcd: Process::start(etcd, &store, directory.join("etcd.log"))?,
@@ -128,19 +139,40 @@ impl Disposable {
     /// # Errors
     /// A program is missing, exits or does not become ready. The error quotes its log.
     pub async fn start(kube_apiserver: &Path, etcd: &Path, ports: [u16; 3], flags: &[String]) -> Outcome<Self> {
+        let own = [NO_ENDPOINTS.into(), "--enable-admission-plugins=NodeRestriction".into()];
+        Self::launch(tempfile::tempdir()?, kube_apiserver, etcd, ports, &[&own, flags].concat()).await
+    }
+
+    /// The same with Keelstone's API server, which takes kube-apiserver's flags under that name, as for envtest.
+    ///
+    /// # Errors
+    /// As [`Disposable::start`].
+    pub async fn start_keelstone(keelstone: &Path, etcd: &Path, ports: [u16; 3]) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
+        let link = directory.path().join("kube-apiserver");
+        std::os::unix::fs::symlink(std::path::absolute(keelstone)?, &link)?;
+        let [certificate, key] = ["apiserver.crt", "apiserver.key"].map(|name| directory.path().join(name));
+        let [certificate, key] = [certificate, key].map(|file| file.display().to_string());
+        let request = "openssl req -x509 -nodes -subj /CN=keelstone -newkey ec -pkeyopt ec_paramgen_curve:P-256";
+        shell(&request.split(' ').chain(["-keyout", &key, "-out", &certificate]).collect::<Vec<_>>())?;
+        Self::launch(directory, &link, etcd, ports, &[]).await
+    }
+
+    async fn launch(
+        directory: TempDir,
+        server: &Path,
+        etcd: &Path,
+        ports: [u16; 3],
+        flags: &[String],
+    ) -> Outcome<Self> {
         let path = directory.path();
         let [private, public] = ["sa.key", "sa.pub"].map(|name| path.join(name).display().to_string());
         shell(&["openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", &private])?;
         shell(&["openssl", "ec", "-in", &private, "-pubout", "-out", &public])?;
         let token = shell(&["openssl", "rand", "-hex", "16"])?.trim().to_owned();
         fs::write(path.join("tokens"), format!("{token},kubernetes-admin,1,system:masters\n"))?;
-        let own = [
-            file_flag("cert-dir", &path.join("certificates")),
-            file_flag("token-auth-file", &path.join("tokens")),
-            "--enable-admission-plugins=NodeRestriction".into(),
-        ];
-        let servers = Servers::start(kube_apiserver, etcd, path, path, ports, &[&own, flags].concat())?;
+        let own = [file_flag("cert-dir", path), file_flag("token-auth-file", &path.join("tokens"))];
+        let servers = Servers::launch(server, etcd, path, path, ports, &[&own, flags].concat())?;
         let mut disposable = Self { servers, token, _directory: directory };
         disposable.wait_until_ready().await?;
         Ok(disposable)

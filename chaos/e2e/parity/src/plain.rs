@@ -1,4 +1,4 @@
-//! Answers without what is another with every server and every run: uids, versions, times, tokens, chosen names and numbers.
+//! Responses without what changes with every server and every run: uids, versions, times, tokens, chosen names and numbers.
 
 use std::sync::LazyLock;
 
@@ -7,7 +7,7 @@ use keelstone_machinery::meta;
 use regex::{Captures, Regex};
 use serde_json::Value;
 
-use super::script::Answer;
+use crate::script::Answer;
 
 /// Times that are no further from now are the server's own.
 const OWN_TIME_MAX_S: u64 = 2 * 24 * 3600;
@@ -24,9 +24,14 @@ static RULES: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
         (r"\b(0|[1-9])[0-9]?s$", "<age>"),
         (r"^(10\.96\.\d+\.\d+|[\d.]+:\d+)$", "<address>"),
     ]
-    .map(|(pattern, plain)| (Regex::new(pattern).unwrap(), plain))
+    .map(|(pattern, plain)| (pattern_of(pattern), plain))
 });
-static TIME: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z").unwrap());
+static TIME: LazyLock<Regex> = LazyLock::new(|| pattern_of(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z"));
+
+#[allow(clippy::expect_used, reason = "the patterns are constants, which every recorded test uses")]
+pub(crate) fn pattern_of(text: &str) -> Regex {
+    Regex::new(text).expect("a valid pattern")
+}
 
 /// `script` is all that the file sends: what the client chose stays.
 pub fn answer(answer: Answer, script: &str) -> Answer {

@@ -1,9 +1,20 @@
-//! The files: requests that people write, and answers that the recorder writes.
+//! The `.http` files: requests, each with kube-apiserver's response.
+//!
+//! A case begins with `=== what it is`, then comes the request: comments, method and URL, headers, an empty line, the body.
+//! Then comes the response, which only the recorder writes. Each file keeps to namespaces and names of its own, because one
+//! server answers them all. These headers are not sent:
+//!
+//! - `Save: NAME /pointer` keeps a text of the response, for which `${NAME}` later stands.
+//! - `Until: 200` repeats the request until this is the response: for what the server does in the background.
+//! - `Setup: true` repeats the request until it succeeds. Its response is neither recorded nor compared.
+//! - `Pause: 300ms` waits after the response.
+//! - `Differs: /pointer` names a part of the response that is not ours; the comment above says why. The test also fails
+//!   if that part is the same.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
-use http::{header, HeaderMap};
+use http::{header, HeaderValue, Request, Response};
 use keelstone_machinery::codec;
 use serde_json::{json, Value};
 
@@ -13,6 +24,7 @@ const TOLD: [&str; 5] = ["content-type", "warning", "retry-after", "location", "
 const LINE_CHARS_MAX: usize = 140;
 
 #[derive(Default)]
+#[non_exhaustive]
 pub struct Script {
     /// The text before the first case.
     about: String,
@@ -20,6 +32,7 @@ pub struct Script {
 }
 
 #[derive(Default)]
+#[non_exhaustive]
 pub struct Case {
     pub title: String,
     /// The lines as they are written.
@@ -27,19 +40,19 @@ pub struct Case {
     pub answer: Option<Answer>,
 }
 
-/// A request without what is for the test.
+/// A request, and the headers that are not sent.
 #[derive(Default)]
-pub struct ScriptedRequest {
-    pub method: String,
-    pub url: String,
-    pub headers: Vec<(String, String)>,
-    pub body: Bytes,
-    /// Names, and where in the answer their texts are.
+pub(crate) struct ScriptedRequest {
+    pub request: Request<Bytes>,
+    /// Names, and where in the response their texts are.
     pub saves: Vec<(String, String)>,
     pub until: Option<u16>,
+    pub is_setup: bool,
+    pub pause: Duration,
 }
 
 #[derive(Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Answer {
     pub code: u16,
     pub headers: Vec<String>,
@@ -55,7 +68,7 @@ impl Script {
     }
 
     /// All requests that are sent, as text.
-    pub fn requests(&self) -> String {
+    pub(crate) fn requests(&self) -> String {
         self.cases.iter().flat_map(|case| &case.request).map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
@@ -74,42 +87,50 @@ impl Case {
         lines.take_while(|line| !line.is_empty()).filter_map(|line| line.split_once(": "))
     }
 
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.request.iter().any(|line| line.contains("dryRun=All"))
+    }
+
     pub fn differs(&self) -> Vec<&str> {
         self.headers().filter(|(name, _)| *name == "Differs").map(|(_, pointer)| pointer).collect()
     }
 
-    pub fn asked(&self, saved: &BTreeMap<String, String>) -> ScriptedRequest {
+    pub(crate) fn asked(&self, saved: &BTreeMap<String, String>) -> Result<ScriptedRequest, String> {
         let expand = |line: &String| {
             saved.iter().fold(line.clone(), |text, (name, value)| text.replace(&format!("${{{name}}}"), value))
         };
         let mut lines = self.request.iter().skip_while(|line| line.starts_with('#')).map(expand);
-        let first = lines.next().unwrap_or_else(|| panic!("{}: no request", self.title));
-        let (method, url) = first.split_once(' ').unwrap_or_else(|| panic!("{}: {first}", self.title));
-        let mut asked =
-            ScriptedRequest { method: method.to_owned(), url: url.to_owned(), ..ScriptedRequest::default() };
+        let first = lines.next().unwrap_or_default();
+        let (method, url) = first.split_once(' ').ok_or("the first line must have a method and a URL")?;
+        let (mut asked, mut request) = (ScriptedRequest::default(), Request::builder().method(method).uri(url));
         for line in lines.by_ref().take_while(|line| !line.is_empty()) {
-            let (name, value) = line.split_once(": ").unwrap_or_else(|| panic!("{}: {line}", self.title));
-            match name {
-                "Save" => {
-                    let (name, pointer) = value.split_once(' ').unwrap_or_else(|| panic!("{}: {line}", self.title));
+            let malformed = || format!("malformed header {line:?}");
+            match line.split_once(": ").ok_or_else(malformed)? {
+                ("Save", value) => {
+                    let (name, pointer) = value.split_once(' ').ok_or_else(malformed)?;
                     asked.saves.push((name.to_owned(), pointer.to_owned()));
                 }
-                "Until" => asked.until = Some(value.parse().unwrap()),
-                "Differs" => {}
-                _ => asked.headers.push((name.to_owned(), value.to_owned())),
+                ("Until", code) => asked.until = Some(code.parse().map_err(|_| malformed())?),
+                ("Setup", _) => asked.is_setup = true,
+                ("Pause", time) => asked.pause = keelstone_env::duration::parse(time).ok_or_else(malformed)?,
+                ("Differs", _) => {}
+                (name, value) => {
+                    request = request.header(name, HeaderValue::from_bytes(value.as_bytes()).map_err(|_| malformed())?);
+                }
             }
         }
-        asked.body = lines.collect::<Vec<_>>().join("\n").into();
-        asked
+        let body = lines.collect::<Vec<_>>().join("\n");
+        Ok(ScriptedRequest { request: request.body(body.into()).map_err(|error| error.to_string())?, ..asked })
     }
 }
 
 impl Answer {
-    pub fn read(code: u16, headers: &HeaderMap, body: &[u8]) -> Self {
-        let kind = headers.get(header::CONTENT_TYPE).map_or("", |value| value.to_str().unwrap());
+    pub(crate) fn read(response: &Response<Vec<u8>>) -> Self {
+        let (code, headers, body) = (response.status().as_u16(), response.headers(), response.body());
+        let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let body = match codec::media_type(kind) {
             codec::PROTOBUF => vec![codec::decode(kind, body, None).map_or_else(|e| json!(e.message), |d| d.object)],
-            codec::YAML => vec![serde_yaml_ng::from_slice(body).unwrap()],
+            codec::YAML => vec![serde_yaml_ng::from_slice(body).unwrap_or_else(|error| json!(error.to_string()))],
             _ => documents(&String::from_utf8_lossy(body)),
         };
         let lines = TOLD.iter().flat_map(|name| headers.get_all(*name).iter().map(move |value| (name, value)));
@@ -120,11 +141,11 @@ impl Answer {
     fn parse(text: &str) -> Self {
         let (head, body) = text.split_once("\n\n").unwrap_or((text, ""));
         let mut head = head.trim_end().lines();
-        let code = head.next().unwrap_or_default().trim().parse().expect("a code after ---");
+        let code = head.next().unwrap_or_default().trim().parse().unwrap_or_default();
         Self { code, headers: head.map(str::to_owned).collect(), body: documents(body.trim_end()) }
     }
 
-    pub fn as_value(&self) -> Value {
+    pub(crate) fn as_value(&self) -> Value {
         let body = if let [one] = &self.body[..] { one.clone() } else { self.body.clone().into() };
         json!({"code": self.code, "headers": self.headers, "body": body})
     }

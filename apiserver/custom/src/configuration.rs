@@ -1,0 +1,50 @@
+//! Checks an applied configuration. It is a part of an object, so only types and field names can be checked.
+
+use keelstone_machinery::field::Step;
+use serde_json::Value;
+
+use crate::{
+    embedded,
+    schema::{Additional, Schema},
+};
+
+/// # Errors
+/// The text for the first value that does not fit.
+pub fn check(schema: &Schema, config: &Value) -> Result<(), String> {
+    walk(schema, false, config, &Step::Root)
+}
+
+/// `is_open`: a schema above this one preserves unknown fields, which for apply holds for all below it.
+fn walk(schema: &Schema, is_open: bool, value: &Value, at: &Step) -> Result<(), String> {
+    let wrong = |at: &Step, why: &str| Err(format!(".{}: {why}", at.path(true)));
+    let is_open = is_open || schema.preserve;
+    match (schema.kind.as_str(), value) {
+        ("object" | "", Value::Object(map)) => map.iter().try_for_each(|(name, below)| {
+            let (has_meta, at) = (schema.embedded || matches!(at, Step::Root), Step::Field(at, name));
+            match schema.field(name) {
+                _ if has_meta && name == "metadata" => match embedded::read_metadata(&mut below.clone())?.first() {
+                    Some(path) => Err(format!(".{path}: field not declared in schema")),
+                    None => Ok(()),
+                },
+                _ if has_meta && (name == "apiVersion" || name == "kind") => Ok(()),
+                Some(field) => walk(field, is_open, below, &at),
+                None if is_open || schema.properties.is_empty() || matches!(schema.additional, Additional::Any) => {
+                    Ok(())
+                }
+                None => wrong(&at, "field not declared in schema"),
+            }
+        }),
+        ("array", Value::Array(list)) => {
+            let Some(items) = &schema.items else { return Ok(()) };
+            list.iter().enumerate().try_for_each(|(index, item)| walk(items, is_open, item, &Step::Index(at, index)))
+        }
+        (_, Value::Null)
+        | ("", _)
+        | ("string", Value::String(_))
+        | ("boolean", Value::Bool(_))
+        | ("integer" | "number", Value::Number(_)) => Ok(()),
+        // Kubernetes takes any scalar for a string that has a format, and leaves the rest to validation.
+        ("string", Value::Bool(_) | Value::Number(_)) if !schema.checks.format.is_empty() => Ok(()),
+        (kind, _) => wrong(at, &format!("expected {kind}, got {value}")),
+    }
+}

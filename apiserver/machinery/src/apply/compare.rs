@@ -1,0 +1,86 @@
+//! The fields that differ between two states of an object.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
+
+use super::fields::{Element, FieldSet};
+use super::typed::{self, Node, NO_FIELDS};
+use crate::{schema::Schema, zeros};
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Comparison {
+    /// Added or modified.
+    pub written: FieldSet,
+    pub removed: FieldSet,
+}
+
+pub fn compare(node: Node, old: &Value, new: &Value) -> Comparison {
+    between(node, Some(old), Some(new))
+}
+
+/// For two states that could be stored, which are compared as Go would write them.
+pub fn compare_stored(schema: &Schema, old: &Value, new: &Value) -> Comparison {
+    // Only what differs is copied. managedFields are about half of an object, and nobody owns them.
+    let [old, new] = [(old, new), (new, old)].map(|(object, other)| {
+        let mut parts = differing(object, other, "metadata");
+        parts.insert("metadata".into(), differing(&object["metadata"], &other["metadata"], "managedFields").into());
+        zeros::as_go(schema, parts.into())
+    });
+    compare(typed::root(schema), &old, &new)
+}
+
+/// The fields of `object`, but for one, that `other` does not have the same.
+fn differing(object: &Value, other: &Value, except: &str) -> Map<String, Value> {
+    let fields = object.as_object().into_iter().flatten();
+    let fields = fields.filter(|(name, value)| *name != except && other.get(name) != Some(value));
+    fields.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+impl Comparison {
+    /// Takes in what was found below `element`.
+    fn attach(&mut self, element: impl Fn() -> Element, below: Comparison) {
+        for (side, below) in [(&mut self.written, below.written), (&mut self.removed, below.removed)] {
+            if below.member || !below.children.is_empty() {
+                side.children.insert(element(), below);
+            }
+        }
+    }
+}
+
+fn between(node: Node, old: Option<&Value>, new: Option<&Value>) -> Comparison {
+    let mut out = Comparison::default();
+    // Most of an object does not change.
+    if old == new {
+        return out;
+    }
+    let sides = [old, new];
+    let [old_fields, new_fields] = sides.map(|side| side.and_then(|value| node.fields(value)).unwrap_or(&NO_FIELDS));
+    for name in new_fields.keys().chain(old_fields.keys().filter(|name| !new_fields.contains_key(*name))) {
+        let below = between(node.entry(name), old_fields.get(name), new_fields.get(name));
+        out.attach(|| Element::Field(name.clone()), below);
+    }
+    let [old_items, new_items] = sides.map(|side| side.map(|value| node.items(value)).unwrap_or_default());
+    for element in old_items.keys().chain(new_items.keys()).collect::<BTreeSet<_>>() {
+        let [old, new] = [&old_items, &new_items].map(|items| items.get(element).map_or(&[][..], Vec::as_slice));
+        out.attach(|| element.clone(), between_items(node.item(), old, new));
+    }
+    // A map or list that gains or loses parts is not modified itself, unless it was or becomes something else.
+    let has_parts = old_fields.len() + new_fields.len() + old_items.len() + new_items.len() > 0;
+    let is_container = |value: &Value| value.is_null() || node.has_parts(value);
+    match (old, new) {
+        (_, None) => out.removed.member = true,
+        (Some(old), Some(new)) if has_parts && is_container(old) && is_container(new) => {}
+        _ => out.written.member = true,
+    }
+    out
+}
+
+/// The items that have one key. If there are several, they are owned as one.
+fn between_items<'v>(node: Node, old: &[&'v Value], new: &[&'v Value]) -> Comparison {
+    let only = |items: &[&'v Value]| items.first().copied().filter(|_| items.len() == 1);
+    let mut out = between(node, only(old), only(new));
+    out.written.member |= new.len() > 1 && old != new;
+    out.removed.member |= old.len() > 1 && new.len() <= 1;
+    out
+}

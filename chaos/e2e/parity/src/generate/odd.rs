@@ -1,0 +1,92 @@
+//! The values that nobody means to send: what templates, other languages and typing errors make.
+
+use rand::{rngs::StdRng, seq::IndexedRandom, Rng};
+use serde_json::{json, Value};
+
+use super::template::{sample, Extent};
+use crate::program::TWICE;
+
+/// These say which object is meant, so they always stay as they are.
+const IDENTITY: [&str; 4] = ["/apiVersion", "/kind", "/metadata", "/metadata/name"];
+
+/// The JSON pointers of all values within `body` but for its identity, each before those within it.
+pub(crate) fn pointers(body: &Value) -> Vec<String> {
+    fn collect(value: &Value, at: &str, out: &mut Vec<String>) {
+        let below: Vec<(String, &Value)> = match value {
+            Value::Object(map) => map.iter().map(|(key, value)| (key.replace('/', "~1"), value)).collect(),
+            Value::Array(list) => list.iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect(),
+            _ => Vec::new(),
+        };
+        for (step, value) in below {
+            let pointer = format!("{at}/{step}");
+            out.push(pointer.clone());
+            collect(value, &pointer, out);
+        }
+    }
+    let mut out = Vec::new();
+    collect(body, "", &mut out);
+    out.retain(|pointer| !IDENTITY.contains(&pointer.as_str()));
+    out
+}
+
+pub(crate) fn remove(body: &mut Value, pointer: &str) {
+    let Some((parent, last)) = pointer.rsplit_once('/') else { return };
+    match (body.pointer_mut(parent), last.parse::<usize>()) {
+        (Some(Value::Array(list)), Ok(index)) => drop(list.remove(index)),
+        (Some(Value::Object(map)), _) => drop(map.remove(&last.replace("~1", "/"))),
+        _ => {}
+    }
+}
+
+/// Makes one value of the body odd. `other` is another body of the same kind.
+pub(super) fn spoil(random: &mut StdRng, body: &mut Value, other: &Value) {
+    let Some(pointer) = pointers(body).choose(random).cloned() else { return };
+    let Some(value) = body.pointer_mut(&pointer) else { return };
+    let other = other.pointer(&pointer).unwrap_or(value).clone();
+    match (random.random_range(0..10), &mut *value) {
+        (0..=2, _) => *value = Value::Null,
+        (3..=4, _) => *value = empty(value),
+        (5, _) => {
+            *value = sample(random, &json!({"any": ["text", 7, 1.5, true, {"all": [1]}, {"x!": 1}]}), Extent::Whole)
+        }
+        (6, Value::Object(map)) => drop(map.insert("unknown".into(), json!(1))),
+        (7, Value::Object(map)) => {
+            let again = other.as_object().into_iter().flatten().find(|(key, _)| map.contains_key(*key));
+            map.extend(again.map(|(key, value)| (format!("{key}{TWICE}"), value.clone())));
+        }
+        (_, Value::Array(list)) => list.extend(other.as_array().into_iter().flatten().cloned()),
+        (_, Value::Number(number)) => *value = json!(number.as_f64()),
+        _ => remove(body, &pointer),
+    }
+}
+
+fn empty(like: &Value) -> Value {
+    match like {
+        Value::Object(_) => json!({}),
+        Value::Array(_) => json!([]),
+        Value::String(_) => json!(""),
+        Value::Number(_) => json!(0),
+        Value::Bool(_) | Value::Null => json!(false),
+    }
+}
+
+/// Adds one of the directives of a strategic merge patch.
+pub(super) fn direct(random: &mut StdRng, patch: &mut Value) {
+    let mut maps = pointers(patch);
+    maps.retain(|pointer| patch.pointer(pointer).is_some_and(Value::is_object));
+    maps.push("/metadata".into());
+    let Some(pointer) = maps.choose(random) else { return };
+    let Some(Value::Object(map)) = patch.pointer_mut(pointer) else { return };
+    let list = map.iter().find_map(|(name, value)| Some((name.clone(), value.as_array()?.clone())));
+    match (random.random_range(0..6), list) {
+        (0..=1, Some((name, list))) if list.iter().all(Value::is_string) => {
+            map.remove(&name);
+            map.insert(format!("$deleteFromPrimitiveList/{name}"), list.into());
+        }
+        (0..=2, Some((name, list))) => drop(map.insert(format!("$setElementOrder/{name}"), list.into())),
+        _ if pointer == "/metadata" => {}
+        (3, _) => drop(map.insert("$retainKeys".into(), map.keys().cloned().collect())),
+        (4, _) => drop(map.insert("$patch".into(), "replace".into())),
+        _ => drop(map.insert("$patch".into(), "delete".into())),
+    }
+}

@@ -1,0 +1,61 @@
+//! A generated script in the form that can be shrunk: its bodies are values, and it has no name yet.
+
+use std::fmt::Write;
+
+use serde_json::Value;
+
+use crate::script::Script;
+
+/// Stands for the program's namespace. Each run needs a new one.
+pub(crate) const NAMESPACE: &str = "@namespace@";
+/// Ends a key that is sent without it, so that an object can have one key twice.
+pub(crate) const TWICE: &str = "@twice@";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Program {
+    /// The kind that it writes.
+    pub(crate) kind: String,
+    /// Requests whose responses are not compared.
+    pub(crate) setup: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Step {
+    pub title: String,
+    /// The method and the URL.
+    pub line: String,
+    pub headers: Vec<String>,
+    /// Null is no body.
+    pub body: Value,
+}
+
+impl Step {
+    pub fn new(title: &str, method: &str, url: &str) -> Self {
+        Self { title: title.into(), line: format!("{method} {url}"), headers: Vec::new(), body: Value::Null }
+    }
+
+    pub fn header(mut self, name: &str, value: &str) -> Self {
+        self.headers.push(format!("{name}: {value}"));
+        self
+    }
+
+    pub fn body(self, content_type: &str, body: Value) -> Self {
+        Self { body, ..self.header("Content-Type", &format!("application/{content_type}")) }
+    }
+}
+
+impl Program {
+    pub(crate) fn script(&self, namespace: &str) -> Script {
+        let setup = self.setup.iter().map(|step| step.clone().header("Setup", "true"));
+        let mut text = String::new();
+        for step in setup.chain(self.steps.iter().cloned()) {
+            let _ = writeln!(text, "=== {}\n{}", step.title, step.line);
+            step.headers.iter().for_each(|header| text.extend([header, "\n"]));
+            if !step.body.is_null() {
+                let _ = writeln!(text, "\n{}", step.body);
+            }
+        }
+        Script::parse(&text.replace(NAMESPACE, namespace).replace(TWICE, ""))
+    }
+}
