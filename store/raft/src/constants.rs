@@ -107,8 +107,10 @@ pub const QUARANTINE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub const REPAIR_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// A leader whose log takes longer for one write hands leadership over, if another member is faster.
 pub const SLOW_WRITE_MAX: Duration = Duration::from_secs(1);
-/// How many times faster than its leader a member must be to take over.
+/// How many times faster than a distant leader a member must be to take over.
 pub(crate) const FASTER_RATIO: u32 = 3;
+/// The same for one write of the log. On equal disks, a write that closes a segment takes four syncs instead of one.
+pub(crate) const FASTER_WRITE_RATIO: u32 = 6;
 /// A leader whose round trip to a quorum is at least this long for [`DISTANT_TIME_MAX`] looks for a nearer member.
 pub(crate) const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(200);
 pub(crate) const DISTANT_TIME_MAX: Duration = Duration::from_secs(5);

@@ -9,7 +9,9 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::{
-    constants::{BACKLOG_BYTES_MIN, DISTANT_ROUND_TRIP, DISTANT_TIME_MAX, FASTER_RATIO, SLOW_WRITE_MAX},
+    constants::{
+        BACKLOG_BYTES_MIN, DISTANT_ROUND_TRIP, DISTANT_TIME_MAX, FASTER_RATIO, FASTER_WRITE_RATIO, SLOW_WRITE_MAX,
+    },
     core::Core,
     members::membership::{has_answered, MemberProgress},
     pace::micros_in,
@@ -55,7 +57,7 @@ impl Core {
             let is_measured = has_answered(self, &metrics.borrow_watched(), *id, waited / 2);
             *matched >= self.wal.durable_end()
                 && is_measured
-                && self.peers.pacer.of_follower(*id).sync * FASTER_RATIO < waited
+                && self.peers.pacer.of_follower(*id).sync * FASTER_WRITE_RATIO < waited
         };
         heirs.into_iter().find(|heir| is_faster(heir) || TimingBug::BlindHandOver.is_planted()).map(|(id, _)| id)
     }

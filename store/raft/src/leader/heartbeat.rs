@@ -78,6 +78,7 @@ impl Link {
         let answer = self.call(self.answer_time_max(), message, call).await?;
         let round_trip = (self.env.now() - sent).saturating_sub(micros_in(answer.held_us));
         pacer.note_answer(self.target, Some(Delays { round_trip, ..answer.delays.unwrap_or_default().into() }));
+        pacer.note_timeout(self.target, micros_in(answer.election_timeout_us));
         self.peers.contacts.note_answer(self.target);
         Ok(answer)
     }

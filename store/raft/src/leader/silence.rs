@@ -19,15 +19,16 @@ impl Pacer {
     pub(crate) fn is_silent(&self) -> bool {
         self.voters_led() > VOTERS_MAX_HEARD
             && !bug::planted(Bug::DeafMajority)
-            && is_silent(&self.timing(), self.quorum_overdue())
+            && is_silent(&self.timing(), self.longest_timeout(), self.quorum_overdue())
     }
 }
 
-/// After its lease has ended, the leader is silent for one election time-out, in which the others can elect. For the
-/// next one it sends heartbeats, by which it finds its quorum again or learns of its successor. Then it begins anew.
-fn is_silent(timing: &Timing, unheard: Duration) -> bool {
+/// After its lease has ended, the leader is silent for the `longest` election time-out of any voter, in which the others
+/// can elect. For as long it then sends heartbeats, by which it finds its quorum again or learns of its successor. Then
+/// it begins anew.
+fn is_silent(timing: &Timing, longest: Duration, unheard: Duration) -> bool {
     let Some(late) = unheard.checked_sub(timing.election_max) else { return false };
-    late.as_nanos().checked_div(timing.election_timeout().as_nanos()).is_some_and(|period| period & 1 == 0)
+    late.as_nanos().checked_div(longest.as_nanos()).is_some_and(|period| period & 1 == 0)
 }
 
 #[cfg(test)]
@@ -39,7 +40,8 @@ mod tests {
         let timing = Timing::new(Duration::from_millis(600), Duration::from_millis(100));
         let expected = [(0, false), (299, false), (300, true), (899, true), (900, false), (1499, false), (1500, true)];
         for (unheard_ms, silent) in expected {
-            assert_eq!(is_silent(&timing, Duration::from_millis(unheard_ms)), silent, "after {unheard_ms} ms");
+            let unheard = Duration::from_millis(unheard_ms);
+            assert_eq!(is_silent(&timing, timing.election_timeout(), unheard), silent, "after {unheard_ms} ms");
         }
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Followers {
     pub term: u64,
     /// One set of voters, or two while the membership changes.
     pub voters: Vec<BTreeSet<u64>>,
+    /// The election time-out that each follower has told last.
+    pub timeouts: BTreeMap<u64, Duration>,
     leader: u64,
     elected: Instant,
     heard: BTreeMap<u64, Instant>,
@@ -30,7 +32,8 @@ pub(super) struct Followers {
 
 impl Followers {
     pub fn new(leader: u64, term: u64, now: Instant) -> Self {
-        Self { term, voters: Vec::new(), leader, elected: now, heard: BTreeMap::new(), measured: BTreeMap::new() }
+        let (timeouts, heard, measured) = Default::default();
+        Self { term, voters: Vec::new(), timeouts, leader, elected: now, heard, measured }
     }
 
     pub fn note_heard(&mut self, id: u64, now: Instant) {
@@ -46,6 +49,10 @@ impl Followers {
 
     pub fn delays_of(&self, id: u64) -> Option<Delays> {
         self.measured.get(&id).map(|follower| follower.delays)
+    }
+
+    pub fn longest_timeout(&self) -> Duration {
+        self.voters.iter().flatten().filter_map(|id| self.timeouts.get(id)).copied().max().unwrap_or_default()
     }
 
     /// The other voters of each set, and how many of them a quorum needs.

@@ -160,6 +160,17 @@ impl Pacer {
         });
     }
 
+    /// Notes the election time-out that `follower` uses; zero from a release that does not tell it.
+    pub(crate) fn note_timeout(&self, follower: u64, timeout: Duration) {
+        self.state().followers.iter_mut().for_each(|followers| _ = followers.timeouts.insert(follower, timeout));
+    }
+
+    /// The longest election time-out of this member and, if it leads, of its voters.
+    pub(crate) fn longest_timeout(&self) -> Duration {
+        let state = self.state();
+        state.followers.as_ref().map_or(Duration::ZERO, Followers::longest_timeout).max(state.timing.election_timeout())
+    }
+
     /// What this leader tells `follower`.
     pub(crate) fn to_tell(&self, follower: u64) -> Delays {
         let cluster = self.cluster();

@@ -163,6 +163,7 @@ impl PeerHandler {
         if told.is_some() {
             core.note_sync();
             response.delays = Some(core.peers.pacer.to_answer().into());
+            response.election_timeout_us = micros_out(core.timing().election_timeout());
             response.held_us = micros_out(core.env.now() - arrived);
         }
         Ok(response)

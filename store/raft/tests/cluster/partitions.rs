@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keelstone_raft::Limits;
+use keelstone_raft::{Limits, Timing};
 
 use crate::harness::{eventually, pause, Cluster, Member};
 
@@ -24,6 +24,21 @@ fn three_write_without(cluster: &Cluster, leader: u64) {
 fn a_leader_that_reaches_one_of_five_keeps_no_majority_from_electing_another() {
     let cluster = Cluster::start(5, Limits::default());
     three_write_without(&cluster, cluster.leader());
+}
+
+#[test]
+fn the_one_member_that_hears_the_leader_may_have_a_longer_election_timeout() {
+    let mut cluster = Cluster::start(5, Limits::default());
+    let leader = cluster.leader();
+    let patient = cluster.member(if leader == 1 { 2 } else { 1 });
+    patient.crash();
+    // Longer than measured pauses of the leader make any time-out.
+    patient.config_mut().timing = Timing::new(Duration::from_secs(8), Duration::from_millis(100));
+    patient.start();
+    cluster.converge();
+    // It tells its time-out in the answer to a heartbeat.
+    pause(Duration::from_millis(500));
+    three_write_without(&cluster, leader);
 }
 
 #[test]
