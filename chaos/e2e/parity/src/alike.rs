@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::{plain::pattern_of, script::Answer};
 
-const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
+pub(crate) const NO_500: &str = "Invalid input that causes a 500 in Kubernetes gets a 400 or 422.";
 const WORDING: &str = "Field descriptions, some error messages, and the order of causes, warnings and verbs differ.";
 const REVIEWS: &str = "Responses to reviews and token requests have no metadata.";
 const ZEROS: &str = "Zero values that Go omits, such as `hostNetwork: false`, are stored as created.";

@@ -6,7 +6,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use futures::future::try_join;
+use futures::future::join;
 use keelstone_machinery::meta;
 use serde_json::Value;
 
@@ -75,7 +75,15 @@ impl<'a> Pair<'a> {
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
         let (mut codes, mut objects) = (Vec::new(), BTreeMap::new());
         for (index, case) in script.cases.iter_mut().enumerate() {
-            let (Some(ours), Some(theirs)) = try_join(ours.ask(case), theirs.ask(case)).await? else { continue };
+            let (ours, theirs) = join(ours.ask(case), theirs.ask(case)).await;
+            let failed = |who: &str, error| io::Error::other(format!("{who} did not answer `{}`: {error}", case.title));
+            let ours = ours.map_err(|error| failed("Keelstone", error))?;
+            if ours.is_some() && theirs.is_err() {
+                // kube-apiserver closes the connection if a request makes it panic. If it has exited, the next setup fails.
+                return Ok(Verdict::Intended(alike::NO_500));
+            }
+            let theirs = theirs.map_err(|error| failed("kube-apiserver", error))?;
+            let (Some(ours), Some(theirs)) = (ours, theirs) else { continue };
             let theirs = alike::without_wording(theirs);
             let differences = alike::differences(&ours, &theirs);
             codes.push(theirs.code);
