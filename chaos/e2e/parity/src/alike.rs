@@ -61,8 +61,11 @@ impl fmt::Display for Difference {
 /// The places in which our response differs from kube-apiserver's, the status code first.
 pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
     let (mut ours, mut theirs) = (plain(ours), plain(theirs));
-    if theirs["code"] == 500 && [400, 422, 500].iter().any(|code| ours["code"] == *code) {
-        return Vec::new();
+    if theirs["code"] == 500 && [400, 422].iter().any(|code| ours["code"] == *code) {
+        theirs["code"] = ours["code"].clone();
+        for body in [&mut ours, &mut theirs].into_iter().filter_map(|answer| answer["body"].as_object_mut()) {
+            body.retain(|name, _| !["code", "reason", "details", "message"].contains(&name.as_str()));
+        }
     }
     if ours["code"] != theirs["code"] {
         let [ours, theirs] = [ours, theirs].map(|mut answer| (answer["code"].take(), answer["body"].take()));

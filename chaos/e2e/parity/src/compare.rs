@@ -85,7 +85,9 @@ impl<'a> Pair<'a> {
             let theirs = theirs.map_err(|error| failed("kube-apiserver", error))?;
             let (Some(ours), Some(theirs)) = (ours, theirs) else { continue };
             let theirs = alike::without_wording(theirs);
-            let differences = alike::differences(&ours, &theirs);
+            // Generated input reaches internal errors of any kind, so a refusal is enough. Recorded cases compare more.
+            let both_fail = theirs.code == 500 && [400, 422, 500].contains(&ours.code);
+            let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code);
             let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
             if let Some(sentence) = (!differences.is_empty()).then(|| alike::intended(&ours, &theirs, before)).flatten()
