@@ -4,7 +4,7 @@
 /// own clients within 10 s, so this leaves it the time to say what went wrong.
 pub const REQUEST_MS_MAX: u64 = 7_500;
 
-/// One attempt of a read, which may be tried on another member.
+/// One attempt of a read, if there is another member to try.
 pub const READ_ATTEMPT_MS_MAX: u64 = 2_000;
 
 /// When an attempt has no answer after this, its member is probed; without an answer to the probe within

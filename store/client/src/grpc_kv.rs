@@ -124,8 +124,9 @@ impl GrpcKv {
             let index = self.members.choose(prefer, &tried);
             let member = self.members.get(index);
             let attempt_end = match kind {
-                Kind::Read => end.min(Instant::now() + attempt_max),
-                Kind::Write => end,
+                // Without another member to ask, a new attempt would only wait as long again.
+                Kind::Read if self.members.len() > 1 => end.min(Instant::now() + attempt_max),
+                Kind::Read | Kind::Write => end,
             };
             fault::pause(Point::ClientAttempt).await;
             let mut sent = Request::new(request.clone());

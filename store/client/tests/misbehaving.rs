@@ -22,7 +22,7 @@ use keelstone_etcd_api::{
     },
     ApiError,
 };
-use keelstone_store_client::{resume, EtcdKv, GrpcKv, GrpcKvOptions, KvError};
+use keelstone_store_client::{constants::READ_ATTEMPT_MS_MAX, resume, EtcdKv, GrpcKv, GrpcKvOptions, KvError};
 use tokio::{sync::watch, time::Instant};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -38,6 +38,8 @@ struct Fake {
     leader: Arc<AtomicU64>,
     /// While true, nothing is answered.
     frozen: Arc<watch::Sender<bool>>,
+    /// How long a read takes.
+    read_time: Duration,
     /// The error with which writes are answered.
     refusal: Arc<Mutex<Option<Status>>>,
     writes: Arc<AtomicUsize>,
@@ -48,21 +50,26 @@ struct Fake {
 }
 
 impl Fake {
+    fn new(id: u64, leader: Arc<AtomicU64>) -> Self {
+        Self {
+            id,
+            leader,
+            frozen: Arc::new(watch::Sender::new(false)),
+            read_time: Duration::ZERO,
+            refusal: Arc::default(),
+            writes: Arc::default(),
+            reads: Arc::default(),
+            scripts: Arc::default(),
+            starts: Arc::default(),
+        }
+    }
+
     /// Three of them on free ports; the last one leads.
     async fn three() -> (Vec<Self>, GrpcKv) {
         let leader = Arc::new(AtomicU64::new(3));
         let (mut fakes, mut endpoints) = (Vec::new(), Vec::new());
         for id in 1..=3 {
-            let fake = Self {
-                id,
-                leader: Arc::clone(&leader),
-                frozen: Arc::new(watch::Sender::new(false)),
-                refusal: Arc::default(),
-                writes: Arc::default(),
-                reads: Arc::default(),
-                scripts: Arc::default(),
-                starts: Arc::default(),
-            };
+            let fake = Self::new(id, Arc::clone(&leader));
             endpoints.push(fake.serve().await);
             fakes.push(fake);
         }
@@ -94,6 +101,7 @@ impl Fake {
 impl Kv for Fake {
     async fn range(&self, _: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
         self.reads.fetch_add(1, SeqCst);
+        tokio::time::sleep(self.read_time).await;
         self.thaw().await;
         Ok(Response::new(pb::RangeResponse { header: self.header(1), ..Default::default() }))
     }
@@ -253,6 +261,15 @@ async fn a_frozen_member_costs_a_call_little_and_later_calls_nothing() {
     assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     kv.put(put()).await.unwrap();
     assert!(writes(&fakes)[..2].iter().sum::<usize>() > before[0] + before[1]);
+}
+
+#[tokio::test]
+async fn a_slow_read_at_the_only_member_is_awaited() {
+    let read_time = Duration::from_millis(READ_ATTEMPT_MS_MAX + 100);
+    let fake = Fake { read_time, ..Fake::new(1, Arc::new(AtomicU64::new(1))) };
+    let kv = GrpcKv::new(&Env::os(), GrpcKvOptions::new(vec![fake.serve().await])).unwrap();
+    kv.range(get()).await.unwrap();
+    assert_eq!(fake.reads.load(SeqCst), 1);
 }
 
 #[tokio::test]

@@ -27,11 +27,13 @@ impl Delays {
     pub(super) fn stretch(&self, configured: Timing) -> Timing {
         // A write may wait for the syncs of two batches before it, and a follower's read takes up to three round trips.
         let needed = (3 * self.sync + 4 * self.round_trip).max(self.gap * 3 / 2).min(ELECTION_TIMEOUT_MAX);
+        // A longer election time-out in the settings says nothing about how long a write takes.
+        let covered = configured.election_timeout().min(Timing::default().election_timeout());
         Timing {
             heartbeat: configured.heartbeat,
             election_min: configured.election_min.max(needed / 3),
             election_max: configured.election_max.max(needed / 2),
-            request_max: configured.request_max + 2 * needed.saturating_sub(configured.election_timeout()),
+            request_max: configured.request_max + 2 * needed.saturating_sub(covered),
         }
     }
 
@@ -93,7 +95,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_settings_are_lower_bounds_and_no_message_passes_the_upper_ones(
-            wire in any::<(u32, u32, u32)>(),
+            wire in prop_oneof![any::<(u32, u32, u32)>(), (0..3_000_000u32, 0..700_000u32, 0..2_000_000u32)],
             election_ms in 100..60_000u64,
             failed in prop_oneof![0..12u32, Just(u32::MAX - 1)],
         ) {
@@ -103,6 +105,7 @@ mod tests {
             let allowed = configured.election_timeout()..=configured.election_timeout().max(ELECTION_TIMEOUT_MAX);
             prop_assert!(allowed.contains(&timing.election_timeout()));
             prop_assert!(timing.election_min < timing.election_max && timing.request_max >= configured.request_max);
+            prop_assert!(timing.request_max >= delays.stretch(Timing::default()).request_max);
             let doubled = (2 * delays.election_round(failed)).min(ELECTION_ROUND_MAX);
             prop_assert_eq!(delays.election_round(failed + 1), doubled);
         }
