@@ -22,26 +22,35 @@ pub fn of_pod(pod: &Value, list: &str) -> Amounts {
     all
 }
 
-/// The highest amounts that the containers of a pod's `spec` need at one time. An init container runs beside the
-/// sidecars before it, and before all other containers.
+/// The highest amounts that the containers of a pod's `spec` need at one time.
 pub fn of_containers(spec: &Value, list: &str) -> Amounts {
     let of = |container: &Value| read(&container["resources"][list]);
-    let (mut all, mut sidecars, mut starting) = (Amounts::new(), Amounts::new(), Amounts::new());
-    for container in spec["containers"].as_array().into_iter().flatten() {
-        add(&mut all, of(container));
-    }
-    for container in spec["initContainers"].as_array().into_iter().flatten() {
-        if container["restartPolicy"] == "Always" {
-            add(&mut all, of(container));
-            add(&mut sidecars, of(container));
+    let all = |key: &str| spec[key].as_array().into_iter().flatten();
+    let inits = all("initContainers").map(|init| (of(init), init["restartPolicy"] == "Always"));
+    peak(all("containers").map(of), inits, |sum, more| add(sum, more.clone()), raise)
+}
+
+/// The most that a pod's containers need at one time, for any form of amounts: the main containers run with all
+/// sidecars, and an init container runs with the sidecars before it. Each of `inits` says whether it is a sidecar.
+/// `raise` makes its first argument the greater of the two.
+pub fn peak<T: Default>(
+    mains: impl Iterator<Item = T>,
+    inits: impl Iterator<Item = (T, bool)>,
+    add: impl Fn(&mut T, &T),
+    raise: impl Fn(&mut T, &T),
+) -> T {
+    let (mut running, mut starting) = (T::default(), T::default());
+    for (mut own, is_sidecar) in inits {
+        if is_sidecar {
+            add(&mut running, &own);
         } else {
-            let mut together = sidecars.clone();
-            add(&mut together, of(container));
-            raise(&mut starting, together);
+            add(&mut own, &running);
+            raise(&mut starting, &own);
         }
     }
-    raise(&mut all, starting);
-    all
+    mains.for_each(|own| add(&mut running, &own));
+    raise(&mut running, &starting);
+    running
 }
 
 pub fn add(sum: &mut Amounts, more: Amounts) {
@@ -51,10 +60,10 @@ pub fn add(sum: &mut Amounts, more: Amounts) {
     }
 }
 
-fn raise(greatest: &mut Amounts, others: Amounts) {
+fn raise(greatest: &mut Amounts, others: &Amounts) {
     for (name, amount) in others {
-        let greatest = greatest.entry(name).or_insert(amount);
-        *greatest = (*greatest).max(amount);
+        let greatest = greatest.entry(name.clone()).or_insert(*amount);
+        *greatest = (*greatest).max(*amount);
     }
 }
 

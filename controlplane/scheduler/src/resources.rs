@@ -4,7 +4,7 @@ use k8s_openapi::{
     api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodStatus},
     apimachinery::pkg::api::resource::Quantity as ApiQuantity,
 };
-use keelstone_machinery::quantity::Quantity;
+use keelstone_machinery::{amounts, quantity::Quantity};
 
 use crate::constants::{DEFAULT_CPU_MILLI, DEFAULT_MEMORY_BYTES};
 
@@ -182,22 +182,9 @@ fn pod_level(spec: &PodSpec) -> impl Iterator<Item = (&str, Quantity)> {
 }
 
 fn together(spec: &PodSpec, of: &dyn Fn(&Container) -> Resources) -> Resources {
-    let mut together = Resources::default();
-    spec.containers.iter().for_each(|container| together.add(&of(container)));
-    let (mut sidecars, mut starting) = (Resources::default(), Resources::default());
-    for container in spec.init_containers.iter().flatten() {
-        let mut requests = of(container);
-        if container.restart_policy.as_deref() == Some("Always") {
-            together.add(&requests);
-            sidecars.add(&requests);
-            starting.raise_to(&sidecars);
-        } else {
-            requests.add(&sidecars);
-            starting.raise_to(&requests);
-        }
-    }
-    together.raise_to(&starting);
-    together
+    let inits = spec.init_containers.iter().flatten();
+    let inits = inits.map(|init| (of(init), init.restart_policy.as_deref() == Some("Always")));
+    amounts::peak(spec.containers.iter().map(of), inits, Resources::add, Resources::raise_to)
 }
 
 /// A node's report on the resources that a pod's containers were promised and have.

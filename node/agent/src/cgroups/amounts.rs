@@ -1,7 +1,7 @@
 //! How much a pod asks for, and may have at most, of one resource. All amounts are thousandths.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, ResourceRequirements};
-use keelstone_machinery::quantity::Quantity;
+use keelstone_machinery::{amounts::peak, quantity::Quantity};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -37,20 +37,16 @@ pub fn is_sidecar(init: &Container) -> bool {
     init.restart_policy.as_deref() == Some("Always")
 }
 
-/// The most that runs at one time: containers with all sidecars, or an init container with the sidecars before it.
-fn sum(spec: &PodSpec, side: Side, resource: &str) -> i128 {
+/// The most that the containers need at one time. A container without an amount counts as 0.
+pub(super) fn sum(spec: &PodSpec, side: Side, resource: &str) -> i128 {
     let of = |container: &Container| amount(container.resources.as_ref(), side, resource).unwrap_or(0);
-    let mut whole: i128 = spec.containers.iter().map(of).sum();
-    let (mut sidecars, mut most) = (0, 0);
-    for init in spec.init_containers.iter().flatten() {
-        let own = of(init);
-        most = most.max(sidecars + own);
-        if is_sidecar(init) {
-            sidecars += own;
-            whole += own;
-        }
-    }
-    whole.max(most)
+    let inits = spec.init_containers.iter().flatten().map(|init| (of(init), is_sidecar(init)));
+    peak(spec.containers.iter().map(of), inits, |sum, more| *sum += more, |most, other| *most = *other.max(most))
+}
+
+/// The containers that run for as long as the pod does: the main containers and the sidecars.
+pub(crate) fn long_running(spec: &PodSpec) -> impl Iterator<Item = &Container> {
+    spec.containers.iter().chain(spec.init_containers.iter().flatten().filter(|init| is_sidecar(init)))
 }
 
 /// The pod's own amount, or else that of its containers together; without the overhead.
@@ -62,7 +58,12 @@ pub fn requested(spec: &PodSpec, resource: &str) -> i128 {
     total(spec, Side::Requests, resource) + overhead(spec, resource)
 }
 
-/// `None` if some container may have all.
+/// The limits that are set, together; `None` if none is. Unlike in a cgroup, a container without one does not lift them.
+pub(crate) fn declared_limit(spec: &PodSpec, resource: &str) -> Option<i128> {
+    Some(total(spec, Side::Limits, resource)).filter(|limit| *limit > 0).map(|limit| limit + overhead(spec, resource))
+}
+
+/// The limit of the pod's cgroup; `None` if some container may have all.
 pub fn limited(spec: &PodSpec, resource: &str) -> Option<i128> {
     let mut all = spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let is_limited = |c: &Container| amount(c.resources.as_ref(), Side::Limits, resource).is_some_and(|a| a > 0);

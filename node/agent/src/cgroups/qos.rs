@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 
-use super::amounts::{amount, is_sidecar, Side};
+use super::amounts::{amount, is_sidecar, sum, Side};
 
 /// From here on a pod is critical for its cluster.
 const CRITICAL_PRIORITY: i32 = 2_000_000_000;
@@ -75,10 +75,9 @@ pub fn oom_score_adj(pod: &Pod, container: &Container, node_bytes: u64) -> i64 {
     }
     let request = |c: &Container| amount(c.resources.as_ref(), Side::Requests, "memory").unwrap_or(0);
     // The memory that the pod requests beyond its containers' requests is shared among them.
-    let sidecars = spec.init_containers.iter().flatten().filter(|c| is_sidecar(c));
-    let together: i128 = spec.containers.iter().chain(sidecars).map(request).sum();
-    let whole = amount(spec.resources.as_ref(), Side::Requests, "memory").unwrap_or(together);
-    let spare = (whole - together).max(0) / i128::try_from(spec.containers.len().max(1)).unwrap_or(1);
+    let whole = amount(spec.resources.as_ref(), Side::Requests, "memory").unwrap_or(0);
+    let count = spec.containers.len() + spec.init_containers.iter().flatten().count();
+    let spare = (whole - sum(spec, Side::Requests, "memory")).max(0) / i128::try_from(count.max(1)).unwrap_or(1);
     let mut own = request(container);
     if is_sidecar(container) {
         // A sidecar outlives the containers that need it.
@@ -131,6 +130,8 @@ mod tests {
         assert_eq!(score(&pod(json!([asks("1Ki")]), critical)), -997);
         let whole = json!({"resources": {"requests": {"memory": "300Mi"}}});
         assert_eq!(score(&pod(json!([asks("100Mi"), {"name": "d"}]), whole)), 800);
+        let with_init = json!({"resources": {"requests": {"memory": "400Mi"}}, "initContainers": [asks("200Mi")]});
+        assert_eq!(score(&pod(json!([asks("100Mi")]), with_init)), 800);
         let sidecar = json!({"name": "s", "restartPolicy": "Always"});
         let with_sidecar = pod(json!([asks("200Mi")]), json!({"initContainers": [sidecar]}));
         let sidecar = &with_sidecar.spec.as_ref().unwrap().init_containers.as_ref().unwrap()[0];

@@ -72,11 +72,11 @@ pub fn excess(pod: &Pod, written: &Written) -> Option<String> {
         }
     }
     let over = |used: u64, milli: i128| milli > 0 && i128::from(used) * 1000 > milli;
-    if let Some(limit) = amounts::limited(spec, RESOURCE).filter(|limit| over(written.total(), *limit)) {
+    if let Some(limit) = amounts::declared_limit(spec, RESOURCE).filter(|limit| over(written.total(), *limit)) {
         let limit = shown(limit);
         return Some(format!("Pod ephemeral local storage usage exceeds the total limit of containers {limit}. "));
     }
-    for container in &spec.containers {
+    for container in amounts::long_running(spec) {
         let limit = amounts::amount(container.resources.as_ref(), Side::Limits, RESOURCE).unwrap_or(0);
         let used = written.containers.get(&container.name).copied().unwrap_or(0);
         if over(used, limit) {
@@ -92,7 +92,8 @@ pub fn excess(pod: &Pod, written: &Written) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use proptest::prelude::*;
+    use serde_json::{json, Value};
 
     use super::*;
 
@@ -114,7 +115,42 @@ mod tests {
         assert!(excess(&both, &written(51, 0, 0)).unwrap().contains("volume \"v\""));
         assert!(excess(&both, &written(50, 101, 0)).unwrap().contains("Container a"));
         assert!(excess(&both, &written(50, 100, 51)).unwrap().contains("limit of containers 200"));
-        assert_eq!(excess(&one, &written(50, 100, 1000)), None);
+        assert_eq!(excess(&one, &written(0, 50, 50)), None);
+        assert!(excess(&one, &written(0, 50, 51)).unwrap().contains("limit of containers 100"));
         assert!(is_limited(&one) && !is_limited(&Pod::default()));
+    }
+
+    fn container(name: &str, limit: Option<u64>, is_sidecar: bool) -> Value {
+        let limits = limit.map(|limit| json!({RESOURCE: limit.to_string()}));
+        json!({"name": name, "restartPolicy": is_sidecar.then_some("Always"), "resources": {"limits": limits}})
+    }
+
+    #[test]
+    fn sidecars_are_limited_and_init_containers_lift_no_limit() {
+        let verdict = |init: Value, main: u64, written: Written| {
+            let spec = json!({"initContainers": [init], "containers": [container("main", Some(main), false)]});
+            excess(&serde_json::from_value(json!({"spec": spec})).unwrap(), &written)
+        };
+        let by_sidecar = Written { containers: [("side".into(), 20)].into(), ..Written::default() };
+        assert!(verdict(container("side", Some(5), true), 100, by_sidecar).unwrap().contains("Container side"));
+        let in_volume = Written { volumes: [("v".into(), 20)].into(), ..Written::default() };
+        assert!(verdict(container("init", None, false), 5, in_volume).unwrap().contains("limit of containers 5"));
+    }
+
+    proptest! {
+        #[test]
+        fn a_pod_may_write_what_quota_counts_as_its_limit(
+            inits in prop::collection::vec((prop::option::of(1..100_u64), any::<bool>()), 0..4),
+            mains in prop::collection::vec(prop::option::of(1..100_u64), 1..4),
+            given_files in 0..400_u64,
+        ) {
+            let inits: Vec<_> = inits.into_iter().map(|(limit, is_sidecar)| container("i", limit, is_sidecar)).collect();
+            let mains: Vec<_> = mains.into_iter().map(|limit| container("m", limit, false)).collect();
+            let pod = json!({"spec": {"initContainers": inits, "containers": mains}});
+            let counted = keelstone_machinery::amounts::of_pod(&pod, "limits").remove(RESOURCE);
+            let is_over = counted.is_some_and(|limit| given_files as i64 > limit.units());
+            let written = Written { given_files, ..Written::default() };
+            prop_assert_eq!(excess(&serde_json::from_value(pod).unwrap(), &written).is_some(), is_over);
+        }
     }
 }

@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Pod};
 use keelstone_machinery::quantity::Quantity;
 
 use super::{content::fs_group, files::make_folders};
-use crate::mounts;
+use crate::{cgroups::amounts, mounts};
 
 const MODE: u32 = 0o777;
 /// In memory everybody may write too, but remove only what is his own.
@@ -33,9 +33,10 @@ fn medium(pod: &Pod, source: &EmptyDirVolumeSource) -> io::Result<Medium> {
         "Memory" => return Ok(Medium::Memory),
         other => other.strip_prefix("HugePages").and_then(|rest| rest.strip_prefix('-')),
     };
-    let resources = pod.spec.iter().flat_map(|s| &s.containers).filter_map(|c| c.resources.as_ref()?.limits.as_ref());
-    let asked: BTreeSet<&str> =
-        resources.flat_map(BTreeMap::keys).filter_map(|r| r.strip_prefix("hugepages-")).collect();
+    let containers = pod.spec.iter().flat_map(|s| s.containers.iter().chain(s.init_containers.iter().flatten()));
+    let resources = containers.map(|c| &c.resources).chain(pod.spec.iter().map(|s| &s.resources));
+    let limits = resources.filter_map(|resources| resources.as_ref()?.limits.as_ref());
+    let asked: BTreeSet<&str> = limits.flat_map(BTreeMap::keys).filter_map(|r| r.strip_prefix("hugepages-")).collect();
     let page = match (page, asked.len()) {
         (Some(page), _) if asked.contains(page) => Some(page),
         (None, 1) => asked.first().copied(),
@@ -76,11 +77,7 @@ pub fn make(path: &Path, pod: &Pod, source: &EmptyDirVolumeSource, node_bytes: u
 /// The least of the volume's limit, the pod's memory limit and the node's memory.
 fn size_bytes(pod: &Pod, source: &EmptyDirVolumeSource, node_bytes: u64) -> u64 {
     let bytes = |text: &str| Quantity::parse(text).ok().and_then(|q| u64::try_from(q.milli() / 1000).ok());
-    let containers = pod.spec.as_ref().map(|s| s.containers.as_slice()).unwrap_or_default();
-    let limits = containers.iter().map(|c| bytes(&c.resources.as_ref()?.limits.as_ref()?.get("memory")?.0));
-    // Without a limit on each container the pod has none.
-    let of_pod =
-        limits.collect::<Option<Vec<u64>>>().map(|all| all.iter().fold(0_u64, |sum, b| sum.saturating_add(*b)));
+    let of_pod = pod.spec.as_ref().and_then(|spec| u64::try_from(amounts::limited(spec, "memory")? / 1000).ok());
     let of_volume = source.size_limit.as_ref().and_then(|q| bytes(&q.0));
     [of_pod, of_volume].into_iter().flatten().filter(|b| *b > 0).fold(node_bytes, u64::min)
 }
@@ -130,6 +127,22 @@ mod tests {
         assert_eq!((of(&one, "HugePages"), of(&both, "HugePages")), (pages(2 << 20), None));
         assert_eq!((of(&one, "HugePages-1Gi"), of(&both, "HugePages-1Gi")), (None, pages(1 << 30)));
         assert_eq!((of(&one, ""), of(&one, "Memory")), (Some(Medium::Disk), Some(Medium::Memory)));
+    }
+
+    #[test]
+    fn the_limits_of_sidecars_and_of_the_pod_count() {
+        let limits = json!({"limits": {"memory": "2Mi", "hugepages-2Mi": "2Mi"}});
+        let main = json!([{"name": "a", "resources": {"limits": {"memory": "1Mi"}}}]);
+        let sidecar = json!([{"name": "s", "restartPolicy": "Always", "resources": limits}]);
+        let huge = EmptyDirVolumeSource { medium: Some("HugePages".into()), ..EmptyDirVolumeSource::default() };
+        for (spec, size) in [
+            (json!({"containers": main, "initContainers": sidecar}), 3 << 20),
+            (json!({"containers": [{"name": "a"}], "resources": limits}), 2 << 20),
+        ] {
+            let pod = serde_json::from_value(json!({"spec": spec})).unwrap();
+            assert_eq!(size_bytes(&pod, &EmptyDirVolumeSource::default(), 1 << 30), size);
+            assert_eq!(medium(&pod, &huge).unwrap(), Medium::HugePages { page_bytes: 2 << 20 });
+        }
     }
 
     #[test]
