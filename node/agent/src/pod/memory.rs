@@ -9,7 +9,7 @@ use keelstone_env::Backoff;
 use super::{
     ending::Ending,
     resize::{Allocation, Refusal},
-    view::{newest, restarts_all},
+    view::{is_changed, newest, restarts_all},
 };
 use crate::{
     constants::{RESTART_BACKOFF_RESET_S, RESTART_BACKOFF_S_MAX, RESTART_BACKOFF_S_MIN},
@@ -91,16 +91,24 @@ pub struct ContainerMemory {
     pub start_failures: u32,
     /// The id of the container whose end has been counted.
     pub counted: String,
-    /// The id of a container that the node ends to start it anew.
+    /// The id of a container that the node ends to start it anew. It stays once the container has been counted only if
+    /// the cause was a new image.
     pub replacing: String,
-    /// The container that was counted was ended so (a probe had failed, the spec names another image): it is started
-    /// again whatever its exit code.
+    /// The container that was counted was ended so (a probe had failed, the spec names another image): its exit code
+    /// does not decide whether it is started again.
     pub replaced: bool,
     /// The image that the back-off is for. Another one is tried at once.
     pub image: String,
     pub startup: ProbeState,
     pub liveness: ProbeState,
     pub readiness: ProbeState,
+}
+
+impl ContainerMemory {
+    /// The container that was counted was stopped for a new image, which is started under every restart policy.
+    pub(super) fn has_new_image(&self) -> bool {
+        self.replaced && self.replacing == self.counted
+    }
 }
 
 /// The result of one kind of probe on the running container.
@@ -153,12 +161,15 @@ impl PodMemory {
             // Counted from now at the latest: a wall clock that jumped makes no pause longer.
             let ended_s = (finished_unix_ns / NS_PER_S).min(now_unix_s);
             let probe_failed = [memory.startup, memory.liveness].contains(&ProbeState::Failure);
+            let was_stopped = memory.replacing == newest.id;
+            let has_new_image = was_stopped && is_changed(pod, container, newest);
             all_restart |= restarts_all(container, code);
             *memory = ContainerMemory {
                 failures,
                 retry_at_unix_s: ended_s.saturating_add(backoff_s(failures)),
                 counted: newest.id.clone(),
-                replaced: probe_failed || memory.replacing == newest.id,
+                replacing: if has_new_image { newest.id.clone() } else { String::new() },
+                replaced: probe_failed || was_stopped,
                 image,
                 ..ContainerMemory::default()
             };

@@ -10,7 +10,7 @@ use super::{
     memory::{ContainerMemory, PodMemory, ProbeState},
     resize::{change, of_pod, Change},
     spec::{bounded, ephemerals, own_grace_s, sidecar_place},
-    view::{is_changed, is_sidecar, newest, Next, View},
+    view::{is_changed, is_sidecar, newest, restart_policy, Next, View},
 };
 use crate::runtime::{ContainerPhase, ContainerState, SandboxState};
 
@@ -292,7 +292,8 @@ impl Planner<'_> {
             own.max(allocation.actual_of_pod(&run.id).map(|actual| change(container, of_pod(self.view.pod), actual)))
         });
         let resize = resize.unwrap_or(Change::None);
-        let (what, probe) = if is_changed(container, run) {
+        let has_new_image = is_changed(self.view.pod, container, run);
+        let (what, probe) = if has_new_image {
             ("definition changed", &None)
         } else if resize == Change::Restart {
             ("resize requires restart", &None)
@@ -308,7 +309,8 @@ impl Planner<'_> {
         };
         let of_probe = probe.as_ref().and_then(|p| p.termination_grace_period_seconds);
         let grace_s = of_probe.map_or_else(|| own_grace_s(self.view.pod), bounded);
-        let again = if self.view.restart_policy(container) == "Never" { "" } else { ", will be restarted" };
+        let is_final = restart_policy(self.view.pod, container) == "Never" && !has_new_image;
+        let again = if is_final { "" } else { ", will be restarted" };
         let why = format!("Container {} {what}{again}", container.name);
         plan.actions.push(Action::StopContainer { id: run.id.clone(), name: run.name.clone(), grace_s, why });
     }

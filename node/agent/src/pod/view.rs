@@ -7,6 +7,7 @@ use super::{
     memory::{ContainerMemory, PodMemory},
     spec::{bounded, own_grace_s},
 };
+pub(super) use crate::cgroups::amounts::is_sidecar;
 use crate::{
     constants::GRACE_S_MAX,
     runtime::{ContainerState, SandboxState},
@@ -37,20 +38,25 @@ pub(super) struct View<'a> {
     pub now_unix_s: i64,
 }
 
-/// An init container that keeps running beside the others (restartPolicy Always).
-pub(super) fn is_sidecar(container: &Container) -> bool {
-    container.restart_policy.as_deref() == Some("Always")
-}
-
 /// The newest container of a name, over all sandboxes.
 pub(super) fn newest<'a>(sandboxes: &'a [SandboxState], name: &str) -> Option<&'a ContainerState> {
     let all = sandboxes.iter().flat_map(|s| &s.containers).filter(|c| c.name == name);
     all.max_by_key(|c| (c.attempt, c.created_unix_ns))
 }
 
-/// Whether the spec names another image than this run was made with.
-pub(super) fn is_changed(container: &Container, run: &ContainerState) -> bool {
-    !run.image_asked.is_empty() && container.image.as_ref().is_some_and(|image| *image != run.image_asked)
+/// Whether this run gives way to one with the image that the spec names now. An init container that is no sidecar runs
+/// to its end with the image that it has.
+pub(super) fn is_changed(pod: &Pod, container: &Container, run: &ContainerState) -> bool {
+    let mut inits = pod.spec.iter().flat_map(|s| s.init_containers.iter().flatten());
+    let differs =
+        !run.image_asked.is_empty() && container.image.as_ref().is_some_and(|image| *image != run.image_asked);
+    differs && !inits.any(|init| init.name == container.name && !is_sidecar(init))
+}
+
+/// The container's own restart policy, or else the pod's.
+pub(super) fn restart_policy<'a>(pod: &'a Pod, container: &'a Container) -> &'a str {
+    let of_pod = || pod.spec.as_ref().and_then(|s| s.restart_policy.as_deref()).unwrap_or("Always");
+    container.restart_policy.as_deref().unwrap_or_else(of_pod)
 }
 
 impl<'a> View<'a> {
@@ -194,9 +200,9 @@ impl<'a> View<'a> {
                 false => {}
             }
         }
-        let policy = self.restart_policy(container);
-        if self.memory(&container.name).is_some_and(|m| m.replaced) {
-            return policy != "Never";
+        let policy = restart_policy(self.pod, container);
+        if let Some(memory) = self.memory(&container.name).filter(|m| m.replaced) {
+            return policy != "Never" || memory.has_new_image();
         }
         match policy {
             _ if rule(container, code).is_some() => true,
@@ -204,14 +210,6 @@ impl<'a> View<'a> {
             "OnFailure" => code != 0,
             _ => true,
         }
-    }
-
-    pub fn restart_policy<'c>(&self, container: &'c Container) -> &'c str
-    where
-        'a: 'c,
-    {
-        let of_pod = || self.pod.spec.as_ref().and_then(|s| s.restart_policy.as_deref()).unwrap_or("Always");
-        container.restart_policy.as_deref().unwrap_or_else(of_pod)
     }
 
     /// All main containers, or an init container that the others wait for, have ended for good.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use keelstone_agent::{
-    pod::{container, plan, Action, Plan, PodMemory},
+    pod::{container, grace_s, plan, Action, Plan, PodMemory},
     runtime::{ContainerPhase, ContainerState, SandboxState},
 };
 use serde_json::{json, Value};
@@ -125,7 +125,10 @@ impl Machine {
                 let sandbox = self.sandboxes.iter_mut().find(|s| s.id == *sandbox_id && s.ready);
                 sandbox.expect("a container is started in a sandbox that is up").containers.push(state);
             }
-            Action::StopContainer { id, .. } => {
+            Action::StopContainer { id, name, .. } => {
+                if grace_s(&self.pod, &self.sandboxes, &self.memory, now).is_none() {
+                    self.memory.containers.entry(name.clone()).or_default().replacing = id.clone();
+                }
                 let all = self.sandboxes.iter_mut().flat_map(|s| &mut s.containers);
                 for container in all.filter(|c| c.id == *id) {
                     container.phase = exited(143, now);

@@ -215,6 +215,28 @@ fn another_image_replaces_the_container() {
 }
 
 #[test]
+fn under_the_policy_never_only_a_running_main_container_gets_its_new_image() {
+    let all = |names: &[&str]| Vec::from_iter(names.iter().map(|name| json!({"name": name, "image": "one"})));
+    let spec = json!({"restartPolicy": "Never", "initContainers": all(&["init"]), "containers": all(&["a", "b", "c"])});
+    let mut machine = Machine::new(pod(spec));
+    assert!(machine.settle(ROUNDS));
+    machine.pod.spec.as_mut().unwrap().init_containers.as_mut().unwrap()[0].image = Some("two".into());
+    assert_eq!(machine.plan().actions, []);
+    machine.end("init", 0);
+    assert!(machine.settle(ROUNDS));
+    machine.end("a", 0);
+    machine.memory.containers.entry("b".into()).or_default().liveness = ProbeState::Failure;
+    assert!(machine.settle(ROUNDS));
+    machine.starts.clear();
+    // As Tekton ends a sidecar: with an image that exits at once.
+    machine.exits.insert("c".into(), 0);
+    machine.pod.spec.as_mut().unwrap().containers.iter_mut().for_each(|c| c.image = Some("two".into()));
+    assert!(machine.settle(ROUNDS));
+    assert_eq!(machine.starts, [("c".to_owned(), 1)]);
+    assert_eq!(machine.container("c").unwrap().exit_code(), Some(0));
+}
+
+#[test]
 fn ephemeral_containers_wait_for_nobody_and_run_once() {
     let spec = json!({"initContainers": containers(&["init"]), "containers": containers(&["a"])});
     let mut machine = Machine::new(pod(spec));

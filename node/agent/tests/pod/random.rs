@@ -136,6 +136,34 @@ proptest! {
     }
 
     #[test]
+    fn a_new_image_replaces_a_running_container_once_under_every_policy(
+        spec in spec(),
+        changes in prop::collection::vec(prop::sample::select(&NAMES[..]), 1..6),
+    ) {
+        let mut machine = Machine::new(pod(spec));
+        machine.exits.insert("init".into(), 0);
+        let set_image = |machine: &mut Machine, name: &str, image: &str| {
+            let spec = machine.pod.spec.as_mut().unwrap();
+            let all = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
+            all.filter(|c| c.name == name).for_each(|c| c.image = Some(image.into()));
+        };
+        NAMES.iter().for_each(|name| set_image(&mut machine, name, "first"));
+        prop_assert!(machine.settle(ROUNDS));
+        for (n, name) in changes.into_iter().enumerate() {
+            let (runs, starts, image) = (machine.running().contains(&name), machine.starts.len(), format!("image-{n}"));
+            set_image(&mut machine, name, &image);
+            while machine.round() {
+                // The agent reports only sandboxes whose exits it has counted.
+                machine.memory.count_ends(&machine.pod, &machine.sandboxes, machine.now_unix_s);
+                let status = status(&machine.pod, &machine.sandboxes, &machine.memory, "10.0.0.1", machine.now_unix_s);
+                prop_assert_eq!(status.phase.as_deref(), Some("Running"));
+            }
+            prop_assert_eq!(machine.starts.len(), starts + usize::from(runs));
+            prop_assert!(!runs || machine.container(name).is_some_and(|c| c.is_running() && c.image_asked == image));
+        }
+    }
+
+    #[test]
     fn whatever_happens_the_pod_ends_where_it_should(
         spec in spec(),
         history in prop::collection::vec(event(), 0..30),
