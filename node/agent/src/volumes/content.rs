@@ -11,7 +11,7 @@ use nix::unistd::geteuid;
 
 use super::{
     certificates::Certificates,
-    files::{File, Files},
+    files::{self, File, Files},
     tokens::Tokens,
     trust,
 };
@@ -46,8 +46,9 @@ fn mode(mode: Option<i32>) -> u32 {
 
 /// A file of the agent's user, with its path. The content is copied only if the budget has room for it.
 fn file(budget: &Budget, path: &str, content: &[u8], mode: u32) -> Result<(String, File), MaterialError> {
+    let path = files::clean(path);
     budget.spend(content.len() + FILE_OVERHEAD_BYTES * path.split('/').count())?;
-    Ok((path.to_owned(), File { content: content.to_vec(), mode, owner: geteuid().as_raw() }))
+    Ok((path, File { content: content.to_vec(), mode, owner: geteuid().as_raw() }))
 }
 
 pub fn unknown_type(volume: &Volume) -> MaterialError {
@@ -241,6 +242,7 @@ fn pick(
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
     use serde_json::json;
 
     use super::*;
@@ -266,5 +268,33 @@ mod tests {
         assert_eq!(only_user(&pod(json!(7), json!(7))), Some(7));
         assert_eq!(only_user(&pod(json!(7), json!(8))), None);
         assert_eq!(only_user(&pod(json!(null), json!(8))), None);
+    }
+
+    /// The paths that the API server accepts for an item: relative, without `..` as a part or at the start.
+    fn valid_path() -> impl Strategy<Value = String> {
+        let part = prop::sample::select(&[".", "", "z", "a b", ".a", "a..", "..a", "...", "..data", "..data_tmp"][..]);
+        let path = prop::collection::vec(part, 1..5).prop_map(|parts| parts.join("/"));
+        // A kubelet cannot write a path that names the volume itself, either.
+        let names_a_file = |path: &str| path.split('/').any(|part| !matches!(part, "" | "."));
+        path.prop_filter("invalid", move |path| !path.starts_with('/') && !path.starts_with("..") && names_a_file(path))
+    }
+
+    proptest! {
+        #[test]
+        fn every_valid_path_of_an_item_is_written_once_and_removed_with_its_key(path in valid_path()) {
+            let dir = tempfile::tempdir().unwrap();
+            let items = [KeyToPath { key: "k".into(), path: path.clone(), ..KeyToPath::default() }];
+            let data = BTreeMap::from([("k".to_owned(), b"text".to_vec())]);
+            let picked = pick(data, Some(&items), MODE, None, "config", &Budget::of_files(0)).unwrap();
+            files::write(dir.path(), &picked, None, "1").unwrap();
+            files::write(dir.path(), &picked, None, "2").unwrap();
+            let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+            // The name of the link to the files is taken.
+            let top = dir.path().join(if parts[0] == files::DATA { files::DATA } else { "" });
+            prop_assert_eq!(std::fs::read(top.join(parts.join("/"))).unwrap(), b"text");
+            prop_assert!(dir.path().join("..1").exists(), "unchanged files were written again");
+            files::write(dir.path(), &Files::new(), None, "3").unwrap();
+            prop_assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2);
+        }
     }
 }

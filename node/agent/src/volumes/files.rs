@@ -65,7 +65,7 @@ pub fn write_plain(path: &Path, content: &str, mode: u32) -> io::Result<()> {
 /// Writes `files` into `dir` unless they are there: readers see all of the old ones or all of the new ones. They have
 /// exactly the given modes and, if there is one, the pod's group. `moment` names the new folder.
 pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io::Result<()> {
-    if let Some(path) = files.keys().find(|path| !is_inside(path)) {
+    if let Some(path) = files.keys().find(|path| !is_plain(path)) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("{path:?} is not a valid path within a volume"),
@@ -112,10 +112,20 @@ fn is(link: &Option<PathBuf>, name: &OsStr) -> bool {
     link.as_ref().is_some_and(|link| link.as_os_str() == name)
 }
 
-/// Relative, without steps back, and not named as what is kept here beside files.
+/// The path without `.` parts and spare slashes, which validation accepts: `./a//b/` is `a/b`.
+pub fn clean(path: &str) -> String {
+    let parts = Path::new(path).components().filter(|part| *part != Component::CurDir);
+    parts.collect::<PathBuf>().to_string_lossy().into_owned()
+}
+
+/// Relative, and without steps back.
+fn is_plain(path: &str) -> bool {
+    !path.is_empty() && Path::new(path).components().all(|c| matches!(c, Component::Normal(_)))
+}
+
+/// Plain, and not named as what is kept here in addition to files.
 fn is_inside(path: &str) -> bool {
-    let plain = Path::new(path).components().all(|c| matches!(c, Component::Normal(_)));
-    plain && !path.is_empty() && !path.starts_with("..")
+    is_plain(path) && !path.starts_with("..")
 }
 
 /// Makes mount points in a folder that [`write`] has written: a folder where the flag is true, else a file. A path that is
@@ -161,11 +171,12 @@ fn link(dir: &Path) -> io::Result<()> {
         for entry in fs::read_dir(dir.join(&folder))?.flatten() {
             let (name, kind) = (entry.file_name(), entry.file_type()?);
             let is_wanted = names.remove(&name);
-            if !is_inside(&folder.join(&name).to_string_lossy()) {
+            let path = folder.join(&name);
+            if path == Path::new(DATA) || (kind.is_dir() && !is_inside(&path.to_string_lossy())) {
                 continue;
             }
             if kind.is_dir() {
-                folders.push((folder.join(&name), Path::new("..").join(&target).join(&name)));
+                folders.push((path, Path::new("..").join(&target).join(&name)));
             } else if kind.is_symlink() && !is_wanted {
                 fs::remove_file(entry.path())?;
             }
@@ -305,8 +316,8 @@ mod tests {
     #[test]
     fn paths_that_lead_out_are_refused() {
         let dir = tempfile::tempdir().unwrap();
-        for path in ["", "/a", "../a", "a/../../b", "..data", "..x/a"] {
-            assert!(write(dir.path(), &files(&[(path, "", 0o600)]), None, "1").is_err(), "{path}");
+        for path in ["", ".", "/a", "../a", "./../a", "a/../../b"] {
+            assert!(write(dir.path(), &files(&[(&clean(path), "", 0o600)]), None, "1").is_err(), "{path}");
         }
     }
 }
