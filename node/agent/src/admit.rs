@@ -14,7 +14,7 @@ use crate::{
     config::Capacity,
     eviction::signals::Condition,
     statics::is_static,
-    volumes::key_kind,
+    volumes::{key_kind, used_volumes},
 };
 
 /// The pods and the node's state against which a new pod is checked for admission.
@@ -92,7 +92,7 @@ struct HostPort<'a> {
 }
 
 fn host_ports(pod: &Pod) -> Vec<HostPort<'_>> {
-    let containers = pod.spec.iter().flat_map(|s| &s.containers);
+    let containers = pod.spec.iter().flat_map(amounts::long_running);
     containers.flat_map(|c| c.ports.iter().flatten()).filter_map(host_port).collect()
 }
 
@@ -103,7 +103,7 @@ fn host_port(port: &ContainerPort) -> Option<HostPort<'_>> {
 
 /// The first feature in the spec that the agent does not implement.
 fn not_implemented(spec: &PodSpec) -> Option<String> {
-    spec.volumes.iter().flatten().find_map(unsupported_volume).or_else(|| {
+    used_volumes(spec).find_map(unsupported_volume).or_else(|| {
         let inits = spec.init_containers.iter().flatten();
         inits.chain(&spec.containers).find_map(unsupported_in_container)
     })
@@ -314,5 +314,14 @@ mod tests {
         ] {
             assert_eq!(asks(name, on_host).is_none(), allowed, "{name}");
         }
+    }
+
+    #[test]
+    fn a_sidecar_takes_its_host_port_and_an_init_container_does_not() {
+        let ports = json!([{"containerPort": 80, "hostPort": 80}]);
+        let init = |policy| json!({"initContainers": [{"name": "i", "ports": ports, "restartPolicy": policy}]});
+        let main = json!({"containers": [{"name": "c", "ports": ports}]});
+        assert_eq!(reason(main.clone(), &[init(Some("Always"))]).as_deref(), Some("NodePorts"));
+        assert_eq!(reason(main, &[init(None)]), None);
     }
 }

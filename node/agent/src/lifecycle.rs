@@ -111,6 +111,9 @@ async fn run(
         return Ok(());
     }
     if let Some(action) = &hook.http_get {
+        if !shared.runtime.has_network() {
+            return Ok(());
+        }
         let address = shared.sandboxes_of(pod.uid()).into_iter().find(|s| s.ready).map(|s| s.ip);
         let address = address.filter(|ip| !ip.is_empty()).unwrap_or_else(|| shared.config.address.clone());
         let mut answer = http::get(&shared.env, container, action, &address, "lifecycle", limit).await;

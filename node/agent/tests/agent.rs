@@ -211,6 +211,15 @@ fn plain() -> Value {
     json!({"containers": [{"name": "main", "image": "image:1"}]})
 }
 
+/// A pod that mounts this volume, as `v` at `/v`.
+fn mounting(mut volume: Value) -> Value {
+    let mut spec = plain();
+    volume["name"] = json!("v");
+    spec["volumes"] = json!([volume]);
+    spec["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/v"}]);
+    spec
+}
+
 #[tokio::test]
 async fn a_pod_lives_and_goes() {
     let world = World::new();
@@ -321,10 +330,7 @@ async fn a_pod_that_is_too_much_is_refused() {
     let _agent = world.agent().await;
     let container = json!({"name": "main", "image": "i", "resources": {"requests": {"cpu": "3"}}});
     world.pod("big", json!({"containers": [container]}));
-    world.pod(
-        "odd",
-        json!({"containers": [{"name": "main"}], "volumes": [{"name": "v", "flexVolume": {"driver": "d"}}]}),
-    );
+    world.pod("odd", mounting(json!({"flexVolume": {"driver": "d"}})));
     world.phase("big", "Failed").await;
     world.phase("odd", "Failed").await;
     assert_eq!(world.status("big")["reason"], "OutOfcpu");
@@ -466,7 +472,8 @@ async fn odd_pods_disturb_no_other() {
         json!({"containers": [container(json!({"lifecycle": {"preStop": {"sleep": {"seconds": max}}}}))]}),
         json!({"containers": []}),
         json!({"containers": [container(json!({})), container(json!({}))]}),
-        json!({"securityContext": {"fsGroup": max, "runAsUser": -1}, "containers": [container(json!({}))],
+        json!({"securityContext": {"fsGroup": max, "runAsUser": -1},
+               "containers": [container(json!({"volumeMounts": [{"name": "v", "mountPath": "/v"}]}))],
                "volumes": [{"name": "v", "emptyDir": {"medium": "Memory", "sizeLimit": quantity}}]}),
     ];
     for (n, spec) in odd.into_iter().enumerate() {

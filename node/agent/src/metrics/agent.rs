@@ -12,7 +12,7 @@ use keelstone_metrics::Scrape;
 use crate::{
     agent::Shared,
     runtime::{ContainerPhase, SandboxState},
-    volumes::CSI_PLUGIN,
+    volumes::{volumes_of, CSI_PLUGIN},
 };
 
 /// Containers that have ended, by their type, exit code and reason.
@@ -86,7 +86,7 @@ fn volume_counts(shared: &Shared, scrape: &mut Scrape) {
     let (of_drivers, mut counts) = (shared.csi.usages(), BTreeMap::<_, u64>::new());
     for pod in shared.pods().iter().filter(|pod| !shared.has_ended(pod.uid())) {
         let has_begun = shared.sandboxes_of(pod.uid()).iter().any(|sandbox| !sandbox.containers.is_empty());
-        for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
+        for volume in volumes_of(pod) {
             let of_driver = of_drivers.iter().find(|mounted| mounted.pod == pod.uid() && mounted.name == volume.name);
             let name = of_driver.map(|mounted| format!("{CSI_PLUGIN}:{}", mounted.driver));
             let Some(name) = name.or_else(|| shared.volumes.plugin(pod, volume).map(str::to_owned)) else { continue };

@@ -47,6 +47,9 @@ pub async fn check(env: &Env, runtime: &dyn Runtime, target: &Target, probe: &Pr
             Err(error) => Outcome::Unknown(error.to_string()),
         };
     }
+    if !runtime.has_network() {
+        return Outcome::Good;
+    }
     if let Some(action) = &probe.http_get {
         return match http::get(env, container, action, address, "probe", limit).await {
             Ok(Answer { code: 200..=299, .. }) => Outcome::Good,

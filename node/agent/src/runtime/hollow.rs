@@ -1,7 +1,7 @@
 //! A runtime that only pretends: for scale tests and for the simulation. Never the default.
 //!
 //! A container runs until it is stopped, unless its command says otherwise: `exit <code>` ends at once,
-//! `sleep <seconds>` ends with 0 after that time.
+//! `sleep <seconds>` ends with 0 after that time. Probes and hooks succeed.
 
 use std::{
     collections::BTreeMap,

@@ -305,6 +305,12 @@ pub trait Runtime: Send + Sync + 'static {
         self.name() != "hollow"
     }
 
+    /// False if its containers only pretend to have addresses. Probes and hooks then succeed without a connection, which
+    /// would reach whoever really has the address.
+    fn has_network(&self) -> bool {
+        self.name() != "hollow"
+    }
+
     /// Whether containers run on when the agent ends. Then the agent leaves checkpoints of their pods for the next one.
     fn outlives_agent(&self) -> bool {
         self.has_files()

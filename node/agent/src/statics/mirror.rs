@@ -25,7 +25,11 @@ impl Shared {
         let api = self.client.namespaced::<Pod>(pod.namespace());
         let known = match self.known_mirror(&pod.key()) {
             Some(mirror) => Some(mirror),
-            None => api.get_opt(pod.name()).await?.map(Arc::new),
+            None => match api.get_opt(pod.name()).await {
+                // A node may read only its own pods, so it gets 403 for one that does not exist.
+                Err(error) if error.is_forbidden() => None,
+                found => found?.map(Arc::new),
+            },
         };
         if let Some(mirror) = known {
             if mirror.annotation(MIRROR) == hash && !mirror.is_terminating() {

@@ -15,7 +15,7 @@ use keelstone_client::Object;
 use super::{
     content::{self, Source},
     files::{self, Files},
-    is_from_api, memory_dir, mount_memory, mounted_names, volumes_of, Folders, Volumes,
+    is_from_api, memory_dir, mount_memory, volumes_of, Folders, Volumes,
 };
 use crate::{budget::Budget, materials::MaterialError, objects::Age, tree};
 
@@ -24,8 +24,7 @@ impl Volumes {
     /// and holds up no other.
     pub async fn refresh(&self, pod: &Arc<Pod>, pod_ips: &[String]) -> Vec<MaterialError> {
         let (folders, mut failures) = (self.folders(pod.uid()), Vec::new());
-        let mounted = mounted_names(pod);
-        for volume in volumes_of(pod).iter().filter(|v| is_from_api(v) && mounted.contains(v.name.as_str())) {
+        for volume in volumes_of(pod).into_iter().filter(|volume| is_from_api(volume)) {
             match self.write_files(pod, volume, pod_ips, &folders, Age::Recent, true).await {
                 Ok(()) => {}
                 Err(error @ MaterialError::Api(_)) => failures.push(error),

@@ -52,7 +52,7 @@ impl Volumes {
             return;
         }
         let mut are_recorded = true;
-        for volume in volumes_of(pod).iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
+        for volume in volumes_of(pod).into_iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
             are_recorded &= match claims::foreign(&self.client, &self.objects, pod, volume).await {
                 Ok(Found { source: Some(Foreign::Local(local)), claim: Some(claim), .. }) => {
                     self.create_once(pod, &volume.name, &claim, Path::new(&local.path)).await.unwrap_or(false)

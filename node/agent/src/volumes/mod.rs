@@ -54,7 +54,7 @@ use claims::{Foreign, Found};
 pub(crate) use content::fs_group;
 use device::Local;
 pub use folders::{make_root, memory_dir, mount_memory};
-use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, Volume};
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, HostPathVolumeSource, ImageVolumeSource, Pod, PodSpec, Volume};
 use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 use keelstone_metrics::Histograms;
@@ -194,7 +194,7 @@ impl Volumes {
             let Resolved { root, make } = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name))?;
             matches!(make?, Make::Local { .. } | Make::Disk { .. } | Make::HostPath(_)).then_some((claim, root.path))
         };
-        volumes_of(pod).iter().filter_map(local).collect()
+        volumes_of(pod).into_iter().filter_map(local).collect()
     }
 
     /// Those of them that the node's own provisioner has made.
@@ -227,7 +227,7 @@ impl Volumes {
 
     /// Lets the local volumes of a running pod grow whose PersistentVolume has become larger.
     async fn grow_local(&self, pod: &Pod, events: &EventRecorder) {
-        for volume in volumes_of(pod).iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
+        for volume in volumes_of(pod).into_iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
             let Some(Resolved { root, make }) = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name)) else {
                 continue;
             };
@@ -302,16 +302,20 @@ impl Volumes {
     }
 }
 
-fn volumes_of(pod: &Pod) -> &[Volume] {
-    pod.spec.as_ref().and_then(|spec| spec.volumes.as_deref()).unwrap_or_default()
+/// The volumes that some container mounts or has as a device. The node ignores the others: their sources need not exist.
+pub(crate) fn used_volumes(spec: &PodSpec) -> impl Iterator<Item = &Volume> {
+    let usual = spec.init_containers.iter().flatten().chain(&spec.containers);
+    let ephemeral = spec.ephemeral_containers.iter().flatten().map(|c| (&c.volume_mounts, &c.volume_devices));
+    let mut names = BTreeSet::new();
+    for (mounts, devices) in usual.map(|c| (&c.volume_mounts, &c.volume_devices)).chain(ephemeral) {
+        names.extend(mounts.iter().flatten().map(|mount| &mount.name));
+        names.extend(devices.iter().flatten().map(|device| &device.name));
+    }
+    spec.volumes.iter().flatten().filter(move |volume| names.contains(&volume.name))
 }
 
-/// The volumes that some container mounts.
-fn mounted_names(pod: &Pod) -> BTreeSet<&str> {
-    let Some(spec) = &pod.spec else { return BTreeSet::new() };
-    let usual = spec.init_containers.iter().flatten().chain(&spec.containers).map(|c| &c.volume_mounts);
-    let ephemeral = spec.ephemeral_containers.iter().flatten().map(|c| &c.volume_mounts);
-    usual.chain(ephemeral).flatten().flatten().map(|mount| mount.name.as_str()).collect()
+pub(crate) fn volumes_of(pod: &Pod) -> Vec<&Volume> {
+    pod.spec.iter().flat_map(used_volumes).collect()
 }
 
 /// True if the volume has files that come from the API.

@@ -11,8 +11,8 @@ use keelstone_client::Object;
 
 use super::{
     claims::{self, Foreign, Found},
-    content, device, empty_dir, files, host_path, is_from_api, local, mounted_names, nfs, volumes_of, Folders, Make,
-    Resolved, Root, Volumes, CSI_PLUGIN,
+    content, device, empty_dir, files, host_path, is_from_api, local, nfs, volumes_of, Folders, Make, Resolved, Root,
+    Volumes, CSI_PLUGIN,
 };
 use crate::{checkpoint::Part, csi::Wish, materials::MaterialError, objects::Age};
 
@@ -29,9 +29,7 @@ impl Volumes {
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
         let (folders, mut roots) = (self.folders(pod.uid()), BTreeMap::new());
-        let mounted = mounted_names(pod);
-        // The source of files that nobody sees need not exist.
-        for volume in volumes_of(pod).iter().filter(|v| !is_from_api(v) || mounted.contains(v.name.as_str())) {
+        for volume in volumes_of(pod) {
             let begun = self.env.now();
             let root = self.prepare_one(pod, volume, pod_ips, &folders, live).await;
             let status = if root.is_ok() { "success" } else { "fail-unknown" };

@@ -204,7 +204,8 @@ async fn a_pod_that_ended_keeps_no_volume_and_one_of_its_own_ends_with_it() {
         "a",
         json!({
             "restartPolicy": "Never",
-            "containers": [{"name": "main", "image": "image:1", "command": ["sleep", "1"]}],
+            "containers": [{"name": "main", "image": "image:1", "command": ["sleep", "1"],
+                            "volumeMounts": [{"name": "own", "mountPath": "/own"}]}],
             "volumes": [{"name": "own", "csi": {"driver": NAME}}],
         }),
     );

@@ -154,9 +154,7 @@ async fn a_local_claim_that_holds_more_than_its_size_gets_an_event() {
         let folder = world.dir.path().join("claims").join(name);
         let spec = json!({"local": {"path": folder}, "claimRef": {"uid": claim["metadata"]["uid"]}});
         world.api.put("persistentvolumes", json!({"metadata": {"name": name}, "spec": spec}));
-        let mut spec = plain();
-        spec["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]);
-        world.pod(name, spec);
+        world.pod(name, super::mounting(json!({"persistentVolumeClaim": {"claimName": name}})));
         world.phase(name, "Running").await;
         fs::write(folder.join("table"), vec![1; bytes]).unwrap();
     }

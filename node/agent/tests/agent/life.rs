@@ -5,11 +5,16 @@ use std::{
     time::{Duration, Instant},
 };
 
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::{Method, Request, Response};
+use http_body_util::{BodyExt, Full};
 use keelstone_agent::runtime::HollowRuntime;
+use keelstone_client::{Body, Client, Transport, TransportError};
 use keelstone_env::Env;
 use serde_json::{json, Value};
 
-use super::{odd_runtime::Odd, plain, World, NODE};
+use super::{fake::FakeApi, odd_runtime::Odd, plain, World, NODE};
 
 fn odd(world: &World) -> Odd {
     Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1"))
@@ -107,6 +112,24 @@ async fn a_silent_runtime_makes_the_node_not_ready_and_harms_nobody() {
     assert_eq!(world.sandboxes(), before);
 }
 
+/// The API as a node's own certificate sees it: a pod that does not exist is not one of the node's, so it is forbidden.
+struct AsNode(FakeApi);
+
+#[async_trait]
+impl Transport for AsNode {
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Body>, TransportError> {
+        let reads_pod = request.method() == Method::GET && request.uri().path().contains("/pods/");
+        let response = self.0.send(request).await?;
+        if !reads_pod || response.status() != 404 {
+            return Ok(response);
+        }
+        let said =
+            json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "Forbidden", "code": 403});
+        let body = Full::new(said.to_string().into()).map_err(|never| match never {});
+        Ok(Response::builder().status(403).body(body.boxed_unsync()).unwrap())
+    }
+}
+
 #[tokio::test]
 async fn a_static_pod_runs_without_the_api_and_is_mirrored() {
     let world = World::new();
@@ -120,7 +143,7 @@ async fn a_static_pod_runs_without_the_api_and_is_mirrored() {
     file("one");
     std::fs::write(folder.join("broken.yaml"), "a: [").unwrap();
     world.api.fail_all(Some(super::fake::Fault::Refuse));
-    let _agent = world.agent().await;
+    let _agent = world.agent_of(Client::new(Env::os(), AsNode(world.api.clone()))).await;
     world.until("started without the API", || world.sandboxes().iter().any(|s| !s.containers.is_empty())).await;
     world.api.fail_all(None);
     let name = format!("web-{NODE}");
@@ -154,4 +177,23 @@ async fn a_list_that_began_before_a_start_does_not_repeat_it() {
     }
     world.until("all pods run", || names.iter().all(|name| world.status(name)["phase"] == "Running")).await;
     assert_eq!(Vec::from_iter(world.sandboxes().iter().map(|sandbox| sandbox.containers.len())), [1; 6]);
+}
+
+#[tokio::test]
+async fn probes_and_hooks_of_a_hollow_pod_succeed_without_a_connection() {
+    let world = World::new();
+    let _agent = world.agent().await;
+    let listener = Env::os().net().bind("127.0.0.1:0").await.unwrap();
+    let port = json!({"port": listener.port()});
+    let container = json!({
+        "name": "main", "image": "i",
+        "startupProbe": {"grpc": port}, "livenessProbe": {"tcpSocket": port}, "readinessProbe": {"httpGet": port},
+        "lifecycle": {"postStart": {"httpGet": port}, "preStop": {"httpGet": port}},
+    });
+    // On the host's network, the pod's address is that of the listener.
+    world.pod("web", json!({"hostNetwork": true, "containers": [container]}));
+    world.until("ready", || world.status("web")["containerStatuses"][0]["ready"] == true).await;
+    world.delete("web");
+    world.until("gone", || gone(&world, "web")).await;
+    assert!(tokio::time::timeout(Duration::from_millis(100), listener.accept()).await.is_err());
 }

@@ -183,3 +183,24 @@ async fn a_claim_in_use_gets_the_record_of_its_directory_later() {
     let status = || world.api.get("persistentvolumeclaims", "default", "data").unwrap()["status"].clone();
     world.until("it is recorded", || status()["conditions"][0]["type"] == "keelstone.io/DirectoryCreated").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn volumes_that_no_container_uses_need_not_exist() {
+    if !may_mount() {
+        return;
+    }
+    let world = World::new();
+    let _agent = Process::start(&world).await;
+    let (mut spec, absent) = (super::plain(), world.dir.path().join("absent"));
+    spec["volumes"] = json!([
+        {"name": "checked", "hostPath": {"path": absent, "type": "Directory"}},
+        {"name": "created", "hostPath": {"path": absent, "type": "DirectoryOrCreate"}},
+        {"name": "claimed", "persistentVolumeClaim": {"claimName": "absent"}},
+        {"name": "inline", "csi": {"driver": "absent.example"}},
+        {"name": "unknown", "flexVolume": {"driver": "absent"}},
+        {"name": "keys", "secret": {"secretName": "absent"}},
+    ]);
+    world.pod("web", spec);
+    world.phase("web", "Running").await;
+    assert!(!absent.exists());
+}

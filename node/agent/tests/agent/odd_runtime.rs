@@ -29,6 +29,8 @@ pub struct Odd {
     pub stubborn: bool,
     /// As if its containers saw files of the node.
     pub files: bool,
+    /// As if its containers listened on their addresses.
+    pub network: bool,
     /// All containers that were started.
     pub specs: Arc<Mutex<Vec<ContainerSpec>>>,
     /// Where images are pulled, if they are.
@@ -47,6 +49,7 @@ impl Odd {
             stops,
             stubborn: false,
             files: false,
+            network: false,
             specs,
             images: None,
         }
@@ -68,6 +71,10 @@ impl Runtime for Odd {
 
     fn has_files(&self) -> bool {
         self.files
+    }
+
+    fn has_network(&self) -> bool {
+        self.network
     }
 
     fn images(&self) -> Option<&dyn ImageStore> {

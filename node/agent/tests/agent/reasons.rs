@@ -5,15 +5,7 @@ use std::sync::atomic::Ordering;
 use serde_json::{json, Value};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::{may_mount, odd_runtime::Odd, plain, Agent, Arc, Env, HollowRuntime, World, NODE};
-
-fn mounting(mut volume: Value) -> Value {
-    let mut spec = plain();
-    volume["name"] = json!("v");
-    spec["volumes"] = json!([volume]);
-    spec["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/v"}]);
-    spec
-}
+use super::{may_mount, mounting, odd_runtime::Odd, plain, Agent, Arc, Env, HollowRuntime, World, NODE};
 
 #[tokio::test]
 async fn a_volume_without_its_source_is_a_failed_mount() {
@@ -49,20 +41,11 @@ async fn a_volume_without_its_source_is_a_failed_mount() {
     assert_eq!(world.status("secret")["conditions"][0]["status"], "True");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_secret_that_no_container_mounts_need_not_exist() {
-    let world = World::new();
-    let _agent = world.agent().await;
-    let mut spec = plain();
-    spec["volumes"] = json!([{"name": "v", "secret": {"secretName": "absent"}}]);
-    world.pod("web", spec);
-    world.phase("web", "Running").await;
-}
-
 #[tokio::test]
 async fn probes_follow_redirects_as_go_does() {
     let world = World::new();
-    let _agent = world.agent().await;
+    let runtime = Odd { network: true, ..Odd::new(HollowRuntime::new(Env::os(), world.machine.clone(), "10.88.1")) };
+    let _agent = world.agent_with(world.api.client(), Arc::new(runtime)).await;
     let cases = [
         (302, "ill", "Unhealthy"),
         (301, "./ill", "Unhealthy"),

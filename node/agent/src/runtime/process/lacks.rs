@@ -20,7 +20,7 @@ pub fn lacks(pod: &Pod) -> Option<String> {
         .or_else(|| no(confines(security.app_armor_profile.as_ref()), "AppArmor profiles"))
         .or_else(|| no(security.supplemental_groups_policy.as_deref() == Some("Strict"), "supplementalGroupsPolicy"))
         .or_else(|| no(spec.resources.as_ref().is_some_and(|r| r.limits.is_some()), "resource limits"))
-        .or_else(|| no(spec.volumes.iter().flatten().any(|v| v.image.is_some()), "image volumes"))
+        .or_else(|| no(crate::volumes::used_volumes(spec).any(|v| v.image.is_some()), "image volumes"))
         .or_else(|| no(spec.resource_claims.as_ref().is_some_and(|c| !c.is_empty()), "resource claims"))
         .or_else(|| no(spec.dns_config.is_some(), "a DNS configuration"))
         .or_else(|| {

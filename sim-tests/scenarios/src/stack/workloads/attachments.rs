@@ -79,6 +79,7 @@ async fn run(user: Tenant) {
     let mut deployment = with_pods(NAME, json!({"replicas": 1}));
     deployment["template"]["spec"]["nodeName"] = json!(workers[0].node);
     deployment["template"]["spec"]["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": NAME}}]);
+    deployment["template"]["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
     // A pod with a node's name would be made and evicted without end while that node is away.
     deployment["template"]["spec"]["tolerations"] = json!([{"operator": "Exists"}]);
     let all = [("persistentvolumes", volume), ("persistentvolumeclaims", claim), ("deployments.apps", deployment)];
