@@ -3,7 +3,7 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{Request, Response, StatusCode};
+use http::{header, HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -49,5 +49,10 @@ fn answer(server: &Server, request: &Request<Incoming>) -> Response<Full<Bytes>>
     };
     let mut response = Response::new(Full::from(text));
     *response.status_mut() = status;
+    let content_type = match request.uri().path() {
+        "/metrics" => keelstone_metrics::CONTENT_TYPE,
+        _ => "text/plain; charset=utf-8",
+    };
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }

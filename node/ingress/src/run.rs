@@ -57,7 +57,7 @@ pub async fn run(client: Client, config: IngressConfig, stop: impl Future<Output
             let shared = state.clone();
             let answer = move |path: &str| match path {
                 "/healthz" => http::answer(http::verdict(true), "text/plain", "ok\n".into()),
-                "/metrics" => http::answer(http::verdict(true), "text/plain; version=0.0.4", shared.metrics()),
+                "/metrics" => http::answer(http::verdict(true), keelstone_metrics::CONTENT_TYPE, shared.metrics()),
                 _ => http::answer(::http::StatusCode::NOT_FOUND, "text/plain", "/healthz, /metrics\n".into()),
             };
             let server = http::Server::start(&env, address, answer).await;

@@ -160,7 +160,7 @@ impl Vitals {
     fn metrics(&self, path: &str) -> Answer {
         match path {
             "/metrics" => {
-                answer(StatusCode::OK, "text/plain; version=0.0.4", self.state().metrics.text(&self.requests))
+                answer(StatusCode::OK, keelstone_metrics::CONTENT_TYPE, self.state().metrics.text(&self.requests))
             }
             "/healthz" => answer(StatusCode::OK, "text/plain", "ok".into()),
             "/proxyMode" => answer(StatusCode::OK, "text/plain", "nftables".into()),

@@ -12,3 +12,6 @@ mod scrape;
 pub use histogram::Histogram;
 pub use labelled::Histograms;
 pub use scrape::{Family, Scrape, Value};
+
+/// The `Content-Type` of [`Scrape::finish`]'s text. Prometheus 3 fails a scrape whose response has none.
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

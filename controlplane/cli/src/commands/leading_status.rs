@@ -27,7 +27,7 @@ fn status(path: &str, part: &str, parts: &Parts) -> Answer {
         }
         // A candidate that waits for the lease is as well as the leader.
         "/healthz" | "/livez" | "/readyz" => text(StatusCode::OK, "ok"),
-        "/metrics" => answer(StatusCode::OK, "text/plain; version=0.0.4", metrics(parts)),
+        "/metrics" => answer(StatusCode::OK, keelstone_metrics::CONTENT_TYPE, metrics(parts)),
         _ => text(StatusCode::NOT_FOUND, "not found; the endpoints are /healthz, /livez, /readyz and /metrics"),
     }
 }

@@ -35,8 +35,6 @@ use crate::{
     server::{self, Body, Call},
 };
 
-const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-
 /// The last measurement; none before the first, and where the runtime only pretends.
 #[derive(Default)]
 pub struct Latest(Mutex<Option<Arc<NodeUsage>>>);
@@ -61,7 +59,7 @@ pub async fn measure_forever(shared: Arc<Shared>) {
 
 fn answer(scrape: Scrape) -> Response<Body> {
     let mut response = server::text(StatusCode::OK, scrape.finish());
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(TEXT));
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(keelstone_metrics::CONTENT_TYPE));
     response
 }
 

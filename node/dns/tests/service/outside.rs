@@ -38,6 +38,7 @@ async fn outside_names_are_asked_for_once() {
     eventually(|| async { bed.dig("out.shop.svc.cluster.local").await == "alias.test.\nplain.test.\n192.0.2.1\n" })
         .await;
     let metrics = bed.http_text("/metrics").await;
+    assert!(metrics.contains("\r\ncontent-type: text/plain; version=0.0.4"), "Prometheus 3 needs the type: {metrics}");
     assert!(
         metrics.contains("coredns_cache_entries{server=\"dns://:53\",zones=\".\",view=\"\",type=\"denial\"} 1"),
         "{metrics}"

@@ -14,7 +14,6 @@ use crate::{
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
-const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The query's value of `name`, if it is there.
 fn query<'a>(uri: &'a http::Uri, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -49,7 +48,7 @@ pub(crate) async fn answer(member: &Member, method: &HttpMethod, uri: &http::Uri
             reply(StatusCode::OK, JSON, version.to_string())
         }
         ("debug", Some("vars")) => reply(StatusCode::OK, JSON, variables(member).to_string()),
-        ("metrics", None) => reply(StatusCode::OK, METRICS, metrics(member)),
+        ("metrics", None) => reply(StatusCode::OK, keelstone_metrics::CONTENT_TYPE, metrics(member)),
         _ => reply(StatusCode::NOT_FOUND, TEXT, "404 page not found\n".into()),
     }
 }
