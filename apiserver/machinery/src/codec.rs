@@ -224,5 +224,6 @@ pub fn encode_protobuf(object: &Value) -> ApiResult<Vec<u8>> {
 /// # Errors
 /// 500 if it cannot be written.
 pub fn encode_yaml(object: &Value) -> ApiResult<String> {
-    serde_yaml_ng::to_string(object).map_err(|error| ApiStatus::internal(error.to_string()))
+    let bytes = yaml::encode(object).map_err(|error| ApiStatus::internal(error.to_string()))?;
+    String::from_utf8(bytes).map_err(|error| ApiStatus::internal(error.to_string()))
 }

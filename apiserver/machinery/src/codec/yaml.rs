@@ -1,6 +1,7 @@
 //! YAML as Kubernetes reads it: the first document of the body, by the rules of YAML 1.1 with merge keys, as the
 //! JSON that it stands for. Aliases are written out, and what they make is counted on the way.
 
+mod emit;
 mod scalar;
 
 use std::borrow::Cow;
@@ -17,6 +18,7 @@ use crate::readable::{Fault, RESERVED_KEY};
 use crate::status::{ApiResult, ApiStatus};
 
 use super::{too_many_values, Decoded, Duplicates};
+pub(super) use emit::encode;
 use scalar::Scalar;
 
 pub(super) fn decode(body: &[u8]) -> ApiResult<Decoded> {

@@ -45,7 +45,7 @@ impl Scalar {
         }
     }
 
-    fn plain(text: String) -> Self {
+    pub fn plain(text: String) -> Self {
         match text.as_str() {
             "" | "~" | "null" | "Null" | "NULL" => Self::Null,
             "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => Self::Bool(true),
