@@ -52,6 +52,9 @@ impl Change {
         let old = self.old.as_ref().filter(|o| predicate.matches(o));
         match (new, old) {
             (Some(new), None) => Some(WatchEvent::Added(new.clone())),
+            (Some(new), Some(old)) if predicate.asks_for_previous() => {
+                Some(WatchEvent::Modified(new.with_previous(old)))
+            }
             (Some(new), Some(_)) => Some(WatchEvent::Modified(new.clone())),
             (None, Some(old)) if self.new.is_some() => Some(WatchEvent::Deleted(old.at_revision(self.revision))),
             (None, Some(old)) => {

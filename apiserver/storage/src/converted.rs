@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -6,9 +6,9 @@ use keelstone_machinery::{gvk::GroupResource, meta, status::ApiResult};
 use serde_json::Value;
 
 use crate::{
-    constants::CONVERTED_AT_ONCE_OBJECTS_MAX, Freshness, ListOptions, ListPage, Outcome, Preconditions, Predicate,
-    Storage, StorageConfig, StoredObject, Unreadable, Update, Verdict, WatchEvent, WatchEvents, WatchOptions,
-    WatchStart,
+    change::Change, constants::CONVERTED_AT_ONCE_OBJECTS_MAX, Freshness, ListOptions, ListPage, Outcome, Preconditions,
+    Predicate, Storage, StorageConfig, StoredObject, Unreadable, Update, Verdict, WatchEvent, WatchEvents,
+    WatchOptions,
 };
 
 /// Brings objects of one kind from any of its versions to another.
@@ -110,10 +110,10 @@ impl Storage for ConvertedStorage {
     }
 
     async fn watch(&self, prefix: &str, mut options: WatchOptions) -> ApiResult<WatchEvents> {
-        let mut selected = None;
-        if options.predicate.selects_fields() {
-            selected = Some(self.selected_at_start(prefix, &mut options).await?);
-            options.predicate = options.predicate.without_fields();
+        // Only the converted object has the fields, so the selection is made here, by both states of each change.
+        let selection = options.predicate.selects_fields().then(|| options.predicate.clone());
+        if selection.is_some() {
+            options.predicate = options.predicate.without_fields().with_previous();
         }
         let events = self.stored.watch(prefix, options).await?;
         let view = Self {
@@ -123,7 +123,7 @@ impl Storage for ConvertedStorage {
             config: self.config.clone(),
             convert: self.convert.clone(),
         };
-        Ok(view.events(events, selected))
+        Ok(view.events(events, selection))
     }
 
     async fn update(
@@ -180,78 +180,44 @@ impl Update for Converting<'_> {
     }
 }
 
-/// A watch that is asked for objects with certain fields, which only the converted object has.
-struct Selected {
-    predicate: Predicate,
-    /// The objects that the watcher has, by their keys.
-    shown: BTreeMap<String, StoredObject>,
-}
-
-impl Selected {
-    /// The event as the watcher sees it; `None` if it concerns no object that it asked for.
-    fn see(&mut self, event: WatchEvent) -> Option<WatchEvent> {
-        let (object, is_gone) = match event {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) => (object, false),
-            WatchEvent::Deleted(object) => (object, true),
-            other => return Some(other),
-        };
-        if is_gone || !self.predicate.matches(&object) {
-            let last = self.shown.remove(object.key())?.into_value();
-            return Some(WatchEvent::Deleted(StoredObject::new(object.key(), object.revision(), last)));
-        }
-        Some(match self.shown.insert(object.key().to_owned(), object.clone()) {
-            None => WatchEvent::Added(object),
-            Some(_) => WatchEvent::Modified(object),
-        })
-    }
-}
-
 impl ConvertedStorage {
-    /// Events do not say what an object was before, so a watch that begins without the state lists it.
-    async fn selected_at_start(&self, prefix: &str, options: &mut WatchOptions) -> ApiResult<Selected> {
-        let mut selected = Selected { predicate: options.predicate.clone(), shown: BTreeMap::new() };
-        let freshness = match options.start {
-            WatchStart::After(revision) => Freshness::Exact(revision),
-            WatchStart::Now => Freshness::Latest,
-            _ => return Ok(selected),
-        };
-        let predicate = options.predicate.clone();
-        let page = self.list(prefix, ListOptions { freshness, predicate, ..ListOptions::default() }).await?;
-        options.start = WatchStart::After(page.revision);
-        selected.shown.extend(page.objects.into_iter().map(|object| (object.key().to_owned(), object)));
-        Ok(selected)
-    }
-
-    fn events(self, events: WatchEvents, mut selected: Option<Selected>) -> WatchEvents {
+    fn events(self, events: WatchEvents, selection: Option<Predicate>) -> WatchEvents {
         let mut some = events.ready_chunks(CONVERTED_AT_ONCE_OBJECTS_MAX);
         Box::pin(async_stream::stream! {
             while let Some(events) = some.next().await {
-                let objects = events.iter().filter_map(object_of).cloned().collect();
-                let mut shown = match self.shown(objects).await {
+                let objects = events.iter().filter_map(object_of);
+                let states = objects.flat_map(|object| [Some(object.clone()), object.previous()]).flatten().collect();
+                let mut shown = match self.shown(states).await {
                     Ok(shown) => shown.into_iter(),
                     Err(error) => {
                         yield WatchEvent::Error(error);
                         return;
                     }
                 };
-                for event in events {
-                    let event = match event {
-                        WatchEvent::Added(object) => WatchEvent::Added(shown.next().unwrap_or(object)),
-                        WatchEvent::Modified(object) => WatchEvent::Modified(shown.next().unwrap_or(object)),
-                        WatchEvent::Deleted(object) => WatchEvent::Deleted(shown.next().unwrap_or(object)),
-                        other => other,
-                    };
-                    let seen = match &mut selected {
-                        Some(selected) => selected.see(event),
-                        None => Some(event),
-                    };
-                    if let Some(event) = seen {
-                        yield event;
-                    }
+                for event in events.into_iter().filter_map(|event| seen(event, &mut shown, selection.as_ref())) {
+                    yield event;
                 }
             }
         })
     }
+}
+
+/// The event with its converted states, which are the next ones in `shown`. `None` if it is outside the selection.
+fn seen(
+    event: WatchEvent,
+    shown: &mut impl Iterator<Item = StoredObject>,
+    selection: Option<&Predicate>,
+) -> Option<WatchEvent> {
+    let event = match event {
+        WatchEvent::Added(_) => WatchEvent::Added(shown.next()?),
+        WatchEvent::Deleted(_) => WatchEvent::Deleted(shown.next()?),
+        WatchEvent::Modified(object) if object.previous().is_some() => {
+            return Change::new(object.revision(), shown.next(), shown.next()).seen_by("", selection?);
+        }
+        WatchEvent::Modified(_) => WatchEvent::Modified(shown.next()?),
+        other => return Some(other),
+    };
+    selection.is_none_or(|selection| object_of(&event).is_some_and(|object| selection.matches(object))).then_some(event)
 }
 
 fn object_of(event: &WatchEvent) -> Option<&StoredObject> {

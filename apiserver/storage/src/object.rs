@@ -25,6 +25,8 @@ use crate::{
 pub struct StoredObject {
     shared: Arc<Shared>,
     value: OnceLock<Arc<Value>>,
+    /// The state before this one, in the events of a watcher that asks for it.
+    previous: Option<Arc<Shared>>,
 }
 
 /// How the stored form of an object differs from the form in which it would be written now.
@@ -64,7 +66,20 @@ impl StoredObject {
     pub(crate) fn with_selectable(key: &str, revision: i64, mut value: Value, selectable: Selectable) -> Self {
         set_resource_version(&mut value, revision);
         let shared = Shared { key: key.into(), revision, selectable, ..Shared::default() };
-        Self { shared: Arc::new(shared), value: OnceLock::from(Arc::new(value)) }
+        Self { shared: Arc::new(shared), value: OnceLock::from(Arc::new(value)), previous: None }
+    }
+
+    fn without_tree(shared: Arc<Shared>) -> Self {
+        Self { shared, value: OnceLock::new(), previous: None }
+    }
+
+    #[must_use]
+    pub(crate) fn with_previous(&self, previous: &Self) -> Self {
+        Self { previous: Some(previous.encoded().shared), ..self.clone() }
+    }
+
+    pub(crate) fn previous(&self) -> Option<Self> {
+        self.previous.clone().map(Self::without_tree)
     }
 
     pub fn key(&self) -> &str {
@@ -129,7 +144,7 @@ impl StoredObject {
     #[must_use]
     pub fn reduced(&self, reduce: fn(&Value) -> Value) -> Self {
         let make = || Self::new(self.key(), self.revision(), reduce(&self.tree())).encoded().shared;
-        Self { shared: self.shared.reduced.get_or_init(make).clone(), value: OnceLock::new() }
+        Self::without_tree(self.shared.reduced.get_or_init(make).clone())
     }
 
     /// The same object in its encoded form alone, as it is kept.
@@ -138,7 +153,7 @@ impl StoredObject {
         if self.shared.compressed.is_none() {
             self.json();
         }
-        Self { shared: self.shared.clone(), value: OnceLock::new() }
+        Self::without_tree(self.shared.clone())
     }
 
     /// [`Self::encoded`], and compressed.
@@ -153,7 +168,7 @@ impl StoredObject {
             type_fields: self.cuts(TypeFields::Omitted).into(),
             ..Shared::default()
         };
-        Self { shared: Arc::new(shared), value: OnceLock::new() }
+        Self::without_tree(Arc::new(shared))
     }
 
     /// The JSON form: encoded at the first call, shared by all that follow. A compressed object keeps it from then on,

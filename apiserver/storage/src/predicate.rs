@@ -14,6 +14,7 @@ pub struct Predicate {
     fields: FieldSelector,
     matches: Option<Matches>,
     key: Option<String>,
+    asks_for_previous: bool,
 }
 
 impl Predicate {
@@ -48,6 +49,16 @@ impl Predicate {
     #[must_use]
     pub fn without_fields(&self) -> Self {
         Self { fields: FieldSelector::default(), ..self.clone() }
+    }
+
+    /// The object of each `Modified` event then has its [`StoredObject::previous`] state.
+    #[must_use]
+    pub(crate) fn with_previous(self) -> Self {
+        Self { asks_for_previous: true, ..self }
+    }
+
+    pub(crate) fn asks_for_previous(&self) -> bool {
+        self.asks_for_previous
     }
 
     pub fn key(&self) -> Option<&str> {
