@@ -54,17 +54,20 @@ pub fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
     // The kind that has nothing but metadata.
     let kind = GroupVersionKind::new("meta.k8s.io", "v1", "PartialObjectMetadata");
     let mut object = json!({ "metadata": metadata.take() });
-    let unknown = builtin::prune(&kind, &mut object)?;
+    let unknown = builtin::prune_to_paths(&kind, &mut object)?;
     *metadata = object["metadata"].take();
     if metadata.is_null() {
         *metadata = json!({});
     }
     // Go omits these, so a patch does not find them. An empty managedFields asks to clear them.
     if let Some(fields) = metadata.as_object_mut() {
-        fields.retain(|name, value| name == "managedFields" || ![json!({}), json!([]), json!("")].contains(value));
+        fields.retain(|name, value| match value {
+            Value::Object(map) => !map.is_empty(),
+            Value::Array(list) => !list.is_empty() || name == "managedFields",
+            other => *other != "",
+        });
     }
-    let path = |text: String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
-    Ok(unknown.into_iter().map(path).collect())
+    Ok(unknown)
 }
 
 /// Errors of the objects within a value.

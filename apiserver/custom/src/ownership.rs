@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keelstone_machinery::{
-    facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId, ENTRIES},
+    facts::{Facts, FieldFacts, Shape, TypeFacts, TypeId},
     gvk::GroupVersionKind,
 };
 
@@ -18,25 +18,24 @@ pub fn facts(schema: &Schema, gvk: &GroupVersionKind) -> Facts {
 }
 
 fn add(facts: &mut Facts, schema: &Schema, name: &str, gvk: Option<&GroupVersionKind>) -> TypeId {
-    let mut fields = BTreeMap::new();
-    let entries = if let Additional::Of(entry) = &schema.additional { Some((ENTRIES, &**entry)) } else { None };
-    for (field, inner) in schema.properties.iter().map(|(field, inner)| (field.as_str(), inner)).chain(entries) {
-        let shape = shape(facts, inner, &format!("{name}.{field}"));
-        fields.insert(field.to_owned(), field_facts(shape, inner));
-    }
+    let mut field = |field: &str, inner| field_facts(shape(facts, inner, &format!("{name}.{field}")), inner);
+    let mut fields: BTreeMap<_, _> =
+        schema.properties.iter().map(|(name, inner)| (name.clone(), field(name, inner))).collect();
+    let entries = if let Additional::Of(entry) = &schema.additional { Some(field("*", entry)) } else { None };
     if gvk.is_some() || schema.embedded {
         if let Some(id) = Facts::global().by_name("meta.v1.ObjectMeta") {
             fields.insert("metadata".into(), field_facts(Shape::Struct(id), &Schema::default()));
         }
     }
-    facts.add(TypeFacts {
+    let ty = TypeFacts {
         name: name.to_owned(),
         gvk: gvk.cloned(),
         atomic: schema.atomic,
         fields,
         wire: Vec::new(),
         times_shown: Vec::new(),
-    })
+    };
+    facts.add(ty.with_entries(entries))
 }
 
 fn field_facts(shape: Shape, schema: &Schema) -> FieldFacts {

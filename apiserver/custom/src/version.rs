@@ -4,7 +4,7 @@ use keelstone_machinery::{
     field::{Causes, Path, Step},
     kept, meta,
     openapi::SELECTABLE_FIELDS,
-    schema::CustomFields,
+    schema::{unknown_fields, CustomFields},
     ApiResult, ApiStatus, ResourceInfo, SubresourceInfo,
 };
 use serde_json::{json, Value};
@@ -163,8 +163,7 @@ impl CustomFields for Version {
     }
 
     fn prune_applied(&self, object: &mut Value) -> Result<Vec<String>, String> {
-        let unknown = prune::object(&self.schema, object)?;
-        Ok(unknown.into_iter().map(|path| format!("unknown field {path:?}")).collect())
+        prune::object(&self.schema, object).map(|paths| unknown_fields(&paths))
     }
 }
 

@@ -4,6 +4,7 @@ mod compare;
 mod configuration;
 mod conflict;
 mod fields;
+mod keys;
 mod last_applied;
 mod managed;
 mod merge;
@@ -24,7 +25,6 @@ pub use versions::Versions;
 use futures::FutureExt;
 use serde_json::{json, Value};
 
-use crate::field::Step;
 use crate::schema::Schema;
 use crate::status::{ApiResult, ApiStatus};
 use crate::{meta, zeros};
@@ -153,7 +153,7 @@ impl<'a> Writer<'a> {
         let mut config = given.clone();
         take_managed_fields(&mut config);
         let read = self.schema.read_configuration(&mut config);
-        read.and_then(|()| typed::check_keys(typed::root(self.schema), &config, &Step::Root)).map_err(|error| {
+        read.and_then(|()| keys::check(self.schema, &config)).map_err(|error| {
             let (namespace, name, gvk) = (meta::namespace(given), meta::name(given), self.schema.gvk());
             let kind = format!("{}/{}, Kind={}", gvk.group, gvk.version, gvk.kind);
             ApiStatus::bad_request(format!("failed to create typed patch object ({namespace}/{name}; {kind}): {error}"))
@@ -201,7 +201,10 @@ impl<'a> Writer<'a> {
             false => managed::read_concerned(listed, &mine, [&own.written, &own.removed]),
         };
         self.adapt(&mut entries);
-        let Ok(changes) = self.in_all_versions(own, old, new, &entries).await else {
+        // Kubernetes cannot compare other versions of an object that has duplicate list items.
+        let has_unique_keys = || [old, &*new].into_iter().all(|object| keys::check(self.schema, object).is_ok());
+        let changes = self.in_all_versions(own, old, new, &entries).await.ok();
+        let Some(changes) = changes.filter(|changes| changes.is_in_one_version() || has_unique_keys()) else {
             // The write must not fail for this.
             return meta::set(new, "managedFields", if stored.is_empty() { Value::Null } else { stored.into() });
         };

@@ -24,8 +24,8 @@ pub struct Facts {
     by_gvk: BTreeMap<GroupVersionKind, TypeId>,
 }
 
-/// The name of the field that describes every entry of a map, for a map whose entries need more facts than a [`Shape`] has.
-pub const ENTRIES: &str = "\0";
+/// The key in [`TypeFacts::fields`] for the facts of all entries of a map. No schema has a field of this name.
+const ANY_ENTRY: &str = "\0";
 
 /// A type's index in its table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -198,6 +198,17 @@ impl Facts {
 }
 
 impl TypeFacts {
+    /// Makes the type a map whose entries have these facts. Unlike a [`Shape::Map`], it can say how they are owned.
+    #[must_use]
+    pub fn with_entries(mut self, entries: Option<FieldFacts>) -> Self {
+        self.fields.extend(entries.map(|facts| (ANY_ENTRY.to_owned(), facts)));
+        self
+    }
+
+    pub(crate) fn field_or_entry(&self, name: &str) -> Option<&FieldFacts> {
+        self.fields.get(name).or_else(|| self.fields.get(ANY_ENTRY))
+    }
+
     /// The type's name in OpenAPI documents: `io.k8s.api.core.v1.Pod`.
     pub fn openapi_name(&self) -> String {
         let module = match self.name.split('.').next() {

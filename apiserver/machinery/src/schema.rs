@@ -145,10 +145,8 @@ impl Schema {
         if let Some(custom) = &self.custom {
             return custom.check_configuration(config);
         }
-        let path = |text: &String| text.trim_start_matches("unknown field ").trim_matches('"').to_owned();
         let unknown = walk(&self.gvk, config, Mode::Configuration)?;
-        let errors: Vec<_> =
-            unknown.iter().map(|text| format!(".{}: field not declared in schema", path(text))).collect();
+        let errors: Vec<_> = unknown.iter().map(|path| format!(".{path}: field not declared in schema")).collect();
         match errors.as_slice() {
             [] => Ok(()),
             [error] => Err(error.clone()),
@@ -160,6 +158,7 @@ impl Schema {
     pub(crate) fn finish_applied(&self, object: &mut Value) -> ApiResult<()> {
         let pruned = match &self.custom {
             Some(custom) => custom.prune_applied(object),
+            // The configuration was checked, so an error here comes from a time that an older version stored.
             None => walk(&self.gvk, object, Mode::Object).or_else(|_| {
                 mend(&self.gvk, object);
                 walk(&self.gvk, object, Mode::Object)
@@ -187,7 +186,7 @@ pub fn check_fields(
     validation: FieldValidation,
 ) -> ApiResult<Vec<String>> {
     let unknown = walk(gvk, object, Mode::Object).map_err(|error| wrong(gvk, &error))?;
-    report(gvk, unknown, duplicates, validation)
+    report(gvk, unknown_fields(&unknown), duplicates, validation)
 }
 
 fn wrong(gvk: &GroupVersionKind, error: &str) -> ApiStatus {
@@ -234,7 +233,20 @@ pub fn strict_error(problems: &[String]) -> String {
 /// # Errors
 /// The text for the first value of the wrong type.
 pub fn prune(gvk: &GroupVersionKind, object: &mut Value) -> Result<Vec<String>, String> {
+    prune_to_paths(gvk, object).map(|paths| unknown_fields(&paths))
+}
+
+/// As [`prune`], but gives only the path of each field dropped.
+///
+/// # Errors
+/// As [`prune`].
+pub fn prune_to_paths(gvk: &GroupVersionKind, object: &mut Value) -> Result<Vec<String>, String> {
     walk(gvk, object, Mode::Part)
+}
+
+/// The warning for each of these paths: `unknown field "spec.foo"`.
+pub fn unknown_fields(paths: &[String]) -> Vec<String> {
+    paths.iter().map(|path| format!("unknown field {}", quoted(path))).collect()
 }
 
 /// Removes the times that no client can read. Older versions stored such times; without this, an object that has one
@@ -255,6 +267,7 @@ enum Mode {
     Mend,
 }
 
+/// Gives the paths of the unknown fields.
 fn walk(gvk: &GroupVersionKind, object: &mut Value, mode: Mode) -> Result<Vec<String>, String> {
     let facts = Facts::global();
     let Some(id) = facts.by_gvk(gvk) else { return Ok(Vec::new()) };
@@ -319,7 +332,7 @@ impl Pruner {
 
     fn note_unknown(&mut self, step: &Step) {
         if self.unknown.len() < STRICT_ERRORS_MAX {
-            self.unknown.push(format!("unknown field {}", quoted(&step.path(true))));
+            self.unknown.push(step.path(true));
         }
     }
 
@@ -379,6 +392,9 @@ impl Pruner {
 
     /// Values whose text has a canonical form.
     fn text_form(&mut self, owner: &TypeFacts, shape: &Shape, value: &mut Value, at: &Step) {
+        if *shape == Shape::Bytes && self.mode != Mode::Configuration {
+            bytes_of_list(value).into_iter().for_each(|bytes| *value = BASE64.encode(bytes).into());
+        }
         if !value.is_string() && *shape != Shape::Quantity && self.mode != Mode::Mend {
             return self.mistyped(owner, shape, value, at);
         }
@@ -444,6 +460,12 @@ impl Pruner {
             Shape::OrBool(inner) | Shape::OrList(inner) => self.go_type(inner),
         }
     }
+}
+
+/// Go also reads bytes from a list of numbers.
+fn bytes_of_list(value: &Value) -> Option<Vec<u8>> {
+    let byte = |item: &Value| if item.is_null() { Some(0) } else { u8::try_from(item.as_u64()?).ok() };
+    value.as_array()?.iter().map(byte).collect()
 }
 
 fn canonical_base64(text: &str) -> Result<String, String> {

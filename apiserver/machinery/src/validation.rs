@@ -3,7 +3,7 @@
 
 mod metadata;
 
-pub use metadata::{object_meta, object_meta_update, standard_finalizers};
+pub use metadata::{finalizer_warnings, object_meta, object_meta_update, standard_finalizers};
 
 use std::net::IpAddr;
 

@@ -8,7 +8,7 @@ use keelstone_machinery::{
 };
 use serde_json::{json, Value};
 
-use crate::{selector_text, PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
+use crate::{selector_text, update::Owners, PatchRequest, ResourceStore, Scale, WriteHook, WriteRequest};
 
 impl ResourceStore {
     /// The autoscaling/v1 Scale of an object with `spec.replicas`, `status.replicas` and a selector.
@@ -49,9 +49,7 @@ impl ResourceStore {
             Ok(object)
         };
         let request = WriteRequest { subresource: "scale".into(), ..request.clone() };
-        // The owners are settled either way.
-        let patch = PatchRequest { make: &make, apply: true };
-        let written = self.patch(&request, namespace, name, &patch, hook).await?;
+        let written = self.change_by(&request, (namespace, name), &make, Owners::Settled, hook).await?;
         Ok(self.scale_of(written.object.value()))
     }
 

@@ -8,6 +8,7 @@ use keelstone_machinery::{
     field::{Causes, Path},
     gvk::{GroupKind, GroupResource},
     meta,
+    schema::Schema,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
@@ -93,7 +94,7 @@ impl ResourceStore {
         self.change_by(request, (namespace, name), &make, Owners::Applied { force }, hook).await
     }
 
-    async fn change_by(
+    pub(crate) async fn change_by(
         &self,
         request: &WriteRequest,
         (namespace, name): (&str, &str),
@@ -108,7 +109,11 @@ impl ResourceStore {
 
     pub(crate) async fn track(&self, request: &WriteRequest, old: Option<&Value>, new: &mut Value) {
         let (schema, now) = (self.resource.schema(), self.now());
-        Writer::new(&schema, &request.manager, &request.subresource, &now).with_versions(self).track(old, new).await;
+        self.writer(request, &schema, &now).track(old, new).await;
+    }
+
+    fn writer<'a>(&'a self, request: &'a WriteRequest, schema: &'a Schema, now: &'a str) -> Writer<'a> {
+        Writer::new(schema, &request.manager, &request.subresource, now).with_versions(self)
     }
 
     /// Changes an existing object for the server's own purposes: bindings, conditions, allocations.
@@ -153,7 +158,7 @@ impl ResourceStore {
 
 /// How a write changes managedFields.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Owners {
+pub(crate) enum Owners {
     /// By what differs afterwards.
     Tracked,
     /// The function that makes the object has set them.
@@ -182,9 +187,8 @@ impl Step<'_> {
     async fn made(&self, current: Option<&Value>) -> ApiResult<Value> {
         let made = (self.make)(current)?;
         let Owners::Applied { force } = self.owners else { return Ok(made) };
-        let (schema, now, request) = (self.store.resource.schema(), self.store.now(), self.request);
-        let writer = Writer::new(&schema, &request.manager, &request.subresource, &now);
-        writer.with_versions(self.store).apply(current, &made, force).await
+        let (schema, now) = (self.store.resource.schema(), self.store.now());
+        self.store.writer(self.request, &schema, &now).apply(current, &made, force).await
     }
 
     async fn create(&self) -> ApiResult<Verdict> {
@@ -250,7 +254,7 @@ impl Step<'_> {
         let context = store.context(self.request);
         strategy::prepare_change(&*store.resource, &context, &mut new, old);
         store.invalid_if_any(&new, strategy::check_change(&*store.resource, &context, &new, old))?;
-        if self.request.subresource.is_empty() {
+        if matches!(self.request.subresource.as_str(), "" | "scale") {
             self.hook.warn(store.resource.warnings(&new, Some(old)));
         }
         self.hook.validate(Operation::Update, Some(&new), Some(old)).await?;

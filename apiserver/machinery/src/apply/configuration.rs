@@ -1,7 +1,7 @@
 use serde_json::Value;
 
-use super::{merge::merge, typed};
-use crate::{constants::BODY_DEPTH_MAX, field::Step, readable, schema::Schema};
+use super::{keys, merge::merge, typed};
+use crate::{constants::BODY_DEPTH_MAX, readable, schema::Schema};
 
 /// Lays a configuration over an object, as an applied one, but without owners. Lists, maps and structs that are owned as one
 /// cannot be in it: it would not be known whose the rest of them is.
@@ -11,8 +11,7 @@ use crate::{constants::BODY_DEPTH_MAX, field::Step, readable, schema::Schema};
 pub fn merge_configuration(schema: &Schema, live: &Value, config: &Value) -> Result<Value, String> {
     readable::check(config, BODY_DEPTH_MAX).map_err(|fault| fault.to_string())?;
     let node = typed::root(schema);
-    typed::check_keys(node, config, &Step::Root)
-        .map_err(|error| format!("failed to convert patch object to typed object: {error}"))?;
+    keys::check(schema, config).map_err(|error| format!("failed to convert patch object to typed object: {error}"))?;
     let mut whole = Vec::new();
     typed::find_whole(node, config, "", &mut whole);
     if whole.is_empty() {

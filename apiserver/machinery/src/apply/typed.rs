@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::LazyLock};
 
 use serde_json::{Map, Value};
 
-use crate::facts::{Facts, FieldFacts, ListType, Shape, TypeFacts, ENTRIES};
-use crate::field::{quoted, Step};
+use crate::facts::{Facts, FieldFacts, ListType, Shape, TypeFacts};
+use crate::field::quoted;
 use crate::schema::Schema;
 use crate::zeros;
 
@@ -43,7 +43,7 @@ pub fn root(schema: &Schema) -> Node<'_> {
 }
 
 impl<'a> Node<'a> {
-    fn of_field(self, field: &'a FieldFacts) -> Self {
+    pub fn of_field(self, field: &'a FieldFacts) -> Self {
         let part = match &field.shape {
             Shape::List(_) => match field.list {
                 ListType::Atomic => Part::Leaf,
@@ -72,7 +72,7 @@ impl<'a> Node<'a> {
     /// The schema of an entry or field of this one.
     pub fn entry(self, name: &str) -> Self {
         match self.part {
-            Part::Struct(ty) => match ty.fields.get(name).or_else(|| ty.fields.get(ENTRIES)) {
+            Part::Struct(ty) => match ty.field_or_entry(name) {
                 Some(field) => self.of_field(field),
                 None => Self { part: Part::Untyped, ..self },
             },
@@ -118,7 +118,7 @@ impl<'a> Node<'a> {
     ///
     /// # Errors
     /// The text for an item that has none.
-    fn element(self, item: &Value) -> Result<Element, String> {
+    pub fn element(self, item: &Value) -> Result<Element, String> {
         let Part::ListMap(field) = self.part else {
             return match item {
                 Value::Null => Err("associative list without keys has an element that's an explicit null".into()),
@@ -195,27 +195,6 @@ impl<'a> Node<'a> {
         }
         set.children.iter_mut().for_each(|(element, child)| self.below(element).adapt(child));
     }
-}
-
-/// Checks that each list item of a configuration has a key of its own.
-///
-/// # Errors
-/// The text for the first one that has not.
-pub fn check_keys(node: Node, value: &Value, at: &Step) -> Result<(), String> {
-    for (name, value) in node.fields(value).into_iter().flatten() {
-        check_keys(node.entry(name), value, &Step::Field(at, name))?;
-    }
-    let mut seen = FieldSet::default();
-    for (index, item) in value.as_array().into_iter().flatten().enumerate().filter(|_| node.is_list()) {
-        let wrong = |error: String| format!(".{}: {error}", at.path(false));
-        let element = node.element(item).map_err(|error| wrong(format!("element {index}: {error}")))?;
-        if seen.children.contains_key(&element) {
-            return Err(wrong(format!("duplicate entries for key {}", element.shown())));
-        }
-        seen.child(element);
-        check_keys(node.item(), item, at)?;
-    }
-    Ok(())
 }
 
 /// Adds the paths of all lists, maps and structs that are owned as one.

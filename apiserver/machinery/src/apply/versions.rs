@@ -30,6 +30,10 @@ impl Changes {
     pub fn of(&self, entry: &Entry) -> &Comparison {
         self.others.get(&entry.api_version).unwrap_or(&self.own)
     }
+
+    pub fn is_in_one_version(&self) -> bool {
+        self.others.is_empty()
+    }
 }
 
 impl Writer<'_> {
@@ -44,7 +48,9 @@ impl Writer<'_> {
         };
         // Kubernetes converts a built-in kind through Go's types, which have no nulls and lack no struct.
         if !to.is_custom() {
-            self.schema_in(from).finish_applied(&mut object)?;
+            let from = self.schema_in(from);
+            from.finish_applied(&mut object)?;
+            object = zeros::as_go(&from, object);
         }
         Ok(zeros::as_go(to, versions.convert(object, &api_version).await?))
     }

@@ -10,7 +10,7 @@ use crate::constants::STRATEGIC_REPEATED_BYTES_MAX;
 use crate::facts::{Facts, FieldFacts, Shape, TypeFacts};
 use crate::gvk::GroupVersionKind;
 use crate::status::{ApiResult, ApiStatus};
-use crate::{codec, zeros};
+use crate::zeros;
 
 use super::{merge::drop_nulls, JSON_PATCH, MERGE_PATCH};
 
@@ -26,14 +26,12 @@ const DELETE_PRIMITIVES: &str = "$deleteFromPrimitiveList/";
 pub fn strategic_merge_patch(gvk: &GroupVersionKind, document: &Value, patch: &Value) -> ApiResult<Value> {
     let facts = Facts::global();
     let ty = facts.kind(gvk).ok_or_else(|| ApiStatus::unsupported_media_type(&[JSON_PATCH, MERGE_PATCH]))?;
-    let mut patch = patch.clone();
-    codec::whole_floats_to_integers(&mut patch);
     let (Value::Object(original), Value::Object(patch)) = (document, patch) else {
         return Err(ApiStatus::bad_request("invalid JSON document"));
     };
     let merger = Merger { facts, repeated_bytes: Cell::new(0) };
     let mut out = original.clone();
-    merger.map(&mut out, &patch, Schema::Struct(ty)).map_err(ApiStatus::bad_request)?;
+    merger.map(&mut out, patch, Schema::Struct(ty)).map_err(ApiStatus::bad_request)?;
     Ok(Value::Object(out))
 }
 
@@ -162,6 +160,7 @@ impl Merger {
     ) -> Result<(), String> {
         let field = self.field(schema, name).filter(|field| field.patch_merge);
         if let (Some(Value::Array(list)), Some(field)) = (original.get_mut(name), field) {
+            self.check_stored_keys(list, field)?;
             let before = indexes(list, field);
             reorder(list, &before, &indexes(element_order(order)?, field), field);
         }
@@ -193,9 +192,7 @@ impl Merger {
         }
         let (mut gone, mut kept) = (BTreeSet::new(), Vec::new());
         for item in items.iter().filter_map(Value::as_object) {
-            let key = item.get(merge_key).map(Value::to_string).ok_or_else(|| {
-                format!("map: {} does not contain declared merge key: {merge_key}", Value::Object(item.clone()))
-            })?;
+            let key = item.get(merge_key).ok_or_else(|| no_merge_key(&item.clone().into(), merge_key))?.to_string();
             match item.get(DIRECTIVE).map(Value::as_str) {
                 None => kept.push((key, item)),
                 Some(Some("delete")) => drop(gone.insert(key)),
@@ -203,6 +200,7 @@ impl Merger {
                 Some(other) => return Err(format!("unknown patch type found: {}", other.unwrap_or("no string"))),
             }
         }
+        self.check_stored_keys(list, field)?;
         list.retain(|other| !gone.contains(&identity(other, field)));
         let schema = self.facts.struct_of(&field.shape).map_or(Schema::Unknown, Schema::Struct);
         let before = indexes(list, field);
@@ -225,6 +223,16 @@ impl Merger {
         Ok(before)
     }
 
+    /// An item without its merge key has no place in the order. Go omits some keys if they are empty, such as the name
+    /// of an image pull secret; such a list can only be replaced.
+    fn check_stored_keys(&self, list: &[Value], field: &FieldFacts) -> Result<(), String> {
+        let key = field.merge_key.as_deref().unwrap_or_default();
+        let facts = self.facts.struct_of(&field.shape).and_then(|ty| ty.fields.get(key));
+        let Some(facts) = facts.filter(|facts| facts.omit) else { return Ok(()) };
+        let lacks_key = |item: &&Value| item.get(key).is_none_or(|value| zeros::is_unset(facts, value));
+        list.iter().find(lacks_key).map_or(Ok(()), |item| Err(no_merge_key(item, key)))
+    }
+
     /// Counts an item that the patch changes once more: each change may go through all of the item.
     fn repeat(&self, item: &Value) -> Result<(), String> {
         self.repeated_bytes.set(self.repeated_bytes.get() + item.to_string().len());
@@ -235,6 +243,10 @@ impl Merger {
         }
         Ok(())
     }
+}
+
+fn no_merge_key(item: &Value, key: &str) -> String {
+    format!("map: {item} does not contain declared merge key: {key}")
 }
 
 fn retain_keys(original: &mut Map<String, Value>, patch: &Map<String, Value>, keys: &Value) -> Result<(), String> {

@@ -54,7 +54,7 @@ fn common(object: &Value, path: &Path, causes: &mut Causes) {
 pub fn standard_finalizers(object: &Value, causes: &mut Causes) {
     let at = Path::new("metadata").child("finalizers");
     for (index, finalizer) in meta::finalizers(object).iter().enumerate() {
-        if !finalizer.contains('/') && !["orphan", "foregroundDeletion", "kubernetes"].contains(finalizer) {
+        if is_unqualified(finalizer) {
             causes.invalid(
                 &at.index(index),
                 *finalizer,
@@ -62,6 +62,24 @@ pub fn standard_finalizers(object: &Value, causes: &mut Causes) {
             );
         }
     }
+}
+
+/// Warnings for such finalizers, of those that `old` does not have.
+pub fn finalizer_warnings(new: &Value, old: Option<&Value>) -> Vec<String> {
+    let mut added: BTreeSet<&str> = meta::finalizers(new).into_iter().filter(|name| is_unqualified(name)).collect();
+    old.map(meta::finalizers).into_iter().flatten().for_each(|name| _ = added.remove(name));
+    let warning = |name: &str| {
+        let path = if name.contains('.') { " including a path (/)" } else { "" };
+        format!(
+            "metadata.finalizers: {name:?}: prefer a domain-qualified finalizer name{path} to avoid accidental \
+             conflicts with other finalizer writers"
+        )
+    };
+    added.into_iter().map(warning).collect()
+}
+
+fn is_unqualified(finalizer: &str) -> bool {
+    !finalizer.contains('/') && !["orphan", "foregroundDeletion", "kubernetes"].contains(&finalizer)
 }
 
 fn labels(object: &Value, path: &Path, causes: &mut Causes) {

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use keelstone_custom::Version;
-use keelstone_machinery::{field::Causes, meta, schema::Schema, ApiResult, ResourceInfo};
+use keelstone_machinery::{field::Causes, meta, schema::Schema, validation, ApiResult, ResourceInfo};
 use keelstone_registry::{Column, Resource, Scale, WriteContext};
 use serde_json::Value;
 
@@ -67,8 +67,9 @@ impl Resource for CustomResource {
 
     fn prepare_for_update(&self, context: &WriteContext, new: &mut Value, old: &Value) {
         if context.subresource == "status" {
+            // A null in place of no status changes nothing. In place of a status, it is left to validation.
+            let status = new.get("status").filter(|status| !(status.is_null() && old["status"].is_null())).cloned();
             // Nothing else changes, not even a label.
-            let status = new.get("status").filter(|status| !status.is_null()).cloned();
             let (owners, version) = (new["metadata"]["managedFields"].take(), meta::resource_version(new).to_owned());
             new.clone_from(old);
             meta::set(new, "managedFields", owners);
@@ -89,6 +90,10 @@ impl Resource for CustomResource {
 
     fn validate_again(&self, context: &WriteContext, new: &Value, old: &Value, causes: &mut Causes) {
         self.version.check_update(new, old, context.subresource == "status", causes);
+    }
+
+    fn warnings(&self, new: &Value, old: Option<&Value>) -> Vec<String> {
+        validation::finalizer_warnings(new, old)
     }
 
     fn has_generation(&self) -> bool {

@@ -72,11 +72,15 @@ impl Patch {
             causes.required(&Path::new("fieldManager"), "is required for apply patch");
         }
         options::invalid_if_any("PatchOptions", causes)?;
-        let decoded =
+        let mut decoded =
             if kind == PatchKind::Apply { codec::decode(codec::YAML, body, None)? } else { codec::decode_json(body)? };
         let fits = if kind == PatchKind::Json { decoded.object.is_array() } else { decoded.object.is_object() };
         if !fits {
             return Err(ApiStatus::bad_request("the patch does not match its content type"));
+        }
+        if kind == PatchKind::Strategic {
+            // Kubernetes does not decode the result of this patch from JSON, so an integer field takes `2.0`.
+            codec::whole_floats_to_integers(&mut decoded.object);
         }
         Ok(Self {
             kind,
@@ -101,30 +105,23 @@ impl Patch {
     /// # Errors
     /// The errors of the patch and the schema; 404 without an object, unless it is an apply.
     pub(super) fn put_on(&self, current: Option<&Value>) -> ApiResult<Value> {
-        let patched = self.try_on(current);
-        if let (Err(_), Some(current)) = (&patched, current) {
-            let mut mended = current.clone();
-            if self.schema.mend(&mut mended) {
-                return self.try_on(Some(&mended));
-            }
-        }
-        patched
-    }
-
-    fn try_on(&self, current: Option<&Value>) -> ApiResult<Value> {
-        if self.kind == PatchKind::Apply {
-            let (manager, subresource) = (&self.manager, &self.subresource);
-            return apply::apply(
-                &self.schema,
-                current,
-                self.configuration()?,
-                manager,
-                self.force,
-                subresource,
-                &self.now,
-            );
+        if self.is_apply() {
+            let Self { schema, manager, force, subresource, now, .. } = self;
+            return apply::apply(schema, current, self.configuration()?, manager, *force, subresource, now);
         }
         let current = current.ok_or_else(ApiStatus::no_such_path)?;
+        self.try_on(current).or_else(|error| {
+            // The cause may be a time that an older version stored, and not the patch.
+            let mut repaired = current.clone();
+            if self.schema.mend(&mut repaired) {
+                self.try_on(&repaired)
+            } else {
+                Err(error)
+            }
+        })
+    }
+
+    fn try_on(&self, current: &Value) -> ApiResult<Value> {
         let mut patched = match self.kind {
             PatchKind::Json => patches::json_patch(&zeros::as_go(&self.schema, current.clone()), &self.body)?,
             PatchKind::Merge => patches::merge_patch(current, &self.body)?,
