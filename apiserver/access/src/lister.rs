@@ -1,7 +1,7 @@
 use std::{ops::Deref, sync::Arc};
 
 use async_trait::async_trait;
-use keelstone_machinery::{gvk::GroupVersionKind, status::ApiResult, ResourceInfo};
+use keelstone_machinery::{gvk::GroupVersionKind, meta, status::ApiResult, ResourceInfo};
 use serde_json::Value;
 
 /// An object in memory, shared with the cache that holds it.
@@ -40,6 +40,15 @@ pub trait Lister: Send + Sync + 'static {
     /// 503 or 504 if the store cannot be asked.
     async fn get_fresh(&self, group: &str, resource: &str, namespace: &str, name: &str) -> ApiResult<Option<Listed>> {
         Ok(self.get(group, resource, namespace, name))
+    }
+
+    /// The labels with these keys that a node has; none if there is no such node.
+    ///
+    /// # Errors
+    /// 503 or 504 if the cache is not filled and the store cannot be asked.
+    async fn node_labels(&self, node: &str, keys: &[&'static str]) -> ApiResult<Vec<(&'static str, String)>> {
+        let node = self.get("", "nodes", "", node);
+        Ok(keys.iter().filter_map(|key| Some((*key, meta::label(node.as_ref()?, key)?.to_owned()))).collect())
     }
 
     /// The resource of a kind that is served.

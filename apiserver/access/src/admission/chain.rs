@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::{
     account, claim_resize, default_class, devices, external_ips, in_use, ingress_proxy, limit_range, namespace, node,
-    pod_defaults, pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, AdmissionConfig, Notes,
+    pod_defaults, pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, topology, AdmissionConfig,
+    Notes,
 };
 use crate::{
     authz::{Authorizer, Rbac, Rights},
@@ -81,8 +82,9 @@ impl Request {
 
 /// The plugins that are on: NamespaceLifecycle, LimitRanger, ServiceAccount, DefaultTolerationSeconds, Priority,
 /// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection,
-/// PersistentVolumeClaimResize, PodSecurity, NodeRestriction (writes), the plugins for signers, for device claims and
-/// for ingress proxies, and the escalation checks of RBAC. DenyServiceExternalIPs is on if the configuration says so.
+/// PersistentVolumeClaimResize, PodSecurity, PodTopologyLabels, NodeRestriction (writes), the plugins for signers, for
+/// device claims and for ingress proxies, and the escalation checks of RBAC. DenyServiceExternalIPs is on if the
+/// configuration says so.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,
@@ -139,7 +141,7 @@ impl Admission {
             default_class::add_default_class(request, object, &self.lister);
             in_use::add_finalizer(request, object);
         }
-        Ok(())
+        topology::add_labels(request, object, &self.lister).await
     }
 
     /// Runs the validating plugins. `object` is `None` for a deletion. `notes` takes their warnings and audit

@@ -23,6 +23,7 @@ mod review;
 mod rounds;
 mod runtime_class;
 mod signers;
+mod topology;
 
 pub use chain::{Admission, Operation, Request};
 pub use config::AdmissionConfig;
