@@ -2,8 +2,8 @@ use http::{Response, StatusCode};
 use keelstone_access::authn::TokenRequestInput;
 use keelstone_machinery::{
     field::{Causes, Path},
-    gvk::{GroupKind, GroupVersionKind},
-    raw,
+    gvk::{GroupKind, GroupResource, GroupVersionKind},
+    meta, raw,
     status::{ApiResult, ApiStatus},
 };
 use keelstone_registry::{Operation, WriteHook};
@@ -31,6 +31,7 @@ impl Call<'_> {
             self.bound_object(&request["spec"]["boundObjectRef"])
         );
         let account = account?;
+        check_uid(&request, account.kept_value())?;
         // A node gets tokens for the pods that are bound to it, and for no others.
         hook.validate(Operation::Create, Some(&request), None).await?;
         let bound = bound?;
@@ -84,6 +85,17 @@ impl Call<'_> {
         let kind = GroupKind { group: "authentication.k8s.io".into(), kind: "TokenRequest".into() };
         Err(ApiStatus::invalid(&kind, self.name(), causes))
     }
+}
+
+/// A request that names a UID is for that account, and not for a later one with the same name.
+fn check_uid(request: &Value, account: &Value) -> ApiResult<()> {
+    let (wanted, uid) = (meta::uid(request), meta::uid(account));
+    if wanted.is_empty() || wanted == uid {
+        return Ok(());
+    }
+    let requests = GroupResource { group: "authentication.k8s.io".into(), resource: "TokenRequest".into() };
+    let text = format!("the UID in the token request ({wanted}) does not match the UID of the service account ({uid})");
+    Err(ApiStatus::conflict(&requests, meta::name(account), &text))
 }
 
 /// The fields of an object that a token's claims name. Each pod needs a token, and the trees of pods and nodes are large.
