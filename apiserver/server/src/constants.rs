@@ -28,6 +28,11 @@ pub const LEVEL_BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// the user's priority level. A user who has more than this to read gets a 429. An answer is read within
 /// [`REQUEST_TIMEOUT`], or its connection ends.
 pub const ANSWER_PIECE_BYTES: usize = 128 * 1024;
+/// Larger responses are compressed for clients that accept gzip, as in kube-apiserver.
+pub(crate) const GZIP_ABOVE_BYTES: usize = 128 * 1024;
+/// Smaller pieces of a gzip stream are sent uncompressed. So a watch pays for its list and for a backlog, but not for
+/// each single event.
+pub(crate) const GZIP_PIECE_BYTES_MIN: usize = WATCH_JOINED_BYTES_MAX;
 pub const USER_ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub const LEVEL_ANSWER_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// Requests in flight that only read, and that may write. Their sum is the number of seats that priority levels share.

@@ -27,6 +27,7 @@ mod fence;
 mod files;
 mod filters;
 mod flow;
+mod gzip;
 mod handlers;
 mod health;
 mod issuer_client;

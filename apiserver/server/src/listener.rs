@@ -22,7 +22,7 @@ use crate::{
     },
     drain::Awaited,
     filters::{serve, Caller},
-    health,
+    gzip, health,
     state::State,
     unread,
 };
@@ -131,6 +131,7 @@ async fn connection(
         // On the heap: the task of a watch would else keep the memory of the largest handler for as long as the watch lasts.
         Box::pin(async move {
             let is_http1 = request.version() < Version::HTTP_2;
+            let accepts_gzip = gzip::is_accepted(request.headers());
             let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
             let mut response = serve(state.clone(), caller, request).await;
             if is_untrusted && response.status() == StatusCode::UNAUTHORIZED {
@@ -139,7 +140,13 @@ async fn connection(
             if is_http1 {
                 state.drain.close_after(&mut response);
             }
-            Ok::<_, std::convert::Infallible>(unread::in_time(&state.env, response, &late))
+            // The limits for slow readers go by the size, which a compressed body does not know.
+            let response = unread::in_time(&state.env, response, &late);
+            Ok::<_, std::convert::Infallible>(if accepts_gzip {
+                gzip::compress(&state.env, response)
+            } else {
+                response
+            })
         })
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());

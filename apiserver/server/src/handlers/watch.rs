@@ -17,6 +17,7 @@ use super::{read::list_params, Call};
 use crate::{
     body::{self, Body},
     constants::{WATCH_JOINED_BYTES_MAX, WATCH_TIMEOUT_MAX, WATCH_TIMEOUT_MIN},
+    gzip,
     negotiate::{Encoding, Form},
     network_view, respond,
     table::{self, IncludeObject},
@@ -64,12 +65,16 @@ impl Call<'_> {
         let has_network_view = self.context.has_network_view;
         let events = events.map(move |event| if has_network_view { network_view::of_event(event) } else { event });
         let pieces = events.map(move |event| encoder.encode(&event)).take_until(Box::pin(stopped));
-        // A WebSocket has one message for each event.
-        let body = match websocket::is_asked_for(self.context) {
-            true => body::streaming(pieces),
-            false => body::streaming(body::joined(pieces, WATCH_JOINED_BYTES_MAX)),
-        };
-        Ok(respond::events(body, style.encoding))
+        if websocket::is_asked_for(self.context) {
+            // A WebSocket has one message for each event.
+            return Ok(respond::events(body::streaming(pieces), style.encoding));
+        }
+        let mut response =
+            respond::events(body::streaming(body::joined(pieces, WATCH_JOINED_BYTES_MAX)), style.encoding);
+        if params.send_initial_events == Some(true) {
+            response.extensions_mut().insert(gzip::StreamedList);
+        }
+        Ok(response)
     }
 
     /// Our own parameter `progressNotify`: the watch is short, and its bookmark comes as soon as the client has all changes

@@ -14,6 +14,7 @@ mod fence;
 mod flow_objects;
 mod generated_names;
 mod golden;
+mod gzip;
 mod health;
 mod ingress_key;
 mod issuers;
