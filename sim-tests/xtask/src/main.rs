@@ -15,12 +15,13 @@ use std::process::{Command, ExitCode};
 fn main() -> ExitCode {
     match std::env::args().nth(1).as_deref() {
         Some("facts") => facts::run(std::env::args().skip(2).collect()),
+        Some("gates") => facts::gates::run(&std::env::args().skip(2).collect::<Vec<_>>()),
         Some("licences") => licences(),
         Some("released") => released::run(&std::env::args().skip(2).collect::<Vec<_>>()),
         Some("tidy") => tidy::run(),
         Some("unit") => unit::run(std::env::args().nth(2)),
         _ => {
-            eprintln!("usage: keelstone-xtask facts|licences|released|tidy|unit");
+            eprintln!("usage: keelstone-xtask facts|gates|licences|released|tidy|unit");
             ExitCode::from(2)
         }
     }

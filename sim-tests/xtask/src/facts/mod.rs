@@ -6,6 +6,7 @@
 //! values of enumerations. No prose is taken over.
 
 mod emit;
+pub mod gates;
 mod golang;
 mod source;
 
