@@ -16,15 +16,15 @@ const IDLE_WRITES: &str = "A write that changes nothing causes no watch event.";
 const LAST_STEP: &str = "A pod that is deleted without a grace period causes one watch event.";
 const SCALE: &str =
     "A write to `scale` has a time in `managedFields`, and does not split the entries of other managers.";
-const TRACKING: &str =
-    "A custom object's managers are also tracked if it has duplicate list items or an invalid part that is discarded.";
+const TRACKING: &str = "A custom object's managers are also tracked if it has an invalid part that is discarded.";
+const DUPLICATES: &str = "An apply does not fail because the stored object has duplicate list items.";
 const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 10] =
-    [NO_500, WORDING, REVIEWS, ZEROS, IDLE_WRITES, LAST_STEP, SCALE, TRACKING, PRUNING, GENERATION];
+pub const INTENDED: [&str; 11] =
+    [NO_500, WORDING, REVIEWS, ZEROS, IDLE_WRITES, LAST_STEP, SCALE, TRACKING, DUPLICATES, PRUNING, GENERATION];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
@@ -60,7 +60,12 @@ impl fmt::Display for Difference {
 
 /// The places in which our response differs from kube-apiserver's, the status code first.
 pub fn differences(ours: &Answer, theirs: &Answer) -> Vec<Difference> {
+    let watched = events(ours).zip(events(theirs));
     let (mut ours, mut theirs) = (plain(ours), plain(theirs));
+    if let Some((our_events, their_events)) = watched {
+        theirs["body"] = without_extra_events(&their_events, &our_events).into();
+        ours["body"] = our_events.into();
+    }
     if theirs["code"] == 500 && [400, 422].iter().any(|code| ours["code"] == *code) {
         theirs["code"] = ours["code"].clone();
         for body in [&mut ours, &mut theirs].into_iter().filter_map(|answer| answer["body"].as_object_mut()) {
@@ -102,7 +107,7 @@ pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option
     let message = other["message"].as_str().unwrap_or_default();
     match theirs.code {
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
-        500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(TRACKING),
+        500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
         200 | 201 if is_untracked && only_in("/body/metadata/managedFields") => Some(TRACKING),
         422 if is_unchanged && other["details"]["causes"].as_array()?.iter().all(is_immutable) => Some(ZEROS),
         200 if is_unchanged && only_in("/body/metadata/generation") => Some(GENERATION),
@@ -135,35 +140,42 @@ fn plain(answer: &Answer) -> Value {
     let mut headers = plain["headers"].as_array().cloned().unwrap_or_default();
     headers.sort_by_key(Value::to_string);
     plain["headers"] = headers.into();
-    if answer.body.first().is_some_and(|first| first["type"].is_string() && first["object"].is_object()) {
-        plain["body"] = events(answer.body.iter().filter_map(|event| value("", event))).into();
-    }
     plain
 }
 
-/// The events of a watch that tell the client something.
-fn events(all: impl Iterator<Item = Value>) -> Vec<Value> {
-    let mut events: Vec<Value> = Vec::new();
-    for mut event in all {
-        let is_same_object = |other: &Value| meta::name(&other["object"]) == meta::name(&event["object"]);
-        let last = events.iter().rposition(is_same_object);
-        if event["type"] == "MODIFIED" && last.is_some_and(|last| events[last]["object"] == event["object"]) {
-            continue;
+/// The events of a watch; `None` for any other response.
+fn events(answer: &Answer) -> Option<Vec<Value>> {
+    answer.body.first().filter(|first| first["type"].is_string() && first["object"].is_object())?;
+    let mut events: Vec<Value> = answer.body.iter().filter_map(|event| value("", event)).collect();
+    // Kubernetes sets these in the step that we leave out.
+    for event in events.iter_mut().filter(|event| is_deleted_pod(event)) {
+        for key in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
+            meta::set(&mut event["object"], key, Value::Null);
         }
-        if event["type"] == "DELETED" && event["object"]["kind"] == "Pod" {
-            let metadata = |last: usize| &events[last]["object"]["metadata"];
-            let is_unheld = |last: &usize| {
-                ["deletionGracePeriodSeconds", "finalizers"].iter().all(|key| metadata(*last)[key].is_null())
-            };
-            let last_step = last.filter(|last| metadata(*last)["deletionTimestamp"].is_string()).filter(is_unheld);
-            last_step.map(|last| events.remove(last));
-            for key in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
-                meta::set(&mut event["object"], key, Value::Null);
-            }
-        }
-        events.push(event);
     }
-    events
+    Some(events)
+}
+
+fn is_deleted_pod(event: &Value) -> bool {
+    event["type"] == "DELETED" && event["object"]["kind"] == "Pod"
+}
+
+/// kube-apiserver's events without those of [`IDLE_WRITES`] and [`LAST_STEP`] that we lack. All of our own events count.
+fn without_extra_events(theirs: &[Value], ours: &[Value]) -> Vec<Value> {
+    let mut kept = Vec::new();
+    for (at, event) in theirs.iter().enumerate() {
+        let (object, metadata) = (&event["object"], &event["object"]["metadata"]);
+        let is_same_object = |other: &&Value| meta::name(&other["object"]) == meta::name(object);
+        let is_repeated = theirs[..at].iter().rfind(is_same_object).is_some_and(|last| last["object"] == *object);
+        let is_last_step = metadata["deletionTimestamp"].is_string()
+            && ["deletionGracePeriodSeconds", "finalizers"].iter().all(|key| metadata[key].is_null())
+            && theirs[at + 1..].iter().find(is_same_object).is_some_and(is_deleted_pod);
+        let is_extra = event["type"] == "MODIFIED" && (is_repeated || is_last_step);
+        if !is_extra || ours.get(kept.len()) == Some(event) {
+            kept.push(event.clone());
+        }
+    }
+    kept
 }
 
 fn text(text: &str) -> String {
@@ -235,6 +247,13 @@ fn is_custom(object: &Value) -> bool {
     has_identity && Facts::global().by_gvk(&meta::gvk(object)).is_none()
 }
 
+/// The places in which two values differ.
+pub(crate) fn between(ours: &Value, theirs: &Value) -> Vec<Difference> {
+    let mut found = Vec::new();
+    walk(Some(ours), Some(theirs), "", &mut found);
+    found
+}
+
 fn walk(ours: Option<&Value>, theirs: Option<&Value>, at: &str, out: &mut Vec<Difference>) {
     match (ours, theirs) {
         (Some(Value::Object(a)), Some(Value::Object(b))) => {
@@ -247,5 +266,23 @@ fn walk(ours: Option<&Value>, theirs: Option<&Value>, at: &str, out: &mut Vec<Di
         }
         _ if ours != theirs => out.push(Difference { at: at.to_owned(), ours: ours.cloned(), theirs: theirs.cloned() }),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_kube_apiserver_may_repeat_an_event() {
+        let watch = |types: &[&str]| {
+            let event = |kind| json!({"type": kind, "object": {"kind": "ConfigMap", "metadata": {"name": "a"}}});
+            Answer { code: 200, headers: Vec::new(), body: types.iter().map(event).collect() }
+        };
+        let (once, twice) = (watch(&["ADDED", "DELETED"]), watch(&["ADDED", "MODIFIED", "DELETED"]));
+        assert!(differences(&once, &twice).is_empty() && differences(&twice, &twice).is_empty());
+        assert_eq!(differences(&twice, &once)[0].at, "/body");
     }
 }

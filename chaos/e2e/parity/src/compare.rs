@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::{
     alike::{self, Difference},
     program::Program,
-    script::Script,
+    script::{Answer, Script},
     server::{Server, Session},
     webhook::Webhook,
 };
@@ -78,15 +78,19 @@ impl<'a> Pair<'a> {
             let (ours, theirs) = join(ours.ask(case), theirs.ask(case)).await;
             let failed = |who: &str, error| io::Error::other(format!("{who} did not answer `{}`: {error}", case.title));
             let ours = ours.map_err(|error| failed("Keelstone", error))?;
-            if ours.is_some() && theirs.is_err() {
-                // kube-apiserver closes the connection if a request makes it panic. If it has exited, the next setup fails.
-                return Ok(Verdict::Intended(alike::NO_500));
-            }
-            let theirs = theirs.map_err(|error| failed("kube-apiserver", error))?;
+            let has_panicked = !case.waits() && theirs.as_ref().is_err_and(is_closed_connection);
+            let theirs = match theirs {
+                Err(_) if has_panicked => Some(Answer { code: 500, headers: Vec::new(), body: Vec::new() }),
+                theirs => theirs.map_err(|error| failed("kube-apiserver", error))?,
+            };
             let (Some(ours), Some(theirs)) = (ours, theirs) else { continue };
             let theirs = alike::without_wording(theirs);
             // Generated input reaches internal errors of any kind, so a refusal is enough. Recorded cases compare more.
             let both_fail = theirs.code == 500 && [400, 422, 500].contains(&ours.code);
+            if both_fail && has_panicked {
+                // It is not known what kube-apiserver has stored.
+                return Ok(Verdict::Intended(alike::NO_500));
+            }
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code);
             let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
@@ -106,4 +110,11 @@ impl<'a> Pair<'a> {
         }
         Ok(Verdict::Same(codes))
     }
+}
+
+/// kube-apiserver closes the connection if a request makes it panic.
+fn is_closed_connection(error: &io::Error) -> bool {
+    let is_incomplete =
+        error.get_ref().and_then(|error| error.downcast_ref()).is_some_and(hyper::Error::is_incomplete_message);
+    is_incomplete || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
 }

@@ -12,6 +12,8 @@ use crate::script::Answer;
 /// Times that are no further from now are the server's own.
 const OWN_TIME_MAX_S: u64 = 2 * 24 * 3600;
 const NODE_PORTS: std::ops::RangeInclusive<u64> = 30_000..=32_767;
+/// A dry run in kube-apiserver takes the ports after that range.
+const DRY_RUN_NODE_PORTS: std::ops::RangeInclusive<u64> = 32_768..=32_868;
 
 static RULES: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
     [
@@ -40,6 +42,11 @@ pub fn answer(answer: Answer, script: &str) -> Answer {
     Answer { code: answer.code, headers, body: answer.body.into_iter().map(|value| plain.value("", value)).collect() }
 }
 
+fn is_node_port(key: &str, number: u64) -> bool {
+    NODE_PORTS.contains(&number)
+        || (matches!(key, "nodePort" | "healthCheckNodePort") && DRY_RUN_NODE_PORTS.contains(&number))
+}
+
 struct Plain<'a> {
     script: &'a str,
     now_unix_s: i64,
@@ -54,7 +61,7 @@ impl Plain<'_> {
                 _ => self.text(&text).into(),
             },
             Value::Number(number)
-                if number.as_u64().is_some_and(|n| NODE_PORTS.contains(&n))
+                if number.as_u64().is_some_and(|n| is_node_port(key, n))
                     && !self.script.contains(&number.to_string()) =>
             {
                 "<port>".into()

@@ -91,6 +91,11 @@ impl Case {
         self.request.iter().any(|line| line.contains("dryRun=All"))
     }
 
+    /// Whether the request is repeated until it gets a certain response.
+    pub(crate) fn waits(&self) -> bool {
+        self.headers().any(|(name, _)| name == "Until" || name == "Setup")
+    }
+
     pub fn differs(&self) -> Vec<&str> {
         self.headers().filter(|(name, _)| *name == "Differs").map(|(_, pointer)| pointer).collect()
     }
