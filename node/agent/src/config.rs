@@ -56,7 +56,7 @@ pub struct Settings {
     /// Where operators and their tools put files for a node: credentials for registries (`config.json`) and seccomp
     /// profiles (`seccomp/`).
     pub kubelet_dir: PathBuf,
-    /// The folder that plug-ins know as `/var/lib/kubelet`. Nodes that share a machine have one each.
+    /// The directory that pods and plugins know as `/var/lib/kubelet`. Nodes that share a machine have one each.
     pub plugin_dir: PathBuf,
     /// Kernel parameters that pods may set beside the ones that concern them alone: `net.core.somaxconn`,
     /// `kernel.msg*`.

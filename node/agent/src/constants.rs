@@ -178,6 +178,8 @@ pub const IMAGE_SECRETS_MAX: usize = 100;
 /// The interval of image garbage collection, and the least age of an image that it removes.
 pub const IMAGE_COLLECT_S: u64 = 300;
 pub const IMAGE_AGE_S_MIN: u64 = 120;
+/// The wait for a pod's volumes to be mounted in the kubelet directory. After it the pod goes on without that.
+pub(crate) const PUBLISH_S_MAX: u64 = 10;
 /// The time-out for reading a file system's usage.
 pub const DISK_USAGE_S_MAX: u64 = 10;
 /// The time-out of an NFS mount.
@@ -214,7 +216,7 @@ pub const USAGE_POLL_S: u64 = 10;
 /// The intervals of the checks for node pressure, and for pods that exceed their ephemeral storage.
 pub const PRESSURE_POLL_S: u64 = 10;
 pub const STORAGE_POLL_S: u64 = 60;
-/// The pause between two measurings of local claims is at least so many times as long as the last one took.
+/// The pause after a measurement of local claims or of pods' files is at least so many times as long as it took.
 pub const CLAIM_PAUSE_PER_MEASURING: u32 = 20;
 /// A pressure condition stays for so long after its last sign, so that it does not flap.
 pub const PRESSURE_S_MIN: u64 = 300;

@@ -7,6 +7,7 @@ use std::{
     fs, io,
     os::unix::ffi::OsStringExt,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
 };
 
 use nix::mount::{mount, umount2, MntFlags, MsFlags};
@@ -108,9 +109,17 @@ pub fn huge_pages(at: &Path, mode: u32, page_bytes: u64) -> io::Result<()> {
 /// # Errors
 /// If this process may not mount, or the place is not of the same kind.
 pub fn bind(from: &Path, to: &Path) -> io::Result<()> {
-    mount(Some(from), to, NOTHING, MsFlags::MS_BIND | MsFlags::MS_REC, NOTHING)?;
+    bind_both_ways(from, to)?;
     // On a machine whose mounts are shared, undoing this one would else undo those below the original too.
     Ok(mount(NOTHING, to, NOTHING, MsFlags::MS_SLAVE | MsFlags::MS_REC, NOTHING)?)
+}
+
+/// As [`bind`], but if `from` is on a shared mount, later mounts below either place also appear below the other.
+///
+/// # Errors
+/// As [`bind`].
+pub fn bind_both_ways(from: &Path, to: &Path) -> io::Result<()> {
+    Ok(mount(Some(from), to, NOTHING, MsFlags::MS_BIND | MsFlags::MS_REC, NOTHING)?)
 }
 
 /// Makes sure that what is mounted below `dir` in one mount namespace is seen in the others: a container may then mount
@@ -119,6 +128,9 @@ pub fn bind(from: &Path, to: &Path) -> io::Result<()> {
 /// # Errors
 /// If this process may not mount.
 pub fn share(dir: &Path) -> io::Result<()> {
+    // Two pods must not both mount the directory on itself.
+    static SHARING: Mutex<()> = Mutex::new(());
+    let _sharing = SHARING.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = dir.canonicalize()?;
     let table = fs::read(TABLE)?;
     let mounts = table.split(|b| *b == b'\n').filter_map(|line| {
@@ -133,7 +145,7 @@ pub fn share(dir: &Path) -> io::Result<()> {
     match holding {
         Some((_, true)) => return Ok(()),
         Some((point, false)) if point == dir => {}
-        _ => mount(Some(&dir), &dir, NOTHING, MsFlags::MS_BIND | MsFlags::MS_REC, NOTHING)?,
+        _ => bind_both_ways(&dir, &dir)?,
     }
     Ok(mount(NOTHING, &dir, NOTHING, MsFlags::MS_SHARED, NOTHING)?)
 }

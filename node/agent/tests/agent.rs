@@ -19,6 +19,8 @@ mod fake;
 mod guards;
 #[path = "agent/heartbeat.rs"]
 mod heartbeat;
+#[path = "agent/kubelet_dir.rs"]
+mod kubelet_dir;
 #[path = "agent/life.rs"]
 mod life;
 #[path = "agent/local.rs"]
@@ -42,6 +44,7 @@ mod status;
 
 use std::{
     collections::BTreeMap,
+    path::{Path, PathBuf},
     sync::{
         atomic::{AtomicU32, Ordering},
         Arc,
@@ -156,10 +159,9 @@ impl World {
         self.until(&format!("{pod} is restarted"), || self.running(pod).len() == containers).await;
     }
 
-    /// Empties the agent's file system in memory, as a reboot does.
-    fn unmount_memory(&self) {
-        // Only agents with files mount it.
-        let _ = nix::mount::umount2(&self.dir.path().join("memory"), nix::mount::MntFlags::MNT_DETACH);
+    /// Undoes the agent's mounts, and so empties its file systems in memory, as a reboot does.
+    fn unmount(&self) {
+        unmount_below(self.dir.path());
     }
 
     async fn until(&self, what: &str, holds: impl Fn() -> bool) {
@@ -190,7 +192,21 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        self.unmount_memory();
+        self.unmount();
+    }
+}
+
+/// The mount points at or below `dir`, the newest first.
+fn mounts_below(dir: &Path) -> Vec<PathBuf> {
+    let table = std::fs::read_to_string("/proc/self/mounts").unwrap();
+    let points = table.lines().rev().filter_map(|line| line.split(' ').nth(1).map(PathBuf::from));
+    points.filter(|point| point.starts_with(dir)).collect()
+}
+
+fn unmount_below(dir: &Path) {
+    for point in mounts_below(dir) {
+        // It may have gone with another one.
+        let _ = nix::mount::umount2(&point, nix::mount::MntFlags::MNT_DETACH);
     }
 }
 

@@ -205,6 +205,7 @@ impl WholeTarget {
             ("--port", AGENT_PORT.to_string()),
             ("--kubeconfig", self.pki.join(format!("{}.kubeconfig", host.name)).display().to_string()),
             ("--root-dir", host.data.display().to_string()),
+            ("--kubelet-dir", host.data.join("kubelet").display().to_string()),
             ("--runtime", self.runtime.clone()),
             ("--pod-cidr", pod_cidr(host)),
             ("--bridge", "pods0".into()),

@@ -38,19 +38,27 @@ pub async fn mounts(
             Some(source) => (PathBuf::new(), Some(image(source, part))),
             None => (shared.volumes.sub_path(pod, root, &part, &mount_key).await?, None),
         };
-        if mount.mount_propagation.as_deref().is_some_and(|propagation| propagation != "None") {
+        let recursive_read_only = match mount.recursive_read_only.as_deref() {
+            Some("Enabled") => Recursive::Must,
+            Some("IfPossible") => Recursive::IfPossible,
+            _ => Recursive::No,
+        };
+        let mut propagation = mount.mount_propagation.clone().unwrap_or_default();
+        let is_private = |propagation: &str| matches!(propagation, "" | "None");
+        // A kubelet's emptyDirs are plain directories, so programs expect to see those of later pods without asking.
+        let looks_for_pods = !root.is_own && shared.volumes.holds_published(&host_path);
+        if looks_for_pods && is_private(&propagation) && recursive_read_only == Recursive::No {
+            propagation = "HostToContainer".into();
+        }
+        if !is_private(&propagation) {
             shared.volumes.share(&host_path).await?;
         }
         mounts.push(Mount {
             host_path,
             container_path: mount.mount_path.clone(),
             read_only: mount.read_only.unwrap_or(false) || root.read_only,
-            recursive_read_only: match mount.recursive_read_only.as_deref() {
-                Some("Enabled") => Recursive::Must,
-                Some("IfPossible") => Recursive::IfPossible,
-                _ => Recursive::No,
-            },
-            propagation: mount.mount_propagation.clone().unwrap_or_default(),
+            recursive_read_only,
+            propagation,
             relabel: root.is_own,
             image,
         });

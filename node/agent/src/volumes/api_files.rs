@@ -64,7 +64,7 @@ impl Volumes {
         let moment = Timestamp::from_second(self.env.unix_time_s()).unwrap_or_default();
         let moment = format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
         let (memory, path) = (memory_dir(&self.config), self.files_dir(pod, volume));
-        let (older, group) = (self.pod_dir(pod.uid()).join("volumes").join(&volume.name), content::fs_group(pod));
+        let (older, group) = (self.volume_dir(pod.uid(), &volume.name), content::fs_group(pod));
         let write = move || {
             mount_memory(&memory)?;
             files::write(&path, &files, group, &moment)?;

@@ -18,8 +18,8 @@ impl Volumes {
         };
         match self.has_files {
             true => {
-                let named = names(self.config.root_dir.join("pods")).chain(names(memory_dir(&self.config)));
-                named.chain(self.csi.pods()).collect()
+                let dirs = [self.config.root_dir.join("pods"), memory_dir(&self.config), self.records_dir()];
+                dirs.into_iter().flat_map(names).chain(self.csi.pods()).collect()
             }
             false => Vec::new(),
         }
@@ -38,9 +38,11 @@ impl Volumes {
             self.take_back(uid).await.map_err(io::Error::other)?;
             self.csi.forget(uid);
             let (dir, memory) = (self.pod_dir(uid), memory_dir(&self.config).join(uid));
+            let withdraw = self.withdrawal(uid);
             let remove = move || {
                 // Taking the lock waits for a write that is under way there.
                 drop(folders.writing.lock());
+                withdraw()?;
                 remove_unmounted(&dir)?;
                 remove_unmounted(&memory)
             };

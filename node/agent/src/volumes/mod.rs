@@ -11,6 +11,8 @@
 //! <root>/pods/<pod uid>/owned/<volume>        an empty file: this local volume was given to the pod's group
 //! <root>/pods/<pod uid>/etc-hosts
 //! ```
+//!
+//! `kubelet_dir` mounts the volumes a second time, where programs expect those of a kubelet.
 #![allow(clippy::disallowed_methods)] // links, modes, owners and mounts are beyond what Env's disk offers
 
 mod api_files;
@@ -27,10 +29,12 @@ mod folders;
 pub(crate) mod growth;
 mod host_path;
 mod hosts;
+mod kubelet_dir;
 mod local;
 mod nested;
 mod nfs;
 pub(crate) mod ownership;
+mod places;
 pub mod provisioned;
 mod refresh;
 mod set_up;
@@ -43,7 +47,7 @@ use std::{
     path::PathBuf,
     sync::{
         atomic::{AtomicBool, Ordering::SeqCst},
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
     },
 };
 
@@ -59,6 +63,7 @@ use keelstone_client::{Client, EventRecorder, Object};
 use keelstone_env::Env;
 use keelstone_metrics::Histograms;
 use nfs::Share;
+pub(crate) use places::{Kind, Place};
 pub(crate) use refresh::refresh_forever;
 use serde::{Deserialize, Serialize};
 use tokens::Tokens;
@@ -100,6 +105,9 @@ struct Resolved {
     root: Root,
     /// `None` for images, files from the API, and volumes of drivers.
     make: Option<Make>,
+    /// The one that a claim is bound to. Release 0.2.0 did not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    persistent_volume: Option<String>,
 }
 
 /// The work that the node does for a volume at each start, without the API.
@@ -129,9 +137,17 @@ struct Folders {
     writing: Mutex<()>,
     /// What the files from the API count for, by volume; and the mount points among them, by container.
     file_bytes: Mutex<BTreeMap<String, usize>>,
+    /// The pod has its directory in the kubelet directory.
+    has_published_dir: AtomicBool,
+    /// The paths in that directory at which volumes are mounted, or are being mounted.
+    published: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl Folders {
+    fn published(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn bytes_without(&self, key: &str) -> usize {
         let all = self.file_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().filter(|(other, _)| *other != key).map(|(_, bytes)| bytes).sum()
@@ -153,6 +169,7 @@ pub struct Volumes {
     certificates: Certificates,
     /// False: nothing is written, as no container would see it.
     has_files: bool,
+    is_kubelet_dir_shared: AtomicBool,
     pods: Mutex<BTreeMap<String, Arc<Folders>>>,
     /// Of set-ups: by operation, plug-in and status.
     pub(crate) durations: Histograms<3>,
@@ -178,6 +195,7 @@ impl Volumes {
             tokens: Tokens::new(env, client),
             certificates: Certificates::new(env, client, &config.node_name),
             has_files,
+            is_kubelet_dir_shared: AtomicBool::new(false),
             pods: Mutex::default(),
             durations: Histograms::new(["operation_name", "volume_plugin", "status"], &SET_UP_BUCKETS_S),
         }
@@ -187,48 +205,15 @@ impl Volumes {
         self.config.root_dir.join("pods").join(uid)
     }
 
-    /// The pod's claims whose volumes are file systems of this node, with their folders.
-    pub(crate) fn local_claims(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
-        let local = |volume: &Volume| {
-            let claim = claims::claim_name(pod, volume)?;
-            let Resolved { root, make } = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name))?;
-            matches!(make?, Make::Local { .. } | Make::Disk { .. } | Make::HostPath(_)).then_some((claim, root.path))
-        };
-        volumes_of(pod).into_iter().filter_map(local).collect()
-    }
-
-    /// Those of them that the node's own provisioner has made.
-    fn provisioned(&self, pod: &Pod) -> Vec<(String, PathBuf)> {
-        let folder = provisioned::folder(&self.config);
-        self.local_claims(pod).into_iter().filter(|(_, path)| path.parent() == Some(folder.as_path())).collect()
-    }
-
-    /// The kubelet's plug-in for a volume; `None` for one of a storage driver, and for a claim before its set-up.
-    pub(crate) fn plugin(&self, pod: &Pod, volume: &Volume) -> Option<&'static str> {
-        let by_spec = [
-            (volume.empty_dir.is_some(), "kubernetes.io/empty-dir"),
-            (volume.host_path.is_some(), "kubernetes.io/host-path"),
-            (volume.config_map.is_some(), "kubernetes.io/configmap"),
-            (volume.secret.is_some(), "kubernetes.io/secret"),
-            (volume.downward_api.is_some(), "kubernetes.io/downward-api"),
-            (volume.projected.is_some(), "kubernetes.io/projected"),
-            (volume.image.is_some(), "kubernetes.io/image"),
-        ];
-        let by_checkpoint = || {
-            Some(match self.checkpoints.get::<Resolved>(pod.uid(), Part::Volume(&volume.name))?.make? {
-                Make::EmptyDir(_) => "kubernetes.io/empty-dir",
-                Make::HostPath(_) => "kubernetes.io/host-path",
-                Make::Nfs(_) => "kubernetes.io/nfs",
-                Make::Local { .. } | Make::Device | Make::Disk { .. } => "kubernetes.io/local-volume",
-            })
-        };
-        by_spec.into_iter().find_map(|(is_it, name)| is_it.then_some(name)).or_else(by_checkpoint)
+    /// The directory of an emptyDir, or the mount point of a disk or an NFS share.
+    fn volume_dir(&self, uid: &str, volume: &str) -> PathBuf {
+        self.pod_dir(uid).join("volumes").join(volume)
     }
 
     /// Lets the local volumes of a running pod grow whose PersistentVolume has become larger.
     async fn grow_local(&self, pod: &Pod, events: &EventRecorder) {
         for volume in volumes_of(pod).into_iter().filter(|volume| claims::claim_name(pod, volume).is_some()) {
-            let Some(Resolved { root, make }) = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name)) else {
+            let Some(Resolved { root, make, .. }) = self.checkpoints.get(pod.uid(), Part::Volume(&volume.name)) else {
                 continue;
             };
             let disk = match make {

@@ -1,5 +1,5 @@
 //! Keeps the files of running pods as their sources are: ConfigMaps, Secrets, tokens, labels and annotations.
-//! The same turn completes their checkpoints.
+//! The same turn completes their checkpoints, and publishes their volumes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -106,6 +106,10 @@ async fn refresh(shared: &Shared, pod: Arc<Pod>) {
         }
     }
     materials::complete_checkpoint(shared, &pod).await;
+    // An earlier release may have started the pod. The pod may also have ended meanwhile.
+    if runs(shared, &pod) {
+        shared.volumes.publish(pod.uid(), shared.volumes.places(&pod)).await;
+    }
     Box::pin(shared.volumes.complete_records(&pod)).await;
     Box::pin(shared.volumes.grow_local(&pod, &shared.events)).await;
 }

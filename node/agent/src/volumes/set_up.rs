@@ -29,6 +29,8 @@ impl Volumes {
         live: bool,
     ) -> Result<BTreeMap<String, Root>, MaterialError> {
         let (folders, mut roots) = (self.folders(pod.uid()), BTreeMap::new());
+        // Storage drivers mount into the pod's directory, so it comes first.
+        self.publish(pod.uid(), Vec::new()).await;
         for volume in volumes_of(pod) {
             let begun = self.env.now();
             let root = self.prepare_one(pod, volume, pod_ips, &folders, live).await;
@@ -37,6 +39,7 @@ impl Volumes {
             self.durations.observe(labels, self.env.now() - begun);
             roots.insert(volume.name.clone(), root?);
         }
+        self.publish(pod.uid(), self.places(pod)).await;
         Ok(roots)
     }
 
@@ -53,7 +56,7 @@ impl Volumes {
             true => self.checkpoints.fresh_or_last(pod, Part::Volume(&volume.name), set_up).await,
             false => set_up.await,
         };
-        let Resolved { root, make } = resolved.map_err(|error| error.of_volume(&volume.name))?;
+        let Resolved { root, make, .. } = resolved.map_err(|error| error.of_volume(&volume.name))?;
         if let Some(make) = make {
             self.make(pod, folders, &volume.name, root.path.clone(), make).await?;
         }
@@ -69,8 +72,8 @@ impl Volumes {
         folders: &Arc<Folders>,
         live: bool,
     ) -> Result<Resolved, MaterialError> {
-        let mut found = claims::foreign(&self.client, &self.objects, pod, volume).await?;
-        let claim = found.claim.take();
+        let found = claims::foreign(&self.client, &self.objects, pod, volume).await?;
+        let claim = found.claim.clone();
         let (resolved, wish) = self.resolve(pod, volume, found).await?;
         if let (Some(Make::Local { .. }), Some(claim)) = (&resolved.make, claim) {
             self.create_once(pod, &volume.name, &claim, &resolved.root.path).await?;
@@ -93,13 +96,14 @@ impl Volumes {
         volume: &Volume,
         found: Found,
     ) -> Result<(Resolved, Option<Box<Wish>>), MaterialError> {
-        let Found { source: foreign, read_only, group, .. } = found;
-        let path = self.pod_dir(pod.uid()).join("volumes").join(&volume.name);
+        let Found { source: foreign, read_only, group, claim, .. } = found;
+        let persistent_volume = claim.and_then(|claim| claim.spec?.volume_name);
+        let path = self.volume_dir(pod.uid(), &volume.name);
         let own = Root { path, read_only, is_own: true, image: None, is_device: false, group };
         let (root, make) = match (foreign.or(volume.host_path.clone().map(Foreign::HostPath)), &volume.empty_dir) {
             (Some(Foreign::Csi(wish)), _) => {
                 let root = Root { path: self.csi.paths.own(&wish.target(pod.uid())), is_device: wish.is_device, ..own };
-                return Ok((Resolved { root, make: None }, Some(wish)));
+                return Ok((Resolved { root, make: None, persistent_volume }, Some(wish)));
             }
             (Some(Foreign::Device(path)), _) => {
                 (Root { path: path.into(), is_own: false, is_device: true, ..own }, Some(Make::Device))
@@ -125,7 +129,7 @@ impl Volumes {
             }
             (None, None) => return Err(content::unknown_type(volume)),
         };
-        Ok((Resolved { root, make }, None))
+        Ok((Resolved { root, make, persistent_volume }, None))
     }
 
     /// Where a path of the host is: plug-ins share folders with the node, and with their own node alone.
@@ -183,7 +187,15 @@ impl Volumes {
                 let found = claims::foreign(&self.client, &self.objects, pod, volume).await?;
                 self.resolve(pod, volume, found).await.map(|(resolved, _)| resolved)
             });
-            self.checkpoints.put_if_missing(pod.uid(), Part::Volume(&volume.name), request).await;
+            let part = Part::Volume(&volume.name);
+            let lacks_name = |saved: Resolved| saved.persistent_volume.is_none();
+            if claims::claim_name(pod, volume).is_none()
+                || !self.checkpoints.get(pod.uid(), part).is_some_and(lacks_name)
+            {
+                self.checkpoints.put_if_missing(pod.uid(), part, request).await;
+            } else if let Ok(resolved) = request.await {
+                self.checkpoints.put(pod.uid(), part, &resolved).await;
+            }
         }
     }
 }

@@ -34,7 +34,7 @@ impl Drop for Disk {
 }
 
 /// Makes the claim `data` and its local volume; returns the spec of a pod that mounts it.
-fn claim(world: &World, local: Value, read_only: bool) -> Value {
+pub fn claim(world: &World, local: Value, read_only: bool) -> Value {
     let size = json!({"storage": "8Mi"});
     let claim = json!({"metadata": {"name": "data", "namespace": "default"}, "spec": {"volumeName": "pv"},
         "status": {"phase": "Bound", "capacity": size}});
@@ -48,7 +48,7 @@ fn claim(world: &World, local: Value, read_only: bool) -> Value {
     })
 }
 
-async fn end(world: &World, pod: &str) {
+pub async fn end(world: &World, pod: &str) {
     world.delete(pod);
     world.until("the pod is gone", || world.api.get("pods", "default", pod).is_none()).await;
 }

@@ -287,7 +287,7 @@ async fn a_reboot_leaves_no_secret_and_pods_wait_for_a_master() {
     run_web(&world, &images).await.kill();
     world.api.fail_all(Some(Fault::Refuse));
     world.machine.power_off();
-    world.unmount_memory();
+    world.unmount();
     for secret in [PASSWORD, &STANDARD.encode(PASSWORD), TOKEN] {
         assert_eq!(files_with(secret, world.dir.path()), Vec::<PathBuf>::new());
     }

@@ -122,8 +122,12 @@ pub fn with(mut object: Value, extra: Value) -> Value {
 }
 
 pub async fn log(agent: &Agent, pod: &str, query: &str) -> String {
+    get(agent, &format!("/containerLogs/default/{pod}/main{query}")).await
+}
+
+pub async fn get(agent: &Agent, path: &str) -> String {
     let mut io = tokio::net::TcpStream::connect(("127.0.0.1", agent.port())).await.unwrap();
-    let request = format!("GET /containerLogs/default/{pod}/main{query} HTTP/1.0\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
     io.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
     io.read_to_string(&mut answer).await.unwrap();
@@ -248,9 +252,26 @@ async fn files_from_the_api_lie_in_memory_and_follow_their_sources() {
     drop(agent);
     let _agent = world.agent().await;
     world.delete("reader").await;
-    world.until("unmounted", || world.mounts() == [root.join("memory").display().to_string()]).await;
+    let lasting = ["memory", "kubelet"].map(|dir| root.join(dir).display().to_string());
+    world.until("unmounted", || world.mounts().iter().all(|point| lasting.contains(point))).await;
     let left = |dir: &str| std::fs::read_dir(root.join(dir)).unwrap().count();
-    assert_eq!((left("pods"), left("memory"), left("logs")), (0, 0, 0));
+    assert_eq!((left("pods"), left("memory"), left("logs"), left("kubelet/pods")), (0, 0, 0, 0));
+}
+
+#[tokio::test]
+async fn a_container_that_mounts_the_kubelets_pods_sees_the_volumes_of_later_pods() {
+    let Some(world) = World::new() else { return };
+    let _agent = world.agent().await;
+    let pod = |text: &str, volume: Value| {
+        let container = with(shell(text), json!({"volumeMounts": [{"name": "v", "mountPath": "/v"}]}));
+        json!({"restartPolicy": "Never", "containers": [container], "volumes": [with(volume, json!({"name": "v"}))]})
+    };
+    let look = "until cat /v/*/volumes/kubernetes.io~empty-dir/v/file 2>/dev/null; do sleep 0.1; done";
+    world.pod("handler", pod(look, json!({"hostPath": {"path": "/var/lib/kubelet/pods"}})));
+    world.phase("handler", "Running").await;
+    world.pod("launcher", pod("echo found > /v/new; mv /v/new /v/file", json!({"emptyDir": {}})));
+    world.phase("handler", "Succeeded").await;
+    assert!(world.log_of("handler").contains("found"));
 }
 
 #[tokio::test]
