@@ -45,33 +45,57 @@ pub async fn of(env: &Env, path: &Path) -> io::Result<Disk> {
     answered.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the file system does not answer")))
 }
 
-/// The bytes that a file, or all in a folder, take of their file system; 0 if there is none. Links are not followed, and
-/// folders that are mounted there are not counted.
-pub async fn size_of(env: &Env, path: &Path) -> u64 {
+/// What files take of their file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    pub bytes: u64,
+    pub inodes: u64,
+}
+
+impl std::iter::Sum for Size {
+    fn sum<I: Iterator<Item = Self>>(sizes: I) -> Self {
+        sizes.fold(Self::default(), |sum, size| Self {
+            bytes: sum.bytes.saturating_add(size.bytes),
+            inodes: sum.inodes.saturating_add(size.inodes),
+        })
+    }
+}
+
+impl Disk {
+    pub fn used(&self) -> Size {
+        Size { bytes: self.bytes.saturating_sub(self.bytes_free), inodes: self.inodes.saturating_sub(self.inodes_free) }
+    }
+}
+
+/// The size of a file, or of all in a directory; 0 if there is none. Links are not followed, and directories that are
+/// mounted there are not counted.
+pub async fn size_of(env: &Env, path: &Path) -> Size {
     let path = path.to_owned();
     env.offload(move || size(&path)).await
 }
 
-fn size(path: &Path) -> u64 {
-    let Ok(top) = fs::symlink_metadata(path) else { return 0 };
+fn size(path: &Path) -> Size {
+    let Ok(top) = fs::symlink_metadata(path) else { return Size::default() };
     let taken = |found: &Metadata| found.blocks().saturating_mul(512);
     if !top.is_dir() {
-        return taken(&top);
+        return Size { bytes: taken(&top), inodes: 1 };
     }
-    let (mut bytes, mut shared) = (0_u64, BTreeSet::new());
+    let (mut size, mut shared) = (Size { bytes: 0, inodes: 1 }, BTreeSet::new());
     let count = |_: &File, _: &OsStr, found: &Metadata| {
         let counts = match found.is_dir() {
             true => found.dev() == top.dev(),
             // On an overlay, files have another device than their folders. A file with several names is counted once.
             false => found.nlink() < 2 || shared.insert(found.ino()),
         };
-        bytes = bytes.saturating_add(if counts { taken(found) } else { 0 });
+        if counts {
+            size = Size { bytes: size.bytes.saturating_add(taken(found)), inodes: size.inodes + 1 };
+        }
         Ok(counts)
     };
     if let Err(error) = File::open(path).and_then(|top| tree::walk(&top, count, |_, _| Ok(()))) {
         tracing::info!(path = %path.display(), %error, "a directory's disk usage was only partly measured");
     }
-    bytes
+    size
 }
 
 #[cfg(test)]
@@ -86,9 +110,10 @@ mod tests {
         fs::write(dir.path().join("sub/a"), vec![1; 100_000]).unwrap();
         fs::hard_link(dir.path().join("sub/a"), dir.path().join("b")).unwrap();
         std::os::unix::fs::symlink("/usr", dir.path().join("c")).unwrap();
-        let grown = size(dir.path()) - before;
+        let grown = size(dir.path()).bytes - before.bytes;
+        assert_eq!((before.inodes, size(dir.path()).inodes), (2, 4));
         assert!((100_000..200_000).contains(&grown), "{grown}");
-        assert_eq!(size(&dir.path().join("none")), 0);
+        assert_eq!(size(&dir.path().join("none")), Size::default());
     }
 
     #[test]
@@ -98,7 +123,7 @@ mod tests {
         let deepest = tree::nest(dir.path(), 1_000);
         let before = size(dir.path());
         fs::write(format!("/proc/self/fd/{}/hidden", deepest.as_raw_fd()), vec![1; 100_000]).unwrap();
-        assert!(size(dir.path()) >= before + 100_000);
+        assert!(size(dir.path()).bytes >= before.bytes + 100_000);
         tree::remove(dir.path()).unwrap();
     }
 }

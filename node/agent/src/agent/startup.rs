@@ -137,6 +137,7 @@ impl Agent {
             tasks.push(env.spawn(volumes::measure_forever(shared.clone())));
             tasks.push(env.spawn(images::collect_forever(shared.clone())));
             tasks.push(env.spawn(metrics::measure_forever(shared.clone())));
+            tasks.push(env.spawn(metrics::files::measure_forever(shared.clone())));
             tasks.push(env.spawn(eviction::watch_forever(shared.clone())));
             tasks.push(env.spawn(csi::follow_forever(shared.clone())));
             tasks.push(env.spawn(csi::measure_forever(shared.clone())));

@@ -8,6 +8,7 @@
 //! ```
 
 pub mod amounts;
+pub(crate) mod details;
 pub(crate) mod disks;
 mod files;
 mod names;

@@ -61,12 +61,12 @@ pub fn of(path: &str) -> Option<Usage> {
     })
 }
 
-fn number(text: &str) -> u64 {
+pub(super) fn number(text: &str) -> u64 {
     text.trim().parse().unwrap_or(0)
 }
 
 /// Lines of a name and a number.
-fn table(text: &str) -> BTreeMap<&str, u64> {
+pub(super) fn table(text: &str) -> BTreeMap<&str, u64> {
     text.lines().filter_map(|line| line.split_once(' ')).map(|(name, value)| (name, number(value))).collect()
 }
 

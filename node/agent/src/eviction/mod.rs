@@ -21,12 +21,16 @@ use crate::{
     agent::Shared,
     cgroups::{amounts, is_critical},
     constants::{EVICTION_GRACE_S, PRESSURE_POLL_S, STORAGE_POLL_S},
-    disk, images,
-    metrics::{machine, machine::Memory, usage::NodeUsage},
+    images,
+    metrics::{
+        files::PodFiles,
+        machine::{self, Memory, Processes},
+        usage::NodeUsage,
+    },
     node_events::note_incident,
     pod::Failure,
     statics::is_static,
-    termination_message, volumes,
+    volumes::Kind,
 };
 
 #[derive(Default)]
@@ -86,11 +90,8 @@ pub async fn watch_forever(shared: Arc<Shared>) {
 /// Measures what there is, and notes what is short.
 async fn find_shortage(shared: &Shared) -> Option<Shortage> {
     let [own, of_images] = machine::disks(shared).await;
-    let read = |path: &str| {
-        let text = shared.env.disk().read(path.as_ref()).unwrap_or_default();
-        String::from_utf8_lossy(&text).into_owned()
-    };
-    let memory = Memory::parse(&read("/proc/meminfo"));
+    let memory = Memory::parse(&machine::read(&shared.env, "/proc/meminfo"));
+    let processes = Processes::read(&shared.env);
     let stock = |total, free| Stock { total, free };
     let stocks = BTreeMap::from([
         (Signal::Memory, stock(memory.total_bytes, memory.available_bytes())),
@@ -98,16 +99,9 @@ async fn find_shortage(shared: &Shared) -> Option<Shortage> {
         (Signal::Inodes, stock(own.inodes, own.inodes_free)),
         (Signal::ImageDisk, stock(of_images.bytes, of_images.bytes_free)),
         (Signal::ImageInodes, stock(of_images.inodes, of_images.inodes_free)),
-        (Signal::Processes, processes(&read("/proc/sys/kernel/pid_max"), &read("/proc/loadavg"))),
+        (Signal::Processes, stock(processes.max, processes.max.saturating_sub(processes.count))),
     ]);
     shared.eviction.state().pressure.note(&shared.config.settings.eviction, &stocks, shared.env.now())
-}
-
-/// The kernel writes `0.1 0.2 0.3 running/all last`.
-fn processes(most: &str, load: &str) -> Stock {
-    let total = most.trim().parse().unwrap_or(0);
-    let running = load.split_whitespace().nth(3).and_then(|f| f.split_once('/')?.1.parse::<u64>().ok()).unwrap_or(0);
-    Stock { total, free: total.saturating_sub(running) }
 }
 
 /// Pods that may be ended for others. `None` while one is on its way out: it may be enough.
@@ -190,30 +184,14 @@ async fn limit_storage(shared: &Arc<Shared>) {
 
 /// The pod's usage of the node's disk: volumes, logs, the containers' own layers, and the files that they are given.
 async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
-    let mut written = Written::default();
-    for volume in storage::volumes_on_disk(pod) {
-        let path = shared.volumes.own_path(pod.uid(), &std::path::Path::new("volumes").join(&volume));
-        written.volumes.insert(volume, disk::size_of(&shared.env, &path).await);
-    }
-    for given in [volumes::HOSTS_FILE, termination_message::FOLDER] {
-        written.given_files += disk::size_of(&shared.env, &shared.volumes.own_path(pod.uid(), given.as_ref())).await;
-    }
-    let own = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);
-    let own: BTreeMap<&str, u64> = own.map(|c| (c.name.as_str(), c.layer_bytes)).collect();
-    let logs = shared.logs.of_pod(pod);
-    for container in storage::containers(pod) {
-        let log = disk::size_of(&shared.env, &logs.join(&container)).await;
-        written.containers.insert(container.clone(), own.get(container.as_str()).copied().unwrap_or(0) + log);
-    }
-    written
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_kernel_tells_how_many_processes_there_can_be() {
-        assert_eq!(processes("32768\n", "0.00 0.01 0.05 2/768 9999\n"), Stock { total: 32_768, free: 32_000 });
+    let files = PodFiles::measure(shared, pod, |kind| kind == Kind::EmptyDir).await;
+    let layer_bytes = |name: &str| {
+        let mut running = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);
+        running.find(|container| container.name == name).map_or(0, |container| container.layer.bytes)
+    };
+    Written {
+        volumes: files.ephemeral_volumes().map(|volume| (volume.place.volume.clone(), volume.used.bytes)).collect(),
+        containers: files.logs.iter().map(|(name, log)| (name.clone(), log.bytes + layer_bytes(name))).collect(),
+        given_files: files.given.bytes,
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{
-    api::core::v1::{EmptyDirVolumeSource, Pod, Volume},
+    api::core::v1::{EmptyDirVolumeSource, Pod},
     apimachinery::pkg::api::resource::Quantity,
 };
 use keelstone_machinery::quantity::Quantity as Amount;
@@ -29,22 +29,8 @@ impl Written {
     }
 }
 
-/// The names of emptyDir volumes that are not in memory.
-pub fn volumes_on_disk(pod: &Pod) -> Vec<String> {
-    let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-    let on_disk = |volume: &&Volume| volume.empty_dir.as_ref().is_some_and(is_on_disk);
-    volumes.filter(on_disk).map(|volume| volume.name.clone()).collect()
-}
-
 fn is_on_disk(source: &EmptyDirVolumeSource) -> bool {
     source.medium.as_deref().unwrap_or_default().is_empty()
-}
-
-/// The names of all containers.
-pub fn containers(pod: &Pod) -> Vec<String> {
-    let Some(spec) = &pod.spec else { return Vec::new() };
-    let usual = spec.containers.iter().chain(spec.init_containers.iter().flatten()).map(|c| c.name.clone());
-    usual.chain(spec.ephemeral_containers.iter().flatten().map(|c| c.name.clone())).collect()
 }
 
 /// Whether the pod has a storage limit for which its disk usage must be measured.

@@ -1,6 +1,8 @@
-//! The machine's memory and disks.
+//! The machine's memory, processes and disks.
 
 use std::path::Path;
+
+use keelstone_env::Env;
 
 use crate::{
     agent::Shared,
@@ -18,6 +20,7 @@ pub struct Memory {
     /// Files in memory that nobody has used lately.
     idle_files_bytes: u64,
     pub swap_used_bytes: u64,
+    pub swap_free_bytes: u64,
 }
 
 impl Memory {
@@ -37,6 +40,7 @@ impl Memory {
             reclaimable_bytes: of("SReclaimable"),
             idle_files_bytes: of("Inactive(file)"),
             swap_used_bytes: of("SwapTotal").saturating_sub(of("SwapFree")),
+            swap_free_bytes: of("SwapFree"),
         }
     }
 
@@ -53,6 +57,30 @@ impl Memory {
     pub fn available_bytes(&self) -> u64 {
         self.free_bytes.saturating_add(self.idle_files_bytes).saturating_add(self.reclaimable_bytes)
     }
+}
+
+/// The machine's process IDs, which threads need too.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Processes {
+    pub max: u64,
+    pub count: u64,
+}
+
+impl Processes {
+    pub fn read(env: &Env) -> Self {
+        Self::parse(&read(env, "/proc/sys/kernel/pid_max"), &read(env, "/proc/loadavg"))
+    }
+
+    /// The kernel writes the load as `0.1 0.2 0.3 running/all last`.
+    fn parse(max: &str, load: &str) -> Self {
+        let count = load.split_whitespace().nth(3).and_then(|field| field.split_once('/')?.1.parse().ok());
+        Self { max: max.trim().parse().unwrap_or(0), count: count.unwrap_or(0) }
+    }
+}
+
+/// A file of the kernel; empty if there is none.
+pub fn read(env: &Env, path: &str) -> String {
+    String::from_utf8_lossy(&env.disk().read(path.as_ref()).unwrap_or_default()).into_owned()
 }
 
 /// The disk of the agent, and that of images.
@@ -80,5 +108,10 @@ mod tests {
         let memory = Memory::parse(text);
         assert_eq!((memory.working_set_bytes(), memory.available_bytes()), (35 << 10, 60 << 10));
         assert_eq!(memory.swap_used_bytes, 5 << 10);
+    }
+
+    #[test]
+    fn the_kernel_tells_how_many_processes_there_can_be() {
+        assert_eq!(Processes::parse("32768\n", "0.00 0.01 0.05 2/768 9999\n"), Processes { max: 32_768, count: 768 });
     }
 }

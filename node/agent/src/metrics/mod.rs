@@ -12,19 +12,24 @@
 
 mod agent;
 mod containers;
+mod details;
 mod durations;
+pub mod files;
 pub mod machine;
 mod resource;
 mod summary;
 pub mod usage;
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 pub(crate) use agent::Terminations;
+use details::NodeDetails;
 pub(crate) use durations::{Durations, RuntimeCalls};
+use files::PodFiles;
 use http::{header, HeaderValue, Response, StatusCode};
 use keelstone_metrics::Scrape;
 use usage::NodeUsage;
@@ -35,14 +40,34 @@ use crate::{
     server::{self, Body, Call},
 };
 
-/// The last measurement; none before the first, and where the runtime only pretends.
+/// The last measurements; none before the first, and where the runtime only pretends.
 #[derive(Default)]
-pub struct Latest(Mutex<Option<Arc<NodeUsage>>>);
+pub struct Latest {
+    usage: Mutex<Option<Arc<NodeUsage>>>,
+    /// Held while they are read, so that concurrent requests share the work.
+    details: tokio::sync::Mutex<Arc<NodeDetails>>,
+    /// By the pod's uid.
+    files: Mutex<BTreeMap<String, Arc<PodFiles>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 impl Latest {
     pub fn get(&self) -> Option<Arc<NodeUsage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.usage).clone()
     }
+}
+
+/// The last measurement with its details.
+async fn details(shared: &Shared) -> Option<Arc<NodeDetails>> {
+    let mut details = shared.usage.details.lock().await;
+    let usage = shared.usage.get()?;
+    if !Arc::ptr_eq(&details.usage, &usage) {
+        *details = Arc::new(NodeDetails::measure(shared, usage).await);
+    }
+    Some(details.clone())
 }
 
 /// Measures for as long as the agent runs.
@@ -52,7 +77,7 @@ pub async fn measure_forever(shared: Arc<Shared>) {
         if let Some(before) = shared.usage.get() {
             now.compare(&before);
         }
-        *shared.usage.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(now));
+        *lock(&shared.usage.usage) = Some(Arc::new(now));
         tokio::time::sleep(Duration::from_secs(USAGE_POLL_S)).await;
     }
 }
@@ -72,7 +97,7 @@ pub async fn of_resources(call: Call) -> Response<Body> {
 }
 
 pub async fn of_containers(call: Call) -> Response<Body> {
-    answer(call.shared.usage.get().map(|usage| containers::scrape(&usage)).unwrap_or_default())
+    answer(details(&call.shared).await.map(|node| containers::scrape(&node)).unwrap_or_default())
 }
 
 pub async fn of_probes(call: Call) -> Response<Body> {
@@ -85,10 +110,11 @@ pub async fn of_health_checks() -> Response<Body> {
 }
 
 pub async fn summary(call: Call) -> Response<Body> {
-    match call.shared.usage.get() {
-        Some(usage) => {
-            let disks = machine::disks(&call.shared).await;
-            server::json(&summary::of(&call.shared.config, &usage, &disks, &call.shared.csi.usages()))
+    let shared = &call.shared;
+    match details(shared).await {
+        Some(node) => {
+            let files = lock(&shared.usage.files).clone();
+            server::json(&summary::of(&shared.config.node_name, &node, &files, &shared.csi.usages()))
         }
         None => server::text(StatusCode::SERVICE_UNAVAILABLE, "nothing has been measured yet"),
     }

@@ -12,7 +12,7 @@ use crate::{
         disks::{self, DiskIo},
         usage::{self, Usage},
     },
-    disk::{self, Disk},
+    disk::{self, Disk, Size},
     runtime::PodIdentity,
 };
 
@@ -37,9 +37,8 @@ pub struct ContainerUsage {
     pub cgroup: String,
     pub started_unix_ns: i64,
     pub usage: Usage,
-    /// The bytes that the container has written in its own layer.
-    pub layer_bytes: u64,
-    pub layer_files: u64,
+    /// What the container has written in its own layer.
+    pub layer: Size,
     pub disks: BTreeMap<String, DiskIo>,
 }
 
@@ -61,7 +60,11 @@ pub struct NodeUsage {
     pub booted_unix_s: i64,
     /// Of the node's own cgroup if it has one, as several nodes may be on one machine; else of the machine.
     pub usage: Usage,
+    pub cgroup: String,
+    /// The agent's process, as `kubelet`, and all pods together, as `pods`.
+    pub system: Vec<ContainerUsage>,
     pub memory_total_bytes: u64,
+    pub swap_free_bytes: u64,
     pub cores: u64,
     pub pods: Vec<PodUsage>,
     /// The file systems of the claims with local volumes, by namespace and name.
@@ -77,14 +80,18 @@ impl NodeUsage {
     pub fn compare(&mut self, before: &Self) {
         let passed_ns = u64::try_from(self.time_unix_ns.saturating_sub(before.time_unix_ns)).unwrap_or(0);
         self.usage.compare(&before.usage, passed_ns);
-        for pod in &mut self.pods {
-            let Some(old) = before.pod(&pod.pod.uid) else { continue };
-            pod.usage.compare(&old.usage, passed_ns);
-            for container in &mut pod.containers {
-                if let Some(old) = old.containers.iter().find(|old| old.id == container.id) {
+        let compare_all = |containers: &mut [ContainerUsage], before: &[ContainerUsage]| {
+            for container in containers {
+                if let Some(old) = before.iter().find(|old| old.id == container.id) {
                     container.usage.compare(&old.usage, passed_ns);
                 }
             }
+        };
+        compare_all(&mut self.system, &before.system);
+        for pod in &mut self.pods {
+            let Some(old) = before.pod(&pod.pod.uid) else { continue };
+            pod.usage.compare(&old.usage, passed_ns);
+            compare_all(&mut pod.containers, &old.containers);
         }
     }
 }
@@ -108,14 +115,13 @@ pub async fn measure(shared: &Shared) -> NodeUsage {
         let running = sandbox.containers.iter().filter(|c| c.is_running());
         let containers = running.map(|c| {
             let id = c.id.split_once("://").map_or(c.id.as_str(), |(_, id)| id).to_owned();
-            let (layer_bytes, layer_files) = layers.get(&id).copied().unwrap_or_default();
+            let (bytes, inodes) = layers.get(&id).copied().unwrap_or_default();
             ContainerUsage {
                 name: c.name.clone(),
                 id,
                 image: c.image.clone(),
                 started_unix_ns: c.started_unix_ns,
-                layer_bytes,
-                layer_files,
+                layer: Size { bytes, inodes },
                 ..ContainerUsage::default()
             }
         });
@@ -125,10 +131,38 @@ pub async fn measure(shared: &Shared) -> NodeUsage {
         to_measure.push(PodToMeasure { usage, on_host: pod.spec.as_ref().and_then(|s| s.host_network) == Some(true) });
     }
     let (env, own) = (shared.env.clone(), shared.runtime.node_cgroup().to_owned());
-    NodeUsage { local_claims, ..shared.env.offload(move || measured(&env, &own, to_measure)).await }
+    let of_pods = shared.runtime.pods_cgroup().await;
+    NodeUsage { local_claims, ..shared.env.offload(move || measured(&env, &own, of_pods, to_measure)).await }
 }
 
-fn measured(env: &keelstone_env::Env, own_cgroup: &str, to_measure: Vec<PodToMeasure>) -> NodeUsage {
+fn system(pods_cgroup: Option<String>, booted_unix_s: i64) -> Vec<ContainerUsage> {
+    let named = |name: &str, started_unix_ns, usage| ContainerUsage {
+        name: name.into(),
+        id: name.into(),
+        started_unix_ns,
+        usage,
+        ..ContainerUsage::default()
+    };
+    // Not its cgroup, which the agent may share with a login session or a whole machine.
+    let agent = keelstone_env::process_stats().map(|stats| {
+        let (cpu_ns, bytes) = ((stats.cpu_s * 1e9) as u64, stats.resident_bytes);
+        let usage =
+            Usage { cpu_ns, memory_bytes: bytes, working_set_bytes: bytes, rss_bytes: bytes, ..Usage::default() };
+        named("kubelet", (stats.start_time_s * 1e9) as i64, usage)
+    });
+    let pods = pods_cgroup.and_then(|cgroup| {
+        let usage = usage::of(&cgroup)?;
+        Some(ContainerUsage { cgroup, ..named("pods", booted_unix_s.saturating_mul(1_000_000_000), usage) })
+    });
+    agent.into_iter().chain(pods).collect()
+}
+
+fn measured(
+    env: &keelstone_env::Env,
+    own_cgroup: &str,
+    pods_cgroup: Option<String>,
+    to_measure: Vec<PodToMeasure>,
+) -> NodeUsage {
     let since = env.wall_now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let memory = Memory::parse(&fs::read_to_string("/proc/meminfo").unwrap_or_default());
     let usage = match usage::of(own_cgroup).filter(|_| !own_cgroup.is_empty()) {
@@ -147,7 +181,10 @@ fn measured(env: &keelstone_env::Env, own_cgroup: &str, to_measure: Vec<PodToMea
         time_unix_ns: i64::try_from(since.as_nanos()).unwrap_or(i64::MAX),
         booted_unix_s: booted.unwrap_or(0),
         usage,
+        cgroup: own_cgroup.to_owned(),
+        system: system(pods_cgroup, booted.unwrap_or(0)),
         memory_total_bytes: memory.total_bytes,
+        swap_free_bytes: memory.swap_free_bytes,
         cores: std::thread::available_parallelism().map_or(1, |n| n.get() as u64),
         pods: to_measure.into_iter().map(measured_pod).collect(),
         local_claims: BTreeMap::new(),
@@ -173,7 +210,7 @@ fn measured_pod(to_measure: PodToMeasure) -> PodUsage {
 }
 
 /// The lines of `/proc/net/dev`, without the loopback.
-fn interfaces(table: &str) -> Vec<Interface> {
+pub(super) fn interfaces(table: &str) -> Vec<Interface> {
     let lines = table.lines().filter_map(|line| line.split_once(':'));
     let all = lines.map(|(name, counts)| {
         let counts: Vec<u64> = counts.split_whitespace().filter_map(|n| n.parse().ok()).collect();

@@ -336,6 +336,11 @@ pub trait Runtime: Send + Sync + 'static {
         ""
     }
 
+    /// The cgroup of all pods together; `None` where nothing is counted.
+    async fn pods_cgroup(&self) -> Option<String> {
+        None
+    }
+
     /// The cgroup of a pod, by which what it uses is counted; `None` where nothing is counted.
     async fn cgroup(&self, _pod: &Pod) -> Result<Option<String>, RuntimeError> {
         Ok(None)

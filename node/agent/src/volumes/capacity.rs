@@ -38,7 +38,7 @@ pub async fn measure_forever(shared: Arc<Shared>) {
 async fn warn_if_over(shared: &Shared, claim: &PersistentVolumeClaim, path: &Path) {
     let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
     let Some(capacity) = capacity.and_then(|text| Quantity::parse(&text.0).ok()) else { return };
-    let used_bytes = disk::size_of(&shared.env, path).await;
+    let used_bytes = disk::size_of(&shared.env, path).await.bytes;
     if used_bytes > u64::try_from(capacity.units()).unwrap_or(0) {
         let (node, used_mib) = (&shared.config.node_name, used_bytes.div_ceil(1 << 20));
         let message = format!(

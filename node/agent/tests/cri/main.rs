@@ -7,6 +7,7 @@ mod bed;
 mod cgroups;
 mod life;
 mod logs;
+mod metrics;
 mod net;
 mod starts;
 mod streams;

@@ -149,6 +149,10 @@ impl Runtime for CriRuntime {
         &self.options.cgroup_parent
     }
 
+    async fn pods_cgroup(&self) -> Option<String> {
+        Some(self.driver().await.ok()?.of_class(&self.options.cgroup_parent, Qos::Guaranteed))
+    }
+
     async fn cgroup(&self, pod: &Pod) -> Result<Option<String>, RuntimeError> {
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
         Ok(Some(self.driver().await?.of_pod(&self.options.cgroup_parent, Qos::of(pod), uid)))
