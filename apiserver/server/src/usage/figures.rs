@@ -32,8 +32,8 @@ const WINDOW: &str = "10s";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFigures {
     own: Option<Usage>,
-    /// By uid; then each container by its name.
-    pods: BTreeMap<String, BTreeMap<String, Option<Usage>>>,
+    /// By namespace and uid; then each container by its name.
+    pods: BTreeMap<(String, String), BTreeMap<String, Option<Usage>>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +70,8 @@ struct Pod {
 
 #[derive(Deserialize)]
 struct PodRef {
+    #[serde(default)]
+    namespace: String,
     uid: String,
 }
 
@@ -117,7 +119,9 @@ impl NodeFigures {
     pub fn read(summary: &[u8]) -> Result<Self, String> {
         let summary: Summary = serde_json::from_slice(summary).map_err(|error| error.to_string())?;
         let container = |container: Container| (container.name, container.measured.usage());
-        let pod = |pod: Pod| (pod.pod_ref.uid, pod.containers.into_iter().map(container).collect());
+        let pod = |Pod { pod_ref, containers }| {
+            ((pod_ref.namespace, pod_ref.uid), containers.into_iter().map(container).collect())
+        };
         Ok(Self { own: summary.node.usage(), pods: summary.pods.into_iter().map(pod).collect() })
     }
 }
@@ -131,7 +135,11 @@ pub fn of_node(node: &Value, figures: &NodeFigures) -> Option<Value> {
 
 /// `None` while something is not known of one of its containers: a sum without it would mislead.
 pub fn of_pod(pod: &Value, figures: &NodeFigures) -> Option<Value> {
-    let containers = figures.pods.get(meta::uid(pod)).filter(|containers| !containers.is_empty())?;
+    // A node knows a static pod by the uid in its mirror pod's annotation.
+    // Any user can write that annotation, so it must not lead into another namespace.
+    let of_uid = |uid: &str| figures.pods.get(&(meta::namespace(pod).to_owned(), uid.to_owned()));
+    let of_static = || of_uid(pod["metadata"]["annotations"]["kubernetes.io/config.mirror"].as_str()?);
+    let containers = of_uid(meta::uid(pod)).or_else(of_static).filter(|containers| !containers.is_empty())?;
     let known = containers.iter().map(|(name, usage)| Some((name, usage.as_ref()?)));
     let known: Vec<(&String, &Usage)> = known.collect::<Option<_>>()?;
     let mut metrics = of(&POD_METRICS, pod, &known.first()?.1.time);
@@ -188,6 +196,11 @@ mod tests {
         let old = of("old").unwrap();
         assert_eq!((&old["containers"], &old["metadata"]["namespace"]), (&containers, &json!("n")));
         assert_eq!([of("young"), of("empty"), of("gone")], [None, None, None]);
+        let mirror = |namespace: &str| {
+            let annotations = json!({"kubernetes.io/config.mirror": "old"});
+            of_pod(&json!({"metadata": {"namespace": namespace, "uid": "m", "annotations": annotations}}), &figures)
+        };
+        assert_eq!((&mirror("n").unwrap()["containers"], mirror("other")), (&containers, None));
         assert!(NodeFigures::read(b"[]").is_err());
     }
 }
