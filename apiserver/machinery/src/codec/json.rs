@@ -12,8 +12,8 @@ use crate::status::{ApiResult, ApiStatus};
 
 use super::{too_many_values, yaml_fraction, Decoded, Duplicates};
 
-/// Of a field given twice the later value wins. If the kind's types are known (`is_typed`), the later map is laid over the
-/// earlier one, as the reference reads it.
+/// Of a field given twice the later value wins. If the kind's types are known (`is_typed`), a later map or list is laid
+/// over the earlier one, as the reference reads it.
 pub(super) fn decode(body: &[u8], is_typed: bool) -> ApiResult<Decoded> {
     read(body, &mut State { is_typed, ..State::default() })
 }
@@ -145,9 +145,9 @@ impl<'de> Visitor<'de> for Seed<'_> {
                 self.state.duplicates.note(|| format!("duplicate field {}", quoted(&at.path(true))));
             }
             let value = entries.next_value_seed(Seed { state: self.state, at: &at })?;
-            match (entry.or_insert(Value::Null), value) {
-                (Value::Object(known), Value::Object(later)) if self.state.is_typed => lay_over(known, later),
-                (place, value) => *place = value,
+            match entry {
+                Entry::Occupied(known) if self.state.is_typed => lay_over(known.into_mut(), value),
+                entry => *entry.or_insert(Value::Null) = value,
             }
         }
         self.state.depth -= 1;
@@ -155,11 +155,16 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 }
 
-fn lay_over(known: &mut Map<String, Value>, later: Map<String, Value>) {
-    for (key, value) in later {
-        match (known.get_mut(&key), value) {
-            (Some(Value::Object(known)), Value::Object(later)) => lay_over(known, later),
-            (_, value) => drop(known.insert(key, value)),
+/// Go decodes into the value that is already there, and for a list into its items.
+fn lay_over(known: &mut Value, later: Value) {
+    match (known, later) {
+        (Value::Object(known), Value::Object(later)) => {
+            later.into_iter().for_each(|(key, value)| lay_over(known.entry(key).or_insert(Value::Null), value));
         }
+        (Value::Array(known), Value::Array(later)) => {
+            known.resize(later.len(), Value::Null);
+            known.iter_mut().zip(later).for_each(|(known, later)| lay_over(known, later));
+        }
+        (known, later) => *known = later,
     }
 }
