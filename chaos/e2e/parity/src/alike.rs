@@ -20,11 +20,24 @@ const TRACKING: &str = "A custom object's managers are also tracked if it has an
 const DUPLICATES: &str = "An apply does not fail because the stored object has duplicate list items.";
 const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
+const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 11] =
-    [NO_500, WORDING, REVIEWS, ZEROS, IDLE_WRITES, LAST_STEP, SCALE, TRACKING, DUPLICATES, PRUNING, GENERATION];
+pub const INTENDED: [&str; 12] = [
+    NO_500,
+    WORDING,
+    REVIEWS,
+    ZEROS,
+    IDLE_WRITES,
+    LAST_STEP,
+    SCALE,
+    TRACKING,
+    DUPLICATES,
+    PRUNING,
+    STATUS_CREATES,
+    GENERATION,
+];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
 /// Go shows the fields of its own types.
@@ -105,7 +118,12 @@ pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option
     let only_in = |place: &str| differences(ours, theirs).iter().all(|difference| difference.at.starts_with(place));
     let is_untracked = is_custom(other) && meta::managed_fields(other) == meta::managed_fields(before);
     let message = other["message"].as_str().unwrap_or_default();
+    // Only a write to `status` creates a Service without allocating its address.
+    let is_unallocated = meta::kind(other) == "Service"
+        && other["spec"]["type"] != "ExternalName"
+        && other["spec"]["clusterIP"].is_null();
     match theirs.code {
+        201 if ours.code == 404 && is_unallocated => Some(STATUS_CREATES),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
         200 | 201 if is_untracked && only_in("/body/metadata/managedFields") => Some(TRACKING),
