@@ -576,12 +576,15 @@ record: deps build-e2e
 		$(SCRIPTS)/with-kube-apiserver cargo test --offline -p keelstone-apiserver --test api -- --ignored recorded::record
 
 SEEDS_PARITY ?= 1..500
+LEVEL ?= api
 
-## Compare the API with kube-apiserver on generated programs (root, Go)
-## Options: SEEDS_PARITY=1..500 PROGRAM=path FLAGS='--shrink 10'
+## Compare Keelstone with Kubernetes on generated programs (root, Go)
+## Options: LEVEL=api (or controllers) SEEDS_PARITY=1..500 PROGRAM=path
+## FLAGS='--shrink 10'
 parity: deps
 	@$(call programs,keelstone keelstone-parity)
-	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver)" && $(BIN)/keelstone-parity --keelstone $(or $(PROGRAM),$(BIN)/keelstone) \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver $(if $(filter controllers,$(LEVEL)),kube-controller-manager))" && \
+		$(BIN)/keelstone-parity --level $(LEVEL) --keelstone $(or $(PROGRAM),$(BIN)/keelstone) \
 		--kube-apiserver "$$programs/kube-apiserver" --etcd $$ETCD_FOLDER/etcd --seeds $(SEEDS_PARITY) --out $(DIR)/parity $(FLAGS)
 
 ##@ Benchmarks

@@ -40,6 +40,10 @@ pub const UNCOUNTED_PODS_MAX: usize = 500;
 /// The pause after a failed pod of a job. It doubles with each further failure, up to the second value.
 pub const JOB_BACKOFF_S: u64 = 10;
 pub const JOB_BACKOFF_S_MAX: u64 = 600;
+/// The failures that are remembered for one job. Older ones are forgotten, because these already give the longest pause.
+pub(crate) const JOB_FAILURES_KEPT_MAX: usize = 7;
+/// A CronJob that has missed more runs than this gets a warning.
+pub(crate) const MISSED_RUNS_MAX: usize = 100;
 /// Usage that no object explains is taken out of a quota after this time. Admission counts before it writes, and an API server
 /// goes on trying that write for 8 s.
 pub const QUOTA_SETTLE_MS: u64 = 10_000;

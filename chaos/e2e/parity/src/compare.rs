@@ -6,14 +6,17 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
+use async_trait::async_trait;
 use futures::future::join;
 use keelstone_machinery::meta;
 use serde_json::Value;
 
 use crate::{
-    alike::{self, Difference},
+    alike,
+    generate::{self, pointers, remove},
+    level::{Finding, Level, Verdict},
     program::Program,
-    script::{Answer, Script},
+    script::Answer,
     server::{Server, Session},
     webhook::Webhook,
 };
@@ -26,50 +29,46 @@ pub struct Pair<'a> {
     runs: AtomicU64,
 }
 
-#[non_exhaustive]
-pub enum Verdict {
-    /// With the status code of each step.
-    Same(Vec<u16>),
-    /// A difference from [`alike::INTENDED`] has made the stored objects differ, so the program ends there.
-    Intended(&'static str),
-    Different(Finding),
-}
-
-#[non_exhaustive]
-pub struct Finding {
-    /// Up to the step that differs.
-    pub program: Program,
-    /// The same, with kube-apiserver's responses.
-    pub script: Script,
-    /// Never empty.
-    pub differences: Vec<Difference>,
-}
-
-impl Finding {
-    /// The kind, the step and the start of the first place. Findings with one signature often have one cause.
-    pub fn signature(&self) -> String {
-        let title = self.program.steps.last().map_or("", |step| &step.title);
-        format!("{}, {title}: {}", self.program.kind, self.differences[0].summary())
-    }
-}
-
 impl<'a> Pair<'a> {
     pub fn new(ours: &'a dyn Server, theirs: &'a dyn Server, webhook: &'a Webhook) -> Self {
         Self { ours, theirs, webhook, runs: AtomicU64::new(0) }
     }
+}
+
+#[async_trait(?Send)]
+impl Level for Pair<'_> {
+    type Program = Program;
+    const EXTENSION: &'static str = "http";
+
+    fn program(seed: u64) -> Program {
+        generate::program(seed)
+    }
+
+    /// First whole steps, then the parts of each body, each before those within it.
+    fn smaller(program: &Program) -> impl Iterator<Item = Program> {
+        let changed = |change: &dyn Fn(&mut Program)| {
+            let mut program = program.clone();
+            change(&mut program);
+            program
+        };
+        let steps =
+            (1..program.steps.len()).map(move |after| changed(&|program| drop(program.steps.remove(after - 1))));
+        let parts = program.steps.iter().enumerate().flat_map(move |(index, step)| {
+            let without = move |pointer: String| changed(&|program| remove(&mut program.steps[index].body, &pointer));
+            removable(&step.body).into_iter().map(without)
+        });
+        steps.chain(parts)
+    }
 
     /// A difference counts only if a second run shows it too: kube-apiserver's admission reads caches that may lag.
-    ///
-    /// # Errors
-    /// If a server does not respond, or refuses the setup.
-    pub async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict> {
+    async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         match self.run(program, name).await? {
             Verdict::Different(_) => self.run(program, name).await,
             verdict => Ok(verdict),
         }
     }
 
-    pub(crate) async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict> {
+    async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
         let mut script = program.script(&format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed)));
         let [mut ours, mut theirs] =
             [self.ours, self.theirs].map(|server| Session::new(server, &script).with_webhook(self.webhook));
@@ -89,14 +88,14 @@ impl<'a> Pair<'a> {
             let both_fail = theirs.code == 500 && [400, 422, 500].contains(&ours.code);
             if both_fail && has_panicked {
                 // It is not known what kube-apiserver has stored.
-                return Ok(Verdict::Intended(alike::NO_500));
+                return Ok(Verdict::Ended(alike::NO_500));
             }
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
-            codes.push(theirs.code);
+            codes.push(theirs.code.to_string());
             let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);
             if let Some(sentence) = (!differences.is_empty()).then(|| alike::intended(&ours, &theirs, before)).flatten()
             {
-                return Ok(Verdict::Intended(sentence));
+                return Ok(Verdict::Ended(sentence));
             }
             let object = theirs.body.first().filter(|object| meta::kind(object) == program.kind && !case.is_dry_run());
             objects.extend(object.map(|object| (meta::name(object).to_owned(), object.clone())));
@@ -104,12 +103,18 @@ impl<'a> Pair<'a> {
             if differences.is_empty() {
                 continue;
             }
+            let signature = format!("{}, {}: {}", program.kind, case.title, differences[0].summary());
             script.cases.truncate(index + 1);
             let program = Program { steps: program.steps[..codes.len()].to_vec(), ..program.clone() };
-            return Ok(Verdict::Different(Finding { program, script, differences }));
+            return Ok(Verdict::Different(Finding { program, signature, recorded: script.to_string(), differences }));
         }
         Ok(Verdict::Same(codes))
     }
+}
+
+/// The operations of a JSON patch stay whole.
+fn removable(body: &Value) -> Vec<String> {
+    pointers(body).into_iter().filter(|pointer| !body.is_array() || pointer.rfind('/') == Some(0)).collect()
 }
 
 /// kube-apiserver closes the connection if a request makes it panic.

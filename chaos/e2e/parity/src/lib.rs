@@ -1,14 +1,17 @@
-//! Compares Keelstone's API server with kube-apiserver (docs/contributing/parity.md).
+//! Compares Keelstone's API server and [`controllers`] with those of Kubernetes (docs/contributing/parity.md).
 //!
 //! A [`script::Script`] is a list of requests. People write scripts, and [`generate`] makes them from seeds. The program
 //! `keelstone-parity` sends generated ones to both servers. The API server's tests replay those with recorded responses.
 
 pub mod alike;
 pub mod compare;
+pub mod controllers;
 pub mod generate;
+pub mod level;
 mod plain;
 pub mod program;
 pub mod script;
+pub mod search;
 pub mod server;
-pub mod shrink;
+mod shrink;
 pub mod webhook;

@@ -1,66 +1,73 @@
-//! The command line. It exits with 1 if the servers differ, and with 2 if it cannot compare them.
+//! The command line. It exits with 1 if Keelstone differs from Kubernetes, and with 2 if it cannot compare them.
 #![allow(clippy::disallowed_methods)] // a leaf: it writes files
 
-use std::{collections::BTreeMap, fs, io, path::PathBuf, process::ExitCode};
+use std::{fs, ops::RangeInclusive, path::PathBuf, process::ExitCode};
 
-use clap::Parser;
-use futures::{stream, StreamExt, TryStreamExt};
+use clap::{Parser, ValueEnum};
+use futures::future::try_join_all;
 use keelstone_chaos_bed::{interrupt::until_interrupted, isolation, Failure, Outcome};
+use keelstone_client::{Client, TcpOptions};
 use keelstone_e2e::kube_apiserver::Disposable;
-use keelstone_env::Env;
+use keelstone_env::{ClientTls, Env};
 use keelstone_parity::{
-    compare::{Finding, Pair, Verdict},
-    generate,
+    compare::Pair,
+    controllers::{Cluster, Clusters, Recorded},
+    search::Search,
     server::Remote,
-    shrink::shrink,
     webhook::Webhook,
 };
+use regex::Regex;
 
 /// Every port is free in the new network.
 const OUR_PORTS: [u16; 3] = [6443, 2379, 2380];
 const THEIR_PORTS: [u16; 3] = [7443, 3379, 3380];
-/// Nothing deletes the objects of a program, so the servers start anew after this many.
-const PROGRAMS_PER_START_MAX: u64 = 2_000;
-const PROGRESS_EVERY: u64 = 100;
+/// With its default rate limit, kube-controller-manager would pause while many programs run, and seem to be at rest.
+const THEIR_CONTROLLER_FLAGS: [&str; 4] =
+    ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000"];
 
-/// Sends generated programs to Keelstone and to kube-apiserver, in a network with only loopback, and compares them
+/// Runs generated programs on Keelstone and on Kubernetes, in a network with only loopback, and compares the results
 #[derive(Parser)]
 #[command(name = "keelstone-parity", version)]
 struct Arguments {
+    #[arg(long, value_enum, default_value_t = Level::Api)]
+    level: Level,
     #[arg(long, value_name = "PROGRAM")]
     keelstone: PathBuf,
+    /// For the level `controllers`, kube-controller-manager must be in the same directory
     #[arg(long, value_name = "PROGRAM")]
     kube_apiserver: PathBuf,
     #[arg(long, value_name = "PROGRAM")]
     etcd: PathBuf,
     /// The seeds, as FIRST..LAST or one number
     #[arg(long, value_parser = seeds)]
-    seeds: (u64, u64),
-    /// The directory for a script of each difference
+    seeds: RangeInclusive<u64>,
+    /// The directory for the files of each difference
     #[arg(long, value_name = "DIRECTORY")]
     out: PathBuf,
     /// The number of differences to shrink; the others are written as they were found
     #[arg(long, default_value_t = 10)]
     shrink: usize,
-    /// The number of programs that run concurrently
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..))]
-    jobs: u8,
+    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
+    jobs: Option<u8>,
+    /// For `controllers`: overlook the differences whose places match, to see those behind them
+    #[arg(long, value_name = "REGEX")]
+    ignore: Option<Regex>,
+    /// For `controllers`: instead of the seeds, run the programs in these files on Kubernetes, and write their states
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    record: Vec<PathBuf>,
 }
 
-fn seeds(text: &str) -> Result<(u64, u64), String> {
+#[derive(Clone, Copy, ValueEnum)]
+enum Level {
+    Api,
+    Controllers,
+}
+
+fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
-    let read = first.parse().ok().zip(last.parse().ok());
-    read.filter(|(first, last)| first <= last).ok_or_else(|| "expected FIRST..LAST, such as 1..500".into())
-}
-
-#[derive(Default)]
-struct Tally {
-    programs: u64,
-    /// The status codes of the programs without a difference. Few successes would mean that they test little.
-    codes: BTreeMap<u16, u64>,
-    intended: BTreeMap<&'static str, u64>,
-    /// The seeds, by signature.
-    different: BTreeMap<String, Vec<u64>>,
+    let read = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
+    read.filter(|seeds| !seeds.is_empty()).ok_or_else(|| "expected FIRST..LAST, such as 1..500".into())
 }
 
 fn main() -> ExitCode {
@@ -79,83 +86,69 @@ fn main() -> ExitCode {
 }
 
 async fn run(arguments: &Arguments) -> Outcome<()> {
-    fs::create_dir_all(&arguments.out)?;
-    let (env, mut tally, (first, last)) = (Env::os(), Tally::default(), arguments.seeds);
+    // Programs leave objects behind, so the servers start again after some. Those for controllers mostly wait.
+    let (programs_per_start_max, jobs) = match arguments.level {
+        Level::Api => (2_000, 8),
+        Level::Controllers => (250, 16),
+    };
+    let mut search = Search::new(arguments.out.clone(), arguments.shrink, arguments.jobs.unwrap_or(jobs).into());
+    let env = Env::os();
     let webhook = Webhook::start(&env).await?;
-    for start in (first..=last).step_by(PROGRAMS_PER_START_MAX as usize) {
+    for first in arguments.seeds.clone().step_by(programs_per_start_max) {
+        let seeds = (first..=*arguments.seeds.end()).take(programs_per_start_max);
         println!("starting both servers");
-        let (ours, theirs) = tokio::try_join!(
+        let (mut ours, mut theirs) = tokio::try_join!(
             Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS),
             Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &[]),
         )?;
-        let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
-        let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
-        let seeds = start..=last.min(start.saturating_add(PROGRAMS_PER_START_MAX - 1));
-        batch(arguments, &Pair::new(&ours, &theirs, &webhook), seeds, &mut tally).await?;
-    }
-    report(arguments, &tally)
-}
-
-async fn batch(
-    arguments: &Arguments,
-    pair: &Pair<'_>,
-    seeds: impl Iterator<Item = u64>,
-    tally: &mut Tally,
-) -> io::Result<()> {
-    let name = |seed: u64| format!("seed-{seed}");
-    let check = |seed| async move {
-        let verdict = pair.check(&generate::program(seed), &name(seed)).await;
-        verdict.map(|verdict| (seed, verdict)).map_err(|error| io::Error::other(format!("seed {seed}: {error}")))
-    };
-    let mut verdicts = stream::iter(seeds).map(check).buffer_unordered(arguments.jobs.into());
-    let mut to_shrink = Vec::new();
-    while let Some((seed, verdict)) = verdicts.try_next().await? {
-        match verdict {
-            Verdict::Same(codes) => codes.into_iter().for_each(|code| *tally.codes.entry(code).or_default() += 1),
-            Verdict::Intended(sentence) => *tally.intended.entry(sentence).or_default() += 1,
-            Verdict::Different(found) => {
-                write(arguments, seed, &found)?;
-                let seeds = tally.different.entry(found.signature()).or_default();
-                seeds.push(seed);
-                if seeds.len() == 1 && tally.different.len() <= arguments.shrink {
-                    to_shrink.push((seed, found));
-                }
+        match arguments.level {
+            Level::Api => {
+                let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
+                let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
+                search.check(&Pair::new(&ours, &theirs, &webhook), seeds).await?;
             }
-            _ => {}
-        }
-        tally.programs += 1;
-        if tally.programs.is_multiple_of(PROGRESS_EVERY) {
-            println!("{} programs, {} differ", tally.programs, tally.different.values().flatten().count());
+            Level::Controllers => {
+                let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
+                tokio::try_join!(
+                    ours.start_controllers(&arguments.keelstone, &["controller-manager"]),
+                    theirs.start_controllers(&manager, &THEIR_CONTROLLER_FLAGS),
+                )?;
+                let (ours, theirs) = (watch(&env, &ours).await?, watch(&env, &theirs).await?);
+                if !arguments.record.is_empty() {
+                    return record(&arguments.record, &ours, &theirs).await;
+                }
+                search.check(&Clusters::new(ours, theirs, arguments.ignore.clone()), seeds).await?;
+            }
         }
     }
-    let shrink = |(seed, found)| async move {
-        println!("shrinking seed {seed}");
-        write(arguments, seed, &shrink(pair, found, &name(seed)).await?)
+    search.print_summary();
+    match search.differences() {
+        0 => Ok(()),
+        _ => Err(Failure::broken(format!("Keelstone differs from Kubernetes; see {}", arguments.out.display()))),
+    }
+}
+
+/// Also prints where Keelstone differs from what it has recorded.
+async fn record(files: &[PathBuf], ours: &Cluster, theirs: &Cluster) -> Outcome<()> {
+    let one = |(index, path): (usize, &'_ PathBuf)| {
+        let (namespace, path) = (format!("recorded-{index}-0"), path.clone());
+        async move {
+            let failed = |error: &dyn std::fmt::Display| Failure::impossible(format!("{}: {error}", path.display()));
+            let text = fs::read_to_string(&path).map_err(|error| failed(&error))?;
+            let mut recorded = Recorded::parse(&text).map_err(|error| failed(&error))?;
+            recorded.record(theirs, &namespace).await.map_err(|error| failed(&error))?;
+            fs::write(&path, recorded.to_string())?;
+            let differences = recorded.replay(ours, &namespace).await.map_err(|error| failed(&error))?;
+            println!("recorded {}; Keelstone differs in {} places", path.display(), differences.len());
+            differences.iter().for_each(|difference| println!("  {difference}"));
+            Ok::<(), Failure>(())
+        }
     };
-    stream::iter(to_shrink).map(Ok).try_for_each_concurrent(usize::from(arguments.jobs), shrink).await
+    try_join_all(files.iter().enumerate().map(one)).await.map(drop)
 }
 
-/// Writes the script, and next to it how Keelstone's last response differs.
-fn write(arguments: &Arguments, seed: u64, found: &Finding) -> io::Result<()> {
-    let path = arguments.out.join(format!("seed-{seed}"));
-    let differences: String = found.differences.iter().map(|difference| format!("{difference}\n")).collect();
-    fs::write(path.with_extension("http"), found.script.to_string())?;
-    fs::write(path.with_extension("txt"), format!("{}\n{differences}", found.signature()))
-}
-
-fn report(arguments: &Arguments, tally: &Tally) -> Outcome<()> {
-    let codes: Vec<String> = tally.codes.iter().map(|(code, count)| format!("{count} x {code}")).collect();
-    println!("equal responses: {}", codes.join(", "));
-    tally.intended.iter().for_each(|(sentence, count)| println!("{count} ended at an intended difference: {sentence}"));
-    tally.different.iter().for_each(|(signature, seeds)| println!("{signature}: seeds {seeds:?}"));
-    match tally.different.values().flatten().count() {
-        0 => {
-            println!("{} programs show no unlisted difference", tally.programs);
-            Ok(())
-        }
-        count => {
-            let out = arguments.out.display();
-            Err(Failure::broken(format!("{count} of {} programs differ; see the scripts in {out}", tally.programs)))
-        }
-    }
+async fn watch(env: &Env, server: &Disposable) -> Outcome<Cluster> {
+    let tls = ClientTls { ca: server.certificate()?, alpn: vec!["h2".into()], identity: None };
+    let client = Client::tcp(env, TcpOptions::new(vec![server.address()]).tls(tls).token(server.token()))?;
+    Ok(Cluster::watch(client).await)
 }

@@ -14,6 +14,7 @@ use std::{
 };
 
 use keelstone_chaos_bed::{found, interrupt::ends_with_us, shell, Failure, Outcome};
+use serde_json::json;
 use tempfile::TempDir;
 use tokio::{process::Command, time::sleep};
 
@@ -22,6 +23,9 @@ const START_TIME_MAX: Duration = Duration::from_secs(120);
 const READY_POLL: Duration = Duration::from_millis(200);
 /// How many of a log's last lines an error quotes.
 const LOG_LINES_MAX: usize = 20;
+/// The server's certificate and key in `--cert-dir`.
+const CERTIFICATE: &str = "apiserver.crt";
+const KEY: &str = "apiserver.key";
 const LOOPBACK: &str = "127.0.0.1";
 /// kube-apiserver refuses an endpoint on loopback for the Service `kubernetes`.
 const NO_ENDPOINTS: &str = "--endpoint-reconciler-type=none";
@@ -128,9 +132,10 @@ impl Servers {
 /// Empty [`Servers`] in a temporary directory. kube-apiserver has a self-signed certificate and kubeadm's admission
 /// plugins, and accepts an administrator's token.
 pub struct Disposable {
+    controllers: Option<Process>,
     servers: Servers,
     token: String,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Disposable {
@@ -151,11 +156,13 @@ impl Disposable {
         let directory = tempfile::tempdir()?;
         let link = directory.path().join("kube-apiserver");
         std::os::unix::fs::symlink(std::path::absolute(keelstone)?, &link)?;
-        let [certificate, key] = ["apiserver.crt", "apiserver.key"].map(|name| directory.path().join(name));
+        let [certificate, key] = [CERTIFICATE, KEY].map(|name| directory.path().join(name));
         let [certificate, key] = [certificate, key].map(|file| file.display().to_string());
-        let request = "openssl req -x509 -nodes -subj /CN=keelstone -newkey ec -pkeyopt ec_paramgen_curve:P-256";
+        let request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
+            -subj /CN=keelstone/O=system:masters -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
         shell(&request.split(' ').chain(["-keyout", &key, "-out", &certificate]).collect::<Vec<_>>())?;
-        Self::launch(directory, &link, etcd, ports, &[]).await
+        // Keelstone's controller manager needs a client certificate, and uses the server's own.
+        Self::launch(directory, &link, etcd, ports, &[format!("--client-ca-file={certificate}")]).await
     }
 
     async fn launch(
@@ -173,8 +180,8 @@ impl Disposable {
         fs::write(path.join("tokens"), format!("{token},kubernetes-admin,1,system:masters\n"))?;
         let own = [file_flag("cert-dir", path), file_flag("token-auth-file", &path.join("tokens"))];
         let servers = Servers::launch(server, etcd, path, path, ports, &[&own, flags].concat())?;
-        let mut disposable = Self { servers, token, _directory: directory };
-        disposable.wait_until_ready().await?;
+        let mut disposable = Self { controllers: None, servers, token, directory };
+        disposable.wait_for("/readyz").await?;
         Ok(disposable)
     }
 
@@ -188,19 +195,50 @@ impl Disposable {
         &self.token
     }
 
-    async fn wait_until_ready(&mut self) -> Outcome<()> {
+    /// The server's certificate, which a client can use as its CA.
+    ///
+    /// # Errors
+    /// If its file cannot be read.
+    pub fn certificate(&self) -> Outcome<String> {
+        Ok(fs::read_to_string(self.directory.path().join(CERTIFICATE))?)
+    }
+
+    /// Starts a controller manager with the administrator's kubeconfig, and waits until it works.
+    ///
+    /// # Errors
+    /// As [`Disposable::start`].
+    pub async fn start_controllers(&mut self, program: &Path, arguments: &[&str]) -> Outcome<()> {
+        let [kubeconfig, certificate, key, log] =
+            ["kubeconfig", CERTIFICATE, KEY, "controllers.log"].map(|name| self.directory.path().join(name));
+        let cluster = json!({"server": format!("https://{}", self.address()), "certificate-authority": certificate});
+        let config = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "admin",
+            "clusters": [{"name": "local", "cluster": cluster}],
+            "users": [{"name": "admin", "user": {"token": self.token, "client-certificate": certificate, "client-key": key}}],
+            "contexts": [{"name": "admin", "context": {"cluster": "local", "user": "admin"}}],
+        });
+        fs::write(&kubeconfig, config.to_string())?;
+        let arguments = arguments.iter().map(|argument| (*argument).to_owned());
+        let flags: Vec<String> = arguments.chain([file_flag("kubeconfig", &kubeconfig)]).collect();
+        self.controllers = Some(Process::start(program, &flags, log)?);
+        self.wait_for("/api/v1/namespaces/default/serviceaccounts/default").await
+    }
+
+    /// Waits until a request for `path` succeeds, which depends on the process that was started last.
+    async fn wait_for(&mut self, path: &str) -> Outcome<()> {
         let mut curl = Command::new("curl");
-        curl.args(["--silent", "--insecure", "--noproxy", "*", "--max-time", "5", "--oauth2-bearer", &self.token]);
-        curl.arg(format!("https://{}/readyz", self.address())).kill_on_drop(true);
+        curl.args(["--silent", "--fail", "--insecure", "--noproxy", "*", "--max-time", "5"]);
+        curl.args(["--oauth2-bearer", &self.token, &format!("https://{}{path}", self.address())]).kill_on_drop(true);
         let started = Instant::now();
-        while curl.output().await.map_err(|error| Failure::impossible(format!("curl: {error}")))?.stdout != b"ok" {
-            for process in [&mut self.servers.etcd, &mut self.servers.server] {
+        while !curl.output().await.map_err(|error| Failure::impossible(format!("curl: {error}")))?.status.success() {
+            for process in [&mut self.servers.etcd, &mut self.servers.server].into_iter().chain(&mut self.controllers) {
                 if let Some(status) = process.child.try_wait()? {
                     return Err(process.failure(&format!("ended with {status}")));
                 }
             }
             if started.elapsed() > START_TIME_MAX {
-                return Err(self.servers.server.failure(&format!("is not ready after {START_TIME_MAX:?}")));
+                let last = self.controllers.as_ref().unwrap_or(&self.servers.server);
+                return Err(last.failure(&format!("is not ready after {START_TIME_MAX:?}")));
             }
             sleep(READY_POLL).await;
         }

@@ -1,4 +1,7 @@
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use k8s_openapi::{
     api::{apps::v1::ControllerRevision, core::v1::PodTemplateSpec},
@@ -15,6 +18,8 @@ use super::{ownership, pods, selector};
 
 /// The label by which pods name the state that they were made from.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
+/// The label with the hash on a StatefulSet's revisions. Those of a DaemonSet have [`REVISION_LABEL`].
+const HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 /// The templates that the owners of one kind had, as ControllerRevisions: `kubectl rollout undo` goes back to them.
 pub struct History {
@@ -70,9 +75,21 @@ impl History {
         owner: &T,
         template: &PodTemplateSpec,
     ) -> ClientResult<ControllerRevision> {
+        self.newest_annotated(owner, template, None).await
+    }
+
+    /// [`History::newest`]. A new revision gets the owner's `annotations`, in which `kubectl rollout history` finds the
+    /// cause of the change.
+    pub(crate) async fn newest_annotated<T: Object + Resource>(
+        &self,
+        owner: &T,
+        template: &PodTemplateSpec,
+        annotations: Option<&BTreeMap<String, String>>,
+    ) -> ClientResult<ControllerRevision> {
         let all = self.of(owner);
         let last = all.last().map_or(0, |revision| number(revision));
-        let wanted = revision(owner, template, last.saturating_add(1));
+        let mut wanted = revision(owner, template, last.saturating_add(1));
+        wanted.metadata.annotations = annotations.cloned();
         let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
         // Kubernetes' controllers may have written the same template in other words.
         let same = all
@@ -129,11 +146,12 @@ pub fn revision<T: Object + Resource>(owner: &T, template: &PodTemplateSpec, num
     let data = json!({"spec": {"template": patch}});
     let name = format!("{}-{}", owner.name(), hash(&data));
     let labels = template.metadata.as_ref().and_then(|metadata| metadata.labels.clone());
+    let hash_label = if T::KIND == "StatefulSet" { HASH_LABEL } else { REVISION_LABEL };
     ControllerRevision {
         metadata: ObjectMeta {
             name: Some(name),
             namespace: Some(owner.namespace().to_owned()),
-            labels: Some(labels.into_iter().flatten().chain([(REVISION_LABEL.to_owned(), hash(&data))]).collect()),
+            labels: Some(labels.into_iter().flatten().chain([(hash_label.to_owned(), hash(&data))]).collect()),
             owner_references: Some(vec![ownership::controller_reference(owner)]),
             ..ObjectMeta::default()
         },
@@ -156,7 +174,7 @@ pub fn template(revision: &ControllerRevision) -> Option<PodTemplateSpec> {
 
 /// The part of a revision's name that is its own.
 pub fn hash_of(revision: &ControllerRevision) -> &str {
-    revision.label(REVISION_LABEL).unwrap_or_default()
+    revision.label(REVISION_LABEL).or(revision.label(HASH_LABEL)).unwrap_or_default()
 }
 
 fn hash(data: &Value) -> String {

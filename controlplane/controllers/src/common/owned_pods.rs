@@ -32,6 +32,8 @@ pub struct OwnedPods {
     /// The newest version that this controller's own writes for an owner have led to. Unlike expectations it does not
     /// expire: counting pods in an older cache would create too many.
     written: Mutex<BTreeMap<String, u64>>,
+    /// Each pod gets it when it is adopted.
+    finalizer: Option<&'static str>,
     pub events: EventRecorder,
 }
 
@@ -46,7 +48,12 @@ impl OwnedPods {
             written: Mutex::default(),
             client: client.clone(),
             pods,
+            finalizer: None,
         }
+    }
+
+    pub(crate) fn adopting_with(self, finalizer: &'static str) -> Self {
+        Self { finalizer: Some(finalizer), ..self }
     }
 
     pub fn store(&self) -> &Store<Pod> {
@@ -111,7 +118,12 @@ impl OwnedPods {
                         may_adopt = true;
                     }
                     let reference = ownership::controller_reference(owner);
-                    let adopted = ownership::adopt(&api, &*pod, references, reference).await;
+                    let finalizers = self.finalizer.map(|own| {
+                        let others = pod.metadata.finalizers.iter().flatten().map(String::as_str);
+                        others.filter(|other| *other != own).chain([own]).collect()
+                    });
+                    let adopted =
+                        ownership::adopt_with_finalizers(&api, &*pod, references, reference, finalizers).await;
                     self.wrote(&owner.key(), &adopted);
                     match adopted {
                         Ok(adopted) => mine.push(Arc::new(adopted)),

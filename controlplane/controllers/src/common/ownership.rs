@@ -71,10 +71,21 @@ pub async fn adopt<T: Object>(
     references: Option<&Vec<OwnerReference>>,
     owner: OwnerReference,
 ) -> ClientResult<T> {
+    adopt_with_finalizers(api, object, references, owner, None).await
+}
+
+/// [`adopt`], which replaces the object's finalizers in the same write if `finalizers` are given.
+pub(crate) async fn adopt_with_finalizers<T: Object>(
+    api: &Api<T>,
+    object: &T,
+    references: Option<&Vec<OwnerReference>>,
+    owner: OwnerReference,
+    finalizers: Option<Vec<&str>>,
+) -> ClientResult<T> {
     let mut references = references.cloned().unwrap_or_default();
     references.retain(|reference| reference.uid != owner.uid);
     references.push(owner);
-    set_references(api, object, &references).await
+    set_references(api, object, &references, finalizers).await
 }
 
 /// Takes the reference to `owner_uid` from an object that is still as it was seen.
@@ -86,14 +97,22 @@ pub async fn release<T: Object>(
 ) -> ClientResult<T> {
     let mut references = references.cloned().unwrap_or_default();
     references.retain(|reference| reference.uid != owner_uid);
-    set_references(api, object, &references).await
+    set_references(api, object, &references, None).await
 }
 
-async fn set_references<T: Object>(api: &Api<T>, object: &T, references: &[OwnerReference]) -> ClientResult<T> {
+async fn set_references<T: Object>(
+    api: &Api<T>,
+    object: &T,
+    references: &[OwnerReference],
+    finalizers: Option<Vec<&str>>,
+) -> ClientResult<T> {
     let references = if references.is_empty() { Value::Null } else { json!(references) };
-    let patch = Patch::Merge(json!({"metadata": {
-        "uid": object.uid(), "resourceVersion": object.resource_version(), "ownerReferences": references,
-    }}));
+    let mut metadata =
+        json!({"uid": object.uid(), "resourceVersion": object.resource_version(), "ownerReferences": references});
+    if let Some(finalizers) = finalizers {
+        metadata["finalizers"] = finalizers.into();
+    }
+    let patch = Patch::Merge(json!({"metadata": metadata}));
     api.within(object.namespace()).patch(object.name(), &patch, &PatchOptions::default()).await
 }
 

@@ -12,9 +12,12 @@ use keelstone_client::Object;
 use keelstone_cron::Schedule;
 use keelstone_env::bug::{self, Bug};
 
-use crate::common::{clock, ownership};
+use crate::{
+    common::{clock, ownership},
+    constants::MISSED_RUNS_MAX,
+};
 
-/// Says for which time a job was made. Jobs that people make from a CronJob lack it, and do not count as its runs.
+/// Says for which time a job was made. Jobs that people make from a CronJob lack it, and are never its active runs.
 const SCHEDULED: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 
 /// The actions to take for a CronJob.
@@ -44,13 +47,12 @@ pub fn end_of(job: &Job) -> Option<&str> {
 pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZone, now: Timestamp) -> Plan {
     let spec = cron.spec.clone();
     let old_status = cron.status.clone().unwrap_or_default();
-    let runs: Vec<&Arc<Job>> = jobs.iter().filter(|job| job.annotation(SCHEDULED).is_some()).collect();
-    let active: Vec<&Arc<Job>> = runs.iter().copied().filter(|job| end_of(job).is_none()).collect();
-    let completed = |job: &&&Arc<Job>| end_of(job) == Some("Complete");
-    let ended = |job: &&Arc<Job>| job.status.as_ref().and_then(|status| status.completion_time.clone());
-    let last_success = runs.iter().filter(completed).filter_map(ended).chain(old_status.last_successful_time).max();
+    let mut active: Vec<&Arc<Job>> = jobs.iter().filter(|job| !is_manual(job) && end_of(job).is_none()).collect();
+    let completed = |job: &&Arc<Job>| end_of(job) == Some("Complete");
+    let ended = |job: &Arc<Job>| job.status.as_ref().and_then(|status| status.completion_time.clone());
+    let last_success = jobs.iter().filter(completed).filter_map(ended).chain(old_status.last_successful_time).max();
     let mut plan = Plan {
-        old: old(&runs, [("Complete", spec.successful_jobs_history_limit), ("Failed", spec.failed_jobs_history_limit)]),
+        old: old(jobs, [("Complete", spec.successful_jobs_history_limit), ("Failed", spec.failed_jobs_history_limit)]),
         status: CronJobStatus {
             active: (!active.is_empty()).then(|| active.iter().map(|job| reference(job)).collect()),
             last_schedule_time: old_status.last_schedule_time.clone(),
@@ -62,13 +64,9 @@ pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZ
         return plan;
     }
     plan.next = schedule.next(now, zone).map(|next| clock::between(now, next));
-    let since = old_status.last_schedule_time.or_else(|| cron.metadata.creation_timestamp.clone());
-    let mut since = since.map_or(now, |time| time.0);
-    if let Some(deadline_s) = spec.starting_deadline_seconds {
-        let earliest = now.as_second().saturating_sub(deadline_s);
-        since = since.max(Timestamp::from_second(earliest).unwrap_or(since));
-    }
-    let due = schedule.last(since, now, zone);
+    let due = schedule.last(counted_from(cron, now), now, zone);
+    // The job for this time exists already if the last attempt failed to write the status.
+    active.retain(|job| due.is_none_or(|due| job.name() != job_name(cron, due)));
     match spec.concurrency_policy.as_deref() {
         Some("Forbid") if due.is_some() && !active.is_empty() => plan.is_held_up = true,
         Some("Replace") if due.is_some() => {
@@ -80,10 +78,33 @@ pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], schedule: &Schedule, zone: &TimeZ
     plan
 }
 
+/// Whether somebody else has made this job from the CronJob.
+pub(super) fn is_manual(job: &Job) -> bool {
+    job.annotation(SCHEDULED).is_none()
+}
+
+/// Whether more than [`MISSED_RUNS_MAX`] runs are due, of which only the last one starts.
+pub(super) fn has_missed_many(cron: &CronJob, schedule: &Schedule, zone: &TimeZone, now: Timestamp) -> bool {
+    let next = |time: &Timestamp| schedule.next(*time, zone).filter(|next| *next <= now);
+    std::iter::successors(next(&counted_from(cron, now)), next).nth(MISSED_RUNS_MAX).is_some()
+}
+
+/// The runs after this time are still to start.
+fn counted_from(cron: &CronJob, now: Timestamp) -> Timestamp {
+    let last = cron.status.as_ref().and_then(|status| status.last_schedule_time.as_ref());
+    let since = last.or(cron.metadata.creation_timestamp.as_ref()).map_or(now, |time| time.0);
+    let earliest = cron.spec.starting_deadline_seconds.map(|deadline_s| now.as_second().saturating_sub(deadline_s));
+    earliest.and_then(|earliest| Timestamp::from_second(earliest).ok()).map_or(since, |earliest| earliest.max(since))
+}
+
+fn job_name(cron: &CronJob, due: Timestamp) -> String {
+    format!("{}-{}", cron.name(), due.as_second().div_euclid(60))
+}
+
 /// The oldest of the runs that have ended in each way, beyond the number that is kept.
-fn old(runs: &[&Arc<Job>], kept: [(&str, Option<i32>); 2]) -> Vec<Arc<Job>> {
+fn old(runs: &[Arc<Job>], kept: [(&str, Option<i32>); 2]) -> Vec<Arc<Job>> {
     let of = |(end, kept): (&str, Option<i32>)| {
-        let mut ended: Vec<_> = runs.iter().copied().filter(|job| end_of(job) == Some(end)).cloned().collect();
+        let mut ended: Vec<_> = runs.iter().filter(|job| end_of(job) == Some(end)).cloned().collect();
         let started = |job: &Arc<Job>| job.status.as_ref().and_then(|status| status.start_time.clone());
         ended.sort_by_key(|job| Reverse((started(job), job.name().to_owned())));
         ended.split_off(kept.map_or(ended.len(), |kept| usize::try_from(kept).unwrap_or(0).min(ended.len())))
@@ -100,7 +121,7 @@ pub fn new_job(cron: &CronJob, due: Timestamp, zone: &TimeZone) -> Job {
     annotations.insert(SCHEDULED.to_owned(), offset.replace("+00:00", "Z"));
     Job {
         metadata: ObjectMeta {
-            name: Some(format!("{}-{}", cron.name(), due.as_second().div_euclid(60))),
+            name: Some(job_name(cron, due)),
             namespace: Some(cron.namespace().to_owned()),
             labels: metadata.labels,
             annotations: Some(annotations),
@@ -115,7 +136,8 @@ pub fn new_job(cron: &CronJob, due: Timestamp, zone: &TimeZone) -> Job {
 /// The status once the job for this time is there.
 pub fn started(status: &CronJobStatus, job: &Job, due: Timestamp, replaced: &[Arc<Job>]) -> CronJobStatus {
     let mut active = status.active.clone().unwrap_or_default();
-    active.retain(|run| !replaced.iter().any(|job| run.uid.as_deref() == Some(job.uid())));
+    active
+        .retain(|run| !replaced.iter().map(Arc::as_ref).chain([job]).any(|job| run.uid.as_deref() == Some(job.uid())));
     active.push(reference(job));
     let last_schedule_time =
         if bug::planted(Bug::RepeatedRun) { status.last_schedule_time.clone() } else { Some(Time(due)) };
@@ -197,6 +219,25 @@ mod tests {
         assert!(with("Forbid").due.is_none() && with("Forbid").is_held_up);
         assert!(with("Replace").due.is_some() && with("Replace").replaced.len() == 1);
         assert_eq!(with("Allow").status.active.unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_run_that_the_status_lacks_neither_replaces_nor_holds_up_itself() {
+        let mut own = (*job("1", None)).clone();
+        own.metadata.name = Some("c-29453770".into());
+        for policy in ["Forbid", "Replace"] {
+            let plan = planned(json!({"concurrencyPolicy": policy}), None, &[Arc::new(own.clone())], "00:10:00");
+            assert_eq!((plan.due, plan.replaced.len()), (Some(at("00:10:00")), 0));
+            assert_eq!(started(&plan.status, &own, at("00:10:00"), &[]).active.unwrap().len(), 1);
+        }
+    }
+
+    #[test]
+    fn many_runs_are_missed_from_the_hundred_and_first_on() {
+        let cron = json!({"metadata": {"creationTimestamp": at("00:00:30").to_string()}, "spec": {"jobTemplate": {}}});
+        let (cron, schedule) = (serde_json::from_value(cron).unwrap(), Schedule::parse("* * * * *").unwrap());
+        let missed = ["01:40:59", "01:41:00"].map(|now| has_missed_many(&cron, &schedule, &TimeZone::UTC, at(now)));
+        assert_eq!(missed, [false, true]);
     }
 
     #[test]

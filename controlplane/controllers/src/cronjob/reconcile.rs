@@ -100,12 +100,33 @@ impl CronJobController {
         Ok(plan::started(&plan.status, &job, due, &plan.replaced))
     }
 
-    /// Says what has become of the runs that were active.
-    async fn tell_ends(&self, cron: &CronJob, jobs: &[Arc<Job>]) {
+    /// Warns of what keeps jobs from running as scheduled, or runs outside the schedule.
+    fn tell_surprises(&self, cron: &CronJob, plan: &Plan, jobs: &[Arc<Job>], has_missed_many: bool) {
+        if plan.is_held_up {
+            let message = "Not starting job because prior execution is running and concurrency policy is Forbid";
+            self.events.normal(cron, "JobAlreadyActive", message);
+        }
+        if has_missed_many {
+            let message = "Many runs were missed. Set startingDeadlineSeconds to skip late runs, or check the clocks";
+            self.events.warning(cron, "TooManyMissedTimes", message);
+        }
+        let unexpected = jobs.iter().filter(|job| plan::is_manual(job) && plan::end_of(job).is_none());
+        for job in unexpected.take(REQUESTS_PER_KEY_MAX) {
+            self.events.warning(
+                cron,
+                "UnexpectedJob",
+                format!("Saw a job that the schedule did not start: {}", job.name()),
+            );
+        }
+    }
+
+    /// Says what has become of the runs that were active. Those that are `old` get the event of their deletion instead.
+    async fn tell_ends(&self, cron: &CronJob, jobs: &[Arc<Job>], old: &[Arc<Job>]) {
         let mut missing = Vec::new();
         for run in cron.status.iter().flat_map(|status| status.active.iter().flatten()) {
             let job = jobs.iter().find(|job| run.uid.as_deref() == Some(job.uid()));
-            if let Some((job, end)) = job.and_then(|job| Some((job, plan::end_of(job)?))) {
+            let kept = job.filter(|job| old.iter().all(|old| old.uid() != job.uid()));
+            if let Some((job, end)) = kept.and_then(|job| Some((job, plan::end_of(job)?))) {
                 let message = format!("Saw completed job: {}, condition: {end}", job.name());
                 self.events.normal(cron, "SawCompletedJob", message);
             }
@@ -151,15 +172,13 @@ impl Reconciler for CronJobController {
             },
             None => plan.status.clone(),
         };
-        if plan.is_held_up {
-            let message = "Not starting job because prior execution is running and concurrency policy is Forbid";
-            self.events.normal(&*cron, "JobAlreadyActive", message);
-        }
+        let is_due = plan.due.is_some() || plan.is_held_up;
+        self.tell_surprises(&cron, &plan, &jobs, is_due && plan::has_missed_many(&cron, &schedule, &zone, now));
         if plan::differs(&cron.status.clone().unwrap_or_default(), &status) {
             let changed = CronJob { status: Some(status), ..(*cron).clone() };
             self.client.resource::<CronJob>().update_status(&changed).await?;
             // Only a write that succeeds shows that the list of active runs was the newest.
-            self.tell_ends(&cron, &jobs).await;
+            self.tell_ends(&cron, &jobs, &plan.old).await;
         }
         for job in &plan.old {
             self.delete(&cron, job).await?;

@@ -32,6 +32,9 @@ const TOLERATED: [(&str, &str); 6] = [
     ("node.kubernetes.io/unschedulable", "NoSchedule"),
 ];
 const NETWORK_UNAVAILABLE: (&str, &str) = ("node.kubernetes.io/network-unavailable", "NoSchedule");
+/// The API server counts the changes of the template in this annotation, and pods carry the count as a label.
+const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+const GENERATION_LABEL: &str = "pod-template-generation";
 const BY_NAME: &str = "metadata.name";
 
 /// Whether `node` is to have a pod of `set`.
@@ -74,7 +77,9 @@ fn tolerations(spec: &PodSpec) -> Vec<Toleration> {
 /// A pod for one node. The scheduler places it there, so that it also counts and preempts as for all others.
 pub fn new_pod(set: &DaemonSet, hash: &str, node: &str) -> Pod {
     let mut pod = owned_pods::from_template(set, &set.spec.template);
-    pod.metadata.labels.get_or_insert_default().insert(REVISION_LABEL.to_owned(), hash.to_owned());
+    let labels = pod.metadata.labels.get_or_insert_default();
+    labels.insert(REVISION_LABEL.to_owned(), hash.to_owned());
+    labels.extend(set.annotation(TEMPLATE_GENERATION).map(|count| (GENERATION_LABEL.to_owned(), count.to_owned())));
     let spec = pod.spec.get_or_insert_default();
     spec.tolerations = Some(tolerations(spec));
     let by_name = NodeSelectorRequirement {

@@ -1,4 +1,8 @@
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use k8s_openapi::{
     api::{
@@ -29,13 +33,19 @@ pub struct Plan {
     pub next: Option<Duration>,
 }
 
-/// One node with the set's pods on it that are not being deleted, oldest first.
+/// One node with the set's pods on it that are not being deleted, in the order of [`seniority`].
 pub(super) struct NodePods {
     pub node: String,
     pub placement: Placement,
     pub pods: Vec<Arc<Pod>>,
-    /// A pod that is being deleted is still there.
-    pub has_leaving: bool,
+    /// The pods that are being deleted and still run.
+    pub leaving: Vec<Arc<Pod>>,
+}
+
+impl NodePods {
+    pub fn is_empty(&self) -> bool {
+        self.pods.is_empty() && self.leaving.is_empty()
+    }
 }
 
 /// Decides on all nodes. `hash` is the current template's; `pods` are all of the set; `replace_in` says how long a node
@@ -52,7 +62,7 @@ pub fn plan(
     let by_node = pods_by_node(set, all_nodes, all_pods, &mut plan);
     let min_ready = clock::seconds(set.spec.min_ready_seconds.unwrap_or(0));
     let is_new = |pod: &Pod| pod.label(REVISION_LABEL) == Some(hash);
-    let mut waits = Vec::new();
+    let (mut waits, may_surge) = (Vec::new(), rolling::surge(set, 1) > 0);
     for on_node in &by_node {
         let (failed, running): (Vec<_>, Vec<_>) = on_node.pods.iter().cloned().partition(|pod| pods::is_finished(pod));
         if on_node.placement == Placement::Remove {
@@ -65,12 +75,12 @@ pub fn plan(
                 true => plan.delete.extend(failed),
                 false => waits.push(wait),
             }
-        } else if on_node.placement == Placement::Run && on_node.pods.is_empty() && !on_node.has_leaving {
+        } else if on_node.placement == Placement::Run && (on_node.is_empty() || may_surge && on_node.pods.is_empty()) {
             plan.create.push(on_node.node.clone());
         }
-        // Of several pods of one template the oldest stays.
-        for same in [true, false] {
-            plan.delete.extend(running.iter().filter(|pod| is_new(pod) == same).skip(1).cloned());
+        // One pod stays; with a surge, one old and one new pod.
+        for kept_new in [true, false] {
+            plan.delete.extend(running.iter().filter(|pod| (may_surge && is_new(pod)) == kept_new).skip(1).cloned());
         }
     }
     rolling::plan(set, &by_node, &is_new, min_ready, now, &mut plan);
@@ -78,6 +88,8 @@ pub fn plan(
     let pods = by_node.iter().flat_map(|on_node| &on_node.pods);
     waits.extend(pods.filter_map(|pod| pods::available_in(pod, min_ready, now)));
     plan.next = waits.into_iter().filter(|wait| !wait.is_zero()).min();
+    let mut seen = BTreeSet::new();
+    plan.delete.retain(|pod| seen.insert(pod.uid().to_owned()));
     plan.create.truncate(REPLICA_BURST_MAX);
     plan.delete.truncate(REPLICA_BURST_MAX);
     plan
@@ -89,12 +101,13 @@ fn pods_by_node(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>],
         .iter()
         .map(|node| {
             let placement = nodes::placement(set, node);
-            (node.name(), NodePods { node: node.name().to_owned(), placement, pods: Vec::new(), has_leaving: false })
+            (node.name(), NodePods { node: node.name().to_owned(), placement, pods: Vec::new(), leaving: Vec::new() })
         })
         .collect();
     for pod in all_pods {
         match nodes::node_of(pod).and_then(|node| by_node.get_mut(node)) {
-            Some(on_node) if pod.is_terminating() => on_node.has_leaving = true,
+            _ if pod.is_terminating() && pods::is_finished(pod) => {}
+            Some(on_node) if pod.is_terminating() => on_node.leaving.push(pod.clone()),
             Some(on_node) => on_node.pods.push(pod.clone()),
             None if pod.is_terminating() => {}
             None => plan.delete.push(pod.clone()),
@@ -102,9 +115,14 @@ fn pods_by_node(set: &DaemonSet, all_nodes: &[Arc<Node>], all_pods: &[Arc<Pod>],
     }
     let mut by_node: Vec<NodePods> = by_node.into_values().collect();
     for on_node in &mut by_node {
-        on_node.pods.sort_by_key(|pod| (pod.metadata.creation_timestamp.clone(), pod.name().to_owned()));
+        on_node.pods.sort_by(|a, b| seniority(a).cmp(&seniority(b)));
     }
     by_node
+}
+
+/// Bound pods come first, and then the older ones.
+fn seniority(pod: &Pod) -> impl Ord + '_ {
+    (pods::node_name(pod).is_empty(), &pod.metadata.creation_timestamp, pod.name())
 }
 
 fn status(
@@ -124,14 +142,12 @@ fn status(
     let (mut updated, mut available) = (0, 0);
     for on_node in by_node {
         if on_node.placement != Placement::Run {
-            status.number_misscheduled += i32::from(!on_node.pods.is_empty());
+            status.number_misscheduled += i32::from(!on_node.is_empty());
             continue;
         }
         status.desired_number_scheduled += 1;
-        // The newest one is what the node comes to.
-        let Some(pod) = on_node.pods.iter().rev().max_by_key(|pod| (pods::is_ready(pod), is_new(pod))) else {
-            continue;
-        };
+        // A node is not updated while its old pod still runs.
+        let Some(pod) = on_node.pods.iter().chain(&on_node.leaving).min_by_key(|pod| seniority(pod)) else { continue };
         status.current_number_scheduled += 1;
         status.number_ready += i32::from(pods::is_ready(pod));
         available += i32::from(pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero()));

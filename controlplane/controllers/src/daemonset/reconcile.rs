@@ -25,6 +25,7 @@ use crate::{
         clock,
         history::{self, History, REVISION_LABEL},
         owned_pods::{owners_of, OwnedPods},
+        pods::{is_finished, node_name, phase},
         selector,
     },
     constants::{CONTROLLER_WORKERS, FAILED_POD_PAUSE_S, FAILED_POD_PAUSE_S_MAX},
@@ -72,6 +73,16 @@ impl DaemonSetController {
         wait
     }
 
+    /// A daemon is not meant to exit.
+    fn tell_exit(&self, set: &DaemonSet, pod: &Pod) {
+        let message = || format!("Deleting the pod {} on node {}, which has exited", pod.name(), node_name(pod));
+        match phase(pod) {
+            "Failed" => self.pods.events.warning(set, "FailedDaemonPod", message()),
+            "Succeeded" => self.pods.events.normal(set, "SucceededDaemonPod", message()),
+            _ => {}
+        }
+    }
+
     fn forget(&self, key: &str) {
         self.pods.forget(key);
         let live: BTreeSet<String> = self.sets.list().iter().map(|set| set.uid().to_owned()).collect();
@@ -105,12 +116,14 @@ impl Reconciler for DaemonSetController {
         if self.history.adopt(&*set, &selector::of(&set.spec.selector)).await? {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
-        let newest = self.history.newest(&*set, &set.spec.template).await?;
+        let newest =
+            self.history.newest_annotated(&*set, &set.spec.template, set.metadata.annotations.as_ref()).await?;
         let hash = history::hash_of(&newest);
         let replace_in = |node: &str| self.replace_in(&set, node);
         let now = clock::now(self.client.env());
         let plan = plan::plan(&set, hash, &self.nodes.list(), &pods, &replace_in, now);
         let old = set.status.clone().unwrap_or_default();
+        plan.delete.iter().for_each(|pod| self.tell_exit(&set, pod));
         let deleted = self.pods.delete(&*set, plan.delete).await;
         let created = self.pods.create(&*set, plan.create.iter().map(|node| nodes::new_pod(&set, hash, node))).await;
         if plan::status_differs(&old, &plan.status) {
@@ -122,11 +135,15 @@ impl Reconciler for DaemonSetController {
             Err(error) => return Err(error.into()),
             Ok(()) => {}
         }
-        let hashes: BTreeSet<&str> = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
+        let running = pods.iter().filter(|pod| !(pod.is_terminating() && is_finished(pod)));
+        let hashes: BTreeSet<&str> = running.filter_map(|pod| pod.label(REVISION_LABEL)).chain([hash]).collect();
         let revisions = self.history.of(&*set);
         let live = revisions.iter().filter(|revision| hashes.contains(history::hash_of(revision)));
-        let live = live.map(|revision| revision.name().to_owned()).collect();
-        self.history.truncate(&*set, &live, set.spec.revision_history_limit).await?;
+        let live: BTreeSet<String> = live.map(|revision| revision.name().to_owned()).collect();
+        // Unlike a StatefulSet's limit, this one also counts the old revisions that are in use.
+        let used = i32::try_from(live.iter().filter(|name| *name != newest.name()).count()).unwrap_or(i32::MAX);
+        let limit = set.spec.revision_history_limit.map(|limit| limit.saturating_sub(used));
+        self.history.truncate(&*set, &live, limit).await?;
         Ok(plan.next.map_or(Action::Done, Action::Requeue))
     }
 }

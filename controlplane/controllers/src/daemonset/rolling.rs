@@ -1,9 +1,12 @@
-//! The rolling update of a DaemonSet: old pods go when few enough are unavailable, or once a new one stands beside them.
+//! The rolling update of a DaemonSet: old pods go when few enough are unavailable, or once a new one runs next to them.
 
 use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::{
-    api::{apps::v1::DaemonSet, core::v1::Pod},
+    api::{
+        apps::v1::{DaemonSet, RollingUpdateDaemonSet},
+        core::v1::Pod,
+    },
     apimachinery::pkg::util::intstr::IntOrString,
     jiff::Timestamp,
 };
@@ -14,6 +17,23 @@ use super::{
 };
 use crate::common::{pods, share::share};
 
+fn limits(set: &DaemonSet) -> Option<&RollingUpdateDaemonSet> {
+    set.spec.update_strategy.as_ref()?.rolling_update.as_ref().filter(|_| !is_on_delete(set))
+}
+
+fn is_on_delete(set: &DaemonSet) -> bool {
+    set.spec.update_strategy.as_ref().and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete")
+}
+
+fn amount(limit: &IntOrString, desired: usize) -> usize {
+    usize::try_from(share(limit, i32::try_from(desired).unwrap_or(i32::MAX), true)).unwrap_or(0)
+}
+
+/// On how many of the `desired` nodes a new pod may start next to the old one.
+pub fn surge(set: &DaemonSet, desired: usize) -> usize {
+    limits(set).and_then(|limits| limits.max_surge.as_ref()).map_or(0, |limit| amount(limit, desired))
+}
+
 pub fn plan(
     set: &DaemonSet,
     by_node: &[NodePods],
@@ -22,50 +42,41 @@ pub fn plan(
     now: Timestamp,
     plan: &mut Plan,
 ) {
-    let strategy = set.spec.update_strategy.as_ref();
-    if strategy.and_then(|strategy| strategy.type_.as_deref()) == Some("OnDelete") {
+    if is_on_delete(set) {
         return;
     }
-    let by_node: Vec<&NodePods> = by_node.iter().filter(|on_node| on_node.placement == Placement::Run).collect();
-    let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
-    let desired = i32::try_from(by_node.len()).unwrap_or(i32::MAX);
-    let bound = |value: Option<&IntOrString>, default: i32| {
-        let share = share(value.unwrap_or(&IntOrString::Int(default)), desired, true);
-        usize::try_from(share).unwrap_or(0)
-    };
-    let surge = bound(rolling.and_then(|rolling| rolling.max_surge.as_ref()), 0);
-    let unavailable = bound(rolling.and_then(|rolling| rolling.max_unavailable.as_ref()), 1);
+    let desired = by_node.iter().filter(|on_node| on_node.placement == Placement::Run).count();
+    // A pod that may stay on a node that takes no new one is updated too: it goes.
+    let by_node = || by_node.iter().filter(|on_node| on_node.placement == Placement::Run || !on_node.is_empty());
     let is_available = |pod: &Arc<Pod>| pods::available_in(pod, min_ready, now).is_some_and(|wait| wait.is_zero());
     let old = |on_node: &NodePods| on_node.pods.iter().find(|pod| !is_new(pod) && !pods::is_finished(pod)).cloned();
-    let new = |on_node: &NodePods| on_node.pods.iter().find(|pod| is_new(pod) && !pods::is_finished(pod)).cloned();
+    let new = |on_node: &NodePods| on_node.pods.iter().find(|pod| is_new(pod)).cloned();
+    let serving = by_node().filter(|on_node| on_node.pods.iter().any(is_available)).count();
+    let surge = surge(set, desired);
     if surge == 0 {
-        let missing = by_node.iter().filter(|on_node| !on_node.pods.iter().any(is_available)).count();
+        let allowed = limits(set).and_then(|limits| limits.max_unavailable.as_ref());
+        let room = allowed.map_or(1, |limit| amount(limit, desired)).saturating_sub(by_node().count() - serving);
+        // A second pod on a node is being deleted, and the next plan sees which one is left.
+        let single = by_node().filter(|on_node| on_node.pods.len() == 1);
         // Replacing a pod that serves nobody costs nothing.
-        let (useful, useless): (Vec<_>, Vec<_>) =
-            by_node.iter().filter_map(|on_node| old(on_node)).partition(is_available);
-        plan.delete.extend(useless);
-        plan.delete.extend(useful.into_iter().take(unavailable.saturating_sub(missing)));
+        let (useful, useless): (Vec<_>, Vec<_>) = single.filter_map(old).partition(is_available);
+        plan.delete.extend(useless.into_iter().chain(useful.into_iter().take(room)));
         return;
     }
     // A new pod that has failed keeps its node's turn until its pause is over and it is deleted.
-    let is_taken = |on_node: &NodePods| {
-        on_node.has_leaving || on_node.pods.iter().any(|pod| is_new(pod) && pods::is_finished(pod))
+    let is_surging = |on_node: &&NodePods| {
+        old(on_node).is_some_and(|old| pods::is_ready(&old)) && new(on_node).is_some_and(|new| !is_available(&new))
     };
-    // Where the new pod serves already, the old one goes now and makes room for the next.
-    let waits = |on_node: &NodePods| is_taken(on_node) || new(on_node).is_some_and(|new| !is_available(&new));
-    let beside = by_node.iter().filter(|on_node| old(on_node).is_some() && waits(on_node)).count();
-    let mut room = surge.saturating_sub(beside);
-    for on_node in by_node {
+    let (mut room, mut spare) =
+        (surge.saturating_sub(by_node().filter(is_surging).count()), serving.saturating_sub(desired));
+    let take = |left: &mut usize| std::mem::replace(left, left.saturating_sub(1)) > 0;
+    for on_node in by_node() {
         let Some(old) = old(on_node) else { continue };
-        match new(on_node) {
-            Some(new) if is_available(&new) => plan.delete.push(old),
-            Some(_) => {}
-            None if !is_available(&old) => plan.delete.push(old),
-            None if room > 0 && !is_taken(on_node) => {
-                room -= 1;
-                plan.create.push(on_node.node.clone());
-            }
-            None => {}
+        match (new(on_node), on_node.placement) {
+            (Some(new), _) if is_available(&new) || !pods::is_ready(&old) => plan.delete.push(old),
+            (None, Placement::Run) if !is_available(&old) || take(&mut room) => plan.create.push(on_node.node.clone()),
+            (None, Placement::Keep) if !is_available(&old) || take(&mut spare) => plan.delete.push(old),
+            _ => {}
         }
     }
 }

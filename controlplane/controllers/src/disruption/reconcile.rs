@@ -16,7 +16,7 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 
 use super::plan;
 use crate::{
-    common::{clock, discovery, ownership::controller_of, pods, selector},
+    common::{clock, discovery, ownership::controller_of, selector},
     constants::{BUDGET_RETRY_S, CONTROLLER_WORKERS},
 };
 
@@ -103,15 +103,13 @@ impl DisruptionController {
         let mine = |uid: &str| uid == owner.uid;
         let scale = match (owner.api_version.as_str(), owner.kind.as_str()) {
             ("apps/v1", "ReplicaSet") => {
-                self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).map(|set| {
-                    let deployment = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment");
-                    let deployment = deployment.and_then(|owner| {
-                        self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)
-                    });
-                    match deployment {
-                        Some(found) => (found.uid().to_owned(), found.spec.replicas),
-                        None => (set.uid().to_owned(), set.spec.replicas),
-                    }
+                self.replica_sets.get_in(namespace, &owner.name).filter(|set| mine(set.uid())).and_then(|set| {
+                    let Some(owner) = controller_of(&set.metadata).filter(|owner| owner.kind == "Deployment") else {
+                        return Some((set.uid().to_owned(), set.spec.replicas));
+                    };
+                    let found =
+                        self.deployments.get_in(namespace, &owner.name).filter(|found| found.uid() == owner.uid)?;
+                    Some((found.uid().to_owned(), found.spec.replicas))
                 })
             }
             ("apps/v1", "StatefulSet") => {
@@ -128,8 +126,10 @@ impl DisruptionController {
                 Some((owner.uid.clone(), Some(scale.spec.and_then(|spec| spec.replicas).unwrap_or(0))))
             }
         };
-        // A controller that is gone wants none.
-        Ok(scale.map_or_else(|| (owner.uid.clone(), 0), |(uid, replicas)| (uid, replicas.unwrap_or(1))))
+        // Counting none for it would let its healthy pods pay for the eviction of others.
+        let (uid, replicas) =
+            scale.ok_or_else(|| format!("found no controllers for the pods of \"{}\"", owner.name))?;
+        Ok((uid, replicas.unwrap_or(1)))
     }
 
     /// The subresource `scale` of a controller of any other kind, such as an operator's.
@@ -150,8 +150,7 @@ impl Reconciler for DisruptionController {
         let (namespace, name) = split_key(key);
         let Some(budget) = self.budgets.get_in(namespace, name) else { return Ok(Action::Done) };
         let selector = selector_of(&budget);
-        let selects =
-            |pod: &Arc<Pod>| !pods::is_finished(pod) && selector::matches(&selector, pod.metadata.labels.as_ref());
+        let selects = |pod: &Arc<Pod>| selector::matches(&selector, pod.metadata.labels.as_ref());
         let pods: Vec<Arc<Pod>> = self.pods.list_in(namespace).into_iter().filter(selects).collect();
         let scale = if plan::needs_scale(&budget) { self.scale(namespace, &pods).await } else { Ok(0) };
         self.report(&budget, &pods, &scale);

@@ -4,7 +4,10 @@
 //! the status and the counter grows: the controller that goes on after a crash finds in the status which pods are
 //! counted.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use k8s_openapi::api::{
     batch::v1::{Job, UncountedTerminatedPods},
@@ -16,8 +19,9 @@ use keelstone_env::bug::{self, Bug};
 use super::{
     indexes::Indexes,
     pods::{self, End},
+    policy,
 };
-use crate::constants::UNCOUNTED_PODS_MAX;
+use crate::{common::pods as all_pods, constants::UNCOUNTED_PODS_MAX};
 
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
@@ -26,7 +30,8 @@ pub struct Counts {
     pub failed: i32,
     /// The parts of the two above that are counters in the status already.
     pub settled: (i32, i32),
-    pub uncounted: UncountedTerminatedPods,
+    /// The UIDs of the succeeded and of the failed pods that are not in those counters yet.
+    uncounted: (BTreeSet<String>, BTreeSet<String>),
     pub completed: Indexes,
     pub failed_indexes: Indexes,
     /// Pods that may still do their work.
@@ -35,85 +40,125 @@ pub struct Counts {
     pub terminating: i32,
     /// Pods whose finalizer goes once the status is written.
     pub release: Vec<Arc<Pod>>,
-    /// The name of a pod for which the policy ends the job.
-    pub fatal: Option<String>,
+    /// With `backoffLimitPerIndex`, the last failed pod of each index that waits for a new one. It keeps its finalizer
+    /// until then, because only its annotations say how often the index has failed.
+    pub unreplaced: BTreeMap<i32, Arc<Pod>>,
 }
 
 pub fn count(job: &Job, all: &[Arc<Pod>]) -> Counts {
+    let mut counts = from_status(job, all);
+    counts.active = all.iter().filter(|pod| all_pods::is_active(pod)).cloned().collect();
+    counts.terminating = number(all.iter().filter(|pod| pod.is_terminating() && !all_pods::is_finished(pod)).count());
+    let tracked = all.iter().filter(|pod| pods::is_tracked(pod));
+    let ended: Vec<(&Arc<Pod>, End)> = tracked.filter_map(|pod| Some((pod, pods::end(job, pod)?))).collect();
+    counts.note_indexes(job, &ended);
+    let mut waiting = 0;
+    for (pod, end) in ended {
+        let unreplaced = pods::index(pod).and_then(|index| counts.unreplaced.get(&index));
+        if unreplaced.is_some_and(|unreplaced| Arc::ptr_eq(unreplaced, pod)) && !counts.has(pod) {
+            waiting += i32::from(policy::action(job, pod) != "Ignore");
+        } else {
+            counts.add(job, pod, end);
+        }
+    }
+    counts.succeeded = match pods::is_indexed(job) {
+        true => number(counts.completed.count()),
+        false => counts.settled.0.saturating_add(number(counts.uncounted.0.len())),
+    };
+    counts.failed = counts.settled.1.saturating_add(number(counts.uncounted.1.len())).saturating_add(waiting);
+    counts
+}
+
+/// What the status has counted. A pod that has lost its finalizer moves from its list to its counter.
+fn from_status(job: &Job, all: &[Arc<Pod>]) -> Counts {
     let status = job.status.clone().unwrap_or_default();
-    let spec = job.spec.clone().unwrap_or_default();
     let tracked: BTreeSet<&str> = all.iter().filter(|pod| pods::is_tracked(pod)).map(|pod| pod.uid()).collect();
-    let old = status.uncounted_terminated_pods.unwrap_or_default();
-    let split = |uids: Option<Vec<String>>| -> (BTreeSet<String>, i32) {
+    let split = |counter: Option<i32>, uids: Option<Vec<String>>| -> (i32, BTreeSet<String>) {
         let (held, free): (BTreeSet<String>, BTreeSet<String>) = uids
             .into_iter()
             .flatten()
             .partition(|uid| tracked.contains(uid.as_str()) && !bug::planted(Bug::DoubleCount));
-        (held, number(free.len()))
+        (counter.unwrap_or(0).saturating_add(number(free.len())), held)
     };
-    let ((mut succeeded, more_succeeded), (mut failed, more_failed)) = (split(old.succeeded), split(old.failed));
-    let settled = (
-        status.succeeded.unwrap_or(0).saturating_add(more_succeeded),
-        status.failed.unwrap_or(0).saturating_add(more_failed),
-    );
-    let mut counts = Counts {
-        completed: Indexes::parse(status.completed_indexes.as_deref().unwrap_or("")),
-        failed_indexes: Indexes::parse(status.failed_indexes.as_deref().unwrap_or("")),
-        settled,
+    let old = status.uncounted_terminated_pods.unwrap_or_default();
+    let (succeeded, failed) = (split(status.succeeded, old.succeeded), split(status.failed, old.failed));
+    let indexes = |text: Option<String>| {
+        let mut indexes = Indexes::parse(&text.unwrap_or_default());
+        // The job may have been made smaller.
+        indexes.truncate(job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(0));
+        indexes
+    };
+    Counts {
+        completed: indexes(status.completed_indexes),
+        failed_indexes: indexes(status.failed_indexes),
+        settled: (succeeded.0, failed.0),
+        uncounted: (succeeded.1, failed.1),
         ..Counts::default()
-    };
-    let completions = spec.completions.unwrap_or(0);
-    let is_index = |index: &i32| (0..completions).contains(index);
-    // The job may have been made smaller.
-    counts.completed.truncate(completions);
-    counts.failed_indexes.truncate(completions);
-    for pod in all {
-        if pod.is_terminating() && !crate::common::pods::is_finished(pod) {
-            counts.terminating += 1;
-        }
-        let Some(end) = pods::end(job, pod) else {
-            if !pod.is_terminating() {
-                counts.active.push(pod.clone());
-            }
-            continue;
-        };
-        let is_counted = succeeded.contains(pod.uid()) || failed.contains(pod.uid());
-        if !pods::is_tracked(pod) || (!is_counted && succeeded.len() + failed.len() >= UNCOUNTED_PODS_MAX) {
-            continue;
-        }
-        counts.release.push(pod.clone());
-        if is_counted {
-            continue;
-        }
-        let index = pods::index(pod).filter(is_index);
-        match (end, pods::is_indexed(job)) {
-            (End::Succeeded, true) => counts.completed.extend(index),
-            (End::Succeeded, false) => drop(succeeded.insert(pod.uid().to_owned())),
-            (End::Failed, is_indexed) => {
-                let action = pods::action(job, pod);
-                if action == "FailJob" {
-                    counts.fatal.get_or_insert_with(|| pod.name().to_owned());
-                }
-                if action != "Ignore" {
-                    failed.insert(pod.uid().to_owned());
-                }
-                let limit = spec.backoff_limit_per_index;
-                let is_last = limit.is_some_and(|limit| pods::failures_before(pod) >= limit);
-                if is_indexed && (action == "FailIndex" || is_last && action != "Ignore") {
-                    counts.failed_indexes.extend(index);
-                }
+    }
+}
+
+impl Counts {
+    /// The job is over, and waits for no pod's result. The pods that it interrupts have failed only if the job has.
+    pub fn close(&mut self, job: &Job, all: &[Arc<Pod>], has_failed: bool) {
+        let released: BTreeSet<String> = self.release.iter().map(|pod| pod.uid().to_owned()).collect();
+        for pod in all.iter().filter(|pod| pods::is_tracked(pod) && !released.contains(pod.uid())) {
+            match pods::end(job, pod).or(has_failed.then_some(End::Failed)) {
+                Some(end) => self.add(job, pod, end),
+                None => self.release.push(pod.clone()),
             }
         }
     }
-    counts.failed_indexes.remove_all(&counts.completed);
-    counts.succeeded = match pods::is_indexed(job) {
-        true => number(counts.completed.count()),
-        false => settled.0.saturating_add(number(succeeded.len())),
-    };
-    counts.failed = settled.1.saturating_add(number(failed.len()));
-    let list = |uids: BTreeSet<String>| (!uids.is_empty()).then(|| uids.into_iter().collect());
-    counts.uncounted = UncountedTerminatedPods { succeeded: list(succeeded), failed: list(failed) };
-    counts
+
+    pub fn uncounted(&self) -> UncountedTerminatedPods {
+        let list = |uids: &BTreeSet<String>| (!uids.is_empty()).then(|| uids.iter().cloned().collect());
+        UncountedTerminatedPods { succeeded: list(&self.uncounted.0), failed: list(&self.uncounted.1) }
+    }
+
+    fn has(&self, pod: &Pod) -> bool {
+        self.uncounted.0.contains(pod.uid()) || self.uncounted.1.contains(pod.uid())
+    }
+
+    /// Counts and releases a pod, unless the status has no room for it yet.
+    fn add(&mut self, job: &Job, pod: &Arc<Pod>, end: End) {
+        if !self.has(pod) {
+            if self.uncounted.0.len() + self.uncounted.1.len() >= UNCOUNTED_PODS_MAX {
+                return;
+            }
+            let (is_indexed, uid) = (pods::is_indexed(job), pod.uid().to_owned());
+            let is_foreign = is_indexed && pods::own_index(job, pod).is_none();
+            match end {
+                End::Succeeded if !is_indexed => _ = self.uncounted.0.insert(uid),
+                End::Failed if !is_foreign && policy::action(job, pod) != "Ignore" => _ = self.uncounted.1.insert(uid),
+                _ => {}
+            }
+        }
+        self.release.push(pod.clone());
+    }
+
+    fn note_indexes(&mut self, job: &Job, ended: &[(&Arc<Pod>, End)]) {
+        let with_index = |wanted: End| {
+            let pods = ended.iter().filter(move |(_, end)| *end == wanted);
+            pods.filter_map(|(pod, _)| Some((pods::own_index(job, pod)?, *pod)))
+        };
+        self.completed.extend(with_index(End::Succeeded).map(|(index, _)| index));
+        let Some(limit) = job.spec.as_ref().and_then(|spec| spec.backoff_limit_per_index) else { return };
+        let is_last = |pod: &Pod| match policy::action(job, pod) {
+            "FailIndex" => true,
+            "Ignore" => false,
+            _ => i64::from(pods::failures_before(pod)) >= limit.into(),
+        };
+        self.failed_indexes.extend(with_index(End::Failed).filter(|(_, pod)| is_last(pod)).map(|(index, _)| index));
+        self.failed_indexes.remove_all(&self.completed);
+        let busy: BTreeSet<i32> = self.active.iter().filter_map(|pod| pods::index(pod)).collect();
+        for (index, pod) in with_index(End::Failed) {
+            let is_open =
+                !busy.contains(&index) && !self.completed.contains(index) && !self.failed_indexes.contains(index);
+            let is_later = |known: &Arc<Pod>| pods::tries_before(pod) >= pods::tries_before(known);
+            if is_open && self.unreplaced.get(&index).is_none_or(is_later) {
+                self.unreplaced.insert(index, pod.clone());
+            }
+        }
+    }
 }
 
 pub fn number(count: usize) -> i32 {

@@ -22,6 +22,10 @@ impl Indexes {
         self.0.iter().map(Range::len).sum()
     }
 
+    pub(super) fn contains(&self, index: i32) -> bool {
+        self.0.contains(&index)
+    }
+
     /// How many indexes are in both sets.
     pub(super) fn count_common(&self, other: &Self) -> usize {
         self.0.intersection(&other.0).map(|range| range.len()).sum()

@@ -1,24 +1,25 @@
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::{
     api::{
-        batch::v1::{Job, JobCondition, JobStatus},
+        batch::v1::{Job, JobCondition, JobStatus, UncountedTerminatedPods},
         core::v1::Pod,
     },
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_env::Backoff;
+use keelstone_client::Object;
 
 use super::{
+    backoff::Failures,
     count::{self, Counts},
     finish::{self, COMPLETE, FAILED, FAILURE_TARGET, SUCCESS_MET, SUSPENDED},
-    indexes::Indexes,
     pods,
+    work::work,
 };
 use crate::{
-    common::{burst, clock, pods as all_pods},
-    constants::{JOB_BACKOFF_S, JOB_BACKOFF_S_MAX, REPLICA_BURST_MAX},
+    common::{clock, pods as all_pods},
+    constants::REPLICA_BURST_MAX,
 };
 
 /// The writes to make, in this order.
@@ -37,6 +38,11 @@ pub struct Plan {
 
 /// Decides on a job with all its pods.
 pub fn plan(job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
+    plan_after(&mut Failures::default(), job, all, now)
+}
+
+/// [`plan`], with the failures of earlier pods that may be gone.
+pub(super) fn plan_after(failures: &mut Failures, job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
     let mut plan = Plan { status: job.status.clone().unwrap_or_default(), ..Plan::default() };
     if finish::is_finished(job) {
         plan.release = all.iter().filter(|pod| pods::is_tracked(pod)).cloned().collect();
@@ -45,20 +51,24 @@ pub fn plan(job: &Job, all: &[Arc<Pod>], now: Timestamp) -> Plan {
         plan.next = left.filter(|left| !left.is_zero());
         return plan;
     }
-    let counts = count::count(job, all);
-    let is_suspended = job.spec.as_ref().and_then(|spec| spec.suspend) == Some(true);
-    let verdict = finish::verdict(job, &counts, now);
+    failures.note(job, all);
+    let mut counts = count::count(job, all);
+    let verdict = finish::verdict(job, &counts, all, now);
     let goes_on = verdict.is_none();
-    write_counts(&mut plan.status, job, &counts);
-    if is_suspended && goes_on {
-        suspend(&mut plan, &counts, now);
-    } else {
-        resume(&mut plan.status, now);
-        match verdict {
-            Some(verdict) => end(&mut plan, &counts, verdict, now),
-            None => work(&mut plan, job, &counts, all, now),
+    match verdict {
+        Some(verdict) => {
+            counts.close(job, all, verdict.0 == FAILURE_TARGET);
+            end(&mut plan, job, &counts, verdict, now);
+        }
+        // The garbage collector deals with its pods.
+        None if job.is_terminating() => counts.close(job, all, false),
+        None if finish::is_suspended(job) => suspend(&mut plan, &counts, now),
+        None => {
+            resume(&mut plan.status, now);
+            work(&mut plan, job, &counts, all, failures, now);
         }
     }
+    write_counts(&mut plan.status, job, &counts);
     plan.release = counts.release;
     plan.delete.truncate(REPLICA_BURST_MAX);
     if goes_on {
@@ -81,7 +91,7 @@ fn write_counts(status: &mut JobStatus, job: &Job, counts: &Counts) {
     status.active = Some(count::number(counts.active.len()));
     status.ready = Some(count::number(ready));
     status.terminating = Some(counts.terminating);
-    status.uncounted_terminated_pods = Some(counts.uncounted.clone());
+    status.uncounted_terminated_pods = Some(counts.uncounted());
     status.failed = Some(counts.settled.1);
     if pods::is_indexed(job) {
         status.succeeded = Some(counts.succeeded);
@@ -108,7 +118,7 @@ fn resume(status: &mut JobStatus, now: Timestamp) {
 }
 
 /// Removes what still runs. The end is told once all pods are gone and counted.
-fn end(plan: &mut Plan, counts: &Counts, verdict: finish::Verdict, now: Timestamp) {
+fn end(plan: &mut Plan, job: &Job, counts: &Counts, verdict: finish::Verdict, now: Timestamp) {
     plan.delete = counts.active.clone();
     let (of, reason, message) = verdict.clone();
     let reason = match plan.status.conditions.iter().flatten().find(|condition| condition.type_ == of) {
@@ -116,8 +126,13 @@ fn end(plan: &mut Plan, counts: &Counts, verdict: finish::Verdict, now: Timestam
         None => reason.to_owned(),
     };
     finish::set(&mut plan.status, verdict, "True", now);
-    let is_counted = counts.uncounted.succeeded.is_none() && counts.uncounted.failed.is_none();
-    if !counts.active.is_empty() || counts.terminating > 0 || !is_counted {
+    let is_counted = counts.uncounted() == UncountedTerminatedPods::default();
+    let has_ended = counts.active.is_empty() && counts.terminating == 0 && is_counted;
+    // The API server demands a start time of a finished job, also of a suspended one.
+    if has_ended || !finish::is_suspended(job) {
+        plan.status.start_time.get_or_insert(Time(now));
+    }
+    if !has_ended {
         return;
     }
     let end = if of == SUCCESS_MET { COMPLETE } else { FAILED };
@@ -127,77 +142,6 @@ fn end(plan: &mut Plan, counts: &Counts, verdict: finish::Verdict, now: Timestam
     if of != FAILURE_TARGET {
         plan.status.completion_time = Some(Time(now));
     }
-}
-
-fn work(plan: &mut Plan, job: &Job, counts: &Counts, all: &[Arc<Pod>], now: Timestamp) {
-    plan.next = finish::time_left(job, now);
-    let spec = job.spec.clone().unwrap_or_default();
-    let parallelism = usize::try_from(spec.parallelism.unwrap_or(1)).unwrap_or(0);
-    let done = usize::try_from(counts.succeeded).unwrap_or(0) + counts.failed_indexes.count();
-    let completions = spec.completions.map(|completions| usize::try_from(completions).unwrap_or(0));
-    let left = completions.map_or(usize::MAX, |completions| completions.saturating_sub(done));
-    let has_result = spec.completions.is_none() && counts.succeeded > 0;
-    let wanted = if has_result { counts.active.len().min(parallelism) } else { parallelism.min(left) };
-    let is_beyond = |pod: &&Arc<Pod>| pods::is_indexed(job) && pods::index(pod) >= spec.completions;
-    plan.delete = counts.active.iter().filter(is_beyond).cloned().collect();
-    if !plan.delete.is_empty() {
-        return;
-    }
-    let mut active = counts.active.clone();
-    if active.len() > wanted {
-        active.sort_by_key(|pod| (all_pods::is_ready(pod), pods::index(pod).map(std::cmp::Reverse)));
-        plan.delete = active.into_iter().take(counts.active.len() - wanted).collect();
-        return;
-    }
-    let waits_for_end = spec.pod_replacement_policy.as_deref() == Some("Failed");
-    let leaving = if waits_for_end { usize::try_from(counts.terminating).unwrap_or(0) } else { 0 };
-    let missing = wanted.saturating_sub(active.len()).saturating_sub(leaving);
-    if missing == 0 {
-        return;
-    }
-    let pause = pause(all, job, now);
-    if !pause.is_zero() {
-        plan.next = Some(plan.next.map_or(pause, |next| next.min(pause)));
-        return;
-    }
-    let missing = missing.min(burst::copies_max(&spec.template));
-    plan.create = match pods::is_indexed(job) {
-        true => free_indexes(job, counts, all).take(missing).map(|index| pods::new_pod(job, Some(index))).collect(),
-        false => (0..missing).map(|_| pods::new_pod(job, None)).collect(),
-    };
-}
-
-/// The indexes without a pod that works on them, each with the number of its failures.
-fn free_indexes(job: &Job, counts: &Counts, all: &[Arc<Pod>]) -> impl Iterator<Item = (i32, i32)> {
-    let mut taken = Indexes::default();
-    // With the policy `Failed`, that includes a pod that is terminating.
-    taken.extend(all.iter().filter(|pod| pods::end(job, pod).is_none()).filter_map(|pod| pods::index(pod)));
-    let mut failures: BTreeMap<i32, i32> = BTreeMap::new();
-    for pod in all.iter().filter(|pod| all_pods::phase(pod) == "Failed") {
-        let Some(index) = pods::index(pod) else { continue };
-        let count = pods::failures_before(pod).saturating_add(i32::from(pods::action(job, pod) != "Ignore"));
-        failures.entry(index).and_modify(|most| *most = count.max(*most)).or_insert(count);
-    }
-    let completions = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(0);
-    let free = Indexes::missing([&taken, &counts.completed, &counts.failed_indexes], completions);
-    free.map(move |index| (index, failures.get(&index).copied().unwrap_or(0)))
-}
-
-/// How long the next pod waits: ten seconds after the last failure, twice as long after each further one without a success.
-fn pause(all: &[Arc<Pod>], job: &Job, now: Timestamp) -> Duration {
-    let ended_at = |pod: &Arc<Pod>| {
-        let statuses = pod.status.as_ref()?.container_statuses.iter().flatten();
-        let ends = statuses.filter_map(|status| status.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref());
-        ends.map(|time| time.0).max().or(pod.metadata.deletion_timestamp.as_ref().map(|time| time.0))
-    };
-    let ends = |end| all.iter().filter(move |pod| pods::end(job, pod) == Some(end)).filter_map(ended_at);
-    let last_success = ends(pods::End::Succeeded).max();
-    let failures: Vec<_> =
-        ends(pods::End::Failed).filter(|at| last_success.is_none_or(|success| *at > success)).collect();
-    let Some(last) = failures.iter().max() else { return Duration::ZERO };
-    let times = u32::try_from(failures.len() - 1).unwrap_or(u32::MAX);
-    let pause = Backoff::from_secs(JOB_BACKOFF_S, JOB_BACKOFF_S_MAX).nth(times);
-    pause.saturating_sub(clock::between(*last, now))
 }
 
 /// Whether writing `new` would change anything that readers see.
@@ -234,7 +178,7 @@ pub fn end_of(status: &JobStatus) -> Option<&JobCondition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use keelstone_client::Object;
+    use crate::constants::JOB_BACKOFF_S;
     use proptest::prelude::*;
     use serde_json::{json, Value};
 

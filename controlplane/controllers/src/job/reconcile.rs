@@ -18,6 +18,8 @@ use keelstone_runtime::{
 use serde_json::json;
 
 use super::{
+    backoff::Failures,
+    finish::{self, SUSPENDED},
     plan,
     pods::{is_tracked, TRACKED},
 };
@@ -44,6 +46,8 @@ pub struct JobController {
     pods: OwnedPods,
     /// The version that this controller's last write of a job has led to: an older status lacks what was counted.
     written: Mutex<BTreeMap<String, u64>>,
+    /// By key, with the UID of the job that had them.
+    failures: Mutex<BTreeMap<String, (String, Failures)>>,
 }
 
 fn selector_of(job: &Job) -> LabelSelector {
@@ -61,15 +65,26 @@ impl JobController {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
         let client = client.named("job-controller");
         let jobs = informers.store::<Job>();
-        let pods = OwnedPods::new(&client, informers, "job-controller");
+        let pods = OwnedPods::new(&client, informers, "job-controller").adopting_with(TRACKED);
         pods.store().add_index(Index::new(TRACKED_BY, tracked_by));
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), jobs.clone());
-        let this = Self { client, jobs: jobs.clone(), pods, written: Mutex::default() };
+        let this = Self { client, jobs: jobs.clone(), pods, written: Mutex::default(), failures: Mutex::default() };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&jobs).watch_mapped(&all, move |pod| {
             let mut keys = owners_of(pod, &of_pod, selector_of);
             keys.extend(tracked_by(pod));
             keys
         })
+    }
+
+    fn plan(&self, job: &Job, pods: &[Arc<Pod>]) -> plan::Plan {
+        let all = || self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = all().remove(&job.key()).filter(|(uid, _)| uid == job.uid());
+        let mut failures = known.map(|(_, failures)| failures).unwrap_or_default();
+        let plan = plan::plan_after(&mut failures, job, pods, clock::now(self.client.env()));
+        if !finish::is_finished(job) {
+            all().insert(job.key(), (job.uid().to_owned(), failures));
+        }
+        plan
     }
 
     async fn write_status(&self, job: &Job, plan: &plan::Plan) -> ClientResult<()> {
@@ -80,8 +95,20 @@ impl JobController {
         let written = self.client.resource::<Job>().update_status(&changed).await?;
         let version = parse_version(written.resource_version());
         self.written.lock().unwrap_or_else(PoisonError::into_inner).insert(job.key(), version);
+        let was_suspended = job.status.as_ref().is_some_and(|status| finish::holds(status, SUSPENDED));
+        match (was_suspended, finish::holds(&plan.status, SUSPENDED)) {
+            (false, true) => self.pods.events.normal(job, "Suspended", "Job suspended"),
+            (true, false) => self.pods.events.normal(job, "Resumed", "Job resumed"),
+            _ => {}
+        }
         match plan::end_of(&plan.status) {
-            Some(end) if end.type_ == "Complete" => self.pods.events.normal(job, "Completed", "Job completed"),
+            Some(end) if end.type_ == "Complete" => {
+                let wanted = job.spec.as_ref().and_then(|spec| spec.completions);
+                if wanted.is_some() && plan.status.succeeded > wanted {
+                    self.pods.events.warning(job, "TooManySucceededPods", "More pods succeeded than the Job needs");
+                }
+                self.pods.events.normal(job, "Completed", "Job completed");
+            }
             Some(end) => {
                 let [reason, message] = [&end.reason, &end.message].map(|text| text.as_deref().unwrap_or_default());
                 self.pods.events.warning(job, reason, message);
@@ -122,6 +149,7 @@ impl JobController {
     fn forget(&self, key: &str) {
         self.pods.forget(key);
         self.written.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 }
 
@@ -136,13 +164,13 @@ impl Reconciler for JobController {
         let job = self.jobs.get_in(namespace, name);
         // Nobody counts the pods of a job that is gone, also if another has taken its name.
         let mut left = self.pods.store().by_index(TRACKED_BY, key);
-        left.retain(|pod| {
-            let own = job.as_ref().filter(|job| pod.controller_uid() == Some(job.uid()));
-            own.is_none_or(|job| job.is_terminating() && pod.is_terminating())
-        });
+        left.retain(|pod| job.as_ref().is_none_or(|job| pod.controller_uid() != Some(job.uid())));
         let is_tidy = left.is_empty();
         self.release(key, left).await?;
-        let Some(job) = job.filter(|job| !job.is_terminating()) else {
+        // Its pods are being taken from it, which must not look as if they had finished.
+        let is_orphaning =
+            |job: &Job| job.is_terminating() && job.metadata.finalizers.iter().flatten().any(|name| name == "orphan");
+        let Some(job) = job.filter(|job| !is_orphaning(job)) else {
             if is_tidy {
                 self.forget(key);
                 return Ok(Action::Done);
@@ -164,8 +192,8 @@ impl Reconciler for JobController {
         let all = |_: &Pod| true;
         let cached = self.pods.claim(&*job, &selector_of(&job), all).await?;
         let pods = self.pods.current(&*job, cached, all).await?;
-        let mut plan = plan::plan(&job, &pods, clock::now(self.client.env()));
-        if plan.expired {
+        let mut plan = self.plan(&job, &pods);
+        if plan.expired && !job.is_terminating() {
             let options = DeleteOptions::uid(job.uid()).propagation(Propagation::Background);
             return match self.client.namespaced::<Job>(namespace).delete(name, &options).await {
                 Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error.into()),

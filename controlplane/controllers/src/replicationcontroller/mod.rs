@@ -118,9 +118,6 @@ impl Reconciler for ReplicationControllerController {
         let set = as_set(&owner);
         let caught_up = self.pods.caught_up(key).await?;
         let cached = self.pods.claim(&*owner, &selector::of(&set.spec.selector), pods::is_active).await?;
-        if set.metadata.deletion_timestamp.is_some() {
-            return Ok(Action::Done);
-        }
         if !caught_up {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
@@ -129,6 +126,7 @@ impl Reconciler for ReplicationControllerController {
         let plan = plan::replicas(&set, &active, &plan::count_by_node(&active), now);
         let pod = owned_pods::from_template(&*owner, &set.spec.template.clone().unwrap_or_default());
         let failed = match plan.create {
+            _ if owner.metadata.deletion_timestamp.is_some() => None,
             0 => self.pods.delete(&*owner, plan.delete).await.err().map(|error| ("FailedDelete", error)),
             count => {
                 let created = self.pods.create(&*owner, (0..count).map(|_| pod.clone())).await;

@@ -31,7 +31,6 @@ pub fn name(set: &StatefulSet, ordinal: i32) -> String {
 pub fn new_pod(set: &StatefulSet, ordinal: i32, revision: &str, template: &PodTemplateSpec) -> Pod {
     let mut pod = owned_pods::from_template(set, template);
     let name = name(set, ordinal);
-    pod.metadata.generate_name = None;
     pod.metadata.name = Some(name.clone());
     let labels = pod.metadata.labels.get_or_insert_default();
     labels.insert(NAME_LABEL.to_owned(), name.clone());

@@ -86,6 +86,17 @@ pub fn steps(set: &StatefulSet, all: &[Arc<Pod>], revisions: Revisions<'_>, now:
     steps
 }
 
+/// The pods that the set has given up, with their numbers. An ordered set gives none up while it lacks a settled pod.
+pub(super) fn given_up<'a>(set: &StatefulSet, all: &'a [Arc<Pod>], now: Timestamp) -> Vec<(i32, &'a Pod)> {
+    let (wanted, numbered) = (ordinals(set), all.iter().filter_map(|pod| Some((ordinal(set, pod)?, &**pod))));
+    let (kept, spare): (Vec<_>, Vec<_>) = numbered.partition(|(number, _)| wanted.contains(number));
+    let settled = kept.iter().filter(|(_, pod)| is_settled(set, pod, now)).count();
+    match is_ordered(set) && settled < wanted.len() {
+        true => Vec::new(),
+        false => spare,
+    }
+}
+
 /// The revision of a pod that is created. The partition keeps the first pods back; an ordered set that has none, not even 0,
 /// keeps back as many as are still `current`.
 fn revision_for<'a>(set: &StatefulSet, number: i32, revisions: Revisions<'a>, current: usize) -> &'a str {

@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::{
-    apps::v1::{ControllerRevision, StatefulSet},
+    apps::v1::{ControllerRevision, StatefulSet, StatefulSetStatus},
     core::v1::{PersistentVolumeClaim, Pod},
 };
 use keelstone_client::{split_key, Client, ClientResult, Object, Patch, PatchOptions, Store};
@@ -65,6 +65,14 @@ impl StatefulSetController {
         let name = set.status.as_ref().and_then(|status| status.current_revision.clone()).unwrap_or_default();
         let known = self.history.of(set).into_iter().find(|revision| revision.name() == name);
         known.map_or_else(|| newest.clone(), |revision| (*revision).clone())
+    }
+
+    async fn write_status(&self, set: &StatefulSet, status: StatefulSetStatus) -> ClientResult<()> {
+        if status::differs(&set.status.clone().unwrap_or_default(), &status) {
+            let changed = StatefulSet { status: Some(status), ..set.clone() };
+            self.client.resource::<StatefulSet>().update_status(&changed).await?;
+        }
+        Ok(())
     }
 
     async fn create_claims(&self, set: &StatefulSet, ordinal: i32) -> ClientResult<()> {
@@ -159,15 +167,7 @@ impl StatefulSetController {
                 let revision = known.into_iter().find(|revision| revision.name() == name).unwrap_or(known[0]);
                 self.create(set, ordinal, revision).await
             }
-            Step::Delete(pod) => {
-                let ordinal = identity::ordinal(set, &pod).filter(|ordinal| !plan::ordinals(set).contains(ordinal));
-                if let Some(ordinal) = ordinal {
-                    let wanted = claims::of_pod(set, ordinal);
-                    let existing = wanted.iter().filter_map(|claim| self.claims.get(&claim.key())).collect();
-                    self.tie_claims(set, existing, Some(&pod)).await?;
-                }
-                self.pods.delete(set, vec![pod]).await
-            }
+            Step::Delete(pod) => self.pods.delete(set, vec![pod]).await,
         }
     }
 }
@@ -187,7 +187,12 @@ impl Reconciler for StatefulSetController {
         let caught_up = self.pods.caught_up(key).await?;
         let named = |pod: &Pod| identity::ordinal(&set, pod).is_some();
         let cached = self.pods.claim(&*set, &selector::of(&set.spec.selector), named).await?;
+        let now = clock::now(self.client.env());
         if set.is_terminating() {
+            let old = set.status.clone().unwrap_or_default();
+            if let (Some(current), Some(update)) = (&old.current_revision, &old.update_revision) {
+                self.write_status(&set, status::status(&set, &cached, Revisions { current, update }, now)).await?;
+            }
             return Ok(Action::Done);
         }
         if !caught_up {
@@ -197,18 +202,20 @@ impl Reconciler for StatefulSetController {
         if self.history.adopt(&*set, &selector::of(&set.spec.selector)).await? {
             return Ok(Action::Requeue(Duration::from_millis(CATCH_UP_RETRY_MS)));
         }
-        let newest = self.history.newest(&*set, &set.spec.template).await?;
+        let newest =
+            self.history.newest_annotated(&*set, &set.spec.template, set.metadata.annotations.as_ref()).await?;
         let current = self.current(&set, &newest);
         let revisions = Revisions { current: current.name(), update: newest.name() };
-        let now = clock::now(self.client.env());
-        let status = status::status(&set, &pods, revisions, now);
-        if status::differs(&set.status.clone().unwrap_or_default(), &status) {
-            let changed = StatefulSet { status: Some(status), ..(*set).clone() };
-            self.client.resource::<StatefulSet>().update_status(&changed).await?;
-        }
+        self.write_status(&set, status::status(&set, &pods, revisions, now)).await?;
         if set.spec.volume_claim_templates.is_some() {
             let existing = claims::existing(&set, &plan::ordinals(&set), self.claims.list_in(namespace));
             self.tie_claims(&set, existing, None).await?;
+            // Before the steps delete these pods, and also if somebody else has.
+            for (ordinal, pod) in plan::given_up(&set, &pods, now) {
+                let wanted = claims::of_pod(&set, ordinal);
+                let existing = wanted.iter().filter_map(|claim| self.claims.get(&claim.key())).collect();
+                self.tie_claims(&set, existing, Some(pod)).await?;
+            }
         }
         for step in plan::steps(&set, &pods, revisions, now) {
             match self.take(&set, step, [&newest, &current]).await {

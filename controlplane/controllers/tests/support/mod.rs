@@ -102,16 +102,20 @@ pub fn gvr(text: &str) -> GroupVersionResource {
 impl World {
     pub async fn start() -> Self {
         let days_ahead = Arc::<AtomicU64>::default();
-        let env = Env::os().with_wall(Arc::new(Ahead(days_ahead.clone())));
+        let world = Self::start_in(Env::os().with_wall(Arc::new(Ahead(days_ahead.clone())))).await;
+        tokio::spawn(kubelets(world.client.clone(), world.alive.clone(), world.is_scheduled.clone()));
+        Self { days_ahead, ..world }
+    }
+
+    /// Without nodes that pretend.
+    pub async fn start_in(env: Env) -> Self {
         let config = ApiServerConfig { bootstrap_tokens: true, ..ApiServerConfig::new("m1", TOKEN_KEY) };
         let server = ApiServer::start(env.clone(), config, MemoryKv::new()).await.unwrap();
         while !server.is_ready().await {
             sleep(Duration::from_millis(10)).await;
         }
         let client = client_of(&env, &server, "kubernetes-admin", &["system:masters", "system:authenticated"]);
-        let world = Self { server, client, alive: Arc::default(), is_scheduled: Arc::default(), days_ahead };
-        tokio::spawn(kubelets(world.client.clone(), world.alive.clone(), world.is_scheduled.clone()));
-        world
+        Self { server, client, alive: Arc::default(), is_scheduled: Arc::default(), days_ahead: Arc::default() }
     }
 
     /// A client of a user who has only the rights that a test grants.

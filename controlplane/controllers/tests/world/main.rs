@@ -16,6 +16,7 @@ mod namespaces;
 mod nodes;
 mod odd_objects;
 mod outages;
+mod recorded;
 mod replaced;
 mod reports;
 mod tokens;

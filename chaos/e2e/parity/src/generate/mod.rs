@@ -3,7 +3,7 @@
 mod definition;
 mod odd;
 mod steps;
-mod template;
+pub(crate) mod template;
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

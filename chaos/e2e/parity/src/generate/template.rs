@@ -15,14 +15,14 @@ use serde_json::Value;
 const CHANCE: f64 = 0.45;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
+pub(crate) enum Extent {
     /// With all required fields.
     Whole,
     /// Only list items keep their required fields, among which are their keys.
     Part,
 }
 
-pub(super) fn sample(random: &mut StdRng, template: &Value, extent: Extent) -> Value {
+pub(crate) fn sample(random: &mut StdRng, template: &Value, extent: Extent) -> Value {
     match template {
         Value::Object(map) => match (template["any"].as_array(), template["all"].as_array()) {
             (Some(choices), _) => choices.choose(random).map_or(Value::Null, |one| sample(random, one, extent)),

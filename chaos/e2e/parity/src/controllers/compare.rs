@@ -1,0 +1,113 @@
+//! Runs a program in both clusters, up to the first difference.
+
+use std::{
+    io,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+use async_trait::async_trait;
+use futures::future::try_join;
+use keelstone_client::ClientResult;
+use keelstone_machinery::meta;
+use regex::Regex;
+
+use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, rest::rest, run::Run};
+use crate::{
+    alike,
+    generate::{pointers, remove},
+    level::{Finding, Level, Verdict},
+};
+
+/// Controllers race with one another and make random choices, so a difference counts only if this many runs show it.
+const RUNS: usize = 5;
+const UNSTEADY: &str = "A difference that did not recur.";
+
+pub struct Clusters {
+    ours: Cluster,
+    theirs: Cluster,
+    /// Differences whose places match do not end a program, so that it can show others.
+    ignored: Option<Regex>,
+    /// The number of runs so far, which makes their namespaces unique.
+    runs: AtomicU64,
+}
+
+impl Clusters {
+    pub fn new(ours: Cluster, theirs: Cluster, ignored: Option<Regex>) -> Self {
+        Self { ours, theirs, ignored, runs: AtomicU64::new(0) }
+    }
+
+    async fn compare(&self, program: &Program, namespace: &str) -> ClientResult<Verdict<Program>> {
+        let begin = |cluster| Run::begin(cluster, program, namespace);
+        let mut runs: [Run<'_>; 2] = try_join(begin(&self.ours), begin(&self.theirs)).await?.into();
+        let mut taken = 0;
+        let differences = loop {
+            let compare = |[ours, theirs]: &mut [Run<'_>; 2]| {
+                let mut found = alike::between(&ours.state().to_value(), &theirs.state().to_value());
+                found.retain(|difference| !self.ignored.as_ref().is_some_and(|places| places.is_match(&difference.at)));
+                found
+            };
+            let differences = rest(&mut runs, compare).await;
+            if !differences.is_empty() || taken == program.steps.len() {
+                break differences;
+            }
+            let [ours, theirs] = &mut runs;
+            try_join(ours.take(taken), theirs.take(taken)).await?;
+            taken += 1;
+        };
+        let [ours, mut theirs] = runs;
+        let state = theirs.state();
+        try_join(ours.end(), theirs.end()).await?;
+        let Some(first) = differences.first() else { return Ok(Verdict::Same(state.events.into_iter().collect())) };
+        let signature = format!("{}: {}", meta::kind(&program.workload), first.summary());
+        let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
+        let recorded = Recorded { program: program.clone(), state: state.to_value() }.to_string();
+        Ok(Verdict::Different(Finding { program, signature, recorded, differences }))
+    }
+}
+
+#[async_trait(?Send)]
+impl Level for Clusters {
+    type Program = Program;
+    const EXTENSION: &str = "yaml";
+
+    fn program(seed: u64) -> Program {
+        generate::program(seed)
+    }
+
+    /// First without a step, then without a part of the workload's spec.
+    fn smaller(program: &Program) -> impl Iterator<Item = Program> {
+        let without_step = (0..program.steps.len()).map(|index| {
+            let mut program = program.clone();
+            program.steps.remove(index);
+            program
+        });
+        let is_option = |pointer: &String| {
+            pointer.strip_prefix("/spec/").is_some_and(|key| !key.contains('/') && !generate::REQUIRED.contains(&key))
+        };
+        let without_option = pointers(&program.workload).into_iter().filter(is_option).map(|pointer| {
+            let mut program = program.clone();
+            remove(&mut program.workload, &pointer);
+            program
+        });
+        without_step.chain(without_option)
+    }
+
+    async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
+        let namespace = format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed));
+        self.compare(program, &namespace).await.map_err(io::Error::other)
+    }
+
+    async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
+        let first = match self.run(program, name).await? {
+            Verdict::Different(first) => first,
+            verdict => return Ok(verdict),
+        };
+        for _ in 1..RUNS {
+            match self.run(&first.program, name).await? {
+                Verdict::Different(again) if again.program == first.program => {}
+                _ => return Ok(Verdict::Ended(UNSTEADY)),
+            }
+        }
+        Ok(Verdict::Different(first))
+    }
+}

@@ -1,0 +1,20 @@
+//! Compares Keelstone's controllers with kube-controller-manager.
+//!
+//! A [`Program`] creates one workload, and then plays its user, the scheduler and the kubelet. After each step, both
+//! clusters must come to rest in the same state.
+
+mod cluster;
+mod compare;
+mod generate;
+mod kubelet;
+mod program;
+mod recorded;
+mod rest;
+mod run;
+mod state;
+
+pub use cluster::Cluster;
+pub use compare::Clusters;
+pub use program::Program;
+pub use recorded::Recorded;
+pub use state::INTENDED;

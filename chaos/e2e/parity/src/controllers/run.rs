@@ -1,0 +1,231 @@
+//! One program on its way through one cluster.
+
+use std::time::Duration;
+
+use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, Object, Patch, PatchOptions, Propagation};
+use keelstone_machinery::meta;
+use serde_json::{json, Value};
+use tokio::time::{sleep, Instant};
+
+use super::{
+    cluster::Cluster,
+    kubelet,
+    program::{Dependents, PodEvent, Program, Report, Step},
+    state::{Names, State},
+};
+use crate::program::NAMESPACE;
+
+/// Well below the time after which a silent node is unreachable.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// A controller has seen a write after this time.
+const CACHE_DELAY: Duration = Duration::from_millis(500);
+
+pub(super) struct Run<'a> {
+    cluster: &'a Cluster,
+    program: &'a Program,
+    namespace: &'a str,
+    nodes: Vec<String>,
+    names: Names,
+    last_heartbeat: Option<Instant>,
+    /// The status code with which the last step was refused.
+    refusal: Option<u16>,
+}
+
+impl<'a> Run<'a> {
+    /// Creates the namespace, the nodes and the workload.
+    pub async fn begin(cluster: &'a Cluster, program: &'a Program, namespace: &'a str) -> ClientResult<Self> {
+        let nodes = (0..program.nodes).map(|index| format!("{namespace}-node-{index}")).collect();
+        let names = Names::new(namespace);
+        let run = Self { cluster, program, namespace, nodes, names, last_heartbeat: None, refusal: None };
+        cluster.api("Namespace", "").create(&json!({"metadata": {"name": namespace}}).into()).await?;
+        match run.api("ServiceAccount").create(&json!({"metadata": {"name": "default"}}).into()).await {
+            Err(error) if !error.is_already_exists() => return Err(error),
+            _ => {}
+        }
+        for name in &run.nodes {
+            let node = json!({"metadata": {"name": name, "labels": {"program": namespace}},
+                "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+            cluster.api("Node", "").create(&node.into()).await?;
+            // Admission has added the taint `not-ready`.
+            merge(&cluster.api("Node", ""), name, json!({"spec": {"taints": null}})).await?;
+        }
+        run.create(&program.workload).await?;
+        Ok(run)
+    }
+
+    /// Deletes the workload and the nodes, so that the controllers spend no more time on them.
+    pub async fn end(self) -> ClientResult<()> {
+        match self.delete_workload(Dependents::Background).await {
+            Err(error) if !error.is_not_found() => return Err(error),
+            _ => {}
+        }
+        for name in &self.nodes {
+            self.cluster.api("Node", "").delete(name, &DeleteOptions::default()).await?;
+        }
+        Ok(())
+    }
+
+    /// Changes whenever the state may have changed, and is much cheaper.
+    pub fn versions(&self) -> Vec<String> {
+        let objects = self.cluster.objects(self.namespace, &self.nodes).into_iter();
+        // A controller may repeat an event for ever, which only raises its count.
+        objects
+            .map(|(kind, object)| if kind == "Event" { object.uid() } else { object.resource_version() }.into())
+            .collect()
+    }
+
+    pub fn state(&mut self) -> State {
+        State::new(&mut self.names, self.cluster.objects(self.namespace, &self.nodes), self.refusal)
+    }
+
+    /// Takes the step with this index. A refusal becomes part of the state.
+    pub async fn take(&mut self, index: usize) -> ClientResult<()> {
+        self.send_heartbeats().await?;
+        let (state, time) = (self.state(), kubelet::time_of(index, self.program.backs_off));
+        self.refusal = match self.carry_out(&self.program.steps[index], &state, &time).await {
+            Ok(()) => None,
+            Err(error) if (400..429).contains(&error.code()) => Some(error.code()),
+            Err(error) => return Err(error),
+        };
+        Ok(())
+    }
+
+    async fn carry_out(&self, step: &Step, state: &State, time: &str) -> ClientResult<()> {
+        let workload = &self.program.workload;
+        let (api, name) = (self.api(meta::kind(workload)), meta::name(workload));
+        match step {
+            Step::Patch(patch) => merge(&api, name, patch.clone()).await?,
+            Step::Delete(dependents) => self.delete_workload(*dependents).await?,
+            Step::Recreate => self.create(workload).await?,
+            Step::Create(object) => self.create(object).await?,
+            Step::CreateOwned(object) => {
+                let mut object = object.clone();
+                object["metadata"]["ownerReferences"] = json!([{"apiVersion": workload["apiVersion"],
+                    "kind": workload["kind"], "name": name, "uid": api.get(name).await?.uid(), "controller": true}]);
+                self.create(&object).await?;
+            }
+            Step::Remove { kind, pick } => {
+                let Some(object) = picked(state.objects(kind), *pick) else { return Ok(()) };
+                let options = DeleteOptions::default().propagation(Propagation::Background);
+                self.api(kind).delete(meta::name(object), &options).await?;
+            }
+            Step::Node { pick, patch } => {
+                let Some(node) = picked(state.objects("Node"), *pick) else { return Ok(()) };
+                merge(&self.cluster.api("Node", ""), meta::name(node), patch.clone()).await?;
+                // Kubernetes looks at a DaemonSet again only if the node needs a pod or must lose one.
+                sleep(CACHE_DELAY).await;
+                merge(&api, name, json!({"metadata": {"labels": {"poked": time.replace(':', "")}}})).await?;
+            }
+            Step::Start => {
+                let waits = |pod: &&Value| pod["status"]["phase"] == "Pending" && !is_terminating(pod);
+                for pod in state.objects("Pod").filter(waits) {
+                    self.report(pod, Report::Ready, time).await?;
+                }
+            }
+            Step::Stop => {
+                for pod in state.objects("Pod").filter(|pod| is_terminating(pod)) {
+                    if !kubelet::has_finished(pod) {
+                        self.report(pod, Report::Exited(kubelet::KILLED), time).await?;
+                    }
+                    self.remove_pod(pod).await?;
+                }
+            }
+            Step::Pod { pick, event } => {
+                let pods = state.objects("Pod").filter(|pod| !kubelet::has_finished(pod));
+                let Some(pod) = picked(pods, *pick) else { return Ok(()) };
+                self.befall(pod, *event, time).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn befall(&self, pod: &Value, event: PodEvent, time: &str) -> ClientResult<()> {
+        let (api, name) = (self.api("Pod"), meta::name(pod));
+        let is_of_job = meta::controller_of(pod).is_some_and(|owner| owner["kind"] == "Job");
+        if is_of_job && matches!(event, PodEvent::Deleted | PodEvent::Vanishes) {
+            // The Job's backoff then begins at `time`, and not at the real time of the deletion.
+            self.report(pod, Report::Unready, time).await?;
+        }
+        match event {
+            PodEvent::Is(report) => self.report(pod, report, time).await,
+            PodEvent::Deleted => api.delete(name, &DeleteOptions::default()).await.map(drop),
+            PodEvent::Vanishes => self.remove_pod(pod).await,
+            PodEvent::Relabeled => merge(&api, name, json!({"metadata": {"labels": {"app": null}}})).await,
+            PodEvent::Copied => {
+                let kept = ["generateName", "labels", "annotations"].map(|key| (key, pod["metadata"][key].clone()));
+                self.create(&json!({"kind": "Pod", "metadata": Value::from_iter(kept), "spec": pod["spec"]})).await
+            }
+        }
+    }
+
+    /// Binds the pod if it has no node, and writes its status.
+    async fn report(&self, pod: &Value, report: Report, time: &str) -> ClientResult<()> {
+        let (api, name) = (self.api("Pod"), meta::name(pod));
+        if pod["spec"]["nodeName"].is_null() {
+            let node = super::state::node_of(pod).unwrap_or(&self.nodes[0]);
+            api.bind(name, meta::uid(pod), node).await?;
+        }
+        merge(&api, name, kubelet::status(pod, report, time)).await
+    }
+
+    /// The controller may have removed a finished pod first, or even replaced it under the same name.
+    async fn remove_pod(&self, pod: &Value) -> ClientResult<()> {
+        match self.api("Pod").delete(meta::name(pod), &DeleteOptions::uid(meta::uid(pod)).grace_period_s(0)).await {
+            Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn create(&self, object: &Value) -> ClientResult<()> {
+        let text = object.to_string().replace(NAMESPACE, self.namespace);
+        let object: Value = serde_json::from_str(&text).unwrap_or_default();
+        self.api(meta::kind(&object)).create(&object.into()).await.map(drop)
+    }
+
+    async fn delete_workload(&self, dependents: Dependents) -> ClientResult<()> {
+        let options = DeleteOptions::default().propagation(match dependents {
+            Dependents::Background => Propagation::Background,
+            Dependents::Foreground => Propagation::Foreground,
+            Dependents::Orphan => Propagation::Orphan,
+        });
+        let workload = &self.program.workload;
+        self.api(meta::kind(workload)).delete(meta::name(workload), &options).await.map(drop)
+    }
+
+    async fn send_heartbeats(&mut self) -> ClientResult<()> {
+        if self.last_heartbeat.is_some_and(|last| last.elapsed() < HEARTBEAT_INTERVAL) {
+            return Ok(());
+        }
+        self.last_heartbeat = Some(Instant::now());
+        let leases = self.cluster.api_of("coordination.k8s.io/v1", "Lease").within("kube-node-lease");
+        let now = meta::now_micro_time(leases.client().env().wall_now());
+        let options = PatchOptions { field_manager: Some("kubelet".into()), ..PatchOptions::default() };
+        for name in &self.nodes {
+            let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name},
+                "spec": {"holderIdentity": name, "renewTime": now}});
+            leases.patch(name, &Patch::Apply(lease), &options).await?;
+        }
+        Ok(())
+    }
+
+    fn api(&self, kind: &str) -> DynamicApi {
+        self.cluster.api(kind, self.namespace)
+    }
+}
+
+async fn merge(api: &DynamicApi, name: &str, patch: Value) -> ClientResult<()> {
+    let (is_status, patch, options) = (patch.get("status").is_some(), Patch::Merge(patch), PatchOptions::default());
+    match is_status {
+        true => api.patch_status(name, &patch, &options).await.map(drop),
+        false => api.patch(name, &patch, &options).await.map(drop),
+    }
+}
+
+fn picked<'a>(objects: impl Iterator<Item = &'a Value>, pick: usize) -> Option<&'a Value> {
+    let objects: Vec<_> = objects.collect();
+    Some(objects[pick.checked_rem(objects.len())?])
+}
+
+fn is_terminating(pod: &Value) -> bool {
+    meta::deletion_timestamp(pod).is_some()
+}

@@ -1,0 +1,262 @@
+# The workloads that programs create, and what may happen to each. ../generate/template.rs explains `any`, `all` and `!`,
+# and program.rs the steps.
+
+parts:
+  - &name {name!: w}
+  - &pick {any: [0, 1, 2, 3]}
+  - &count {any: [0, 1, 2, 3, 4]}
+  - &several {any: [1, 2, 3, 4]}
+  - &selector {matchLabels!: {app!: w}}
+  - &labels {labels!: {app!: w}}
+  - &pod {automountServiceAccountToken!: false, containers!: {all: [{name!: c, image!: "i:1"}]}}
+  - &template {metadata!: *labels, spec!: *pod}
+  - &history {any: [0, 1]}
+  - &warm-up 500
+
+  # Moves
+  - &new-image
+    patch!: {spec!: {template!: {spec!: {containers!: {all: [{name!: c, image!: {any: ["i:1", "i:2", "i:3"]}}]}}}}}
+  - &scale {patch!: {spec!: {replicas!: *count}}}
+  - &annotate {patch!: {metadata!: {annotations!: {any: [{note!: x}, {note!: null}, {kubernetes.io/change-cause!: y}]}}}}
+  - &health {pod!: {pick!: *pick, event!: {is!: {any: [ready, ready, warming, unready]}}}}
+  - &finish {pod!: {pick!: *pick, event!: {is!: {any: [{exited!: 0}, {exited!: 1}, evicted]}}}}
+  - &loss {pod!: {pick!: *pick, event!: {any: [deleted, deleted, vanishes]}}}
+  - &stray {pod!: {pick!: *pick, event!: {any: [relabeled, copied]}}}
+  # Admission refuses all later pods.
+  - &refuse
+    create!:
+      apiVersion!: v1
+      kind!: LimitRange
+      metadata!: *name
+      spec!: {limits!: {all: [{type!: Pod, min!: {cpu!: 1m}}]}}
+  - &delete {delete!: {any: [Orphan, Orphan, Foreground, Background]}}
+  - &budget
+    create!:
+      apiVersion!: policy/v1
+      kind!: PodDisruptionBudget
+      metadata!: *name
+      spec!:
+        any:
+          - {selector!: *selector, minAvailable!: {any: [1, 2, 50%]}}
+          - {selector!: *selector, maxUnavailable!: {any: [0, 1, 50%]}}
+
+  # Jobs
+  - &job-template {metadata!: *labels, spec!: {<<: *pod, restartPolicy!: Never}}
+  - &job
+    manualSelector!: true
+    selector!: *selector
+    template!: *job-template
+    parallelism!: *several
+    suspend: {any: [false, false, true]}
+  - &fail-job {action!: FailJob, onExitCodes!: {operator!: In, values!: [42], containerName: c}}
+  - &ignore {action!: Ignore, onPodConditions!: [{type!: DisruptionTarget}]}
+  - &ignore-others {action!: Ignore, onExitCodes!: {operator!: NotIn, values!: [1]}}
+  - &fail-index {action!: FailIndex, onExitCodes!: {operator!: In, values!: [3]}}
+  - &replacement {any: [Failed, TerminatingOrFailed]}
+  - &success {rules!: [{succeededIndexes!: "0"}, {succeededCount!: 2}, {succeededIndexes!: "1-2", succeededCount!: 1}]}
+  - &indexed {<<: *job, completionMode!: Indexed, completions!: {any: [3, 4]}, successPolicy: *success}
+  - &per-index {<<: *indexed, backoffLimitPerIndex!: {any: [0, 1, 2]}, maxFailedIndexes: {any: [0, 1]}}
+  - &job-name {name!: {any: [w, w, a-job-whose-name-is-so-long-that-its-pods-names-must-be-cut]}}
+  - &exit {pod!: {pick!: *pick, event!: {is!: {any: [{exited!: 0}, {exited!: 0}, {exited!: 1}, {exited!: 3}, {exited!: 42}, evicted]}}}}
+  - &suspend {patch!: {spec!: {suspend!: {any: [true, false, false]}}}}
+  - &parallelism {patch!: {spec!: {parallelism!: *count}}}
+  - &resize {patch!: {spec!: {any: [{parallelism!: 3, completions!: 3}, {parallelism!: 5, completions!: 5}]}}}
+  - &job-moves [start, start, stop, stop, *exit, *exit, *exit, *exit, *loss, *loss, *suspend, *parallelism, *stray]
+  - &index-moves [start, start, stop, stop, *exit, *exit, *exit, *exit, *loss, *loss, *suspend, *parallelism, *stray, *resize]
+  - &backoff-moves [start, stop, *exit, *exit, *exit, *loss, *suspend, *parallelism]
+
+  # DaemonSets
+  - &daemon {<<: *pod, nodeSelector!: {program!: "@namespace@"}}
+  - &daemon-set
+    selector!: *selector
+    template!: {metadata!: *labels, spec!: *daemon}
+    minReadySeconds: *warm-up
+    revisionHistoryLimit: *history
+  - &tolerate
+    patch!: {spec!: {template!: {spec!: {tolerations!: {any: [null, {all: [{key!: t, operator!: Exists}]}]}}}}}
+  - &taint
+    node!:
+      pick!: *pick
+      patch!: {spec!: {taints!: {any: [null, {all: [{key!: t, effect!: {any: [NoSchedule, NoSchedule, NoExecute]}}]}]}}}
+
+  # CronJobs. Each run is due in a later minute of the last New Year's Day.
+  - &run {spec!: {backoffLimit!: 0, template!: *job-template}}
+  - &resume {patch!: {spec!: {suspend!: false}}}
+  - &missed {patch!: {status!: {lastScheduleTime!: {any: ["1900-01-01T00:00:00Z", "2020-01-01T00:00:00Z"]}}}}
+  - &next-run {patch!: {spec!: {suspend!: true, schedule!: {any: ["1 0 1 1 *", "2 0 1 1 *", "3 0 1 1 *"]}}}}
+
+workloads:
+  - nodes: 1
+    object:
+      apiVersion!: apps/v1
+      kind!: Deployment
+      metadata!: *name
+      spec!:
+        selector!: *selector
+        template!: *template
+        replicas!: *several
+        minReadySeconds: *warm-up
+        revisionHistoryLimit: *history
+        strategy:
+          any:
+            - {type!: Recreate}
+            - {rollingUpdate!: {maxSurge!: {any: [1, 2, 50%]}, maxUnavailable!: {any: [0, 1, 50%]}}}
+            - {rollingUpdate!: {maxSurge!: 0, maxUnavailable!: {any: [1, 2, 10%]}}}
+    moves:
+      - start
+      - stop
+      - [start, *new-image]
+      - *new-image
+      - *scale
+      - *scale
+      - *health
+      - *finish
+      - *loss
+      - *annotate
+      - *budget
+      - {patch!: {spec!: {paused!: {any: [true, false]}}}}
+      - [start, {any: [*new-image, *scale]}, *health, *scale]
+      - {any: [*stray, *refuse, {remove!: {kind!: ReplicaSet, pick!: *pick}}, {patch!: {spec!: {minReadySeconds!: 0}}}]}
+      - [*delete, recreate]
+
+  - nodes: 1
+    object:
+      any:
+        - {apiVersion!: apps/v1, kind!: ReplicaSet, metadata!: *name, spec!: {selector!: *selector, template!: *template, replicas!: *several, minReadySeconds: *warm-up}}
+        - {apiVersion!: v1, kind!: ReplicationController, metadata!: *name, spec!: {template!: *template, replicas!: *several, minReadySeconds: *warm-up}}
+    moves: [start, stop, *scale, *scale, *health, *health, *finish, *loss, *stray, {any: [*budget, *budget, *refuse]}, [*delete, recreate]]
+
+  - nodes: 1
+    object:
+      apiVersion!: apps/v1
+      kind!: StatefulSet
+      metadata!: *name
+      spec!:
+        selector!: *selector
+        template!: *template
+        serviceName!: s
+        replicas!: {any: [1, 2, 3]}
+        podManagementPolicy!: {any: [Parallel, Parallel, OrderedReady]}
+        minReadySeconds: *warm-up
+        revisionHistoryLimit: *history
+        updateStrategy: {any: [{type!: OnDelete}, {rollingUpdate!: {partition: {any: [0, 1, 2]}, maxUnavailable: {any: [1, 2, 50%]}}}]}
+        volumeClaimTemplates:
+          - metadata!: {name!: data}
+            spec!: {accessModes!: [ReadWriteOnce], storageClassName!: none, resources!: {requests!: {storage!: 1Mi}}}
+        persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete, whenScaled: Delete}
+    moves:
+      - start
+      - [start, start]
+      - stop
+      - [stop, start]
+      - [start, *new-image]
+      - *new-image
+      - *scale
+      - *health
+      - *finish
+      - *loss
+      - {any: [*annotate, *budget, *refuse, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
+      - {patch!: {spec!: {updateStrategy!: {type!: RollingUpdate, rollingUpdate!: {partition!: {any: [0, 1, 2]}}}}}}
+      - [{delete!: Orphan}, recreate]
+      - [start, {any: [*scale, *scale, {delete!: {any: [Foreground, Background]}}]}]
+
+  - nodes: 3
+    object:
+      apiVersion!: apps/v1
+      kind!: DaemonSet
+      metadata!: *name
+      spec!:
+        <<: *daemon-set
+        updateStrategy:
+          any:
+            - {type!: OnDelete}
+            - {rollingUpdate!: {maxUnavailable!: {any: [1, 2, 50%]}}}
+            - {rollingUpdate!: {maxUnavailable!: 0, maxSurge!: {any: [1, 2, 50%]}}}
+    moves: [start, stop, [stop, start], [start, *new-image], *new-image, *health, *health, *finish, *loss, *annotate, [*delete, recreate]]
+
+  # Kubernetes picks among the nodes at random, so where taints or stray pods make them differ, a rollout takes all.
+  - nodes: 3
+    object:
+      apiVersion!: apps/v1
+      kind!: DaemonSet
+      metadata!: *name
+      spec!:
+        <<: *daemon-set
+        updateStrategy!: {rollingUpdate!: {any: [{maxUnavailable!: 3}, {maxUnavailable!: 0, maxSurge!: 3}]}}
+    moves: [start, stop, [stop, start], [start, *taint], *taint, *tolerate, [start, *new-image], *health, *loss, *stray]
+
+  - nodes: 1
+    object:
+      apiVersion!: batch/v1
+      kind!: Job
+      metadata!: *job-name
+      spec!:
+        any:
+          - {<<: *job, completions: *several, backoffLimit: *pick, podReplacementPolicy: *replacement}
+          - {<<: *job, completions: *several, backoffLimit: *pick, podFailurePolicy!: {rules!: [*fail-job, *ignore, *ignore-others]}}
+    moves: *job-moves
+
+  - nodes: 1
+    object:
+      apiVersion!: batch/v1
+      kind!: Job
+      metadata!: *job-name
+      spec!:
+        any:
+          - {<<: *indexed, backoffLimit: *pick, podReplacementPolicy: *replacement}
+          - {<<: *per-index, podReplacementPolicy: *replacement}
+          - {<<: *per-index, podFailurePolicy!: {rules!: [*fail-job, *fail-index, *ignore, *ignore-others]}}
+    moves: *index-moves
+
+  - nodes: 1
+    backsOff: true
+    object:
+      apiVersion!: batch/v1
+      kind!: Job
+      metadata!: *name
+      spec!:
+        any:
+          - {<<: *job, completions!: 4, podFailurePolicy: {rules!: [*ignore]}}
+          - {<<: *per-index, podFailurePolicy: {rules!: [*fail-index, *ignore]}}
+    moves: *backoff-moves
+
+  - nodes: 1
+    object:
+      apiVersion!: batch/v1
+      kind!: Job
+      metadata!: *name
+      spec!:
+        <<: *job
+        template!: {metadata!: *labels, spec!: {<<: *pod, restartPolicy!: OnFailure}}
+        completions: *several
+        backoffLimit!: *pick
+        ttlSecondsAfterFinished: 0
+    moves:
+      - start
+      - stop
+      - {pod!: {pick!: *pick, event!: {is!: {any: [restarted, restarted, {exited!: 0}]}}}}
+      - {pod!: {pick!: *pick, event!: {is!: {any: [restarted, ready, {exited!: 0}]}}}}
+      - *loss
+      - *suspend
+      - {any: [*parallelism, *refuse, {patch!: {spec!: {activeDeadlineSeconds!: 1}}}]}
+      - [*delete, recreate]
+
+  - nodes: 1
+    object:
+      apiVersion!: batch/v1
+      kind!: CronJob
+      metadata!: *name
+      spec!:
+        schedule!: "0 0 1 1 *"
+        jobTemplate!: {metadata: {labels: {team: x}, annotations: {note: x}}, <<: *run}
+        concurrencyPolicy!: {any: [Allow, Forbid, Replace]}
+        successfulJobsHistoryLimit: *history
+        failedJobsHistoryLimit: *history
+    first: *missed
+    moves:
+      - [*next-run, *resume]
+      - [*next-run, *resume]
+      - {createOwned!: {apiVersion!: batch/v1, kind!: Job, metadata!: {name!: {any: [by-hand, again]}}, <<: *run}}
+      - {pod!: {pick!: *pick, event!: {is!: {exited!: {any: [0, 0, 1]}}}}}
+      - {pod!: {pick!: *pick, event!: {is!: {exited!: {any: [0, 0, 1]}}}}}
+      - {any: [start, stop, {remove!: {kind!: Job, pick!: *pick}}]}
