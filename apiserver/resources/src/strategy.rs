@@ -43,6 +43,10 @@ pub const fn proxy(kind: &'static str) -> SubresourceInfo {
 /// An update of the main resource leaves the status alone; one of `status` leaves the specification alone.
 pub fn separate_status(context: &WriteContext, new: &mut Value, old: &Value) {
     copy(new, old, if context.subresource == "status" { "spec" } else { "status" });
+    // Go has no absent status, so removing an empty one must not count as a change.
+    if let (true, Some(new)) = (old["status"].is_object(), new.as_object_mut()) {
+        new.entry("status").or_insert_with(|| Value::Object(serde_json::Map::new()));
+    }
 }
 
 /// The start of a description of a kind: group, kind, plural and singular are to be named.

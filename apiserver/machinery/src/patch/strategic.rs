@@ -177,7 +177,7 @@ impl Merger {
     ) -> Result<BTreeMap<String, usize>, String> {
         let maps = items.iter().chain(&*list).all(Value::is_object);
         let Some(merge_key) = field.merge_key.as_deref().filter(|_| maps) else {
-            if items.iter().any(|item| item.is_object() || item.is_array()) {
+            if items.iter().chain(&*list).any(|item| item.is_object() || item.is_array()) {
                 return Err("invalid patch format of primitive list".to_owned());
             }
             let before = indexes(list, field);
