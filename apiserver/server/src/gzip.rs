@@ -36,11 +36,10 @@ pub fn is_accepted(request: &HeaderMap) -> bool {
 /// The response in gzip if it is large or a [`StreamedList`]; otherwise as it is.
 pub fn compress(env: &Env, mut response: Response<Body>) -> Response<Body> {
     let is_large = response.body().size_hint().exact().is_some_and(|bytes| bytes > GZIP_ABOVE_BYTES as u64);
+    let is_streamed_list = response.extensions().get::<StreamedList>().is_some();
     // Only a response that is passed on from another server has these headers by now.
-    let is_own = || {
-        !([header::CONTENT_LENGTH, header::CONTENT_ENCODING].iter()).any(|name| response.headers().contains_key(name))
-    };
-    if !((is_large || response.extensions().get::<StreamedList>().is_some()) && is_own()) {
+    let has = |name| response.headers().contains_key(name);
+    if !(is_large || is_streamed_list) || has(header::CONTENT_LENGTH) || has(header::CONTENT_ENCODING) {
         return response;
     }
     response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
