@@ -33,7 +33,7 @@ pub const ABSENT_OWNERS_MAX: usize = 500;
 /// The pause before a failed pod of a DaemonSet is replaced on its node. It doubles each time, up to the second value.
 pub const FAILED_POD_PAUSE_S: u64 = 1;
 pub const FAILED_POD_PAUSE_S_MAX: u64 = 900;
-/// A pod whose eviction was granted is taken for gone for so long.
+/// A pod whose eviction was granted is taken for gone for so long, and keeps its condition `DisruptionTarget`.
 pub const DISRUPTED_S_MAX: u64 = 120;
 /// Pods whose end a job's status lists before it has counted them.
 pub const UNCOUNTED_PODS_MAX: usize = 500;

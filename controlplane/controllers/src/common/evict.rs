@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{clock, pods};
 
-const CONDITION: &str = "DisruptionTarget";
+pub(crate) const CONDITION: &str = "DisruptionTarget";
 
 /// Deletes a pod, with the condition that says why it has to go. One that is gone already is as good.
 ///

@@ -2,5 +2,7 @@
 
 pub mod plan;
 mod reconcile;
+mod stale;
 
 pub use reconcile::DisruptionController;
+pub(crate) use stale::StaleDisruptions;

@@ -58,7 +58,7 @@ pub(super) fn plan_after(failures: &mut Failures, job: &Job, all: &[Arc<Pod>], n
     match verdict {
         Some(verdict) => {
             counts.close(job, all, verdict.0 == FAILURE_TARGET);
-            end(&mut plan, job, &counts, verdict, now);
+            end(&mut plan, &counts, verdict, now);
         }
         // The garbage collector deals with its pods.
         None if job.is_terminating() => counts.close(job, all, false),
@@ -118,7 +118,7 @@ fn resume(status: &mut JobStatus, now: Timestamp) {
 }
 
 /// Removes what still runs. The end is told once all pods are gone and counted.
-fn end(plan: &mut Plan, job: &Job, counts: &Counts, verdict: finish::Verdict, now: Timestamp) {
+fn end(plan: &mut Plan, counts: &Counts, verdict: finish::Verdict, now: Timestamp) {
     plan.delete = counts.active.clone();
     let (of, reason, message) = verdict.clone();
     let reason = match plan.status.conditions.iter().flatten().find(|condition| condition.type_ == of) {
@@ -127,14 +127,11 @@ fn end(plan: &mut Plan, job: &Job, counts: &Counts, verdict: finish::Verdict, no
     };
     finish::set(&mut plan.status, verdict, "True", now);
     let is_counted = counts.uncounted() == UncountedTerminatedPods::default();
-    let has_ended = counts.active.is_empty() && counts.terminating == 0 && is_counted;
-    // The API server demands a start time of a finished job, also of a suspended one.
-    if has_ended || !finish::is_suspended(job) {
-        plan.status.start_time.get_or_insert(Time(now));
-    }
-    if !has_ended {
+    if !counts.active.is_empty() || counts.terminating > 0 || !is_counted {
         return;
     }
+    // The API server demands a start time of a finished job, also of a suspended one.
+    plan.status.start_time.get_or_insert(Time(now));
     let end = if of == SUCCESS_MET { COMPLETE } else { FAILED };
     finish::set(&mut plan.status, (end, "", message), "True", now);
     let conditions = plan.status.conditions.iter_mut().flatten();

@@ -24,7 +24,7 @@ pub(super) fn status(pod: &Value, report: Report, time: &str) -> Value {
     let running = json!({"running": {"startedAt": PAST}});
     let exited = |code: i32| json!({"terminated": {"exitCode": code, "startedAt": PAST, "finishedAt": time}});
     let (phase, state, ready_since) = match report {
-        Report::Ready => ("Running", running, Some(PAST)),
+        Report::Ready | Report::Spared => ("Running", running, Some(PAST)),
         Report::Warming => ("Running", running, Some(FUTURE)),
         Report::Unready | Report::Restarted => ("Running", running, None),
         Report::Exited(0) => ("Succeeded", exited(0), None),
@@ -34,7 +34,7 @@ pub(super) fn status(pod: &Value, report: Report, time: &str) -> Value {
     let is_ready = if ready_since.is_some() { "True" } else { "False" };
     let mut conditions =
         vec![json!({"type": "Ready", "status": is_ready, "lastTransitionTime": ready_since.unwrap_or(time)})];
-    if report == Report::Evicted {
+    if matches!(report, Report::Evicted | Report::Spared) {
         conditions.push(json!({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": time}));
     }
     let restarts = pod["status"]["containerStatuses"][0]["restartCount"].as_i64().unwrap_or(0);

@@ -62,6 +62,8 @@ pub(super) enum PodEvent {
     Is(Report),
     /// It is deleted, and stays terminating until a [`Step::Stop`].
     Deleted,
+    /// It is evicted through the API, which a PodDisruptionBudget may refuse.
+    Drained,
     /// It is deleted without a grace period.
     Vanishes,
     /// It loses the label that its controller selects.
@@ -79,6 +81,8 @@ pub(super) enum Report {
     Unready,
     /// Its container was restarted once more.
     Restarted,
+    /// Ready, with the condition `DisruptionTarget` of a deletion that did not follow.
+    Spared,
     Exited(i32),
     /// Failed, with the condition `DisruptionTarget`.
     Evicted,

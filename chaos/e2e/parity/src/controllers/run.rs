@@ -84,7 +84,7 @@ impl<'a> Run<'a> {
         let (state, time) = (self.state(), kubelet::time_of(index, self.program.backs_off));
         self.refusal = match self.carry_out(&self.program.steps[index], &state, &time).await {
             Ok(()) => None,
-            Err(error) if (400..429).contains(&error.code()) => Some(error.code()),
+            Err(error) if (400..=429).contains(&error.code()) => Some(error.code()),
             Err(error) => return Err(error),
         };
         Ok(())
@@ -149,6 +149,7 @@ impl<'a> Run<'a> {
         match event {
             PodEvent::Is(report) => self.report(pod, report, time).await,
             PodEvent::Deleted => api.delete(name, &DeleteOptions::default()).await.map(drop),
+            PodEvent::Drained => api.evict(name, &DeleteOptions::default()).await,
             PodEvent::Vanishes => self.remove_pod(pod).await,
             PodEvent::Relabeled => merge(&api, name, json!({"metadata": {"labels": {"app": null}}})).await,
             PodEvent::Copied => {

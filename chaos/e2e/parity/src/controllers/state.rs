@@ -249,7 +249,7 @@ mod tests {
         let on_node = |index: usize| {
             let (node, hash) = (format!("{namespace}-node-{index}"), if index == updated { new } else { old });
             let pod = json!({
-                "metadata": {"name": format!("w-{}", &hash[..5]), "generateName": "w-", "labels": {"hash": hash}},
+                "metadata": {"name": format!("w-{}", &hash[2..]), "generateName": "w-", "labels": {"hash": hash}},
                 "spec": {"nodeName": node},
                 "status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "False" }}]},
             });

@@ -18,9 +18,10 @@ parts:
     patch!: {spec!: {template!: {spec!: {containers!: {all: [{name!: c, image!: {any: ["i:1", "i:2", "i:3"]}}]}}}}}
   - &scale {patch!: {spec!: {replicas!: *count}}}
   - &annotate {patch!: {metadata!: {annotations!: {any: [{note!: x}, {note!: null}, {kubernetes.io/change-cause!: y}]}}}}
-  - &health {pod!: {pick!: *pick, event!: {is!: {any: [ready, ready, warming, unready]}}}}
+  - &health {pod!: {pick!: *pick, event!: {is!: {any: [ready, warming, unready, unready, spared]}}}}
   - &finish {pod!: {pick!: *pick, event!: {is!: {any: [{exited!: 0}, {exited!: 1}, evicted]}}}}
   - &loss {pod!: {pick!: *pick, event!: {any: [deleted, deleted, vanishes]}}}
+  - &drain {pod!: {pick!: *pick, event!: drained}}
   - &stray {pod!: {pick!: *pick, event!: {any: [relabeled, copied]}}}
   # Admission refuses all later pods.
   - &refuse
@@ -113,7 +114,7 @@ workloads:
       - *finish
       - *loss
       - *annotate
-      - *budget
+      - [*budget, start, *drain, *drain]
       - {patch!: {spec!: {paused!: {any: [true, false]}}}}
       - [start, {any: [*new-image, *scale]}, *health, *scale]
       - {any: [*stray, *refuse, {remove!: {kind!: ReplicaSet, pick!: *pick}}, {patch!: {spec!: {minReadySeconds!: 0}}}]}
@@ -124,7 +125,7 @@ workloads:
       any:
         - {apiVersion!: apps/v1, kind!: ReplicaSet, metadata!: *name, spec!: {selector!: *selector, template!: *template, replicas!: *several, minReadySeconds: *warm-up}}
         - {apiVersion!: v1, kind!: ReplicationController, metadata!: *name, spec!: {template!: *template, replicas!: *several, minReadySeconds: *warm-up}}
-    moves: [start, stop, *scale, *scale, *health, *health, *finish, *loss, *stray, {any: [*budget, *budget, *refuse]}, [*delete, recreate]]
+    moves: [start, stop, *scale, *scale, *health, *health, *finish, *loss, *stray, {any: [*budget, *refuse]}, [start, *budget, *drain], [*delete, recreate]]
 
   - nodes: 1
     object:
@@ -157,7 +158,7 @@ workloads:
       - *loss
       - {any: [*annotate, *budget, *refuse, {patch!: {spec!: {ordinals!: {start!: {any: [0, 1]}}}}}]}
       - {patch!: {spec!: {updateStrategy!: {type!: RollingUpdate, rollingUpdate!: {partition!: {any: [0, 1, 2]}}}}}}
-      - [{delete!: Orphan}, recreate]
+      - [stop, {delete!: Orphan}, recreate]
       - [start, {any: [*scale, *scale, {delete!: {any: [Foreground, Background]}}]}]
 
   - nodes: 3
