@@ -579,11 +579,11 @@ SEEDS_PARITY ?= 1..500
 LEVEL ?= api
 
 ## Compare Keelstone with Kubernetes on generated programs (root, Go)
-## Options: LEVEL=api (or controllers) SEEDS_PARITY=1..500 PROGRAM=path
+## Options: LEVEL=api (or controllers, node) SEEDS_PARITY=1..500 PROGRAM=path
 ## FLAGS='--shrink 10'
 parity: deps
 	@$(call programs,keelstone keelstone-parity)
-	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance kube-apiserver $(if $(filter controllers,$(LEVEL)),kube-controller-manager))" && \
+	@$(WITH_ETCD) && programs="$$($(SCRIPTS)/conformance $(if $(filter node,$(LEVEL)),kubelet,kube-apiserver) $(if $(filter controllers,$(LEVEL)),kube-controller-manager))" && \
 		$(BIN)/keelstone-parity --level $(LEVEL) --keelstone $(or $(PROGRAM),$(BIN)/keelstone) \
 		--kube-apiserver "$$programs/kube-apiserver" --etcd $$ETCD_FOLDER/etcd --seeds $(SEEDS_PARITY) --out $(DIR)/parity $(FLAGS)
 

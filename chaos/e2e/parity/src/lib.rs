@@ -1,4 +1,4 @@
-//! Compares Keelstone's API server and [`controllers`] with those of Kubernetes (docs/contributing/parity.md).
+//! Compares Keelstone's API server, [`controllers`] and [`node`] agent with those of Kubernetes (docs/contributing/parity.md).
 //!
 //! A [`script::Script`] is a list of requests. People write scripts, and [`generate`] makes them from seeds. The program
 //! `keelstone-parity` sends generated ones to both servers. The API server's tests replay those with recorded responses.
@@ -8,6 +8,7 @@ pub mod compare;
 pub mod controllers;
 pub mod generate;
 pub mod level;
+pub mod node;
 mod plain;
 pub mod program;
 pub mod script;

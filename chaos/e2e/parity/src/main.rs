@@ -1,7 +1,12 @@
 //! The command line. It exits with 1 if Keelstone differs from Kubernetes, and with 2 if it cannot compare them.
 #![allow(clippy::disallowed_methods)] // a leaf: it writes files
 
-use std::{fs, ops::RangeInclusive, path::PathBuf, process::ExitCode};
+use std::{
+    fs,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use clap::{Parser, ValueEnum};
 use futures::future::try_join_all;
@@ -12,6 +17,7 @@ use keelstone_env::{ClientTls, Env};
 use keelstone_parity::{
     compare::Pair,
     controllers::{Cluster, Clusters, Recorded},
+    node::Nodes,
     search::Search,
     server::Remote,
     webhook::Webhook,
@@ -24,6 +30,8 @@ const THEIR_PORTS: [u16; 3] = [7443, 3379, 3380];
 /// With its default rate limit, kube-controller-manager would pause while many programs run, and seem to be at rest.
 const THEIR_CONTROLLER_FLAGS: [&str; 4] =
     ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000"];
+/// The pods of this many programs fit on a node with two CPUs.
+const NODE_JOBS: u8 = 6;
 
 /// Runs generated programs on Keelstone and on Kubernetes, in a network with only loopback, and compares the results
 #[derive(Parser)]
@@ -33,7 +41,7 @@ struct Arguments {
     level: Level,
     #[arg(long, value_name = "PROGRAM")]
     keelstone: PathBuf,
-    /// For the level `controllers`, kube-controller-manager must be in the same directory
+    /// For `controllers`, kube-controller-manager must be in the same directory. `node` runs only the kubelet from there
     #[arg(long, value_name = "PROGRAM")]
     kube_apiserver: PathBuf,
     #[arg(long, value_name = "PROGRAM")]
@@ -47,10 +55,10 @@ struct Arguments {
     /// The number of differences to shrink; the others are written as they were found
     #[arg(long, default_value_t = 10)]
     shrink: usize,
-    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`]
+    /// The number of programs that run concurrently [default: 8 for `api`, 16 for `controllers`, 6 for `node`]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
-    /// For `controllers`: overlook the differences whose places match, to see those behind them
+    /// For `controllers` and `node`: overlook the differences whose places match, to see those behind them
     #[arg(long, value_name = "REGEX")]
     ignore: Option<Regex>,
     /// For `controllers`: instead of the seeds, run the programs in these files on Kubernetes, and write their states
@@ -62,6 +70,7 @@ struct Arguments {
 enum Level {
     Api,
     Controllers,
+    Node,
 }
 
 fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
@@ -72,9 +81,16 @@ fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let outcome = isolation::leave_network().and_then(|()| {
+    let isolated = match arguments.level {
+        Level::Node => isolation::enter().map(Some),
+        Level::Api | Level::Controllers => isolation::leave_network().map(|()| None),
+    };
+    let outcome = isolated.and_then(|work| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(until_interrupted(run(&arguments)))
+        match &work {
+            Some(work) => runtime.block_on(until_interrupted(compare_nodes(&arguments, work.path()))),
+            None => runtime.block_on(until_interrupted(compare_servers(&arguments))),
+        }
     });
     outcome.map_or_else(
         |failure| {
@@ -85,12 +101,20 @@ fn main() -> ExitCode {
     )
 }
 
-async fn run(arguments: &Arguments) -> Outcome<()> {
+async fn compare_nodes(arguments: &Arguments, directory: &Path) -> Outcome<()> {
+    let jobs = arguments.jobs.unwrap_or(NODE_JOBS);
+    let mut search = Search::new(arguments.out.clone(), arguments.shrink, jobs.into());
+    println!("starting both nodes");
+    let kubelet = arguments.kube_apiserver.with_file_name("kubelet");
+    let nodes = Nodes::start(&arguments.keelstone, &kubelet, directory, arguments.ignore.clone()).await?;
+    search.check(&nodes, arguments.seeds.clone()).await?;
+    conclude(&search, arguments)
+}
+
+async fn compare_servers(arguments: &Arguments) -> Outcome<()> {
     // Programs leave objects behind, so the servers start again after some. Those for controllers mostly wait.
-    let (programs_per_start_max, jobs) = match arguments.level {
-        Level::Api => (2_000, 8),
-        Level::Controllers => (250, 16),
-    };
+    let is_api = matches!(arguments.level, Level::Api);
+    let (programs_per_start_max, jobs) = if is_api { (2_000, 8) } else { (250, 16) };
     let mut search = Search::new(arguments.out.clone(), arguments.shrink, arguments.jobs.unwrap_or(jobs).into());
     let env = Env::os();
     let webhook = Webhook::start(&env).await?;
@@ -101,13 +125,13 @@ async fn run(arguments: &Arguments) -> Outcome<()> {
             Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS),
             Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &[]),
         )?;
-        match arguments.level {
-            Level::Api => {
+        match is_api {
+            true => {
                 let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
                 let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
                 search.check(&Pair::new(&ours, &theirs, &webhook), seeds).await?;
             }
-            Level::Controllers => {
+            false => {
                 let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
                 tokio::try_join!(
                     ours.start_controllers(&arguments.keelstone, &["controller-manager"]),
@@ -121,6 +145,10 @@ async fn run(arguments: &Arguments) -> Outcome<()> {
             }
         }
     }
+    conclude(&search, arguments)
+}
+
+fn conclude(search: &Search, arguments: &Arguments) -> Outcome<()> {
     search.print_summary();
     match search.differences() {
         0 => Ok(()),

@@ -1,0 +1,156 @@
+//! Runs a program on both nodes, up to the first difference.
+
+use std::{
+    io,
+    path::Path,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::future::try_join;
+use keelstone_chaos_bed::Outcome;
+use regex::Regex;
+use serde_json::{json, Value};
+use tokio::time::{sleep, Instant};
+
+use super::{
+    cluster::{Cluster, OUR_NODE, THEIR_NODE},
+    generate,
+    program::{items, Program, CONTAINERS},
+    run::Run,
+    state::State,
+};
+use crate::{
+    alike::{self, Difference},
+    generate::remove,
+    level::{Finding, Level, Verdict},
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pods are at rest after this time without a change. A probe fails twice in less.
+const QUIET_TIME: Duration = Duration::from_secs(3);
+/// Pods that differ get this long without a change to agree, which is longer than the first backoff.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// Pods that never come to rest are compared after this time.
+const STEP_TIME_MAX: Duration = Duration::from_secs(90);
+const UNSTEADY: &str = "A difference that did not recur.";
+/// The fields of a spec and of a container that shrinking keeps.
+const REQUIRED: [&str; 7] =
+    ["containers", "automountServiceAccountToken", "name", "image", "imagePullPolicy", "command", "args"];
+const INVALID: &str = "The API server rejects the pod.";
+
+pub struct Nodes {
+    cluster: Cluster,
+    /// Differences whose places match do not end a program, so that it can show others.
+    ignored: Option<Regex>,
+    /// The number of runs so far, which makes their namespaces unique.
+    runs: AtomicU64,
+}
+
+impl Nodes {
+    /// Starts both nodes in the empty `directory`. Call it inside [`keelstone_chaos_bed::isolation::enter`].
+    ///
+    /// # Errors
+    /// If a node does not become ready.
+    pub async fn start(keelstone: &Path, kubelet: &Path, directory: &Path, ignored: Option<Regex>) -> Outcome<Self> {
+        Ok(Self { cluster: Cluster::start(keelstone, kubelet, directory).await?, ignored, runs: AtomicU64::new(0) })
+    }
+
+    /// Waits until both pods are at rest and equal. Returns their last states, and how they differ.
+    async fn rest(&self, [ours, theirs]: &[Run<'_>; 2]) -> io::Result<([State; 2], Vec<Difference>)> {
+        let (begun, mut changed, mut last) = (Instant::now(), Instant::now(), None);
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let states: [State; 2] = try_join(ours.state(), theirs.state()).await.map_err(io::Error::other)?.into();
+            if last.as_ref() != Some(&states) || states.iter().any(State::is_busy) {
+                (changed, last) = (Instant::now(), Some(states.clone()));
+            }
+            let is_late = changed.elapsed() >= PATIENCE || begun.elapsed() >= STEP_TIME_MAX;
+            if is_late || changed.elapsed() >= QUIET_TIME {
+                let mut found = alike::between(&states[0].to_value(), &states[1].to_value());
+                found.retain(|difference| !self.ignored.as_ref().is_some_and(|places| places.is_match(&difference.at)));
+                if is_late || found.is_empty() {
+                    return Ok((states, found));
+                }
+            }
+        }
+    }
+}
+
+#[async_trait(?Send)]
+impl Level for Nodes {
+    type Program = Program;
+    const EXTENSION: &str = "yaml";
+
+    fn program(seed: u64) -> Program {
+        generate::program(seed)
+    }
+
+    /// First without a step, then without a part of the spec, then without a part of a container.
+    fn smaller(program: &Program) -> impl Iterator<Item = Program> {
+        let without_step = (0..program.steps.len()).map(|index| {
+            let mut program = program.clone();
+            program.steps.remove(index);
+            program
+        });
+        let without_part = parts(&program.spec).into_iter().map(|pointer| {
+            let mut program = program.clone();
+            remove(&mut program.spec, &pointer);
+            program.without_dangling_mounts()
+        });
+        without_step.chain(without_part)
+    }
+
+    async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
+        let name = format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed));
+        let begin = |node| Run::begin(&self.cluster, node, program, &name);
+        let mut runs: [Run<'_>; 2] = match try_join(begin(OUR_NODE), begin(THEIR_NODE)).await {
+            Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
+            runs => runs.map_err(io::Error::other)?.into(),
+        };
+        let mut taken = 0;
+        let ([_, theirs], differences) = loop {
+            let (states, differences) = self.rest(&runs).await?;
+            let Some(step) = program.steps.get(taken).filter(|_| differences.is_empty()) else {
+                break (states, differences);
+            };
+            let [ours, theirs] = &mut runs;
+            try_join(ours.take(step, &states[0]), theirs.take(step, &states[1])).await?;
+            taken += 1;
+        };
+        try_join(runs[0].end(), runs[1].end()).await.map_err(io::Error::other)?;
+        let Some(first) = differences.first() else {
+            let reasons = theirs.events.iter().filter_map(|event| event.split(' ').nth(1));
+            return Ok(Verdict::Same(reasons.chain(theirs.pod["status"]["phase"].as_str()).map(Into::into).collect()));
+        };
+        let program = Program { steps: program.steps[..taken].to_vec(), ..program.clone() };
+        let recorded = json!({"program": program, "state": theirs.to_value()});
+        let recorded = serde_yaml_ng::to_string(&recorded).map_err(io::Error::other)?;
+        Ok(Verdict::Different(Finding { program, signature: first.summary(), recorded, differences }))
+    }
+
+    /// A difference counts only if a second run shows it at the same step.
+    async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
+        let first = match self.run(program, name).await? {
+            Verdict::Different(first) => first,
+            verdict => return Ok(verdict),
+        };
+        Ok(match self.run(&first.program, name).await? {
+            Verdict::Different(again) if again.program == first.program => Verdict::Different(again),
+            _ => Verdict::Ended(UNSTEADY),
+        })
+    }
+}
+
+/// The pointers to the optional parts of a spec, the larger ones first.
+fn parts(spec: &Value) -> Vec<String> {
+    let fields = |pointer: &str| {
+        let names = spec.pointer(pointer).and_then(Value::as_object).into_iter().flat_map(|fields| fields.keys());
+        names.filter(|name| !REQUIRED.contains(&name.as_str())).map(|name| format!("{pointer}/{name}")).collect()
+    };
+    let listed = |field: &'static str| (0..items(&spec[field]).count()).map(move |index| format!("/{field}/{index}"));
+    let containers: Vec<String> = CONTAINERS.into_iter().flat_map(|(field, _)| listed(field)).collect();
+    let within: Vec<Vec<String>> = containers.iter().map(|container| fields(container)).collect();
+    [fields(""), containers, listed("volumes").collect(), within.concat()].concat()
+}

@@ -1,0 +1,57 @@
+//! Makes a program from a seed and the templates in `pods.yaml`.
+
+use std::{ops::RangeInclusive, sync::LazyLock};
+
+use rand::{rngs::StdRng, Rng, SeedableRng};
+use serde::Deserialize;
+use serde_json::{json, Value};
+
+use super::program::Program;
+use crate::generate::template::{sample, Extent};
+
+/// Few, because the delay before a container's restart doubles each time.
+const STEPS: RangeInclusive<usize> = 2..=4;
+/// Each pass resolves one level of `<<`.
+const MERGE_DEPTH_MAX: usize = 3;
+
+#[derive(Deserialize)]
+pub(super) struct Catalog {
+    /// What each namespace has, by resource.
+    pub objects: Vec<(String, Value)>,
+    spec: Value,
+    step: Value,
+    /// It may follow the other steps.
+    last: Value,
+}
+
+#[allow(clippy::expect_used, reason = "a test reads the same file")]
+pub(super) static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {
+    let mut catalog: serde_yaml_ng::Value = serde_yaml_ng::from_str(include_str!("pods.yaml")).expect("it is YAML");
+    (0..MERGE_DEPTH_MAX).for_each(|_| catalog.apply_merge().expect("it merges only maps"));
+    serde_yaml_ng::from_value(catalog).expect("pods.yaml is a catalog")
+});
+
+#[allow(clippy::expect_used, reason = "a test makes many programs")]
+pub(super) fn program(seed: u64) -> Program {
+    let random = &mut StdRng::seed_from_u64(seed);
+    let spec = sample(random, &CATALOG.spec, Extent::Whole);
+    let mut templates = vec![&CATALOG.step; random.random_range(STEPS)];
+    templates.extend(random.random_bool(0.5).then_some(&CATALOG.last));
+    let steps: Vec<Value> = templates.into_iter().map(|template| sample(random, template, Extent::Whole)).collect();
+    let steps = serde_json::from_value(json!(steps)).expect("each template is a step");
+    Program { spec, steps }.without_dangling_mounts()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_seed_has_its_own_program() {
+        for seed in 0..500 {
+            assert_eq!(program(seed), program(seed));
+            assert!(!program(seed).spec.to_string().contains("<<"), "seed {seed}");
+            assert_ne!(program(seed), program(seed + 1));
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! One program on its way through one node.
+
+use std::{collections::BTreeSet, io};
+
+use keelstone_client::{ClientResult, DeleteOptions, DynamicApi, ListOptions, Patch, PatchOptions};
+use serde_json::{json, Value};
+
+use super::{
+    cluster::Cluster,
+    generate::CATALOG,
+    process::Process,
+    program::{items, Program, Step},
+    state::State,
+};
+use crate::program::NAMESPACE;
+
+const POD: &str = "p";
+
+pub(super) struct Run<'a> {
+    cluster: &'a Cluster,
+    node: &'static str,
+    namespace: String,
+    /// The containers whose probes a step has made fail.
+    failing: BTreeSet<String>,
+    refusal: Option<u16>,
+}
+
+impl<'a> Run<'a> {
+    /// Creates the namespace `name-node`, its objects and the pod.
+    pub async fn begin(cluster: &'a Cluster, node: &'static str, program: &Program, name: &str) -> ClientResult<Self> {
+        let namespace = format!("{name}-{node}");
+        cluster.api("namespaces").create(&json!({"metadata": {"name": namespace}}).into()).await?;
+        let run = Self { cluster, node, namespace, failing: BTreeSet::new(), refusal: None };
+        for (resource, object) in &CATALOG.objects {
+            match run.api(resource).create(&object.clone().into()).await {
+                Err(error) if !error.is_already_exists() => return Err(error),
+                _ => {}
+            }
+        }
+        let metadata = json!({"name": POD, "labels": {"a": "1", "b": "2"}, "finalizers": ["keelstone.io/parity"]});
+        let mut pod = json!({"metadata": metadata, "spec": program.spec});
+        pod["spec"]["nodeName"] = node.into();
+        let pod: Value = serde_json::from_str(&pod.to_string().replace(NAMESPACE, &run.namespace)).unwrap_or(pod);
+        run.api("pods").create(&pod.into()).await?;
+        Ok(run)
+    }
+
+    /// Deletes the pod with its namespace.
+    pub async fn end(&self) -> ClientResult<()> {
+        let release = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+        self.api("pods").patch(POD, &release, &PatchOptions::default()).await?;
+        self.cluster.api("namespaces").delete(&self.namespace, &DeleteOptions::default()).await.map(drop)
+    }
+
+    pub async fn state(&self) -> ClientResult<State> {
+        let pod = json!(self.api("pods").get(POD).await?);
+        let events = self.api("events").list(&ListOptions::default()).await?.items;
+        let events = events.iter().filter_map(|event| self.steady(&json!(event))).collect();
+        let mut state = State { pod, events, views: Default::default(), refusal: self.refusal };
+        let view = |(_, status): (&str, &Value)| {
+            let view = self.process(status).and_then(|process| process.view());
+            (text(&status["name"]).to_owned(), view.unwrap_or_else(|error| error.kind().to_string().into()))
+        };
+        state.views = state.running().map(view).collect();
+        Ok(state)
+    }
+
+    /// `None` for an event that depends on timing: a first probe can precede the container's server, and a node reports
+    /// a backoff only if it looks at the pod in the meantime.
+    fn steady(&self, event: &Value) -> Option<String> {
+        let (reason, place) = (text(&event["reason"]), text(&event["involvedObject"]["fieldPath"]));
+        let container = place.split(['{', '}']).nth(1).unwrap_or_default();
+        let is_unsteady = reason == "BackOff" || (reason == "Unhealthy" && !self.failing.contains(container));
+        (!is_unsteady).then(|| format!("{} {reason} {container}", text(&event["type"])).trim_end().to_owned())
+    }
+
+    /// Takes a step from this state. A refusal becomes part of the next state.
+    pub async fn take(&mut self, step: &Step, state: &State) -> io::Result<()> {
+        let (pods, options) = (self.api("pods"), PatchOptions::default());
+        let sent = match step {
+            Step::Succeed(pick) | Step::Fail(pick) | Step::FailProbes(pick) => {
+                if let Some((_, status)) = picked(state.running(), *pick) {
+                    self.disturb(step, status)?;
+                }
+                Ok(())
+            }
+            Step::Image { pick, image } => {
+                let started = state.containers().filter(|(_, status)| status["containerID"].is_string());
+                let Some((field, status)) = picked(started, *pick) else { return Ok(()) };
+                let patch = json!({"spec": {field: [{"name": status["name"], "image": image}]}});
+                pods.patch(POD, &Patch::Strategic(patch), &options).await.map(drop)
+            }
+            Step::Resize { pick, resource } => {
+                let Some((field, status)) = picked(state.running(), *pick) else { return Ok(()) };
+                let specs = items(&state.pod["spec"][field]).filter(|spec| spec["name"] == status["name"]);
+                let resized: Vec<Value> = specs.map(|spec| doubled(spec, resource)).collect();
+                let patch = Patch::Strategic(json!({"spec": {field: resized}}));
+                pods.patch_subresource::<Value>(POD, "resize", &patch, &options).await.map(drop)
+            }
+            Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
+            Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
+        };
+        self.refusal = match sent {
+            Ok(()) => None,
+            Err(error) if (400..429).contains(&error.code()) => Some(error.code()),
+            Err(error) => return Err(io::Error::other(error)),
+        };
+        Ok(())
+    }
+
+    /// The script in `pods.yaml` reacts to these.
+    fn disturb(&mut self, step: &Step, status: &Value) -> io::Result<()> {
+        let name = text(&status["name"]);
+        let done = self.process(status).and_then(|process| match step {
+            Step::Succeed(_) => process.signal("USR1"),
+            Step::Fail(_) => process.signal("USR2"),
+            _ => process.remove_file(&format!("/dev/shm/{name}")),
+        });
+        self.failing.extend(matches!(step, Step::FailProbes(_)).then(|| name.to_owned()));
+        // An earlier step has removed the file, or the container has just exited.
+        done.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    }
+
+    fn process(&self, status: &Value) -> io::Result<Process> {
+        Process::of(&self.cluster.pid_file(self.node, text(&status["containerID"])))
+    }
+
+    fn api(&self, resource: &str) -> DynamicApi {
+        self.cluster.api(resource).within(&self.namespace)
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn picked<T>(all: impl Iterator<Item = T>, pick: usize) -> Option<T> {
+    let all: Vec<T> = all.collect();
+    let index = pick.checked_rem(all.len())?;
+    all.into_iter().nth(index)
+}
+
+/// The patch that doubles a container's request and limit of a resource.
+fn doubled(container: &Value, resource: &str) -> Value {
+    let mut patch = json!({"name": container["name"]});
+    for side in ["requests", "limits"] {
+        let amount = text(&container["resources"][side][resource]);
+        let digits = amount.trim_end_matches(char::is_alphabetic);
+        if let Ok(number) = digits.parse::<u64>() {
+            patch["resources"][side][resource] = format!("{}{}", 2 * number, &amount[digits.len()..]).into();
+        }
+    }
+    patch
+}

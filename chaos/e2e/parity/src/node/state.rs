@@ -1,0 +1,151 @@
+//! What is compared: a pod's status, its events and what its containers see, without what is random or depends on
+//! timing.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
+
+use regex::Regex;
+use serde_json::{json, Value};
+
+use super::program::{items, items_mut, CONTAINERS};
+use crate::{generate::remove, plain::pattern_of};
+
+const VOLUMES: &str = "A pod that waits for a volume already has its IP address, and its containers' status says why.";
+const REASON: &str = "A failed pod's conditions `Ready` and `ContainersReady` always have the reason `PodFailed`.";
+const NO_LIMIT: &str =
+    "A pod without a memory limit does not report 8 EiB in `status.resources`, as with a kubelet on cgroup v1.";
+
+/// All that the comparison overlooks, in the words of docs/concepts/nodes.md. A test keeps the two the same.
+pub const INTENDED: [&str; 3] = [VOLUMES, REASON, NO_LIMIT];
+
+/// What differs between any two runs, and what stands for it.
+static RANDOM: LazyLock<[(Regex, &str); 6]> = LazyLock::new(|| {
+    [
+        (r"\d{4}-\d\d-\d\dT[\d:]+Z", "TIME"),
+        (r"containerd://[0-9a-f]{64}", "CONTAINER"),
+        (r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "UID"),
+        (r"eyJ[\w-]+\.[\w-]+\.[\w-]+", "TOKEN"),
+        // The directory with the current version of a volume's files.
+        (r"\.\.\d[\d_.]*", "..VERSION"),
+        (r"\bw[12]\b", "NODE"),
+    ]
+    .map(|(pattern, mask)| (pattern_of(pattern), mask))
+});
+
+#[derive(Clone, PartialEq)]
+pub(super) struct State {
+    pub pod: Value,
+    /// Each as its type, its reason and its container.
+    pub events: BTreeSet<String>,
+    /// What each running container sees.
+    pub views: BTreeMap<String, Value>,
+    /// The status code with which the last step was refused.
+    pub refusal: Option<u16>,
+}
+
+impl State {
+    /// The statuses of all containers, each with the field of the spec that has the container.
+    pub fn containers(&self) -> impl Iterator<Item = (&'static str, &Value)> {
+        let of = |(field, statuses)| items(&self.pod["status"][statuses]).map(move |status| (field, status));
+        CONTAINERS.into_iter().flat_map(of)
+    }
+
+    pub fn running(&self) -> impl Iterator<Item = (&'static str, &Value)> {
+        self.containers().filter(|(_, status)| status["state"]["running"].is_object())
+    }
+
+    /// The node is certain to do more, however long nothing has changed.
+    pub fn is_busy(&self) -> bool {
+        let has_ended = self.pod["status"]["phase"] == "Succeeded" || self.pod["status"]["phase"] == "Failed";
+        let backs_off = self.containers().any(|(_, status)| status["state"]["waiting"]["reason"] == "CrashLoopBackOff");
+        let has_begun = self.running().next().is_some() || self.events.iter().any(|event| event.starts_with("Warning"));
+        !has_ended && (backs_off || !has_begun)
+    }
+
+    pub fn to_value(&self) -> Value {
+        let mut status = self.status_without_intended();
+        let types: Vec<Value> = items(&status["conditions"]).map(|condition| condition["type"].clone()).collect();
+        status["conditions"] = by(&status["conditions"], "type");
+        status["conditionOrder"] = types.into();
+        for (_, field) in CONTAINERS {
+            status[field] = by(&status[field], "name");
+        }
+        let events: BTreeMap<&String, bool> = self.events.iter().map(|event| (event, true)).collect();
+        self.masked(&json!({"status": status, "events": events, "views": self.views, "refusal": self.refusal}))
+    }
+
+    fn status_without_intended(&self) -> Value {
+        let mut status = self.pod["status"].clone();
+        let has_run = self.containers().any(|(_, container)| container["containerID"].is_string());
+        if !has_run && self.events.contains("Warning FailedMount") {
+            (status["podIP"], status["podIPs"]) = (Value::Null, Value::Null);
+            for (_, field) in CONTAINERS {
+                items_mut(status.get_mut(field)).for_each(|container| remove(container, "/state/waiting/message"));
+            }
+        }
+        if status["phase"] == "Failed" {
+            for condition in items_mut(status.get_mut("conditions")).filter(|c| c["reason"] == "ContainersNotReady") {
+                condition["reason"] = "PodFailed".into();
+                remove(condition, "/message");
+            }
+        }
+        if status["phase"] != "Pending" && !has_memory_limit(&self.pod["spec"]) {
+            remove(&mut status, "/resources/limits/memory");
+            if status["resources"]["limits"] == json!({}) {
+                remove(&mut status, "/resources/limits");
+            }
+        }
+        status
+    }
+
+    fn masked(&self, state: &Value) -> Value {
+        let mut text = state.to_string();
+        for (pointer, mask) in [("/status/podIP", "POD_IP"), ("/status/hostIP", "HOST_IP")] {
+            if let Some(address) = self.pod.pointer(pointer).and_then(Value::as_str) {
+                text = text.replace(address, mask);
+            }
+        }
+        for (pattern, mask) in RANDOM.iter() {
+            text = pattern.replace_all(&text, *mask).into_owned();
+        }
+        serde_json::from_str(&text).unwrap_or(Value::String(text))
+    }
+}
+
+fn has_memory_limit(spec: &Value) -> bool {
+    let has_one = |owner: &Value| owner["resources"]["limits"]["memory"].is_string();
+    has_one(spec) || CONTAINERS.iter().flat_map(|(field, _)| items(&spec[field])).all(has_one)
+}
+
+/// A list as a map, so that a difference names its item.
+fn by(list: &Value, key: &str) -> Value {
+    items(list).map(|item| (item[key].as_str().unwrap_or_default(), item.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waiting(address: Option<&str>, event: &str, restarts: u32) -> Value {
+        let container = json!({"name": "a", "restartCount": restarts, "state": {"waiting": {}}});
+        let pod = json!({"status": {"phase": "Pending", "podIP": address, "containerStatuses": [container]}});
+        State { pod, events: [event.to_owned()].into(), views: BTreeMap::new(), refusal: None }.to_value()
+    }
+
+    #[test]
+    fn only_what_is_random_or_intended_is_overlooked() {
+        let (first, second, mount) = (Some("10.0.1.2"), Some("10.0.2.7"), "Warning FailedMount");
+        assert_eq!(waiting(first, "Warning Failed a", 0), waiting(second, "Warning Failed a", 0));
+        assert_ne!(waiting(first, "Warning Failed a", 0), waiting(None, "Warning Failed a", 0));
+        assert_eq!(waiting(first, mount, 0), waiting(None, mount, 0));
+        assert_ne!(waiting(first, mount, 0), waiting(first, mount, 1));
+    }
+
+    #[test]
+    fn the_docs_list_the_intended_differences() {
+        let docs = include_str!("../../../../../docs/concepts/nodes.md").replace("\n  ", " ");
+        INTENDED.iter().for_each(|sentence| assert!(docs.contains(sentence), "{sentence}"));
+    }
+}
