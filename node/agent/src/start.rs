@@ -189,6 +189,9 @@ impl Worker {
         // Volumes, claims and policies are the pod's, whichever container waits for them.
         let about = if reason == "ContainerCreating" { ObjectRef::of(pod) } else { reference(pod, name) };
         self.shared.events.event(&about, EventType::Warning, event, message.clone());
+        if reason == "ErrImageNeverPull" {
+            self.shared.events.event(&about, EventType::Warning, "Failed", format!("Error: {reason}"));
+        }
         if let StartError::Runtime(RuntimeError::Image { image, reason: "ErrImagePull", .. }) = error {
             let said = format!("Back-off pulling image \"{image}\"");
             self.shared.events.event(&reference(pod, name), EventType::Normal, "BackOff", said);

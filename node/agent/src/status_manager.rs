@@ -114,7 +114,7 @@ impl Worker {
 
         fault::pause(Point::AgentStatus).await;
         let mut body = json!({"metadata": {"uid": uid}});
-        body["status"] = status_json(&reported);
+        body["status"] = status_json(&reported, pod.status.as_ref());
         if !is_static(pod) {
             // The patch replaces all conditions: one that another has written since would be lost.
             body["metadata"]["resourceVersion"] = pod.resource_version().into();
@@ -208,12 +208,39 @@ fn is_earlier(stored: &Pod, known: &Pod) -> bool {
 }
 
 /// A status as a merge patch: what is absent is removed.
-fn status_json(status: &PodStatus) -> serde_json::Value {
+fn status_json(status: &PodStatus, before: Option<&PodStatus>) -> serde_json::Value {
     let mut value = serde_json::to_value(status).unwrap_or_default();
     for field in ["reason", "message", "podIP", "podIPs"] {
         if value.get(field).is_none() {
             value[field] = serde_json::Value::Null;
         }
     }
+    // A merge patch would keep the amounts that the pod no longer reports.
+    if let Some(before) = before {
+        let amounts = json!({"allocatedResources": before.allocated_resources, "resources": before.resources});
+        remove_absent(&mut value, &amounts);
+    }
     value
+}
+
+/// Sets the keys that only `before` has to null. `before` is part of a typed status, which bounds the depth.
+fn remove_absent(patch: &mut serde_json::Value, before: &serde_json::Value) {
+    let Some((patch, before)) = patch.as_object_mut().zip(before.as_object()) else { return };
+    for (key, before) in before.iter().filter(|(_, before)| !before.is_null()) {
+        remove_absent(patch.entry(key).or_insert(serde_json::Value::Null), before);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patch_removes_amounts_that_are_no_longer_reported() {
+        let status = |resources| -> PodStatus { serde_json::from_value(json!({"resources": resources})).unwrap() };
+        let storage = json!({"ephemeral-storage": "1Mi"});
+        let before = status(json!({"requests": {"cpu": "1", "ephemeral-storage": "1Mi"}, "limits": storage}));
+        let patch = status_json(&status(json!({"requests": {"cpu": "1"}})), Some(&before));
+        assert_eq!(patch["resources"], json!({"requests": {"cpu": "1", "ephemeral-storage": null}, "limits": null}));
+    }
 }

@@ -19,7 +19,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::Timestamp,
 };
-use keelstone_client::{Object, ObjectRef};
+use keelstone_client::{EventType, Object, ObjectRef};
 use keelstone_env::fault::{self, Point};
 use tokio::{
     sync::{watch, Notify},
@@ -48,6 +48,7 @@ pub(crate) const RETRY: Duration = Duration::from_secs(1);
 pub(crate) const UNMOUNTED: Duration = Duration::from_secs(CSI_RETRY_S);
 /// The pause after a sync that ended in a panic.
 pub(crate) const PANICKED: Duration = Duration::from_secs(30);
+const DEADLINE_EXCEEDED: &str = "DeadlineExceeded";
 
 pub struct Worker {
     pub(crate) shared: Arc<Shared>,
@@ -222,7 +223,7 @@ impl Worker {
         let active_for = active_for(&pod, now);
         if active_for == Some(Duration::ZERO) {
             let message = "Pod was active on the node longer than the specified deadline";
-            self.fail(&pod, Failure::new("DeadlineExceeded", message));
+            self.fail(&pod, Failure::new(DEADLINE_EXCEEDED, message));
         }
         let ending = {
             let mut memory = lock(&self.memory);
@@ -369,7 +370,9 @@ impl Worker {
     pub(crate) fn fail(&self, pod: &Pod, failure: Failure) {
         let mut memory = lock(&self.memory);
         if memory.failed.is_none() {
-            self.shared.events.warning(pod, &failure.reason, failure.message.clone());
+            // A deadline is the pod's own wish.
+            let kind = if failure.reason == DEADLINE_EXCEEDED { EventType::Normal } else { EventType::Warning };
+            self.shared.events.event(&ObjectRef::of(pod), kind, &failure.reason, failure.message.clone());
             memory.failed = Some(failure);
         }
     }

@@ -366,6 +366,8 @@ async fn a_pod_past_its_deadline_is_ended() {
     world.phase("late", "Running").await;
     world.phase("late", "Failed").await;
     assert_eq!(world.status("late")["reason"], "DeadlineExceeded");
+    world.event("DeadlineExceeded: ").await;
+    assert!(world.api.all("events").iter().all(|event| event["type"] == "Normal"));
     world.until("ended", || world.sandboxes().iter().all(|s| !s.ready)).await;
 }
 

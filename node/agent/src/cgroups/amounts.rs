@@ -19,7 +19,7 @@ pub fn amount(resources: Option<&ResourceRequirements>, side: Side, resource: &s
 }
 
 /// Resources that a pod can have as a whole.
-fn is_of_pods(resource: &str) -> bool {
+pub(crate) fn is_of_pods(resource: &str) -> bool {
     matches!(resource, "cpu" | "memory") || resource.starts_with("hugepages-")
 }
 

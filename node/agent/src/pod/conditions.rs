@@ -5,11 +5,14 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, PodCondition, PodSt
 use super::{
     container::time,
     resize::asked,
-    view::{is_sidecar, View},
+    view::{can_restart_all, is_sidecar, View},
 };
 
 /// Conditions that are there only while they hold.
 const RESIZE: [&str; 2] = ["PodResizePending", "PodResizeInProgress"];
+const ALL_RESTARTING: &str = "AllContainersRestarting";
+const NO_SANDBOX: &str = "no pod sandbox exists";
+const STOPPED_SANDBOX: &str = "pod sandbox is not ready";
 
 /// Whether a condition holds; if not, or if there is more to say, with a reason and a message.
 struct Verdict {
@@ -26,14 +29,17 @@ fn no(reason: &'static str, message: impl Into<String>) -> Verdict {
 
 /// All conditions of the pod: conditions that others own are kept. `statuses` covers all containers.
 pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[ContainerStatus]) -> Vec<PodCondition> {
+    let has_run = statuses.iter().any(|status| status.container_id.is_some());
     let sandbox = match (view.sandbox(), view.sandboxes.is_empty()) {
         // A kubelet makes the sandbox only after the volumes; Jobs and queues take this condition as the sign of both.
-        (Some(sandbox), _) if sandbox.containers.is_empty() && is_preparing(view) => no("PodSandboxNotReady", ""),
+        (Some(sandbox), _) if sandbox.containers.is_empty() && is_preparing(view) => {
+            no("PodSandboxNotReady", NO_SANDBOX)
+        }
         (Some(_), _) => YES,
-        // A pod that is over needs no sandbox.
-        (None, _) if view.is_over() => no("PodSandboxNotReady", ""),
-        (None, true) => no("PodSandboxNotReady", "no pod sandbox exists"),
-        (None, false) => no("PodSandboxNotReady", "pod sandbox is not ready"),
+        // A kubelet removes a deleted pod's sandbox only after the last status.
+        (None, _) if view.is_over() => no("PodSandboxNotReady", if has_run { STOPPED_SANDBOX } else { NO_SANDBOX }),
+        (None, true) => no("PodSandboxNotReady", NO_SANDBOX),
+        (None, false) => no("PodSandboxNotReady", STOPPED_SANDBOX),
     };
     let containers = containers_ready(view, phase, statuses);
     let ready = match containers.holds {
@@ -45,7 +51,6 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
         let told = Verdict { holds: true, reason: "TerminationByKubelet", message: failure.message.clone() };
         verdicts.push(("DisruptionTarget", told));
     }
-    verdicts.extend(all_restarting(view, old).map(|verdict| ("AllContainersRestarting", verdict)));
     // The kubelet's order: scripts take conditions by their index.
     verdicts.extend([
         ("PodReadyToStartContainers", sandbox),
@@ -54,6 +59,7 @@ pub(super) fn conditions(view: &View, old: &PodStatus, phase: &str, statuses: &[
         ("ContainersReady", containers),
         ("PodScheduled", YES),
     ]);
+    verdicts.extend(all_restarting(view, phase).map(|verdict| (ALL_RESTARTING, verdict)));
     let told = || old.conditions.iter().flatten();
     let is_own = |name: &str| RESIZE.contains(&name) || verdicts.iter().any(|(own, _)| *own == name);
     let mut conditions: Vec<PodCondition> = told().filter(|c| !is_own(&c.type_)).cloned().collect();
@@ -87,15 +93,17 @@ fn resize(view: &View) -> Vec<(&'static str, Verdict)> {
     pending.into_iter().chain(in_progress).collect()
 }
 
-/// Whether a restart rule ends all containers just now; `None` if there has been no such restart.
-fn all_restarting(view: &View, old: &PodStatus) -> Option<Verdict> {
-    let runs = || view.sandboxes.iter().flat_map(|s| &s.containers);
-    let restarting = !view.is_over() && runs().any(|run| run.is_running() && view.is_past(run));
-    let message = "container exited with restart policy rule".to_owned();
-    let told = old.conditions.iter().flatten().any(|c| c.type_ == "AllContainersRestarting");
-    (told || !view.memory.past.is_empty()).then(|| match restarting {
-        true => Verdict { holds: true, reason: "RestartAllContainersStarted", message },
-        false => no("", ""),
+/// Whether a restart rule ends all containers just now; `None` if the pod has no such rule.
+fn all_restarting(view: &View, phase: &str) -> Option<Verdict> {
+    let mut runs = view.sandboxes.iter().flat_map(|s| &s.containers);
+    view.inits().iter().chain(view.mains()).any(can_restart_all).then(|| match phase {
+        "Succeeded" => no("PodCompleted", ""),
+        "Failed" => no("PodFailed", ""),
+        _ if !view.is_over() && runs.any(|run| run.is_running() && view.is_past(run)) => {
+            let message = "container exited with restart policy rule".to_owned();
+            Verdict { holds: true, reason: "RestartAllContainersStarted", message }
+        }
+        _ => no("", ""),
     })
 }
 
@@ -106,7 +114,7 @@ fn condition(view: &View, old: Option<&PodCondition>, name: &str, verdict: Verdi
         type_: name.to_owned(),
         status: status.to_owned(),
         last_transition_time: since.or_else(|| Some(time(view.now_unix_s))),
-        observed_generation: view.pod.metadata.generation,
+        observed_generation: view.observed_generation().filter(|_| name != ALL_RESTARTING),
         reason: Some(verdict.reason.to_owned()).filter(|r| !r.is_empty()),
         message: Some(verdict.message).filter(|m| !m.is_empty()),
         ..PodCondition::default()

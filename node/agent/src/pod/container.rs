@@ -13,6 +13,7 @@ use keelstone_client::Object;
 
 use super::{
     memory::{backoff_s, ProbeState},
+    resources,
     view::{is_sidecar, Next, View, LOST_CODE},
 };
 use crate::{
@@ -51,11 +52,10 @@ fn of_run(view: &View, container: &Container, newest: &ContainerState) -> Contai
         true => state.terminated.as_ref().is_some_and(|end| end.exit_code == 0),
         false => started && succeeded(container.readiness_probe.is_some(), |m| m.readiness),
     };
-    let allocation = view.memory.allocation.as_ref().filter(|_| state.running.is_some());
-    let given = allocation.and_then(|a| a.given.get(&container.name));
+    let (allocated_resources, resources) = resources::of_container(view, newest);
     ContainerStatus {
-        allocated_resources: given.and_then(|given| given.requests.clone()),
-        resources: allocation.and_then(|a| a.actual.get(&newest.id)).or(given).cloned(),
+        allocated_resources,
+        resources,
         name: container.name.clone(),
         image: newest.image.clone(),
         image_id: newest.image_id.clone(),
@@ -122,6 +122,9 @@ pub fn logged_run(pod: &str, container: &ContainerStatus, previous: bool) -> Res
     let newest = u32::try_from(container.restart_count).unwrap_or(0);
     let state = container.state.clone().unwrap_or_default();
     let last = container.last_state.as_ref().and_then(|s| s.terminated.as_ref());
+    if !previous && state.terminated.is_some() && container.container_id.is_none() {
+        return Err(format!("container \"{name}\" in pod \"{pod}\" is terminated"));
+    }
     if !previous && (state.running.is_some() || state.terminated.is_some()) {
         return Ok(newest);
     }
@@ -196,13 +199,41 @@ fn end_before(
     }
     let all = view.sandboxes.iter().flat_map(|s| &s.containers).filter(|c| c.name == container.name);
     let before = all.filter(|c| c.attempt < newest.attempt && !c.is_running()).max_by_key(|c| c.attempt);
-    before.map(|c| end(view, c)).or_else(|| {
+    before.map(|c| if view.is_past(c) { restarted_with_all() } else { end(view, c) }).or_else(|| {
         // The runtime has forgotten the run; it was reported while it was known.
         let told = view.told(&container.name).filter(|_| newest.attempt > 0)?;
         let ends = [told.state.as_ref(), told.last_state.as_ref()].into_iter().flatten();
         let mut ends = ends.filter_map(|s| s.terminated.clone());
         ends.find(|end| end.container_id.as_deref() != Some(newest.id.as_str()))
     })
+}
+
+fn lost() -> ContainerStateTerminated {
+    killed(LOST, "The container could not be located when the pod was terminated")
+}
+
+fn restarted_with_all() -> ContainerStateTerminated {
+    killed("RestartingAllContainers", "The container is removed because RestartAllContainers in place")
+}
+
+fn killed(reason: &str, message: &str) -> ContainerStateTerminated {
+    let (reason, message) = (Some(reason.to_owned()), Some(message.to_owned()));
+    ContainerStateTerminated { exit_code: LOST_CODE, reason, message, ..ContainerStateTerminated::default() }
+}
+
+/// In a pod that has ended, the containers whose turn had come no longer wait: they count as killed.
+pub(super) fn end_waiting(view: &View, inits: &mut [ContainerStatus], mains: &mut [ContainerStatus]) {
+    let waits = |status: &ContainerStatus| status.state.as_ref().is_some_and(|state| state.waiting.is_some());
+    let has_run = |status: &ContainerStatus| status.container_id.is_some();
+    // A sidecar has been stopped by now, so only a main container can show that it had started.
+    let last_init = view.inits().last().zip(inits.last());
+    let is_initialized =
+        last_init.is_none_or(|(init, status)| !is_sidecar(init) && status.ready) || mains.iter().any(has_run);
+    let reached = inits.iter().rposition(has_run).unwrap_or(0) + 1;
+    let mains = mains.iter_mut().filter(|_| is_initialized);
+    for status in inits.iter_mut().take(reached).chain(mains).filter(|status| waits(status)) {
+        status.state = Some(ended(Some(lost())));
+    }
 }
 
 /// The status of a container of which the runtime knows no run: it has not begun, or only its reported status is left.
@@ -213,14 +244,9 @@ fn of_told(view: &View, container: &Container) -> ContainerStatus {
     if let (Some(told), Some(_), true) = (told, &state_told.terminated, done) {
         return told.clone();
     }
-    let lost = |_| ContainerStateTerminated {
-        exit_code: LOST_CODE,
-        reason: Some(LOST.into()),
-        message: Some("The container could not be located when the pod was terminated".into()),
-        container_id: told.and_then(|t| t.container_id.clone()),
-        ..ContainerStateTerminated::default()
-    };
+    let lost = |_| ContainerStateTerminated { container_id: told.and_then(|t| t.container_id.clone()), ..lost() };
     let end = state_told.terminated.or_else(|| state_told.running.map(lost));
+    let last_image = view.ended_phase().and(told).map(|told| told.image.clone());
     let last_told = told.and_then(|t| t.last_state.clone()).unwrap_or_default();
     let (state, last_state) = match end {
         Some(end) if done => (ended(Some(end)), last_told),
@@ -229,7 +255,7 @@ fn of_told(view: &View, container: &Container) -> ContainerStatus {
     };
     ContainerStatus {
         name: container.name.clone(),
-        image: container.image.clone().unwrap_or_default(),
+        image: last_image.or_else(|| container.image.clone()).unwrap_or_default(),
         container_id: told.and_then(|t| t.container_id.clone()),
         restart_count: told.map_or(0, |t| t.restart_count),
         started: Some(false),

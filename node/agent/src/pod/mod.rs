@@ -7,6 +7,7 @@ mod memory;
 mod phase;
 mod plan;
 mod resize;
+mod resources;
 mod spec;
 mod status;
 mod view;

@@ -6,9 +6,10 @@ use k8s_openapi::api::core::v1::{
 
 use super::{
     conditions::conditions,
-    container::{container_status, time},
+    container::{container_status, end_waiting, time},
     memory::PodMemory,
     phase::phase,
+    resources,
     spec::{container, ephemerals},
     view::View,
 };
@@ -19,10 +20,14 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
     let view = View { pod, sandboxes, memory, now_unix_s };
     let old = pod.status.clone().unwrap_or_default();
     let of = |containers: &[Container]| containers.iter().map(|c| container_status(&view, c)).collect::<Vec<_>>();
-    let (inits, mut mains) = (of(view.inits()), of(view.mains()));
+    let (mut inits, mut mains) = (of(view.inits()), of(view.mains()));
     mains.sort_by(|a, b| a.name.cmp(&b.name));
     let all: Vec<ContainerStatus> = inits.iter().chain(&mains).cloned().collect();
     let phase = phase(&view, &all);
+    // A pod that was refused has never had containers.
+    if matches!(phase, "Succeeded" | "Failed") && memory.allocation.is_some() {
+        end_waiting(&view, &mut inits, &mut mains);
+    }
     // Nobody waits for ephemeral containers: they are neither ready nor started.
     let ephemeral = of(&ephemerals(pod)).into_iter().map(|s| ContainerStatus { ready: false, started: None, ..s });
     let ephemeral: Vec<ContainerStatus> = ephemeral.collect();
@@ -36,10 +41,10 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
     let why = memory.failed.clone().filter(|_| phase == "Failed");
     let (reason, message) =
         why.map_or((old.reason.clone(), old.message.clone()), |why| (Some(why.reason), Some(why.message)));
-    let resources = memory.allocation.as_ref().and_then(|allocation| allocation.of_pod());
+    let (allocated_resources, resources) = resources::of_pod(&view, phase == "Running");
     PodStatus {
-        allocated_resources: resources.and_then(|(given, _)| given.requests.clone()),
-        resources: resources.map(|(_, actual)| actual.clone()),
+        allocated_resources,
+        resources,
         phase: Some(phase.to_owned()),
         conditions: Some(conditions(&view, &old, phase, &all)),
         host_ip: Some(host_ip.to_owned()),
@@ -50,7 +55,7 @@ pub fn status(pod: &Pod, sandboxes: &[SandboxState], memory: &PodMemory, host_ip
         init_container_statuses: (!inits.is_empty()).then_some(inits),
         container_statuses: Some(mains),
         ephemeral_container_statuses: (!ephemeral.is_empty()).then_some(ephemeral),
-        observed_generation: pod.metadata.generation,
+        observed_generation: view.observed_generation(),
         reason,
         message,
         ..old

@@ -15,6 +15,7 @@ use crate::{
 
 /// The exit code of a container that was lost, or killed, without reporting one.
 pub(super) const LOST_CODE: i32 = 137;
+const RESTART_ALL: &str = "RestartAllContainers";
 
 /// The next step for one container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,6 +125,12 @@ impl<'a> View<'a> {
         }
     }
 
+    /// The status of a pod that has ended follows no later change.
+    pub fn observed_generation(&self) -> Option<i64> {
+        let last = self.ended_phase().and(self.pod.status.as_ref()).and_then(|status| status.observed_generation);
+        last.or(self.pod.metadata.generation)
+    }
+
     /// Nothing of the pod is started any more.
     pub fn is_over(&self) -> bool {
         self.pod.metadata.deletion_timestamp.is_some() || self.memory.failed.is_some() || self.ended_phase().is_some()
@@ -202,7 +209,8 @@ impl<'a> View<'a> {
         }
         let policy = restart_policy(self.pod, container);
         if let Some(memory) = self.memory(&container.name).filter(|m| m.replaced) {
-            return policy != "Never" || memory.has_new_image();
+            // Under `Never`, a new image gets one attempt.
+            return policy != "Never" || (memory.has_new_image() && memory.start_failures == 0);
         }
         match policy {
             _ if rule(container, code).is_some() => true,
@@ -232,9 +240,14 @@ fn rule(container: &Container, code: i32) -> Option<&ContainerRestartRule> {
     rules.find(|rule| matches(rule, code))
 }
 
+/// Some exit of this container restarts all containers of the pod.
+pub(super) fn can_restart_all(container: &Container) -> bool {
+    container.restart_policy_rules.iter().flatten().any(|rule| rule.action == RESTART_ALL)
+}
+
 /// With this exit code, all containers of the pod run anew.
 pub(super) fn restarts_all(container: &Container, code: i32) -> bool {
-    rule(container, code).is_some_and(|rule| rule.action == "RestartAllContainers")
+    rule(container, code).is_some_and(|rule| rule.action == RESTART_ALL)
 }
 
 fn matches(rule: &ContainerRestartRule, code: i32) -> bool {

@@ -14,6 +14,7 @@ use keelstone_client::Object;
 
 use super::{
     content::{self, Source},
+    empty_dir,
     files::{self, Files},
     is_from_api, memory_dir, mount_memory, volumes_of, Folders, Volumes,
 };
@@ -65,9 +66,11 @@ impl Volumes {
         let moment = format!("{}.{}", moment.strftime("%Y_%m_%d_%H_%M_%S"), self.env.random().below(1 << 32));
         let (memory, path) = (memory_dir(&self.config), self.files_dir(pod, volume));
         let (older, group) = (self.volume_dir(pod.uid(), &volume.name), content::fs_group(pod));
+        // A kubelet writes these files into an emptyDir. Containers mount them read-only.
+        let mode = if volume.config_map.is_some() { empty_dir::MODE } else { empty_dir::MEMORY_MODE };
         let write = move || {
             mount_memory(&memory)?;
-            files::write(&path, &files, group, &moment)?;
+            files::write_with_mode(&path, mode, &files, group, &moment)?;
             follow_older(&older, &files, group, &moment, live)
         };
         let written = self.write(folders.clone(), move || Ok(write())).await?;

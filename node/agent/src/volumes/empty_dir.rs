@@ -14,9 +14,9 @@ use keelstone_machinery::quantity::Quantity;
 use super::{content::fs_group, files::make_folders};
 use crate::{cgroups::amounts, mounts};
 
-const MODE: u32 = 0o777;
+pub(super) const MODE: u32 = 0o777;
 /// In memory everybody may write too, but remove only what is his own.
-const MEMORY_MODE: u32 = 0o1777;
+pub(super) const MEMORY_MODE: u32 = 0o1777;
 /// New files belong to the folder's group.
 const SET_GROUP: u32 = 0o2000;
 

@@ -14,7 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::{OsStr, OsString},
     fs, io,
-    os::unix::fs::{chown, symlink, MetadataExt, PermissionsExt},
+    os::unix::fs::{chown, lchown, symlink, MetadataExt, PermissionsExt},
     path::{Component, Path, PathBuf},
 };
 
@@ -65,6 +65,17 @@ pub fn write_plain(path: &Path, content: &str, mode: u32) -> io::Result<()> {
 /// Writes `files` into `dir` unless they are there: readers see all of the old ones or all of the new ones. They have
 /// exactly the given modes and, if there is one, the pod's group. `moment` names the new folder.
 pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io::Result<()> {
+    write_with_mode(dir, FOLDER_MODE, files, group, moment)
+}
+
+/// As [`write`], and gives `dir` this mode.
+pub(super) fn write_with_mode(
+    dir: &Path,
+    mode: u32,
+    files: &Files,
+    group: Option<u32>,
+    moment: &str,
+) -> io::Result<()> {
     if let Some(path) = files.keys().find(|path| !is_plain(path)) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
@@ -72,7 +83,7 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
         ));
     }
     let ownership = Ownership { group };
-    ownership.folder(dir)?;
+    ownership.folder(dir, mode)?;
     let old = fs::read_link(dir.join(DATA)).ok();
     // An interrupted write may have left files behind: they are removed.
     for entry in fs::read_dir(dir)?.flatten() {
@@ -88,11 +99,11 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>, moment: &str) -> io:
         return link(dir);
     }
     let fresh = dir.join(format!("..{moment}"));
-    ownership.folder(&fresh)?;
+    ownership.folder(&fresh, FOLDER_MODE)?;
     for (path, file) in &wanted {
         let to = fresh.join(path);
         let folders: Vec<&Path> = Path::new(path).ancestors().skip(1).collect();
-        folders.iter().rev().try_for_each(|folder| ownership.folder(&fresh.join(folder)))?;
+        folders.iter().rev().try_for_each(|folder| ownership.folder(&fresh.join(folder), FOLDER_MODE))?;
         fs::write(&to, &file.content)?;
         chown(&to, Some(file.owner).filter(|o| *o != 0), group)?;
         set_mode(&to, file.mode)?;
@@ -182,7 +193,9 @@ fn link(dir: &Path) -> io::Result<()> {
             }
         }
         for name in names {
-            symlink(target.join(&name), dir.join(&folder).join(&name))?;
+            let link = dir.join(&folder).join(&name);
+            symlink(target.join(&name), &link)?;
+            lchown(&link, Some(fs::metadata(dir.join(DATA).join(&folder).join(&name))?.uid()), None)?;
         }
     }
     Ok(())
@@ -199,11 +212,11 @@ impl Ownership {
         files.iter().map(|(path, file)| (path.clone(), File { mode: file.mode | more, ..file.clone() })).collect()
     }
 
-    fn folder(&self, path: &Path) -> io::Result<()> {
+    fn folder(&self, path: &Path, mode: u32) -> io::Result<()> {
         fs::create_dir_all(path)?;
         chown(path, None, self.group)?;
         let more = if self.group.is_some() { GROUP_FOLDER_MODE } else { 0 };
-        set_mode(path, FOLDER_MODE | more)
+        set_mode(path, mode | more)
     }
 
     /// The files in the folder. A file of another group belongs to another program.
@@ -311,6 +324,20 @@ mod tests {
         assert_eq!(modes, [0o755, 0o755, 0o644, 0o777, 0o400]);
         let modes = ["", "sub", "sub/a", "b"].map(|path| mode(&shared.join(path)));
         assert_eq!(modes, [0o2755, 0o2755, 0o440, 0o640]);
+    }
+
+    #[test]
+    fn the_volume_has_its_own_mode_and_a_link_belongs_to_the_owner_of_its_file() {
+        let dir = tempfile::tempdir().unwrap();
+        // Only root can give a file away.
+        let owner = if geteuid().is_root() { 2000 } else { geteuid().as_raw() };
+        let token = Files::from([("token".to_owned(), File { content: Vec::new(), mode: 0o600, owner })]);
+        for (group, expected) in [(None, [0o1777, 0o755]), (Some(nix::unistd::getegid().as_raw()), [0o3777, 0o2755])] {
+            let volume = dir.path().join(format!("{group:?}"));
+            write_with_mode(&volume, 0o1777, &token, group, "1").unwrap();
+            assert_eq!([mode(&volume), mode(&volume.join(DATA))], expected);
+            assert_eq!(fs::symlink_metadata(volume.join("token")).unwrap().uid(), owner);
+        }
     }
 
     #[test]

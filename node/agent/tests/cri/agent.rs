@@ -310,6 +310,9 @@ async fn what_only_the_runtime_refuses_names_its_cause() {
     world.pod("mount", json!({"containers": [inside_proc], "volumes": volumes}));
     let user = with(shell("true"), json!({"securityContext": {"runAsNonRoot": true}}));
     world.pod("root", json!({"containers": [user]}));
+    let absent = with(shell("true"), json!({"image": "keelstone.local/absent:1", "imagePullPolicy": "Never"}));
+    world.pod("absent", json!({"containers": [absent]}));
+    world.until("absent", || world.events().iter().any(|e| e == "Failed: Error: ErrImageNeverPull")).await;
     let odd =
         with(shell("trap 'exit 0' TERM; while :; do sleep 0.1; done"), json!({"resources": {"limits": {"cpu": "1m"}}}));
     world.pod("small", json!({"terminationGracePeriodSeconds": i64::MAX, "containers": [odd]}));

@@ -7,7 +7,7 @@ use super::machine::{delete, pod, Machine};
 const HOST: &str = "192.0.2.1";
 const ROUNDS: usize = 50;
 
-fn of(machine: &Machine) -> PodStatus {
+pub fn of(machine: &Machine) -> PodStatus {
     status(&machine.pod, &machine.sandboxes, &machine.memory, HOST, machine.now_unix_s)
 }
 
@@ -23,7 +23,7 @@ fn told(state: Option<&ApiState>) -> String {
 }
 
 /// Phase, conditions that are true, and the state, last state, readiness and restarts of each container.
-fn brief(status: &PodStatus) -> String {
+pub fn brief(status: &PodStatus) -> String {
     let conditions = status.conditions.as_deref().unwrap_or_default();
     let holding = conditions.iter().filter(|c| c.status == "True" && c.type_ != "PodScheduled");
     let mut holds: Vec<&str> = holding.map(|c| c.type_.as_str()).collect();
@@ -211,7 +211,7 @@ fn the_end_of_the_run_before_stays_told_when_the_runtime_forgets_it() {
 }
 
 /// A condition as `status reason: message`.
-fn condition(status: &PodStatus, name: &str) -> String {
+pub fn condition(status: &PodStatus, name: &str) -> String {
     let all = status.conditions.as_deref().unwrap_or_default();
     let c = all.iter().find(|c| c.type_ == name).unwrap();
     let text = |t: &Option<String>| t.clone().unwrap_or_default();

@@ -1,0 +1,93 @@
+//! The resources that a status reports for a pod and its containers. Pure.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{Container, ResourceRequirements},
+    apimachinery::pkg::api::resource::Quantity as Text,
+};
+use keelstone_machinery::{
+    amounts::{add, peak, Amounts},
+    quantity::Quantity,
+};
+
+use super::view::{is_sidecar, View};
+use crate::{
+    cgroups::amounts::{is_of_pods, Side},
+    runtime::ContainerState,
+};
+
+type List = BTreeMap<String, Text>;
+
+const OF_CGROUP: [&str; 2] = ["cpu", "memory"];
+
+/// The requests that are allocated to a container, and the resources of its newest run.
+pub(super) fn of_container(view: &View, run: &ContainerState) -> (Option<List>, Option<ResourceRequirements>) {
+    let Some(allocation) = &view.memory.allocation else { return (None, None) };
+    let given = allocation.given.get(&run.name);
+    let mut actual = allocation.actual.get(&run.id).or(given).cloned();
+    if let Some(actual) = &mut actual {
+        actual.requests.take_if(|requests| requests.is_empty());
+        actual.limits.take_if(|limits| limits.is_empty());
+    }
+    (given.and_then(|given| given.requests.clone()).filter(|requests| !requests.is_empty()), actual)
+}
+
+/// The requests that are allocated to the whole pod, and the resources that it has. While it runs, the latter are only
+/// CPU, memory and those that the pod names itself.
+pub(super) fn of_pod(view: &View, is_running: bool) -> (Option<List>, Option<ResourceRequirements>) {
+    let Some(allocation) = &view.memory.allocation else { return (None, None) };
+    let (given_to_pod, own) = allocation.of_pod().unzip();
+    let given = |container: &Container| allocation.given.get(&container.name);
+    let actual = |container: &Container| {
+        view.newest(&container.name).and_then(|run| allocation.actual.get(&run.id)).or(given(container))
+    };
+    let [mut requests, mut limits] = [Side::Requests, Side::Limits].map(|side| total(view, side, own, &actual));
+    if is_running {
+        for (side, totals) in [(Side::Requests, &mut requests), (Side::Limits, &mut limits)] {
+            let own = amounts(own, side);
+            totals.retain(|name, _| own.contains_key(name) || OF_CGROUP.contains(&name.as_str()));
+        }
+    }
+    let resources = ResourceRequirements { requests: list(requests), limits: list(limits), claims: None };
+    (list(total(view, Side::Requests, given_to_pod, &given)), Some(resources))
+}
+
+/// The pod's `own` amounts, for other resources the most that its containers need at one time, and the overhead.
+fn total<'a>(
+    view: &View,
+    side: Side,
+    own: Option<&ResourceRequirements>,
+    of: &dyn Fn(&Container) -> Option<&'a ResourceRequirements>,
+) -> Amounts {
+    let mains = view.mains().iter().map(|main| amounts(of(main), side));
+    let inits = view.inits().iter().map(|init| (amounts(of(init), side), is_sidecar(init)));
+    let raise = |most: &mut Amounts, others: &Amounts| {
+        for (name, other) in others {
+            most.entry(name.clone()).and_modify(|most| *most = *other.max(most)).or_insert(*other);
+        }
+    };
+    let mut total = peak(mains, inits, |sum, more| add(sum, more.clone()), raise);
+    total.extend(amounts(own, side).into_iter().filter(|(name, _)| is_of_pods(name)));
+    let mut overhead = parsed(view.pod.spec.as_ref().and_then(|spec| spec.overhead.as_ref()));
+    // The overhead does not limit what has no limit.
+    overhead.retain(|name, _| side == Side::Requests || total.get(name).is_some_and(|limit| !limit.is_zero()));
+    add(&mut total, overhead);
+    total
+}
+
+fn amounts(resources: Option<&ResourceRequirements>, side: Side) -> Amounts {
+    parsed(resources.and_then(|resources| match side {
+        Side::Requests => resources.requests.as_ref(),
+        Side::Limits => resources.limits.as_ref(),
+    }))
+}
+
+fn parsed(list: Option<&List>) -> Amounts {
+    let amount = |(name, text): (&String, &Text)| Some((name.clone(), Quantity::parse(&text.0).ok()?));
+    list.into_iter().flatten().filter_map(amount).collect()
+}
+
+fn list(amounts: Amounts) -> Option<List> {
+    (!amounts.is_empty()).then(|| amounts.into_iter().map(|(name, amount)| (name, Text(amount.to_string()))).collect())
+}
