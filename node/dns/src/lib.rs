@@ -13,6 +13,7 @@
 //! complete index; no packet of a client or a resolver ends the service.
 
 pub mod constants;
+mod entries;
 mod follow;
 mod forward;
 #[cfg(test)]
@@ -29,9 +30,10 @@ mod serve;
 mod writer;
 mod zone;
 
+pub use entries::{Entries, HostEntry, Rewrite, StubDomain};
 pub use forward::Resolvers;
 pub use interface::INTERFACE;
-pub use run::{run, run_with, run_without_udp, DnsConfig, PORT};
+pub use run::{run, run_with, run_with_entries, run_without_udp, DnsConfig, PORT};
 
 /// Parsers that `sim-tests/fuzz` calls. They are no part of the crate's interface.
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use tokio::{net::UdpSocket, task::JoinSet};
 
 use crate::{
     constants::UDP_RECEIVE_BYTES,
+    entries::Entries,
     follow,
     forward::{Forwarder, Resolvers},
     http, interface,
@@ -59,7 +60,21 @@ pub async fn run_with(
     config: DnsConfig,
     bind: impl Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Send + Sync,
 ) -> io::Result<()> {
-    serve(env, client, config, Some(&bind)).await
+    run_with_entries(env, client, config, Entries::default(), bind).await
+}
+
+/// [`run_with`] and the operator's own entries.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with_entries(
+    env: Env,
+    client: Client,
+    config: DnsConfig,
+    entries: Entries,
+    bind: impl Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Send + Sync,
+) -> io::Result<()> {
+    serve(env, client, config, entries, Some(&bind)).await
 }
 
 /// [`run`] over TCP alone, for the simulation: its network has no packets.
@@ -67,12 +82,18 @@ pub async fn run_with(
 /// # Errors
 /// As [`run`].
 pub async fn run_without_udp(env: Env, client: Client, config: DnsConfig) -> io::Result<()> {
-    serve(env, client, config, None).await
+    serve(env, client, config, Entries::default(), None).await
 }
 
 type Bind<'a> = &'a (dyn Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Sync);
 
-async fn serve(env: Env, client: Client, config: DnsConfig, bind_udp: Option<Bind<'_>>) -> io::Result<()> {
+async fn serve(
+    env: Env,
+    client: Client,
+    config: DnsConfig,
+    entries: Entries,
+    bind_udp: Option<Bind<'_>>,
+) -> io::Result<()> {
     let zone = Zone::new(&config.domain, config.addresses.clone(), &config.ranges);
     let zone = zone.map_err(|wrong| io::Error::new(io::ErrorKind::InvalidInput, wrong))?;
     if !config.addresses.is_empty() {
@@ -89,9 +110,9 @@ async fn serve(env: Env, client: Client, config: DnsConfig, bind_udp: Option<Bin
         listeners.push(env.net().bind(&address.to_string()).await.map_err(|error| named(*address, &error))?);
     }
     let server = Arc::new(Server {
-        forwarder: Forwarder::new(env.clone()),
+        forwarder: Forwarder::new(env.clone()).with_stubs(&entries.stubs, &own),
         env,
-        zone,
+        zone: zone.with_entries(entries),
         index: RwLock::default(),
         metrics: Metrics::default(),
     });

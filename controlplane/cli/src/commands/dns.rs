@@ -1,10 +1,10 @@
 use std::{
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
     path::PathBuf,
 };
 
 use clap::Args;
-use keelstone_dns::{DnsConfig, Resolvers};
+use keelstone_dns::{DnsConfig, Entries, HostEntry, Resolvers, Rewrite, StubDomain};
 use keelstone_env::Env;
 
 use super::{asked_to_stop, credentials};
@@ -43,12 +43,34 @@ pub struct DnsArguments {
     /// The listen addresses for /ready, /health and /metrics, or `none`.
     #[arg(long, value_delimiter = ',', default_value = "0.0.0.0:9153,127.0.0.1:8181")]
     http: Vec<String>,
+    #[command(flatten)]
+    entries: DnsEntries,
+}
+
+#[derive(Args)]
+pub struct DnsEntries {
+    /// Names that cluster DNS answers with a fixed address. Repeat a name for more addresses.
+    #[arg(long, value_delimiter = ',', value_name = "NAME=ADDRESS")]
+    dns_hosts: Vec<HostEntry>,
+    /// Names that cluster DNS answers with a CNAME to another name. Each side is a name or `*.DOMAIN`.
+    #[arg(long, value_delimiter = ',', value_name = "FROM=TO")]
+    dns_rewrites: Vec<Rewrite>,
+    /// Domains that cluster DNS forwards to their own resolvers. Repeat a domain for up to three resolvers.
+    #[arg(long, value_delimiter = ',', value_name = "DOMAIN=ADDRESS[:PORT]")]
+    dns_stub_domains: Vec<StubDomain>,
+}
+
+impl DnsEntries {
+    pub fn entries(&self) -> Entries {
+        Entries::new(&self.dns_hosts, &self.dns_rewrites, &self.dns_stub_domains)
+    }
 }
 
 pub async fn run(arguments: DnsArguments) -> Result<(), Failure> {
     let env = Env::os();
     let client = credentials(&arguments.kubeconfig)?.client(&env)?.named("keelstone-dns");
-    let serving = keelstone_dns::run(env, client, config(arguments)?);
+    let entries = arguments.entries.entries();
+    let serving = keelstone_dns::run_with_entries(env, client, config(arguments)?, entries, UdpSocket::bind);
     tokio::select! {
         failed = serving => Ok(failed?),
         stopped = asked_to_stop() => stopped,

@@ -1,4 +1,5 @@
-//! Forwards queries for names outside the cluster to the node's resolvers and caches their replies.
+//! Forwards queries for names outside the cluster to the node's resolvers, or to those of a stub domain, and caches
+//! their replies.
 
 mod cache;
 mod exchange;
@@ -22,19 +23,38 @@ pub use cache::Reply;
 pub use query::Query;
 pub use resolvers::Resolvers;
 
-use crate::constants::{RESOLVERS_INTERVAL_MS, RESOLVER_MS_MAX, TRIES_MIN};
+use crate::{
+    constants::{RESOLVERS_INTERVAL_MS, RESOLVER_MS_MAX, TRIES_MIN},
+    entries::suffixes,
+};
 use cache::Cache;
 
 pub struct Forwarder {
     env: Env,
-    resolvers: RwLock<Arc<[SocketAddr]>>,
-    /// The index of the resolver that answered last.
-    last: AtomicUsize,
+    /// The node's resolvers.
+    usual: Upstream,
+    /// By the domain's name in wire format.
+    stubs: BTreeMap<Vec<u8>, Upstream>,
     cache: Mutex<Cache>,
     /// Queries without a reply yet, by their keys.
     pending: Mutex<BTreeMap<Box<[u8]>, Pending>>,
     /// Queries sent to resolvers.
     pub sent: AtomicU64,
+}
+
+/// Resolvers that stand in for each other.
+#[derive(Default)]
+struct Upstream {
+    resolvers: RwLock<Arc<[SocketAddr]>>,
+    /// The index of the resolver that answered last.
+    last: AtomicUsize,
+}
+
+impl Upstream {
+    fn order(&self, count: usize) -> impl Iterator<Item = usize> {
+        let (last, tries) = (self.last.load(Relaxed), if count == 0 { 0 } else { count.max(TRIES_MIN) });
+        (0..tries).map(move |n| (last + n) % count)
+    }
 }
 
 /// The place of a reply that several questions may wait for.
@@ -44,18 +64,27 @@ impl Forwarder {
     pub fn new(env: Env) -> Self {
         Self {
             env,
-            resolvers: RwLock::new(Arc::new([])),
-            last: AtomicUsize::default(),
+            usual: Upstream::default(),
+            stubs: BTreeMap::new(),
             cache: Mutex::default(),
             pending: Mutex::default(),
             sent: AtomicU64::default(),
         }
     }
 
+    /// `own` are the addresses of this service, to which nothing is forwarded.
+    pub fn with_stubs(self, stubs: &BTreeMap<Vec<u8>, Vec<SocketAddr>>, own: &[SocketAddr]) -> Self {
+        let upstream = |resolvers: &[SocketAddr]| Upstream {
+            resolvers: RwLock::new(resolvers::usable(resolvers, own).into()),
+            last: AtomicUsize::default(),
+        };
+        Self { stubs: stubs.iter().map(|(domain, resolvers)| (domain.clone(), upstream(resolvers))).collect(), ..self }
+    }
+
     /// Reads the list of resolvers. `own` are the addresses of this service, to which nothing is forwarded.
     pub async fn update(&self, resolvers: &Resolvers, own: &[SocketAddr]) {
         let read = resolvers.read(&self.env, own).await;
-        let mut current = self.resolvers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.usual.resolvers.write().unwrap_or_else(PoisonError::into_inner);
         if **current != *read {
             tracing::info!(resolvers = ?read, "the resolvers for names outside the cluster changed");
             *current = read.into();
@@ -94,9 +123,11 @@ impl Forwarder {
 
     /// Queries one resolver after the other, beginning with the one that answered last.
     async fn resolve_all(&self, query: &Query) -> Reply {
-        let resolvers = Arc::clone(&self.resolvers.read().unwrap_or_else(PoisonError::into_inner));
+        let upstream =
+            suffixes(query.name().as_slice()).find_map(|domain| self.stubs.get(domain)).unwrap_or(&self.usual);
+        let resolvers = Arc::clone(&upstream.resolvers.read().unwrap_or_else(PoisonError::into_inner));
         let mut failure = None;
-        for resolver in self.order(resolvers.len()) {
+        for resolver in upstream.order(resolvers.len()) {
             self.sent.fetch_add(1, Relaxed);
             let longest = Duration::from_millis(RESOLVER_MS_MAX);
             let exchanged = timeout(longest, exchange::exchange(&self.env, resolvers[resolver], query)).await;
@@ -109,7 +140,7 @@ impl Forwarder {
             };
             match reply {
                 Ok(reply) if reply.is_success() => {
-                    self.last.store(resolver, Relaxed);
+                    upstream.last.store(resolver, Relaxed);
                     return reply;
                 }
                 Ok(reply) => failure = Some(reply),
@@ -119,11 +150,6 @@ impl Forwarder {
             }
         }
         failure.unwrap_or_else(|| Reply::failure(query, self.env.now()))
-    }
-
-    fn order(&self, count: usize) -> impl Iterator<Item = usize> {
-        let (last, tries) = (self.last.load(Relaxed), if count == 0 { 0 } else { count.max(TRIES_MIN) });
-        (0..tries).map(move |n| (last + n) % count)
     }
 }
 

@@ -23,15 +23,17 @@ impl Resolvers {
     /// `own` are the addresses of this service. Forwarding to them would be a loop.
     pub(super) async fn read(&self, env: &Env, own: &[SocketAddr]) -> Vec<SocketAddr> {
         match self {
-            Self::These(resolvers) => {
-                resolvers.iter().copied().filter(|resolver| !own.contains(resolver)).take(RESOLVERS_MAX).collect()
-            }
+            Self::These(resolvers) => usable(resolvers, own),
             Self::File(path) => {
                 let [file, behind] = [text(env, path).await, text(env, Path::new(BEHIND_LOOPBACK)).await];
                 choose(named(&file, own), named(&behind, own))
             }
         }
     }
+}
+
+pub(super) fn usable(resolvers: &[SocketAddr], own: &[SocketAddr]) -> Vec<SocketAddr> {
+    resolvers.iter().copied().filter(|resolver| !own.contains(resolver)).take(RESOLVERS_MAX).collect()
 }
 
 /// Resolvers on the loopback count only where there are no others: in a network namespace they are out of reach. The stub

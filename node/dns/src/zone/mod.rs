@@ -12,6 +12,7 @@ pub use reverse::Range;
 
 use crate::{
     constants::ALIASES_MAX,
+    entries::Entries,
     index::Index,
     objects::{Endpoint, Service, Slice},
     question::ShortName,
@@ -29,6 +30,7 @@ pub struct Zone {
     servers: Vec<IpAddr>,
     /// The ranges of Services and pods. Names of other addresses are forwarded.
     ranges: Vec<Range>,
+    entries: Entries,
 }
 
 /// The answer to a question about one name.
@@ -130,7 +132,11 @@ impl Zone {
             return Err(format!("{name} is too long for names below it"));
         }
         let ranges = ranges.iter().map(|text| text.parse()).collect::<Result<_, _>>()?;
-        Ok(Self { name: parsed.to_canonical_name(), servers, ranges })
+        Ok(Self { name: parsed.to_canonical_name(), servers, ranges, entries: Entries::default() })
+    }
+
+    pub(crate) fn with_entries(self, entries: Entries) -> Self {
+        Self { entries, ..self }
     }
 
     pub fn name(&self) -> &Name<Vec<u8>> {
@@ -149,7 +155,8 @@ impl Zone {
     /// Answers a question. `name` is in lower case; without an index, the cluster is not known yet.
     pub fn answer<'i>(&self, index: Option<&'i Index>, name: &ShortName, rtype: Rtype) -> Answer<'i> {
         let mut aliases: Vec<Name<Vec<u8>>> = Vec::new();
-        let mut lookup = self.lookup(index, name, rtype);
+        let mut may_rewrite = true;
+        let mut lookup = self.lookup(index, name, rtype, &mut may_rewrite);
         loop {
             match lookup {
                 Lookup::End(found) => return Answer { aliases, found },
@@ -159,7 +166,7 @@ impl Zone {
                 Lookup::Alias(name) => {
                     lookup = match rtype {
                         Rtype::CNAME => Lookup::End(Resolution::empty()),
-                        _ => self.lookup(index, &name, rtype),
+                        _ => self.lookup(index, &name, rtype, &mut may_rewrite),
                     };
                     aliases.push(name);
                 }
@@ -167,8 +174,20 @@ impl Zone {
         }
     }
 
-    fn lookup<'i>(&self, index: Option<&'i Index>, name: &Name<impl AsRef<[u8]>>, rtype: Rtype) -> Lookup<'i> {
-        let lookup = if name.ends_with(&self.name) {
+    /// An answer has at most one rewrite, because the new name may match the same pattern.
+    fn lookup<'i>(
+        &self,
+        index: Option<&'i Index>,
+        name: &Name<impl AsRef<[u8]>>,
+        rtype: Rtype,
+        may_rewrite: &mut bool,
+    ) -> Lookup<'i> {
+        let lookup = if let Some(addresses) = self.entries.host(name.as_slice()) {
+            Resolution::addresses(addresses.iter().copied(), rtype).into()
+        } else if let Some(other) = self.entries.rewritten(name.as_slice()).filter(|_| *may_rewrite) {
+            *may_rewrite = false;
+            Name::from_octets(other).map_or(Resolution::NoSuchName.into(), Lookup::Alias)
+        } else if name.ends_with(&self.name) {
             match (index, self.labels_below(name)) {
                 (None, _) => Resolution::Unavailable.into(),
                 (Some(_), None) => Resolution::NoSuchName.into(),

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use keelstone_dns::{DnsConfig, Resolvers};
+use keelstone_dns::{DnsConfig, Entries, Resolvers};
 use keelstone_env::Env;
 use serde_json::{json, Value};
 use tokio::{
@@ -56,7 +56,11 @@ pub fn eventually<F: Future<Output = bool>>(is_so: impl FnMut() -> F) -> impl Fu
 
 impl Bed {
     pub async fn start(folder: &Path, resolvers: Vec<SocketAddr>) -> Self {
-        let bed = Self::start_with(folder, resolvers, |_| ()).await;
+        Self::start_with_entries(folder, resolvers, Entries::default()).await
+    }
+
+    pub async fn start_with_entries(folder: &Path, resolvers: Vec<SocketAddr>, entries: Entries) -> Self {
+        let bed = Self::serve(folder, resolvers, FakeApi::new(), entries).await;
         eventually(|| async { bed.http("/ready").await == "200" }).await;
         bed
     }
@@ -64,16 +68,16 @@ impl Bed {
     pub async fn start_with(folder: &Path, resolvers: Vec<SocketAddr>, prepare: impl FnOnce(&FakeApi)) -> Self {
         let api = FakeApi::new();
         prepare(&api);
-        Self::serve(folder, resolvers, api).await
+        Self::serve(folder, resolvers, api, Entries::default()).await
     }
 
     /// The same service in another process's place.
     pub async fn restart(self, folder: &Path) -> Self {
         self.task.abort();
-        Self::serve(folder, vec![], self.api.clone()).await
+        Self::serve(folder, vec![], self.api.clone(), Entries::default()).await
     }
 
-    async fn serve(folder: &Path, resolvers: Vec<SocketAddr>, api: FakeApi) -> Self {
+    async fn serve(folder: &Path, resolvers: Vec<SocketAddr>, api: FakeApi, entries: Entries) -> Self {
         let (at, http, state) = (free_port(), free_port(), folder.join("dns/state"));
         let config = DnsConfig {
             domain: "cluster.local".into(),
@@ -86,7 +90,9 @@ impl Bed {
         };
         let client = api.client();
         let task = tokio::spawn(async move {
-            keelstone_dns::run(Env::os(), client, config).await.unwrap();
+            keelstone_dns::run_with_entries(Env::os(), client, config, entries, std::net::UdpSocket::bind)
+                .await
+                .unwrap();
         });
         let bed = Self { api, at, http, state, task };
         eventually(|| async { TcpStream::connect(bed.http).await.is_ok() }).await;

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // it starts programs, and takes what ports are free
 
 mod bed;
+mod entries;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
 mod outside;
