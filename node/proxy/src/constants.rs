@@ -62,3 +62,28 @@ pub const START_GRACE_S: u64 = 30;
 pub(crate) const CONNTRACK_ENTRIES_PER_CORE: usize = 32_768;
 pub(crate) const CONNTRACK_ENTRIES_MIN: usize = 131_072;
 pub(crate) const CONNTRACK_ENTRIES_MAX: usize = 1_048_576;
+
+/// The table of nftables that guards the tunnel of an address family.
+pub(crate) const TUNNEL_TABLE: &str = "keelstone-tunnel";
+/// IANA's port. flannel and Cilium use 8472.
+pub(crate) const VXLAN_PORT: u16 = 4789;
+/// Not 51820, which the machine's own VPN may have.
+pub(crate) const WIREGUARD_PORT: u16 = 51875;
+/// A silent peer gets a packet this often, so that NAT keeps the way back open.
+pub(crate) const WIREGUARD_KEEPALIVE_S: u16 = 25;
+/// A machine's key is replaced at this age. WireGuard itself replaces the keys of a session every two minutes.
+pub(crate) const WIREGUARD_KEY_S_MAX: u64 = 7 * 86_400;
+/// IPv6 needs this much. On a narrower path, the tunnel's own packets are fragmented.
+pub(crate) const TUNNEL_MTU_MIN: u32 = 1_280;
+/// Assumed for a peer to whose address there is no route, as behind NAT.
+pub(crate) const ETHERNET_MTU: u32 = 1_500;
+/// The routing table for replies through a tunnel, and the bit that marks them and their connections. kube-proxy, the
+/// CNI plugin portmap, Calico and Tailscale use other bits.
+pub(crate) const REPLIES_TABLE: &str = "7500";
+pub(crate) const REPLIES_MARK: u32 = 0x1000;
+/// The metric of the routes that refuse unencrypted packets: any other route to the same range comes first.
+pub(crate) const CLOSED_METRIC: u32 = 7_500;
+/// Routes and tunnels that could not be set up are tried again after this long.
+pub(crate) const ROUTES_RETRY_MS: u64 = 10_000;
+/// Routes to pods wait at most so long for the masters' addresses and keys, which a client may have no right to read.
+pub(crate) const MASTERS_WAIT_MS_MAX: u64 = 10_000;

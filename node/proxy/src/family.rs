@@ -44,6 +44,14 @@ impl Family {
         }
     }
 
+    pub(crate) fn of(address: &IpAddr) -> Self {
+        if address.is_ipv4() {
+            Self::V4
+        } else {
+            Self::V6
+        }
+    }
+
     pub fn has(self, address: &IpAddr) -> bool {
         address.is_ipv4() == (self == Self::V4)
     }

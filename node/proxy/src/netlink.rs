@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, Read, Write},
+    net::IpAddr,
     os::fd::AsRawFd,
 };
 
@@ -95,14 +96,25 @@ pub fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     bytes
 }
 
+/// The kind and the value of each attribute.
+pub fn each(attributes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    let mut rest = attributes;
+    std::iter::from_fn(move || {
+        let found = piece(rest, number(rest, 0, u16::from_ne_bytes).map(usize::from))?;
+        rest = rest.get(found.len().next_multiple_of(4)..).unwrap_or_default();
+        Some((number(found, 2, u16::from_ne_bytes)? & !NESTED, found.get(4..)?))
+    })
+}
+
 /// The value of an attribute.
 pub fn find(attributes: &[u8], kind: u16) -> Option<&[u8]> {
-    let mut rest = attributes;
-    while let Some(found) = piece(rest, number(rest, 0, u16::from_ne_bytes).map(usize::from)) {
-        if number(found, 2, u16::from_ne_bytes)? & !NESTED == kind {
-            return found.get(4..);
-        }
-        rest = rest.get(found.len().next_multiple_of(4)..).unwrap_or_default();
+    each(attributes).find(|(found, _)| *found == kind).map(|(_, value)| value)
+}
+
+/// The kernel's number for the family of an address, and its bytes.
+pub fn socket_family(address: IpAddr) -> (u16, Vec<u8>) {
+    match address {
+        IpAddr::V4(address) => (libc::AF_INET as u16, address.octets().into()),
+        IpAddr::V6(address) => (libc::AF_INET6 as u16, address.octets().into()),
     }
-    None
 }

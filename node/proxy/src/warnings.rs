@@ -24,6 +24,12 @@ impl Warning {
     }
 }
 
+/// `kubectl describe node` finds events whose uid is the node's name, as a kubelet writes them.
+pub(crate) fn node_reference(name: &str) -> ObjectRef {
+    let (api_version, kind) = ("v1".to_owned(), "Node".to_owned());
+    ObjectRef { api_version, kind, name: name.into(), uid: name.into(), ..ObjectRef::default() }
+}
+
 /// The warnings that hold now, by the key of their object. Each is recorded at once and then repeated, because Events expire.
 pub struct Warnings {
     env: Env,

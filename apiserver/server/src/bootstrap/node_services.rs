@@ -12,6 +12,8 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 pub const POLICIES_ROLE: &str = "keelstone:network-policies";
 /// The user name of the service proxy, if it does not use the node's own certificate.
 const PROXY: &str = "system:kube-proxy";
+/// The Lease with the masters' public keys for an encrypted pod network.
+const MASTERS_KEYS: &str = "keelstone-pod-network";
 const SERVICES: &str = "/api/v1/namespaces/kube-system/services";
 /// The DNS Service has the tenth address of the range, as everywhere.
 const DNS_INDEX: u32 = 9;
@@ -22,8 +24,11 @@ pub fn roles() -> Vec<BootstrapObject> {
     let rule = |group: &str, resources: &[&str]| json!({"verbs": ["list", "watch"], "apiGroups": [group], "resources": resources});
     let nodes = json!({"apiGroup": RBAC, "kind": "Group", "name": NODES_GROUP});
     let proxy = json!({"apiGroup": RBAC, "kind": "User", "name": PROXY});
-    let services = [rule("", &["services", "namespaces"]), rule("discovery.k8s.io", &["endpointslices"])];
-    let policies = [rule("", &[network_view::RESOURCE]), rule("networking.k8s.io", &["networkpolicies"])];
+    let mut masters_keys = rule("coordination.k8s.io", &["leases"]);
+    masters_keys["resourceNames"] = json!([MASTERS_KEYS]);
+    let services =
+        vec![rule("", &["services", "namespaces"]), rule("discovery.k8s.io", &["endpointslices"]), masters_keys];
+    let policies = vec![rule("", &[network_view::RESOURCE]), rule("networking.k8s.io", &["networkpolicies"])];
     let mut all = Vec::new();
     for (name, rules, subjects) in
         [("keelstone:node-services", services, vec![nodes, proxy.clone()]), (POLICIES_ROLE, policies, vec![proxy])]

@@ -19,10 +19,11 @@ use keelstone_env::{contained, Env};
 use keelstone_lifecycle::kubeconfig::Credentials;
 use keelstone_proxy::{
     policy::{self, Cause, Gate, StartingPod},
+    routes::{self, RoutesConfig},
     IpNet, ProxyConfig,
 };
 
-use super::{agent::AgentArguments, kept_sockets::KeptSockets};
+use super::{agent::AgentArguments, dns::DnsEntries, kept_sockets::KeptSockets};
 use crate::failure::Failure;
 
 /// The tenth address of the usual range of Services.
@@ -42,6 +43,8 @@ pub struct NodeServices {
     /// The node's cluster DNS server. none: another program; auto: this process, if it is also the service proxy.
     #[arg(long, value_enum, default_value = "auto")]
     dns: Dns,
+    #[command(flatten)]
+    dns_entries: DnsEntries,
     /// The kubeconfig of the service proxy and DNS. The node's own kubeconfig cannot read the pods of other nodes, so
     /// with it network policies are not enforced, and the Node condition NetworkPolicyUnavailable reports that
     /// [default: the node's own].
@@ -56,10 +59,14 @@ pub struct NodeServices {
     /// The CIDRs of Services.
     #[arg(long, value_delimiter = ',', default_value = "10.96.0.0/16")]
     service_cidr: Vec<IpNet>,
-    /// Maintains routes to the pod CIDRs of the other nodes. For machines on one network whose CNI plugin does not
-    /// route between nodes.
+    /// Maintains routes to the pod CIDRs of the other nodes: direct on a shared link, otherwise through VXLAN
+    /// (docs/guides/networks.md). For a CNI plugin that does not route between nodes.
     #[arg(long)]
     pod_routes: bool,
+    /// Sends all traffic of --pod-routes through WireGuard, and blocks it where that is not possible; the same on all
+    /// machines.
+    #[arg(long)]
+    pod_network_encryption: bool,
     /// The provider of the pod network. builtin: `join` and `install` write a CNI configuration with a bridge;
     /// external: a CNI plugin such as flannel writes its own, and --pod-routes has no effect.
     #[arg(long, value_enum, default_value = "builtin")]
@@ -144,6 +151,20 @@ impl Parts {
 }
 
 impl NodeServices {
+    /// Refuses flags that contradict each other.
+    pub fn check(&self) -> Result<(), Failure> {
+        let text =
+            "--pod-network-encryption needs --pod-routes and --cni builtin; with another CNI plugin, use its own";
+        match self.pod_network_encryption && !self.has_routes() {
+            true => Err(Failure::Usage(text.into())),
+            false => Ok(()),
+        }
+    }
+
+    fn has_routes(&self) -> bool {
+        self.pod_routes && self.cni == Cni::Builtin
+    }
+
     /// Looks at the machine for what `auto` means there. A runtime that only pretends has no pods to serve.
     pub fn parts(&self, runtime: &str) -> Parts {
         let (proxy, policies) = match self.service_proxy {
@@ -188,6 +209,7 @@ fn nft(arguments: &[&str]) -> bool {
 /// Starts the parts. None of them takes the agent with it.
 pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Credentials) -> Result<(), Failure> {
     let services = &arguments.services;
+    services.check()?;
     let served = services.dns_addresses(&parts).into_iter().filter(|_| parts.dns);
     let served: Vec<SocketAddr> = served.map(|address| SocketAddr::new(address, keelstone_dns::PORT)).collect();
     let sockets = Arc::new(KeptSockets::inherit(&served)?);
@@ -209,17 +231,21 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
             state: Some(arguments.root_dir.join("dns/state")),
             http: vec![([0, 0, 0, 0], 9153).into(), ([127, 0, 0, 1], 8181).into()],
         };
-        let own = env.clone();
+        let (own, entries) = (env.clone(), services.dns_entries.entries());
         keep(env, "cluster DNS", move || {
             let sockets = Arc::clone(&sockets);
-            keelstone_dns::run_with(own.clone(), client.clone(), config.clone(), move |address| sockets.bind(address))
+            let bind = move |address| sockets.bind(address);
+            keelstone_dns::run_with_entries(own.clone(), client.clone(), config.clone(), entries.clone(), bind)
         });
     }
     let addresses: Vec<IpAddr> =
         arguments.address.parse().into_iter().chain(arguments.address_ipv6.map(IpAddr::V6)).collect();
-    if services.pod_routes && services.cni == Cni::Builtin {
+    if services.has_routes() {
         let client = credentials.client(env)?.named("keelstone-routes");
-        pod_routes(env, client, addresses.clone(), services.cluster_cidr.clone());
+        // Only the node's own certificate may write its Node.
+        let writer = nodes_own.client(env)?.named("keelstone-routes");
+        let config = RoutesConfig::node(&arguments.name, writer, addresses.clone(), services.cluster_cidr.clone());
+        pod_routes(env, client, config.encrypted(services.pod_network_encryption));
     }
     if parts.proxy {
         let client = credentials.client(env)?.named("keelstone-proxy");
@@ -243,11 +269,9 @@ pub fn start(env: &Env, parts: Parts, arguments: &AgentArguments, nodes_own: &Cr
     Ok(())
 }
 
-/// Keeps the routes to the pods of other nodes, on the machine with these addresses.
-pub fn pod_routes(env: &Env, client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
-    keep(env, "routes to pods", move || {
-        endless(keelstone_proxy::routes::run(client.clone(), own.clone(), cluster.clone()))
-    });
+/// Keeps the routes to the pods of other nodes.
+pub fn pod_routes(env: &Env, client: Client, config: RoutesConfig) {
+    keep(env, "routes to pods", move || endless(routes::run_with(client.clone(), config.clone())));
 }
 
 /// A part that has no errors.

@@ -4,9 +4,13 @@ use std::{net::IpAddr, path::PathBuf};
 
 use clap::Args;
 use keelstone_env::Env;
-use keelstone_proxy::{policy, IpNet, NodePorts, PodTraffic, ProxyConfig};
+use keelstone_proxy::{
+    policy,
+    routes::{self, RoutesConfig},
+    IpNet, NodePorts, PodTraffic, ProxyConfig,
+};
 
-use super::{asked_to_stop, credentials};
+use super::{asked_to_stop, credentials, node_services::pod_routes};
 use crate::failure::Failure;
 
 #[derive(Args)]
@@ -38,13 +42,18 @@ pub struct ProxyArguments {
     /// Enforces NetworkPolicies; false if another program does.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set)]
     network_policies: bool,
+    /// Connects the node's pods to those of other nodes through WireGuard, in place of a CNI plugin's routes. The
+    /// kubeconfig must be allowed to patch the Node.
+    #[arg(long, requires_all = ["address", "cluster_cidr"])]
+    pod_network_encryption: bool,
     /// The listen address for /healthz and /livez; empty disables them.
     #[arg(long, default_value = "0.0.0.0:10256")]
     healthz_bind_address: String,
     /// The listen address for /metrics; empty disables it.
     #[arg(long, default_value = "127.0.0.1:10249")]
     metrics_bind_address: String,
-    /// Removes the proxy's nftables and iptables rules and exits. Otherwise they stay when the proxy stops.
+    /// Removes the proxy's nftables and iptables rules and exits. Otherwise they stay when the proxy stops. With an
+    /// encrypted pod network, also removes its device and routes.
     #[arg(long)]
     cleanup: bool,
 }
@@ -62,6 +71,9 @@ fn node_ports(text: &str) -> Result<NodePorts, String> {
 
 pub async fn run(arguments: ProxyArguments) -> Result<(), Failure> {
     let Some(kubeconfig) = arguments.kubeconfig.as_ref().filter(|_| !arguments.cleanup) else {
+        if routes::tunnels().await.is_ok_and(|devices| devices.contains(&routes::WIREGUARD_DEVICE)) {
+            routes::clean_up().await?;
+        }
         return Ok(keelstone_proxy::clean_up().await?);
     };
     let name = match arguments.name {
@@ -69,6 +81,11 @@ pub async fn run(arguments: ProxyArguments) -> Result<(), Failure> {
         None => super::read("/proc/sys/kernel/hostname".as_ref())?.trim().to_owned(),
     };
     let client = credentials(kubeconfig)?.client(&Env::os())?.named("kube-proxy");
+    if arguments.pod_network_encryption {
+        let config =
+            RoutesConfig::node(&name, client.clone(), arguments.address.clone(), arguments.cluster_cidr.clone());
+        pod_routes(client.env(), client.named("keelstone-routes"), config.encrypted(true));
+    }
     let given = |text: String| (!text.is_empty()).then_some(text);
     let mut config = ProxyConfig::new(&name, arguments.cluster_cidr, arguments.service_cidr);
     config.node_addresses = arguments.address;

@@ -81,7 +81,7 @@ pub async fn run(arguments: ResetArguments) -> Result<(), Failure> {
         network::remove_workers(&worker.map(|agent| agent.value("bridge")).unwrap_or_default()).await?;
     }
     if master.is_some() || has_pod_network {
-        network::remove_routes()?;
+        network::remove_routes().await?;
     }
     // The flags are in the last of these folders, and may name the others.
     doomed.iter().map(PathBuf::as_path).chain([Path::new(host::CONFIG_DIR)]).try_for_each(folders::remove)?;

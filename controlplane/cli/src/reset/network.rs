@@ -17,13 +17,19 @@ use crate::{
     },
 };
 
-pub fn remove_routes() -> Result<(), Failure> {
+pub async fn remove_routes() -> Result<(), Failure> {
     for route in routes().iter().filter(|route| route.is_ours && !INTERFACES.contains(&route.interface.as_str())) {
         ip(&["route", "del", &route.to.to_string(), "proto", MARK])?;
         println!("removed the route to {}", route.to);
     }
     // A master has this one too, if a node has its address.
-    remove_tables(&[PODS_TABLE])
+    remove_tables(&[PODS_TABLE])?;
+    if host::has_program("ip") {
+        let tunnels = keelstone_proxy::routes::tunnels().await?;
+        keelstone_proxy::routes::clean_up().await?;
+        tunnels.iter().for_each(|name| println!("removed the interface {name}"));
+    }
+    Ok(())
 }
 
 fn remove_tables(names: &[&str]) -> Result<(), Failure> {

@@ -1,19 +1,17 @@
 use std::time::Duration;
 
-use keelstone_client::{Client, ObjectRef};
+use keelstone_client::Client;
 
 use super::Gate;
 use crate::{
     constants::START_GRACE_S,
-    warnings::{Warning, Warnings},
+    warnings::{node_reference, Warning, Warnings},
 };
 
 /// Records an event about the Node for as long as its policies are not enforced. Runs until it is dropped.
 pub async fn report(client: Client, node: String, gate: Gate) {
     let mut warnings = Warnings::new(&client, super::COMPONENT, &node);
-    // `kubectl describe node` finds events whose uid is the node's name, as a kubelet writes them.
-    let (api_version, kind) = ("v1".to_owned(), "Node".to_owned());
-    let object = ObjectRef { api_version, kind, name: node.clone(), uid: node.clone(), ..ObjectRef::default() };
+    let object = node_reference(&node);
     tokio::time::sleep(Duration::from_secs(START_GRACE_S)).await;
     loop {
         let problem = gate.problem();

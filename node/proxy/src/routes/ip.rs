@@ -1,41 +1,55 @@
-//! The program `ip`, which changes the kernel's routes.
-#![allow(clippy::disallowed_methods)] // a leaf: it changes a setting of the kernel
+//! The programs `ip` and `bridge`, and the kernel's settings for routing.
+#![allow(clippy::disallowed_methods)] // a leaf: it changes settings of the kernel
 
 use std::io;
 
 use keelstone_programs::output;
+use serde_json::Value;
 
-use super::plan::MARK;
 use crate::Family;
 
-const FORWARDING: &str = "/proc/sys/net/ipv4/ip_forward";
+/// Turns on a setting below `/proc/sys/net/ipv4`. In a container it may be right and read-only.
+pub fn turn_on(setting: &str) -> io::Result<()> {
+    let path = format!("/proc/sys/net/ipv4/{setting}");
+    if std::fs::read_to_string(&path).is_ok_and(|text| text.trim() == "1") {
+        return Ok(());
+    }
+    std::fs::write(&path, "1").map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
+}
 
-/// Lets the kernel pass on what is not for the node itself.
-pub fn forward() {
-    let is_on = std::fs::read_to_string(FORWARDING).is_ok_and(|text| text.trim() == "1");
-    if let Some(error) = (!is_on).then(|| std::fs::write(FORWARDING, "1").err()).flatten() {
-        tracing::warn!(setting = FORWARDING, %error, "pods of this node may not be reached from other nodes");
+/// The option of `ip` that selects a family.
+pub fn option(family: Family) -> &'static str {
+    if family == Family::V4 {
+        "-4"
+    } else {
+        "-6"
     }
 }
 
-/// Our routes of a family.
-pub async fn list(family: Family) -> io::Result<String> {
-    let family = if family == Family::V4 { "-4" } else { "-6" };
-    run(&[family, "route", "show", "proto", MARK], String::new()).await
+/// The entries that `ip` or `bridge` lists.
+pub async fn list(program: &str, words: &str) -> io::Result<Vec<Value>> {
+    let listed = run(program, &format!("-json {words}"), String::new()).await?;
+    match listed.trim() {
+        "" => Ok(Vec::new()),
+        listed => serde_json::from_str(listed).map_err(|error| io::Error::other(format!("{program} {words}: {error}"))),
+    }
 }
 
 /// Runs commands, each by itself: one that fails holds up no other.
-pub async fn batch(commands: String) -> io::Result<String> {
-    run(&["-force", "-batch", "-"], commands).await
+pub async fn batch(program: &str, commands: String) -> io::Result<()> {
+    if !commands.is_empty() {
+        run(program, "-force -batch -", commands).await?;
+    }
+    Ok(())
 }
 
-async fn run(arguments: &[&str], input: String) -> io::Result<String> {
-    let output = output("ip", arguments, input).await?;
+pub async fn run(program: &str, words: &str, input: String) -> io::Result<String> {
+    let output = output(program, &words.split(' ').collect::<Vec<_>>(), input).await?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         false => {
             let said = String::from_utf8_lossy(&output.stderr);
-            Err(io::Error::other(format!("ip: {}", said.lines().next().unwrap_or("it failed"))))
+            Err(io::Error::other(format!("{program}: {}", said.lines().next().unwrap_or("it failed"))))
         }
     }
 }

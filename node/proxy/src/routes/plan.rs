@@ -1,210 +1,240 @@
-//! Pure: the routes that a node needs, and the changes that lead there from the routes that it has.
+//! Pure: how packets get from this machine to the pods of each other machine.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
-    sync::Arc,
+    net::{IpAddr, Ipv6Addr, SocketAddr},
 };
 
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1 as core;
-use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
-use super::{meet, via, DesiredRoutes};
+use super::{
+    keys::Key,
+    machines::{overlaps, Machines, Peer},
+};
 use crate::{
-    objects::{is_special, range, Node},
-    reduced::{reduced, Meta},
+    constants::{ETHERNET_MTU, TUNNEL_MTU_MIN, WIREGUARD_PORT},
     Family,
 };
 
-/// The routing protocol by which our routes are told from others.
-pub const MARK: &str = "75";
-
-/// Ranges of pods and the nodes that have them.
-pub type Routes = BTreeMap<IpNet, IpAddr>;
-
-/// A node with the ranges of its pods.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "core::Node")]
-pub struct Neighbour {
-    pub meta: Meta,
-    pub addresses: Vec<IpAddr>,
-    #[serde(serialize_with = "crate::reduced::ranges")]
-    pub ranges: Vec<IpNet>,
-    pub created_unix_s: i64,
+/// What the kernel knows about the machines' own network.
+#[derive(Clone, Debug, Default)]
+pub struct Underlay {
+    /// The addresses by which others know this machine, as far as its interfaces have them.
+    pub sources: Vec<IpAddr>,
+    /// The way to each address of a peer that has one.
+    pub paths: BTreeMap<IpAddr, Path>,
 }
 
-reduced!(Neighbour, core::Node, k8s_openapi::ClusterResourceScope);
+#[derive(Clone, Copy, Debug)]
+pub struct Path {
+    /// No router is in between.
+    pub is_on_link: bool,
+    pub mtu: u32,
+}
 
-impl From<core::Node> for Neighbour {
-    fn from(node: core::Node) -> Self {
-        let spec = node.spec.clone().unwrap_or_default();
-        let mut texts = spec.pod_cidrs.unwrap_or_default();
-        if texts.is_empty() {
-            texts.extend(spec.pod_cidr);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Device {
+    Vxlan(Family),
+    WireGuard,
+}
+
+impl Device {
+    pub const ALL: [Self; 3] = [Self::Vxlan(Family::V4), Self::Vxlan(Family::V6), Self::WireGuard];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Vxlan(Family::V4) => "keelstone-vx4",
+            Self::Vxlan(Family::V6) => "keelstone-vx6",
+            Self::WireGuard => super::WIREGUARD_DEVICE,
         }
-        let ranges = texts.iter().filter_map(|text| range(text)).collect();
-        let created_unix_s = node.metadata.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
-        let Node { meta, addresses, .. } = Node::from(node);
-        Self { meta, addresses, ranges, created_unix_s }
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|device| device.name() == name)
+    }
+
+    /// The bytes that it adds to a packet for a machine of this family.
+    fn overhead(self, outer: Family) -> u32 {
+        let ip = if outer == Family::V4 { 20 } else { 40 };
+        ip + 8 + if self == Self::WireGuard { 32 } else { 8 + 14 }
     }
 }
 
-/// The routes and ranges that the machine with the addresses `own` needs. A Node chooses its ranges itself, so only ranges
-/// within `cluster` count, if that has their family. Of Nodes whose ranges meet, the older one is believed.
-pub fn desired(nodes: &[Arc<Neighbour>], own: &[IpAddr], cluster: &[IpNet]) -> DesiredRoutes {
-    let is_here = |node: &Neighbour| node.addresses.iter().any(|address| own.contains(address));
-    let is_for_pods = |range: &IpNet| {
-        let is_of_family = |all: &IpNet| all.addr().is_ipv4() == range.addr().is_ipv4();
-        (!cluster.iter().any(is_of_family) || cluster.iter().any(|all| all.contains(range)))
-            && !is_special(&range.network())
-            && !own.iter().any(|address| range.contains(address))
-    };
-    let mut nodes: Vec<&Neighbour> = nodes.iter().map(|node| &**node).collect();
-    nodes.sort_by_key(|node| (node.created_unix_s, &node.meta.name));
-    let here = nodes.iter().filter(|node| is_here(node));
-    let mut desired =
-        DesiredRoutes { own: here.flat_map(|node| node.ranges.clone()).collect(), ..DesiredRoutes::default() };
-    let mut taken = BTreeSet::<IpNet>::new();
-    for node in nodes {
-        for range in &node.ranges {
-            let Some(via) = via(&node.addresses, range) else { continue };
-            // Taken ranges do not meet each other, so only the next ones on either side can meet this one.
-            let beside = [taken.range(..*range).next_back(), taken.range(*range..).next()];
-            if !is_for_pods(range) || beside.into_iter().flatten().any(|other| meet(other, range)) {
-                desired.refused.push(format!("{} ({range})", node.meta.name));
+/// The purpose of a route. Routes of different kinds to one range do not replace each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// Refuses the packets that no other route takes, which would otherwise leave by the default route.
+    Closed,
+    /// Leads to the pods of a node.
+    Pods,
+    /// Leads to a machine itself, but only within connections that it has opened through a tunnel. A router would drop
+    /// these replies, because they have a pod's address.
+    Replies,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Hop {
+    pub gateway: Option<IpAddr>,
+    /// The device, and the source address of this machine's own packets.
+    pub tunnel: Option<(Device, IpAddr)>,
+}
+
+pub type Routes = BTreeMap<(Kind, IpNet), Hop>;
+
+/// The tunnel of one address family.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tunnel {
+    pub device: Device,
+    pub source: IpAddr,
+    /// The machines at its other ends.
+    pub peers: BTreeSet<IpAddr>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WireGuardPeer {
+    pub endpoint: Option<SocketAddr>,
+    /// The addresses that it receives for, and may send from.
+    pub allowed: BTreeSet<IpNet>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    pub routes: Routes,
+    pub tunnels: BTreeMap<Family, Tunnel>,
+    /// Each device with its MTU.
+    pub devices: BTreeMap<Device, u32>,
+    pub wireguard: BTreeMap<Key, WireGuardPeer>,
+    /// The Nodes that need a tunnel and get none: they have no key, or this machine has no address.
+    pub cut_off: BTreeSet<String>,
+}
+
+impl Plan {
+    /// Direct routes to the machines on the same link, and VXLAN to the others.
+    pub fn plain(machines: &Machines, underlay: &Underlay) -> Self {
+        let mut plan = Self::default();
+        for (peer, family, address) in pairs(machines) {
+            // Without any path, the kernel refuses the direct route and says why.
+            let Some(path) = underlay.paths.get(&address).filter(|path| !path.is_on_link) else {
+                plan.route(peer, family, Hop { gateway: Some(address), tunnel: None });
                 continue;
+            };
+            let Some(source) = underlay.source(family) else {
+                plan.cut_off.extend(underlay.sources.is_empty().then(|| peer.name.clone()));
+                continue;
+            };
+            let device = Device::Vxlan(family);
+            let hop = Hop { gateway: Some(gateway(address)), tunnel: Some((device, source)) };
+            plan.route(peer, family, hop);
+            plan.routes.insert((Kind::Replies, address.into()), hop);
+            plan.tunnel(device, source).peers.insert(address);
+            plan.fit(device, family, path.mtu);
+        }
+        plan
+    }
+
+    /// WireGuard to all machines that have a key, and no other way to any pod of `cluster`.
+    pub fn encrypted(machines: &Machines, underlay: &Underlay, cluster: &[IpNet]) -> Self {
+        let device = Device::WireGuard;
+        let uncovered = machines.ranges().filter(|range| !cluster.iter().any(|all| all.contains(*range)));
+        let mut plan = Self { routes: closed(cluster.iter().chain(uncovered)), ..Self::default() };
+        let mut taken: BTreeSet<IpNet> = machines.ranges().copied().collect();
+        for source in Family::ALL.into_iter().filter_map(|family| underlay.source(family)) {
+            plan.tunnel(device, source);
+        }
+        for (peer, family, address) in pairs(machines) {
+            let (Some(key), Some(source)) = (peer.key, underlay.source(family)) else {
+                let is_lost = !peer.ranges.is_empty() && (peer.key.is_none() || underlay.sources.is_empty());
+                plan.cut_off.extend(is_lost.then(|| peer.name.clone()));
+                continue;
+            };
+            let hop = Hop { gateway: None, tunnel: Some((device, source)) };
+            plan.route(peer, family, hop);
+            let mut allowed: Vec<IpNet> = of_family(&peer.ranges, family).collect();
+            // A Node chooses its address itself. It must not get the packets for a pod, a master or an older Node.
+            if !overlaps(&taken, &address.into()) {
+                taken.insert(address.into());
+                allowed.push(address.into());
+                plan.routes.insert((Kind::Replies, address.into()), hop);
+                plan.tunnel(device, source).peers.insert(address);
             }
-            taken.insert(*range);
-            // A route would replace that of the node's own bridge.
-            if !desired.own.contains(range) {
-                desired.routes.insert(*range, via);
+            let entry = plan.wireguard.entry(key).or_default();
+            entry.allowed.extend(allowed);
+            if entry.endpoint.is_none() {
+                entry.endpoint = Some(SocketAddr::new(address, WIREGUARD_PORT));
+                plan.fit(device, family, underlay.paths.get(&address).map_or(ETHERNET_MTU, |path| path.mtu));
             }
         }
+        // The device holds the key, which peers need before they can be any.
+        plan.devices.entry(device).or_insert(TUNNEL_MTU_MIN);
+        plan
     }
-    desired
+
+    /// Leaves out a device that cannot be used, and all that depends on it.
+    pub fn give_up(&mut self, device: Device) {
+        self.devices.remove(&device);
+        self.tunnels.retain(|_, tunnel| tunnel.device != device);
+        self.routes.retain(|_, hop| hop.tunnel.is_none_or(|(used, _)| used != device));
+    }
+
+    fn route(&mut self, peer: &Peer, family: Family, hop: Hop) {
+        self.routes.extend(of_family(&peer.ranges, family).map(|range| ((Kind::Pods, range), hop)));
+    }
+
+    fn tunnel(&mut self, device: Device, source: IpAddr) -> &mut Tunnel {
+        self.tunnels.entry(Family::of(&source)).or_insert(Tunnel { device, source, peers: BTreeSet::new() })
+    }
+
+    /// Makes the packets of a device fit into a path.
+    fn fit(&mut self, device: Device, outer: Family, path_mtu: u32) {
+        let mtu = path_mtu.saturating_sub(device.overhead(outer)).max(TUNNEL_MTU_MIN);
+        self.devices.entry(device).and_modify(|least| *least = mtu.min(*least)).or_insert(mtu);
+    }
 }
 
-/// Our routes in what `ip route show` lists.
-pub fn found(listed: &str) -> Routes {
-    let route = |line: &str| {
-        let mut words = line.split_whitespace();
-        let to = words.next()?;
-        // A single address is listed without its length.
-        let to = to.parse::<IpNet>().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
-        let via = words.skip_while(|word| *word != "via").nth(1)?.parse().ok()?;
-        Some((to, via))
-    };
-    listed.lines().filter_map(route).collect()
+impl Underlay {
+    fn source(&self, family: Family) -> Option<IpAddr> {
+        self.sources.iter().copied().find(|address| family.has(address))
+    }
 }
 
-/// Commands for `ip -batch` that lead from what is found to what is wanted.
-pub fn changes(found: &Routes, desired: &Routes) -> String {
-    let gone = found.keys().filter(|range| !desired.contains_key(range));
-    let mut text: String = gone.map(|range| format!("route del {range} proto {MARK}\n")).collect();
-    for (range, via) in desired.iter().filter(|(range, via)| found.get(range) != Some(via)) {
-        text.push_str(&format!("route replace {range} via {via} proto {MARK}\n"));
-    }
-    text
+/// Each peer with its address, in each family in which it or this machine has pods. The peer comes to the same result.
+fn pairs(machines: &Machines) -> impl Iterator<Item = (&Peer, Family, IpAddr)> {
+    let all = machines.peers.iter().flat_map(|peer| Family::ALL.map(|family| (peer, family)));
+    all.filter(|(peer, family)| machines.has_pods(*family) || of_family(&peer.ranges, *family).next().is_some())
+        .filter_map(|(peer, family)| Some((peer, family, peer.address(family)?)))
 }
 
-pub fn table(family: Family) -> String {
-    format!("{} {}", family.name(), crate::constants::PODS_TABLE)
+fn of_family(ranges: &[IpNet], family: Family) -> impl Iterator<Item = IpNet> + '_ {
+    ranges.iter().copied().filter(move |range| family.has(&range.addr()))
 }
 
-/// Gives the node's address to what its pods send out of the cluster, in one transaction. `None`: it has none.
-pub fn masquerade(family: Family, own: &[IpNet], cluster: &[IpNet]) -> Option<String> {
-    let (own, cluster) = (family.ranges(own)?, family.ranges(cluster)?);
-    let (table, ip) = (table(family), family.name());
-    Some(format!(
-        "add table {table}\ndelete table {table}\ntable {table} {{\n  chain postrouting {{\n    \
-         type nat hook postrouting priority srcnat\n    \
-         {ip} saddr {own} {ip} daddr != {cluster} masquerade\n  }}\n}}\n"
-    ))
+pub fn closed<'r>(ranges: impl IntoIterator<Item = &'r IpNet>) -> Routes {
+    ranges.into_iter().map(|range| ((Kind::Closed, range.trunc()), Hop::default())).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::{json, Value};
+/// The hardware address of a machine's VXLAN device. It follows from the machine's address, so nobody has to publish it.
+pub fn mac(machine: IpAddr) -> String {
+    let bytes: Vec<String> = identifier(machine).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("02:{}", bytes.join(":"))
+}
 
-    use super::*;
-
-    fn node(name: &str, addresses: &[&str], ranges: &[&str]) -> Arc<Neighbour> {
-        let addresses: Vec<Value> = addresses.iter().map(|a| json!({"type": "InternalIP", "address": a})).collect();
-        let node =
-            json!({"metadata": {"name": name}, "spec": {"podCIDRs": ranges}, "status": {"addresses": addresses}});
-        Arc::new(serde_json::from_value(node).unwrap())
+/// The next hop that stands for a machine on a VXLAN device. For IPv6, the kernel refuses an address that has a route
+/// through another device.
+pub fn gateway(machine: IpAddr) -> IpAddr {
+    if machine.is_ipv4() {
+        return machine;
     }
+    let mut octets = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0).octets();
+    octets[11..].copy_from_slice(&identifier(machine));
+    octets.into()
+}
 
-    #[test]
-    fn each_range_leads_to_its_node() {
-        let nodes = [
-            node("w3", &["10.0.0.3"], &["10.88.3.0/24"]),
-            node("w1", &["10.0.0.1", "fd00::1"], &["10.88.1.0/24", "fd01:1::/64"]),
-            node("w2", &["fd00::2", "10.0.0.2"], &["10.88.2.0/24", "fd01:2::/64"]),
-            // Without an address, with a range of others, with our own, and with something else.
-            node("x1", &[], &["10.88.4.0/24"]),
-            node("x2", &["10.0.0.8"], &["10.88.3.128/25", "10.88.0.0/16", "10.88.1.0/24", "?"]),
-        ];
-        let desired = desired(&nodes, &["10.0.0.1".parse().unwrap()], &[]);
-        assert_eq!(
-            changes(&Routes::new(), &desired.routes),
-            "route replace 10.88.2.0/24 via 10.0.0.2 proto 75\nroute replace 10.88.3.0/24 via 10.0.0.3 proto 75\n\
-             route replace fd01:2::/64 via fd00::2 proto 75\n"
-        );
-        assert_eq!(
-            masquerade(Family::V4, &desired.own, &["10.88.0.0/16".parse().unwrap()]).unwrap(),
-            "add table ip keelstone-pods\ndelete table ip keelstone-pods\ntable ip keelstone-pods {\n  \
-             chain postrouting {\n    type nat hook postrouting priority srcnat\n    \
-             ip saddr { 10.88.1.0/24 } ip daddr != { 10.88.0.0/16 } masquerade\n  }\n}\n"
-        );
-        assert_eq!(masquerade(Family::V6, &desired.own, &[]), None);
+fn identifier(machine: IpAddr) -> [u8; 5] {
+    let mut bytes = [0; 5];
+    match machine {
+        IpAddr::V4(address) => bytes[1..].copy_from_slice(&address.octets()),
+        IpAddr::V6(address) => bytes.copy_from_slice(&Sha256::digest(address.octets())[..5]),
     }
-
-    #[test]
-    fn a_node_gets_no_route_to_addresses_of_others() {
-        let younger = |node: Arc<Neighbour>| Arc::new(Neighbour { created_unix_s: 1, ..(*node).clone() });
-        let nodes = [
-            node("w2", &["10.0.0.2"], &["10.88.2.0/24"]),
-            younger(node("a1", &["10.0.0.3"], &["10.88.2.0/25"])),
-            // This one also claims our address.
-            younger(node("a2", &["10.0.0.1"], &["10.88.0.0/16"])),
-            node("outside", &["10.0.0.4"], &["192.0.2.0/24"]),
-            node("machines", &["10.0.0.5"], &["10.0.0.0/25"]),
-            node("special", &["10.0.0.6"], &["169.254.0.0/24", "0.0.0.0/8"]),
-        ];
-        let routed = |cluster: &[IpNet]| -> Vec<String> {
-            let routes = desired(&nodes, &["10.0.0.1".parse().unwrap()], cluster).routes;
-            routes.iter().map(|(range, via)| format!("{range} {via}")).collect()
-        };
-        assert_eq!(routed(&["10.88.0.0/16".parse().unwrap()]), ["10.88.2.0/24 10.0.0.2"]);
-        assert_eq!(routed(&[]), ["10.88.2.0/24 10.0.0.2", "192.0.2.0/24 10.0.0.4"]);
-    }
-
-    #[test]
-    fn a_cluster_range_of_one_family_leaves_the_other_its_routes() {
-        let nodes = [node("w2", &["10.0.0.2", "fd00::2"], &["10.88.2.0/24", "fd01:2::/64"])];
-        let routes = |cluster: &str| desired(&nodes, &[], &[cluster.parse().unwrap()]).routes.len();
-        assert_eq!(["10.88.0.0/16", "fd01::/16", "10.99.0.0/16"].map(routes), [2, 2, 1]);
-    }
-
-    #[test]
-    fn only_what_differs_is_changed() {
-        let found = found(
-            "10.88.2.0/24 via 10.0.0.2 dev eth0 \n10.88.3.0/24 via 10.0.0.9 dev eth0 onlink \n10.88.9.9 via 10.0.0.4 dev eth0 \n\
-             fd01:2::/64 via fd00::2 dev eth0 metric 1024 pref medium\nunreachable 10.1.0.0/16\n",
-        );
-        let desired = desired(
-            &[
-                node("w2", &["10.0.0.2", "fd00::2"], &["10.88.2.0/24", "fd01:2::/64"]),
-                node("w3", &["10.0.0.3"], &["10.88.3.0/24"]),
-            ],
-            &["10.0.0.1".parse().unwrap()],
-            &[],
-        );
-        assert_eq!(
-            changes(&found, &desired.routes),
-            "route del 10.88.9.9/32 proto 75\nroute replace 10.88.3.0/24 via 10.0.0.3 proto 75\n"
-        );
-    }
+    bytes
 }

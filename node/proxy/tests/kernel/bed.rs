@@ -6,6 +6,7 @@ use std::{
     io::{BufRead, BufReader, ErrorKind, Write},
     net::{SocketAddr, TcpListener, TcpStream, UdpSocket},
     process::Command,
+    sync::Mutex,
     thread,
     time::Duration,
 };
@@ -22,6 +23,7 @@ const WAIT: Duration = Duration::from_millis(700);
 pub struct Bed {
     /// Begins the names of its namespaces.
     tag: String,
+    hosts: Mutex<Vec<String>>,
 }
 
 fn run(program: &str, arguments: &str) -> Result<String, String> {
@@ -38,26 +40,46 @@ pub type Said = Result<String, ErrorKind>;
 impl Bed {
     /// `None`, and the reason is printed, where there is no root or no `nft`.
     pub fn new(name: &str) -> Option<Self> {
-        let bed = Self { tag: format!("ksp{}{name}", std::process::id()) };
-        let probe = format!("netns add {}-node", bed.tag);
-        if let Err(why) = run("nft", "list tables").and_then(|_| run("ip", &probe)) {
-            keelstone_skip::test(format!("it needs root, ip and nft: {why}"));
-            return None;
-        }
+        let bed = Self::with(name, "node")?;
         bed.make().unwrap();
         bed.serve("a");
         bed.serve("b");
         Some(bed)
     }
 
+    /// A bed with one host, and no network.
+    pub fn with(name: &str, host: &str) -> Option<Self> {
+        let bed = Self { tag: format!("ksp{}{name}", std::process::id()), hosts: Mutex::new(vec![host.into()]) };
+        let probe = format!("netns add {}", bed.namespace(host));
+        if let Err(why) = run("nft", "list tables").and_then(|_| run("ip", &probe)) {
+            keelstone_skip::test(format!("it needs root, ip and nft: {why}"));
+            return None;
+        }
+        bed.host(host, "link set lo up");
+        Some(bed)
+    }
+
+    pub fn add(&self, host: &str) {
+        self.hosts.lock().unwrap().push(host.into());
+        run("ip", &format!("netns add {}", self.namespace(host))).unwrap();
+        self.host(host, "link set lo up");
+    }
+
+    pub fn namespace(&self, host: &str) -> String {
+        format!("{}-{host}", self.tag)
+    }
+
+    /// Runs a script on a host, and returns its output.
+    pub fn shell(&self, host: &str, script: &str) -> String {
+        let output = self.inside(host, || Command::new("sh").args(["-ec", script]).output().unwrap());
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     fn make(&self) -> Result<(), String> {
         let tag = &self.tag;
         let ip = |arguments: String| run("ip", &arguments);
-        for host in ["a", "b", "out"] {
-            ip(format!("netns add {tag}-{host}"))?;
-            ip(format!("-n {tag}-{host} link set lo up"))?;
-        }
-        ip(format!("-n {tag}-node link set lo up"))?;
+        ["a", "b", "out"].into_iter().for_each(|host| self.add(host));
         let node = format!("-n {tag}-node");
         ip(format!("{node} link add pods type bridge"))?;
         ip(format!("{node} addr add 10.88.1.1/24 dev pods"))?;
@@ -92,12 +114,15 @@ impl Bed {
 
     /// Serves TCP and UDP at port 8080 of a host, until the process ends.
     pub fn serve(&self, host: &'static str) {
-        let (tcp, udp) = self
-            .inside(host, || (TcpListener::bind("0.0.0.0:8080").unwrap(), UdpSocket::bind("0.0.0.0:8080").unwrap()));
+        self.serve_at(host, "0.0.0.0:8080");
+    }
+
+    pub fn serve_at(&self, host: &'static str, at: &str) {
+        let (tcp, udp) = self.inside(host, || (TcpListener::bind(at).unwrap(), UdpSocket::bind(at).unwrap()));
         thread::spawn(move || {
             for stream in tcp.incoming().flatten() {
                 thread::spawn(move || {
-                    let peer = stream.peer_addr().unwrap().ip();
+                    let peer = stream.peer_addr().unwrap().ip().to_canonical();
                     let mut answers = stream.try_clone().unwrap();
                     for _ in BufReader::new(stream).lines().map_while(Result::ok) {
                         let _ = writeln!(answers, "{host} {peer}");
@@ -150,7 +175,11 @@ impl Bed {
 
     /// Runs a part on the node.
     pub fn run_on_node<F: Future<Output = ()>>(&self, part: impl FnOnce() -> F + Send + 'static) -> Running {
-        let namespace = File::open(format!("/run/netns/{}-node", self.tag)).unwrap();
+        self.run_on("node", part)
+    }
+
+    pub fn run_on<F: Future<Output = ()>>(&self, host: &str, part: impl FnOnce() -> F + Send + 'static) -> Running {
+        let namespace = File::open(format!("/run/netns/{}", self.namespace(host))).unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = thread::spawn(move || {
             setns(namespace, CloneFlags::CLONE_NEWNET).unwrap();
@@ -178,7 +207,7 @@ impl Bed {
 
 impl Drop for Bed {
     fn drop(&mut self) {
-        for host in ["node", "a", "b", "out"] {
+        for host in self.hosts.get_mut().unwrap().iter() {
             let _ = run("ip", &format!("netns del {}-{host}", self.tag));
         }
     }

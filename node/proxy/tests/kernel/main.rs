@@ -2,10 +2,14 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // it starts processes, threads and servers
 
 mod bed;
+mod encrypted;
 #[path = "../../../../apiserver/client/tests/fake/mod.rs"]
 mod fake;
 mod firewall;
+mod routed;
 mod scale;
+mod site;
+mod throughput;
 
 use std::{
     io::ErrorKind::{ConnectionRefused, TimedOut},
@@ -75,9 +79,10 @@ fn config() -> ProxyConfig {
 }
 
 /// Waits until something holds; fails with what it was last.
+#[track_caller]
 fn until<T: std::fmt::Debug + PartialEq>(wanted: T, look: impl Fn() -> T) {
     let mut seen = None;
-    let held = keelstone_env::eventually_blocking(Duration::from_secs(10), Duration::from_millis(50), || {
+    let held = keelstone_env::eventually_blocking(Duration::from_secs(60), Duration::from_millis(50), || {
         *seen.insert(look()) == wanted
     });
     assert!(held, "{:?} instead of {wanted:?}", seen.unwrap());
