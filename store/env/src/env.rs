@@ -31,12 +31,18 @@ impl Env {
     /// The real world.
     #[cfg(not(madsim))]
     pub fn os() -> Self {
+        Self::os_with_tls(crate::TlsPolicy::default())
+    }
+
+    /// The real world, whose servers all accept only these TLS versions and cipher suites.
+    #[cfg(not(madsim))]
+    pub fn os_with_tls(policy: crate::TlsPolicy) -> Self {
         Self {
             wall: Arc::new(os::OsWallClock),
             random: Arc::new(os::OsRandom),
             net: Arc::new(os::OsNet),
             disk: Arc::new(os::OsDisk),
-            tls: Arc::new(os::RustlsTls),
+            tls: Arc::new(os::RustlsTls(policy)),
             offload: Arc::new(os::BlockingPool),
         }
     }

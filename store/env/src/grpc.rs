@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    path::Path,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -99,6 +100,15 @@ pub fn channel(env: &Env, address: &str, options: ChannelOptions) -> io::Result<
             dial(&env, address, tls.as_deref(), connect_timeout).await.map(TokioIo::new)
         }
     })))
+}
+
+/// A lazy channel to a Unix socket that reconnects by itself. Callers limit the time of each call.
+pub fn unix_channel(env: &Env, path: &Path) -> Channel {
+    let (net, path) = (Arc::clone(env.net()), path.to_owned());
+    Endpoint::from_static("http://localhost").connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
+        let (net, path) = (Arc::clone(&net), path.clone());
+        async move { net.connect_unix(&path).await.map(TokioIo::new) }
+    }))
 }
 
 /// Connects to `address` (`host:port`) within `limit`, TLS included.

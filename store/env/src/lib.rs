@@ -36,6 +36,7 @@ mod os;
 mod random;
 mod revocation;
 mod tls;
+mod tls_policy;
 
 pub use backoff::Backoff;
 pub use contain::{contain, contained, Panicked};
@@ -47,7 +48,9 @@ pub use followed_files::{follow_files, unusable_file, FileContents};
 pub use following::{following_acceptor, following_connector, TlsFiles, TLS_FILES_INTERVAL};
 #[cfg(madsim)]
 pub use grpc::Tasks;
-pub use grpc::{channel, dial, incoming, ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKES_MAX, HANDSHAKE_MS_MAX};
+pub use grpc::{
+    channel, dial, incoming, unix_channel, ChannelOptions, GrpcPeer, GrpcStream, HANDSHAKES_MAX, HANDSHAKE_MS_MAX,
+};
 pub use hedge::{hedged, HEDGES_MAX};
 pub use http_client::HttpClient;
 pub use net::{BoxedIo, Io, Listener, Net};
@@ -59,3 +62,4 @@ pub use os::{eventually, eventually_blocking, lower_thread_priority, private, pr
 pub use random::Random;
 pub use revocation::Revocations;
 pub use tls::{ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted};
+pub use tls_policy::{CipherSuite, TlsPolicy};

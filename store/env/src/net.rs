@@ -1,4 +1,4 @@
-use std::io;
+use std::{io, path::Path};
 
 use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -13,6 +13,11 @@ pub type BoxedIo = Box<dyn Io>;
 pub trait Net: Send + Sync + 'static {
     /// Connects over TCP. `host` is a name or an IP address without brackets.
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo>;
+
+    /// Connects to a Unix socket. A path that starts with a zero byte names an abstract one.
+    async fn connect_unix(&self, _path: &Path) -> io::Result<BoxedIo> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "no Unix sockets in this world"))
+    }
 
     /// Listens on `address` (`host:port`; port 0 takes a free one).
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>>;

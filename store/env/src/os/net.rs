@@ -1,7 +1,7 @@
-use std::io;
+use std::{io, path::Path};
 
 use async_trait::async_trait;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
 
 use crate::{BoxedIo, Listener, Net};
 
@@ -13,6 +13,10 @@ impl Net for OsNet {
         let stream = TcpStream::connect((host, port)).await?;
         stream.set_nodelay(true)?;
         Ok(Box::new(stream))
+    }
+
+    async fn connect_unix(&self, path: &Path) -> io::Result<BoxedIo> {
+        Ok(Box::new(UnixStream::connect(path).await?))
     }
 
     async fn bind(&self, address: &str) -> io::Result<Box<dyn Listener>> {

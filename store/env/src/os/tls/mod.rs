@@ -6,6 +6,7 @@ use std::{io, sync::Arc};
 use async_trait::async_trait;
 use rustls::{
     client::danger::ServerCertVerifier,
+    crypto::CryptoProvider,
     server::NoServerSessionStorage,
     sign::{CertifiedKey, SingleCertAndKey},
     ClientConfig, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
@@ -18,16 +19,16 @@ use self::{
     verify::{Anybody, Bundle, ClientAuthorities, ClientVerifier, Demand},
 };
 use crate::{
-    BoxedIo, ClientTls, Identity, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion,
-    Untrusted,
+    BoxedIo, ClientTls, Identity, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsPolicy, TlsStream,
+    TlsVersion, Untrusted,
 };
 
 /// TLS 1.2 and 1.3 by rustls, with ring as the only provider.
-pub struct RustlsTls;
+pub struct RustlsTls(pub TlsPolicy);
 
 impl Tls for RustlsTls {
     fn server(&self, config: &ServerTls) -> io::Result<Arc<dyn TlsAcceptor>> {
-        server(config, None)
+        server(&self.0, config, None)
     }
 
     fn server_with_revocations(
@@ -35,7 +36,7 @@ impl Tls for RustlsTls {
         config: &ServerTls,
         revocations: &Revocations,
     ) -> io::Result<Arc<dyn TlsAcceptor>> {
-        server(config, Some(revocations))
+        server(&self.0, config, Some(revocations))
     }
 
     fn client(&self, config: &ClientTls) -> io::Result<Arc<dyn TlsConnector>> {
@@ -50,12 +51,20 @@ impl Tls for RustlsTls {
     }
 }
 
-fn server(config: &ServerTls, revocations: Option<&Revocations>) -> io::Result<Arc<dyn TlsAcceptor>> {
+fn server(
+    policy: &TlsPolicy,
+    config: &ServerTls,
+    revocations: Option<&Revocations>,
+) -> io::Result<Arc<dyn TlsAcceptor>> {
     let authorities = config.client_ca.as_deref().map(|pem| ClientAuthorities::new(pem, revocations.cloned()));
     let authorities = authorities.transpose()?.map(Arc::new);
     let own = own(&config.certificate, &config.key)?;
+    let mut provider = CryptoProvider::clone(&provider());
+    // rustls serves only the versions of which it has a suite.
+    provider.cipher_suites.retain(|suite| suite.tls13().is_some() || policy.allows_tls12_suite(suite.suite().into()));
+    let provider = Arc::new(provider);
     let acceptor = |demand| -> io::Result<tokio_rustls::TlsAcceptor> {
-        let builder = ServerConfig::builder_with_provider(provider());
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let builder = builder.with_protocol_versions(&versions(config.only_version)).map_err(invalid)?;
         let builder = match authorities.clone() {
             None => builder.with_no_client_auth(),
@@ -208,19 +217,29 @@ fn identity(certificate: &CertificateDer<'_>) -> Option<Identity> {
 
 #[cfg(test)]
 mod tests {
+    use rustls::{
+        crypto::ring::cipher_suite::{
+            TLS13_AES_128_GCM_SHA256 as OF_TLS13, TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 as AES_128,
+            TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256 as CHACHA20,
+        },
+        SupportedCipherSuite,
+    };
+
     use super::*;
 
-    /// Whether a client of `version` alone is served by a server of `only_version`.
-    async fn is_served(version: TlsVersion, only_version: Option<TlsVersion>) -> bool {
+    /// Whether a client that has only `suite` is served.
+    async fn is_served(suite: SupportedCipherSuite, only_version: Option<TlsVersion>, policy: TlsPolicy) -> bool {
         let own = rcgen::generate_simple_self_signed(vec!["store".to_owned()]).unwrap();
         let (certificate, key) = (own.cert.pem(), own.signing_key.serialize_pem());
-        let client = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(&versions(Some(version)))
+        let provider = CryptoProvider { cipher_suites: vec![suite], ..CryptoProvider::clone(&provider()) };
+        let client = ClientConfig::builder_with_provider(provider.into())
+            .with_protocol_versions(&[suite.version()])
             .unwrap()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Bundle::new(&certificate).unwrap()))
             .with_no_client_auth();
-        let server = RustlsTls.server(&ServerTls { certificate, key, only_version, ..ServerTls::default() }).unwrap();
+        let config = ServerTls { certificate, key, only_version, ..ServerTls::default() };
+        let server = RustlsTls(policy).server(&config).unwrap();
         let (near, far) = tokio::io::duplex(1 << 16);
         let name = ServerName::try_from("store").unwrap();
         let connector = tokio_rustls::TlsConnector::from(Arc::new(client));
@@ -232,11 +251,37 @@ mod tests {
     #[tokio::test]
     async fn a_server_of_one_version_refuses_clients_of_the_other() {
         use TlsVersion::{Tls12, Tls13};
-        for version in [Tls12, Tls13] {
-            assert!(is_served(version, None).await);
-            assert!(is_served(version, Some(version)).await);
+        for (suite, version, other) in [(AES_128, Tls12, Tls13), (OF_TLS13, Tls13, Tls12)] {
+            assert!(is_served(suite, None, TlsPolicy::default()).await);
+            assert!(is_served(suite, Some(version), TlsPolicy::default()).await);
+            assert!(!is_served(suite, Some(other), TlsPolicy::default()).await);
         }
-        assert!(!is_served(Tls12, Some(Tls13)).await);
-        assert!(!is_served(Tls13, Some(Tls12)).await);
+    }
+
+    #[tokio::test]
+    async fn a_policy_restricts_tls_1_2_and_leaves_tls_1_3() {
+        for (version_min, names, served) in [
+            (Some(TlsVersion::Tls12), "", [true, true, true]),
+            (Some(TlsVersion::Tls13), "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", [false, false, true]),
+            (None, "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 TLS_RSA_WITH_RC4_128_SHA", [true, false, true]),
+            (None, "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", [false, true, true]),
+            (None, "TLS_AES_256_GCM_SHA384", [false, false, true]),
+        ] {
+            let cipher_suites = names.split_whitespace().map(|name| name.parse().unwrap()).collect();
+            let policy = TlsPolicy { version_min, cipher_suites };
+            for (suite, expected) in [AES_128, CHACHA20, OF_TLS13].into_iter().zip(served) {
+                assert_eq!(is_served(suite, None, policy.clone()).await, expected, "{suite:?} with {names}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_suite_of_the_library_is_selected_by_its_name() {
+        let suites = provider().cipher_suites.clone().into_iter().filter(|suite| suite.tls13().is_none());
+        for suite in suites.map(|suite| suite.suite()) {
+            let policy = TlsPolicy { version_min: None, cipher_suites: vec![format!("{suite:?}").parse().unwrap()] };
+            assert!(policy.allows_tls12_suite(suite.into()), "{suite:?}");
+        }
+        assert!("AES128".parse::<crate::CipherSuite>().unwrap_err().contains("expected one of TLS_ECDHE_"));
     }
 }
