@@ -5,6 +5,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::StreamExt;
 use keelstone_env::{Backoff, Cost, Env};
 use keelstone_etcd_api::{mvccpb::KeyValue, pb, ApiError};
 use keelstone_store_client::{EtcdKv, KvError, WatchStream};
@@ -18,7 +19,7 @@ use crate::{
     error::{is_transient, StoreError},
     fence::Fence,
     lease_pool::LeasePool,
-    Freshness, Phase,
+    Encryption, Freshness, Phase,
 };
 
 const RETRY_BACKOFF: Backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE);
@@ -28,6 +29,8 @@ pub struct StoreAccess {
     env: Env,
     kv: Arc<dyn EtcdKv>,
     leases: Mutex<LeasePool>,
+    /// Set if it has a KMS provider. Values are returned only once their keys are fetched.
+    encryption: Option<Encryption>,
 }
 
 /// When an operation must have ended.
@@ -62,7 +65,21 @@ pub enum CasOutcome {
 
 impl StoreAccess {
     pub fn new(env: Env, kv: Arc<dyn EtcdKv>) -> Arc<Self> {
-        Arc::new(Self { env, kv, leases: Mutex::new(LeasePool::default()) })
+        Self::decrypting(env, kv, &Encryption::default())
+    }
+
+    pub(crate) fn decrypting(env: Env, kv: Arc<dyn EtcdKv>, encryption: &Encryption) -> Arc<Self> {
+        let encryption = encryption.has_kms().then(|| encryption.clone());
+        Arc::new(Self { env, kv, leases: Mutex::new(LeasePool::default()), encryption })
+    }
+
+    async fn fetch_keys(&self, kvs: &[KeyValue]) -> Result<(), StoreError> {
+        let Some(encryption) = &self.encryption else { return Ok(()) };
+        for kv in kvs {
+            // Boxed, because the futures of all requests would grow by it.
+            Box::pin(encryption.fetch_key(&kv.value)).await.map_err(StoreError::Kms)?;
+        }
+        Ok(())
     }
 
     pub fn env(&self) -> &Env {
@@ -114,7 +131,9 @@ impl StoreAccess {
     pub async fn range(&self, deadline: Deadline, request: pb::RangeRequest) -> Result<pb::RangeResponse, StoreError> {
         let _timer = Phase::Quorum.timer(&self.env);
         Cost::StoreReads.add(1);
-        self.retry(deadline, || self.kv.range(request.clone())).await
+        let answer = self.retry(deadline, || self.kv.range(request.clone())).await?;
+        self.fetch_keys(&answer.kvs).await?;
+        Ok(answer)
     }
 
     /// One attempt of a write. The syncs of this master's log in that time count as the request's time on the disk.
@@ -139,7 +158,11 @@ impl StoreAccess {
 
     /// Opens a watch; only the opening has a deadline.
     pub async fn watch(&self, deadline: Deadline, request: pb::WatchCreateRequest) -> Result<WatchStream, StoreError> {
-        self.retry(deadline, || self.kv.watch(request.clone())).await
+        let stream = self.retry(deadline, || self.kv.watch(request.clone())).await?;
+        Ok(match &self.encryption {
+            Some(encryption) => with_keys(stream, encryption.clone()),
+            None => stream,
+        })
     }
 
     /// Writes `change` under `key` if its modification revision is `expected` (0: if there is no such key).
@@ -160,7 +183,11 @@ impl StoreAccess {
         let mut unknown = false;
         let outcome = self.try_until_decided(deadline, key, expected, change, &mut unknown).await;
         // Whatever stops a retry says nothing of the attempt before it.
-        outcome.map_err(|error| if unknown { StoreError::Unknown(error.to_string()) } else { error })
+        let outcome = outcome.map_err(|error| if unknown { StoreError::Unknown(error.to_string()) } else { error })?;
+        if let CasOutcome::Lost { current } = &outcome {
+            self.fetch_keys(current.as_slice()).await?;
+        }
+        Ok(outcome)
     }
 
     /// Sets `unknown` once an attempt has had an unknown outcome.
@@ -310,6 +337,22 @@ impl StoreAccess {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner).put(ttl_s, granted.id, now);
         Ok(granted.id)
     }
+}
+
+/// A watch that breaks before an event whose key cannot be fetched, so that its reader resumes there.
+fn with_keys(mut stream: WatchStream, encryption: Encryption) -> WatchStream {
+    Box::pin(async_stream::try_stream! {
+        while let Some(response) = stream.next().await {
+            let response = response?;
+            for event in &response.events {
+                for kv in [&event.kv, &event.prev_kv] {
+                    let Some(kv) = kv else { continue };
+                    encryption.fetch_key(&kv.value).await.map_err(KvError::Unreachable)?;
+                }
+            }
+            yield response;
+        }
+    })
 }
 
 /// The comparison that holds if the key's modification revision is `revision` (0: if there is no such key).

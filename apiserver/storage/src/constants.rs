@@ -129,6 +129,27 @@ pub const FEED_CHECK_WAIT: Duration = Duration::from_secs(1);
 /// The pause before a cache that could not be filled is filled again.
 pub const FILL_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// How often a KMS plugin is asked for its health and its key, and how soon again while it is not healthy.
+pub(crate) const KMS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const KMS_RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The limit of a call of a KMS plugin, unless the configuration has one.
+pub(crate) const KMS_CALL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(3);
+
+/// Writes get 503 once a KMS plugin has not confirmed its key for this long, as in kube-apiserver.
+pub(crate) const KMS_WRITE_TIME_MAX: Duration = Duration::from_secs(180);
+
+/// The decrypted seeds of one KMS provider, far more than a page of the store can need. Beyond it the oldest is forgotten,
+/// and decrypted again when it is needed.
+pub(crate) const KMS_SEEDS_MAX: usize = 16_384;
+
+/// The seeds that a KMS plugin has refused and is asked for at each check. Further ones are asked for when they are read.
+pub(crate) const KMS_MISSING_SEEDS_MAX: usize = 16;
+
+/// kube-apiserver's limits for a key ID or an encrypted seed, and for a plugin's annotations. A larger one is refused.
+pub(crate) const KMS_FIELD_BYTES_MAX: usize = 1 << 10;
+pub(crate) const KMS_ANNOTATIONS_BYTES_MAX: usize = 32 << 10;
+
 #[deprecated(since = "0.2.0", note = "use `WATCH_STEP_CHANGES_MAX`")]
 pub const WATCH_BATCH_EVENTS_MAX: usize = WATCH_STEP_CHANGES_MAX;
 #[deprecated(since = "0.2.0", note = "use `PAGED_LISTS_MAX`")]

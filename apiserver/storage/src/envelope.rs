@@ -1,4 +1,5 @@
 //! The stored form of an object: a magic, a format version and the JSON without resourceVersion, or a sealed envelope.
+//! With a KMS provider it is kube-apiserver's form, around the JSON alone.
 //!
 //! The version is of the envelope, not of the API: an object says its own apiVersion and kind.
 
@@ -10,7 +11,7 @@ use serde_json::{value::RawValue, Map, Value};
 
 use crate::{
     constants::OBJECT_BYTES_USUAL,
-    encryption::{key_name, Keys},
+    encryption::{key_name, split_kms, Keys},
 };
 
 const MAGIC: &[u8] = b"kso";
@@ -44,12 +45,18 @@ impl EnvelopeError {
 }
 
 /// [`encode`], sealed if there are keys for it. `store_key` is the object's key in the store.
-pub fn seal(keys: Option<&Keys>, random: &dyn Random, store_key: &str, object: &Value) -> Bytes {
+///
+/// # Errors
+/// If the KMS plugin that writes is not available.
+pub fn seal(keys: Option<&Keys>, random: &dyn Random, store_key: &str, object: &Value) -> Result<Bytes, String> {
     let plain = encode(object);
-    match keys.and_then(|keys| keys.seal(random, store_key, &plain)) {
+    if let Some(kms) = keys.and_then(Keys::kms_for_writes) {
+        return kms.seal(store_key, &plain[MAGIC.len() + 1..]).map(Bytes::from);
+    }
+    Ok(match keys.and_then(|keys| keys.seal(random, store_key, &plain)) {
         Some(sealed) => [MAGIC, &[VERSION_SEALED], &sealed].concat().into(),
         None => plain,
-    }
+    })
 }
 
 /// Ends the JSON with random blanks and tabs, which readers pass over. A writer whose answer got lost looks for its
@@ -79,6 +86,12 @@ pub fn open(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<(Value
 
 /// The envelope within a sealed one, and whether it is sealed as it would be now; `None` for any other value.
 pub fn unseal(keys: Option<&Keys>, store_key: &str, bytes: &[u8]) -> Result<Option<(Vec<u8>, bool)>, EnvelopeError> {
+    if let Some((name, object)) = split_kms(bytes) {
+        let provider = keys.and_then(|keys| keys.kms().find(|(kms, _)| kms.name() == name));
+        let (kms, writes) = provider.ok_or_else(|| EnvelopeError::Key(format!("kms:{name}")))?;
+        let (json, is_current) = kms.open(store_key, object)?;
+        return Ok(Some(([MAGIC, &[VERSION_JSON], &json].concat(), writes && is_current)));
+    }
     let Some(sealed) = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION_SEALED])) else {
         return Ok(None);
     };

@@ -23,6 +23,9 @@ pub enum StoreError {
     /// The Lease with this key no longer has the writer's token; the request has certainly changed nothing.
     #[error("the Lease {0} no longer has the fencing token of this write")]
     Fenced(String),
+    /// A KMS plugin is needed and not available; the request has certainly changed nothing.
+    #[error("{0}")]
+    Kms(String),
 }
 
 /// True if the same call may succeed a moment later.
@@ -59,6 +62,7 @@ impl StoreError {
             }
             Self::Refused(error) => ApiStatus::internal(error.text()),
             Self::Fenced(_) => ApiStatus::new(409, FENCED_REASON, self.to_string()),
+            Self::Kms(why) => ApiStatus::service_unavailable(why.clone()),
             Self::Foreign(text) => ApiStatus::internal(text.as_str()),
             Self::Unavailable(why) => ApiStatus::service_unavailable(format!(
                 "the store cannot be read or written: its quorum is lost or out of reach, or the disks are full ({why})"

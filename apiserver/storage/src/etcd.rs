@@ -188,6 +188,7 @@ impl EtcdStorage {
             Verdict::Write { mut object, ttl_s } => {
                 envelope::remove_resource_version(&mut object);
                 let value = envelope::seal(self.config.keys.as_deref(), self.access.env().random(), &full_key, &object);
+                let value = value.map_err(StoreError::Kms)?;
                 if value.len() > OBJECT_BYTES_MAX {
                     return Err(too_large(value.len()));
                 }

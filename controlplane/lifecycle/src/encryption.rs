@@ -32,7 +32,7 @@ pub fn with_key(key: &[u8]) -> String {
     )
 }
 
-/// The secrets of an EncryptionConfiguration.
+/// The secrets of an EncryptionConfiguration. A KMS provider counts as one, by its name.
 #[derive(Default)]
 struct Secrets {
     /// The first of each rule, unless that rule writes clear text.
@@ -50,7 +50,8 @@ impl Secrets {
         for (at, provider) in items(&parsed["resources"]).flat_map(|rule| items(&rule["providers"]).enumerate()) {
             let keys =
                 provider.as_object().into_iter().flat_map(|kinds| kinds.values()).flat_map(|kind| items(&kind["keys"]));
-            let secrets: Vec<String> = keys.filter_map(|key| Some(key["secret"].as_str()?.to_owned())).collect();
+            let mut secrets: Vec<String> = keys.filter_map(|key| Some(key["secret"].as_str()?.to_owned())).collect();
+            secrets.extend(provider["kms"]["name"].as_str().map(|name| format!("kms:{name}")));
             found.writing.extend(secrets.first().filter(|_| at == 0).cloned());
             found.all.extend(secrets);
         }
@@ -137,6 +138,17 @@ mod tests {
             assert_eq!(record.encryption, file(&[2]));
         }
         assert_eq!(after(&[&[1], &[2, 1]]).encryption, file(&[2, 1]), "a single master needs no first step");
+    }
+
+    #[test]
+    fn a_kms_provider_is_kept_like_a_key() {
+        let entry = "  - kms: {apiVersion: v2, name: vault, endpoint: 'unix:///kms'}\n";
+        let (reading, writing) = (file(&[1]) + entry, file(&[1]).replace("  - aesgcm", &format!("{entry}  - aesgcm")));
+        let mut record = after(&[&[1]]);
+        assert!(record.note_encryption(&writing) && !record.note_encryption(&file(&[1])));
+        assert!(record.note_encryption(&reading) && record.note_encryption(&file(&[1])));
+        record.read_with_all_keys(None).unwrap();
+        assert!(Secrets::of(&record.encryption).all.contains("kms:vault"));
     }
 
     #[test]

@@ -39,16 +39,20 @@ pub(crate) async fn record_for(
     Ok(record)
 }
 
-/// Fails unless a master with this EncryptionConfiguration can decrypt every object.
-pub(crate) async fn check_readable(contents: &Contents, encryption: &str) -> Result<(), Error> {
+/// Fails unless a master with this EncryptionConfiguration can decrypt every object. That needs the KMS plugins on this
+/// machine: their keys are in no backup.
+pub(crate) async fn check_readable(env: &Env, contents: &Contents, encryption: &str) -> Result<(), Error> {
     let encryption = (!encryption.is_empty()).then(|| Encryption::parse(encryption));
     let encryption = encryption.transpose().map_err(Error::Refused)?.unwrap_or_default();
+    encryption.connect(env);
     let (mut after, mut named, mut count) = (None, Vec::new(), 0_u64);
     loop {
         let page = contents.page(b"/", after.as_deref()).await.map_err(Error::of)?;
         let Some(last) = page.last() else { break };
         after = Some(last.key.to_vec());
         for object in &page {
+            let unchecked = |why| Error::Refused(format!("the backup cannot be checked without its KMS key ({why})"));
+            encryption.fetch_key(&object.value).await.map_err(unchecked)?;
             let Err(error) = encryption.check_stored(&object.key, &object.value) else { continue };
             count += 1;
             if named.len() < NAMED_OBJECTS_MAX {
@@ -87,7 +91,7 @@ impl Trial {
             return refuse("the cluster's record in the backup is damaged, or the recovery key is another cluster's");
         };
         let record = record_for(contents, seal, copy, None).await?;
-        check_readable(contents, &record.encryption).await
+        check_readable(&self.env, contents, &record.encryption).await
     }
 }
 

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use keelstone_env::Env;
 use keelstone_machinery::{meta, status::ApiResult};
-use keelstone_storage::WriteKeys;
+use keelstone_storage::{Encryption, WriteKeys};
 use keelstone_store_client::EtcdKv;
 use serde_json::{json, Value};
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ pub struct Masters {
     renewal_due: Instant,
     all_authorize_nodes: bool,
     all_authorize_ingress: bool,
-    own_write_keys: String,
+    encryption: Encryption,
     write_keys: Vec<(String, Option<WriteKeys>)>,
 }
 
@@ -66,7 +66,7 @@ impl Masters {
             renewal_due: state.env.now(),
             all_authorize_nodes: false,
             all_authorize_ingress: false,
-            own_write_keys: json!(config.encryption.write_keys()).to_string(),
+            encryption: config.encryption.clone(),
             write_keys: Vec::new(),
         }
     }
@@ -90,6 +90,7 @@ impl Masters {
         let name = format!("apiserver-{}", self.name);
         let path = format!("{LEASES}/{name}");
         let renewed = meta::now_micro_time(self.env.wall_now());
+        let write_keys = json!(self.encryption.write_keys()).to_string();
         let known = if self.own.is_some() { self.own.take() } else { caller.read(&path).await? };
         let Some(mut lease) = known else {
             let mut lease = json!({
@@ -97,7 +98,7 @@ impl Masters {
                 "metadata": {
                     "name": name, "namespace": "kube-system",
                     "labels": {LABEL: LABEL_VALUE, "kubernetes.io/hostname": self.name},
-                    "annotations": {NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true", WRITE_KEYS: self.own_write_keys, ANNOTATED_AT: renewed},
+                    "annotations": {NODE_AUTHORIZER: "true", INGRESS_AUTHORIZER: "true", WRITE_KEYS: write_keys, ANNOTATED_AT: renewed},
                 },
                 "spec": {"holderIdentity": name, "leaseDurationSeconds": IDENTITY_TTL_S, "renewTime": renewed},
             });
@@ -111,7 +112,7 @@ impl Masters {
         meta::set_annotation(&mut lease, ADDRESS, self.address.as_deref());
         meta::set_annotation(&mut lease, NODE_AUTHORIZER, Some("true"));
         meta::set_annotation(&mut lease, INGRESS_AUTHORIZER, Some("true"));
-        meta::set_annotation(&mut lease, WRITE_KEYS, Some(&self.own_write_keys));
+        meta::set_annotation(&mut lease, WRITE_KEYS, Some(&write_keys));
         meta::set_annotation(&mut lease, ANNOTATED_AT, Some(&renewed));
         meta::set_label(&mut lease, LABEL, Some(LABEL_VALUE));
         self.own = Some(caller.update(&path, &lease).await?);

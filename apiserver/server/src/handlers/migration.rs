@@ -32,6 +32,7 @@ impl Call<'_> {
             return Err(incomplete("the current storage version is not known".into()));
         }
         let Some(store) = self.state.registry.by_resource(&resource) else { return Ok(()) };
+        Box::pin(self.state.config.encryption.check_kms_keys()).await.map_err(incomplete)?;
         self.check_masters_agree(&resource)?;
         check_objects(&**store.storage()).await
     }

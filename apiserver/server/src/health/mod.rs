@@ -104,6 +104,10 @@ async fn checks(state: &State, endpoint: &str) -> Vec<Outcome> {
         let answer = timeout(READY_CHECK_TIMEOUT, state.kv.has_leader()).await;
         outcomes.push(("etcd", answer.map(drop).map_err(|_| NO_ANSWER.into())));
     }
+    // To restart a master would bring no plugin back.
+    if endpoint != "livez" {
+        outcomes.extend(state.config.encryption.kms_health().map(|health| ("kms-providers", health)));
+    }
     // Only here: a master whose scheduler fails still serves the API, and its process need not end.
     if endpoint == "healthz" {
         outcomes.extend(state.companions.get().into_iter().flat_map(|companions| companions.checks()));

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use keelstone_env::{
     fault::{self, Point, Sight},
     Backoff, Env,
@@ -30,8 +30,8 @@ use super::{
 use crate::{
     access::{revision_of, Deadline, StoreAccess},
     constants::{
-        CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN, ROOT,
-        UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
+        CHANGES_BYTES_MAX, FEED_CHECK_INTERVAL, FEED_CHECK_WAIT, FEED_RETRY_PAUSE_MAX, FEED_RETRY_PAUSE_MIN,
+        KMS_CHECK_INTERVAL, KMS_RETRY_PAUSE, ROOT, UNTRIMMED_BYTES_MAX, WATCH_DRAIN_TIMEOUT, WATCH_PIECES_MAX,
     },
     etcd::EtcdStorage,
     Encryption, StorageConfig,
@@ -85,15 +85,17 @@ impl Cacher {
 
     /// [`Cacher::start`], for a store in which some resources are encrypted.
     pub fn start_with(env: Env, kv: Arc<dyn EtcdKv>, encryption: Encryption) -> Arc<Self> {
+        encryption.connect(&env);
         let shared = Arc::new(Shared {
-            access: StoreAccess::new(env.clone(), kv),
+            access: StoreAccess::decrypting(env.clone(), kv, &encryption),
             resources: Mutex::default(),
             revision: watch::Sender::new(0),
             open: watch::Sender::new(None),
             untrimmed_bytes: AtomicUsize::new(0),
             pieces: Arc::new(Semaphore::new(WATCH_PIECES_MAX)),
         });
-        let feed = env.spawn(run(shared.clone()));
+        let (feed, kms) = (run(shared.clone()), follow_kms(shared.clone(), encryption.clone()));
+        let feed = env.spawn(futures::future::join(feed, kms).map(drop));
         Arc::new(Self { shared, encryption, feed })
     }
 
@@ -114,8 +116,8 @@ impl Cacher {
         let mut direct = self.direct(config.clone());
         let cache = known.unwrap_or_else(|| {
             let cache = Arc::new(ResourceCache::new(config));
-            // Only this storage is known to read objects as the cache does.
-            direct.own_writes = Some(cache.own_writes.clone());
+            // Only this storage is known to read objects as the cache does. With KMS, a write may be stale when it arrives.
+            direct.own_writes = (!has_kms(&cache)).then(|| cache.own_writes.clone());
             self.shared.resources().insert(cache.root.clone(), cache.clone());
             self.shared.refill(&cache);
             cache
@@ -271,6 +273,25 @@ fn root_of(key: &[u8]) -> Option<&str> {
     let mut slashes = rest.match_indices('/').map(|(at, _)| at);
     let second = slashes.nth(1)?;
     key.get(..ROOT.len() + second + 1)
+}
+
+fn has_kms(cache: &ResourceCache) -> bool {
+    cache.config.keys.as_ref().is_some_and(|keys| keys.kms().next().is_some())
+}
+
+/// Checks the KMS plugins, and reloads the caches whose objects have become stale or readable.
+async fn follow_kms(shared: Arc<Shared>, encryption: Encryption) {
+    let shared = &shared;
+    let followers = encryption.kms_providers().into_iter().map(|(kms, writes)| async move {
+        loop {
+            if kms.refresh(writes).await {
+                shared.resources().values().filter(|cache| has_kms(cache)).for_each(|cache| shared.refill(cache));
+            }
+            let has_failed = writes && kms.check_health().is_err();
+            tokio::time::sleep(if has_failed { KMS_RETRY_PAUSE } else { KMS_CHECK_INTERVAL }).await;
+        }
+    });
+    futures::future::join_all(followers).await;
 }
 
 /// Keeps the feed open, and reopens it whenever it ends.

@@ -1,7 +1,7 @@
 //! Seals values: AES-256-GCM with a key of each value's own, derived from the secret and a random salt, so that one secret
 //! serves for any number of writes. A value opens only under the key of the store at which it was written.
 
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
 use base64::{engine::general_purpose::STANDARD, Engine};
 use keelstone_env::Random;
@@ -10,6 +10,7 @@ use ring::{
     hkdf, hmac,
 };
 
+use super::kms::Kms;
 use crate::envelope::EnvelopeError;
 
 const SALT_BYTES: usize = 16;
@@ -29,6 +30,7 @@ pub struct Keys {
 pub enum Provider {
     Plain,
     Key(Key),
+    Kms(Arc<Kms>),
 }
 
 pub struct Key {
@@ -93,9 +95,21 @@ impl Keys {
 
     fn iter(&self) -> impl Iterator<Item = &Key> {
         self.providers.iter().filter_map(|provider| match provider {
-            Provider::Plain => None,
+            Provider::Plain | Provider::Kms(_) => None,
             Provider::Key(key) => Some(key),
         })
+    }
+
+    /// The KMS providers, each with whether it writes.
+    pub(crate) fn kms(&self) -> impl Iterator<Item = (&Arc<Kms>, bool)> {
+        self.providers.iter().enumerate().filter_map(|(at, provider)| match provider {
+            Provider::Kms(kms) => Some((kms, at == 0)),
+            Provider::Plain | Provider::Key(_) => None,
+        })
+    }
+
+    pub(crate) fn kms_for_writes(&self) -> Option<&Arc<Kms>> {
+        self.kms().find_map(|(kms, writes)| writes.then_some(kms))
     }
 
     fn for_writes(&self) -> Option<&Key> {
@@ -107,13 +121,13 @@ impl Keys {
 
     /// Whether new values are sealed.
     pub fn seals(&self) -> bool {
-        self.for_writes().is_some()
+        !matches!(self.providers.first(), Some(Provider::Plain))
     }
 
     /// Warns, once, of a value in clear text where no provider `identity` allows one. Kubernetes refuses to read it; here
     /// that would lock the data of configurations that have always worked.
     pub(crate) fn note_clear_text(&self, store_key: &str) {
-        if self.providers.iter().all(|provider| matches!(provider, Provider::Key(_))) {
+        if self.providers.iter().all(|provider| !matches!(provider, Provider::Plain)) {
             self.clear_text_warning.call_once(|| {
                 tracing::warn!(
                     key = store_key,
@@ -126,10 +140,11 @@ impl Keys {
 
     /// Whether a value would be written like this now. `name` is that of its key; `None`: it is plain.
     pub fn are_current(&self, name: Option<&str>) -> bool {
-        self.for_writes().map(|key| &*key.name) == name
+        self.kms_for_writes().is_none() && self.for_writes().map(|key| &*key.name) == name
     }
 
-    /// Name of the key, salt and sealed text, each as long as [`open`](Self::open) expects; `None` if values are plain.
+    /// Name of the key, salt and sealed text, each as long as [`open`](Self::open) expects; `None` if the first
+    /// provider is no key.
     pub fn seal(&self, random: &dyn Random, store_key: &str, plain: &[u8]) -> Option<Vec<u8>> {
         let key = self.for_writes()?;
         let mut salt = [0; SALT_BYTES];
@@ -170,13 +185,17 @@ impl Keys {
 
     /// Identifies the key for writes without revealing it; `None` if values are plain.
     pub(super) fn write_key_id(&self) -> Option<String> {
-        self.ids().next().flatten()
+        self.kms_for_writes().map(|kms| kms.write_key_id()).or_else(|| self.ids().next().flatten())
     }
 
-    /// The same for each provider.
+    /// The same for each provider. The key of a KMS provider changes while a master runs, so only its name is here.
     pub(super) fn ids(&self) -> impl Iterator<Item = Option<String>> + '_ {
         self.providers.iter().map(|provider| {
-            let Provider::Key(key) = provider else { return None };
+            let key = match provider {
+                Provider::Plain => return None,
+                Provider::Kms(kms) => return Some(format!("kms:{}", kms.name())),
+                Provider::Key(key) => key,
+            };
             let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key.secret), ID_PURPOSE);
             Some(format!("{}:{}", key.name, STANDARD.encode(&tag.as_ref()[..ID_BYTES])))
         })

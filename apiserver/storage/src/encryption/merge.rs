@@ -13,7 +13,7 @@ pub fn merge(first: &str, second: &str) -> Result<String, String> {
     let (before, other) = (document(first)?, document(second)?);
     let mut rules = list(&before["resources"]).to_vec();
     for rule in list(&other["resources"]) {
-        if keys(rule).next().is_none() {
+        if keys(rule).chain(kms(rule)).next().is_none() {
             continue;
         }
         let patterns = || list(&rule["resources"]).iter().filter_map(Value::as_str);
@@ -32,6 +32,7 @@ pub fn merge(first: &str, second: &str) -> Result<String, String> {
     for pattern in patterns.iter().filter_map(Value::as_str) {
         if let Some((to, from)) = first_for(&rules, pattern).zip(first_for(theirs, pattern)) {
             keys(&theirs[from]).for_each(|key| add(&mut rules[to], key));
+            kms(&theirs[from]).for_each(|entry| add_kms(&mut rules, to, entry));
         }
     }
     if rules == list(&before["resources"]) {
@@ -57,6 +58,20 @@ fn list(value: &Value) -> &[Value] {
 fn keys(rule: &Value) -> impl Iterator<Item = &Value> {
     let providers = list(&rule["providers"]).iter().filter_map(Value::as_object).flat_map(|one| one.values());
     providers.flat_map(|provider| list(&provider["keys"]))
+}
+
+fn kms(rule: &Value) -> impl Iterator<Item = &Value> {
+    list(&rule["providers"]).iter().filter_map(|provider| provider.get("kms"))
+}
+
+/// Appends a KMS provider to a rule, for reads. If the rules have one of its name, its plugin has moved to that endpoint.
+fn add_kms(rules: &mut [Value], to: usize, entry: &Value) {
+    let is_same = |own: &&Value| own["name"] == entry["name"];
+    if kms(&rules[to]).any(|own| is_same(&own)) {
+        return;
+    }
+    let provider = json!({"kms": rules.iter().flat_map(kms).find(is_same).unwrap_or(entry)});
+    rules[to]["providers"].as_array_mut().into_iter().for_each(|providers| providers.push(provider.clone()));
 }
 
 /// Whether a rule has such a pattern of resources.
@@ -138,6 +153,23 @@ mod tests {
             let once = merge(&texts[0], &texts[1]).unwrap();
             prop_assert_eq!(&merge(&once, &texts[1]).unwrap(), &once);
         }
+    }
+
+    #[test]
+    fn kms_providers_are_kept_under_their_newest_endpoint() {
+        let entry = |name: &str, socket: &str| json!({"kms": {"apiVersion": "v2", "name": name, "endpoint": format!("unix:///{socket}")}});
+        let rule = |resource: &str, providers: Value| json!({"resources": [resource], "providers": providers});
+        let text = |rules: Value| {
+            json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": rules})
+                .to_string()
+        };
+        let new = text(json!([rule("secrets", json!([entry("a", "new")]))]));
+        let old = text(json!([rule("secrets", json!([entry("b", "b")])), rule("pods", json!([entry("a", "old")]))]));
+        let merged = merge(&new, &old).unwrap();
+        let secrets = rule("secrets", json!([entry("a", "new"), entry("b", "b")]));
+        let pods = rule("pods", json!([{"identity": {}}, entry("a", "new")]));
+        assert_eq!(document(&merged).unwrap()["resources"], json!([secrets, pods]));
+        assert_eq!(merge(&merged, &old).unwrap(), merged);
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! The resources that are kept encrypted in the store, and their keys.
 
 mod keys;
+mod kms;
 mod merge;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keelstone_env::Random;
+use keelstone_env::{Env, Random};
 use keelstone_machinery::{codec, gvk::GroupResource, meta};
 use serde::{Deserialize, Serialize};
 use serde_json::{json, Value};
@@ -16,6 +17,8 @@ use crate::{constants::ROOT, envelope, EnvelopeError, StorageConfig};
 pub(crate) use keys::key_name;
 pub use keys::Keys;
 use keys::{Key, Provider};
+pub(crate) use kms::format::split as split_kms;
+use kms::{Kms, KmsConfig};
 
 /// The rules of an `EncryptionConfiguration` of Kubernetes.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +64,7 @@ enum DocumentProvider {
     AesCbc(DocumentKeys),
     SecretBox(DocumentKeys),
     Identity {},
-    Kms(Value),
+    Kms(KmsConfig),
 }
 
 #[derive(Deserialize)]
@@ -78,8 +81,8 @@ struct DocumentKey {
 }
 
 impl Encryption {
-    /// Reads the configuration that kube-apiserver takes. Whichever of its providers a key belongs to, values are sealed in
-    /// one way.
+    /// Reads the configuration that kube-apiserver takes. Whichever of its providers a local key belongs to, values are
+    /// sealed in one way.
     ///
     /// # Errors
     /// The reason why the configuration is invalid.
@@ -91,7 +94,57 @@ impl Encryption {
         {
             return Err(format!("{}, Kind={} is not known", document.api_version, document.kind));
         }
-        document.resources.into_iter().map(rule).collect::<Result<_, _>>().map(Self)
+        let mut kms = Vec::new();
+        document.resources.into_iter().map(|entry| rule(entry, &mut kms)).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Each KMS provider once, with whether any rule writes with it.
+    pub(crate) fn kms_providers(&self) -> Vec<(Arc<Kms>, bool)> {
+        let mut all: Vec<_> = self.0.iter().flat_map(|rule| rule.keys.kms()).collect();
+        all.sort_by(|(a, a_writes), (b, b_writes)| (a.name(), b_writes).cmp(&(b.name(), a_writes)));
+        all.dedup_by(|(later, _), (earlier, _)| later.name() == earlier.name());
+        all.into_iter().map(|(kms, writes)| (kms.clone(), writes)).collect()
+    }
+
+    pub fn has_kms(&self) -> bool {
+        self.0.iter().any(|rule| rule.keys.kms().next().is_some())
+    }
+
+    /// Says in which world the KMS plugins are, for all clones. Only the first call counts; a [`crate::Cacher`] makes one.
+    pub fn connect(&self, env: &Env) {
+        self.kms_providers().iter().for_each(|(kms, _)| kms.connect(env));
+    }
+
+    /// The result of the last check of the KMS plugins that write; `None` if there is none. The others do not count: a
+    /// restored configuration may name one that is long gone.
+    pub fn kms_health(&self) -> Option<Result<(), String>> {
+        let mut writing = self.0.iter().filter_map(|rule| rule.keys.kms_for_writes()).peekable();
+        writing.peek().is_some().then(|| writing.try_for_each(|kms| kms.check_health()))
+    }
+
+    /// Asks the KMS plugins that write whether their keys are still those of [`Encryption::write_keys`].
+    ///
+    /// # Errors
+    /// If one has a new key, or does not answer.
+    pub async fn check_kms_keys(&self) -> Result<(), String> {
+        for (kms, writes) in self.kms_providers() {
+            if writes {
+                kms.check_key_is_current().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gets from a KMS plugin what a value of the store needs to be opened, if anything.
+    ///
+    /// # Errors
+    /// If that plugin is not available. One that is, and refuses, leaves the value unreadable.
+    pub async fn fetch_key(&self, value: &[u8]) -> Result<(), String> {
+        let Some((name, object)) = split_kms(value) else { return Ok(()) };
+        match self.kms_providers().into_iter().find(|(kms, _)| kms.name() == name) {
+            Some((kms, writes)) => kms.fetch(object, writes).await,
+            None => Ok(()),
+        }
     }
 
     /// The keys for a resource; the first rule that names it counts.
@@ -114,6 +167,7 @@ impl Encryption {
     }
 
     /// Checks that API servers with these rules can decrypt a value of the store. Any value that is not encrypted passes.
+    /// Call [`Encryption::fetch_key`] first.
     ///
     /// # Errors
     /// If its key is not among those of its resource, or the value was changed.
@@ -137,6 +191,9 @@ impl Encryption {
 
     /// The key and the value under which API servers with these rules store an object that has no resourceVersion. For
     /// tools that fill a store which does not run.
+    ///
+    /// # Panics
+    /// If a KMS provider writes the resource, which needs an API server: see [`Encryption::has_kms`].
     pub fn seal(&self, random: &dyn Random, resource: &GroupResource, object: &Value) -> (String, Bytes) {
         let root = StorageConfig::new(resource.clone()).root();
         let key = match (meta::namespace(object), meta::name(object)) {
@@ -144,7 +201,7 @@ impl Encryption {
             (namespace, name) => format!("{root}{namespace}/{name}"),
         };
         let value = envelope::seal(self.keys(resource).as_deref(), random, &key, object);
-        (key, value)
+        (key, value.expect("only a KMS provider can fail to seal"))
     }
 
     /// The names in the rules that mean none of the `built_in` resources, and cannot mean a custom one: the group of that
@@ -159,7 +216,8 @@ impl Encryption {
     }
 }
 
-fn rule(rule: DocumentRule) -> Result<Rule, String> {
+/// `known` has the KMS providers of the rules before this one.
+fn rule(rule: DocumentRule, known: &mut Vec<Arc<Kms>>) -> Result<Rule, String> {
     let mut providers = Vec::new();
     for provider in rule.providers {
         let keys = match provider {
@@ -169,8 +227,9 @@ fn rule(rule: DocumentRule) -> Result<Rule, String> {
                 providers.push(Provider::Plain);
                 continue;
             }
-            DocumentProvider::Kms(kms) => {
-                return Err(format!("the kms provider ({}) is not supported; use aesgcm", kms["name"]))
+            DocumentProvider::Kms(config) => {
+                providers.push(Provider::Kms(kms_provider(config, known)?));
+                continue;
             }
         };
         for key in keys.0.keys {
@@ -181,6 +240,15 @@ fn rule(rule: DocumentRule) -> Result<Rule, String> {
         return Err("a rule names no resources".into());
     }
     Ok(Rule { resources: rule.resources, keys: Arc::new(Keys::new(providers)?) })
+}
+
+/// Rules share a provider of one name, because stored values know it only by that.
+fn kms_provider(config: KmsConfig, known: &mut Vec<Arc<Kms>>) -> Result<Arc<Kms>, String> {
+    match known.iter().find(|kms| kms.name() == config.name) {
+        Some(kms) if kms.config == config => Ok(kms.clone()),
+        Some(_) => Err(format!("two kms providers are called {}, but differ", config.name)),
+        None => Kms::new(config).map(Arc::new).inspect(|kms| known.push(kms.clone())),
+    }
 }
 
 /// `secrets`, `deployments.apps`, `*.apps`, `*.` (the core group) or `*.*`.
@@ -247,10 +315,6 @@ mod tests {
             (keys("{name: a, secret: \"?\"}"), "the secret of the key a is not base64"),
             (keys(&format!("{KEY}, {KEY}")), "two keys are called a"),
             (keys(""), "no provider"),
-            (
-                "- {resources: [secrets], providers: [kms: {name: x}]}".into(),
-                "the kms provider (\"x\") is not supported",
-            ),
             ("- {resources: [], providers: [identity: {}]}".into(), "names no resources"),
             ("- {resources: [secrets], providers: [rot13: {}]}".into(), "rot13"),
         ] {

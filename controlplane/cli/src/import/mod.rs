@@ -75,6 +75,9 @@ pub async fn run(arguments: ImportArguments) -> Result<(), Failure> {
     let encryption = old_encryption.clone().unwrap_or_else(|| encryption::generate(Env::os().random()));
     let refused = |why| Failure::Usage(format!("--encryption-provider-config of kube-apiserver: {why}"));
     let new_keys = Encryption::parse(&encryption).map_err(refused)?;
+    if new_keys.has_kms() {
+        return Err(refused("a kms provider cannot be imported: encrypt with aesgcm first, and remove it".into()));
+    }
     let old_keys = old_encryption.as_deref().map(Keys::parse).transpose().map_err(refused)?.unwrap_or_default();
 
     let keys = old.keys.iter().map(|(name, path)| Ok((*name, copy_of(path)?)));

@@ -156,11 +156,12 @@ async fn prepare(host: &dyn Host, request: &RestoreRequest, who: &Identity, stag
     let contents = restore.contents(env, host.open_engine(&work.path("check"))?).await.map_err(Error::of)?;
     let more_keys = request.more_keys.clone().or_else(|| keys_of(host, Role::Master).read(ENCRYPTION).ok());
     let mut record = recovery::record_for(&contents, seal, copy, more_keys.as_deref()).await?;
-    match recovery::check_readable(&contents, &record.encryption).await {
+    match recovery::check_readable(env, &contents, &record.encryption).await {
         Err(error) if request.allow_unreadable => host.say(&error.to_string()),
         Err(error) => {
             return refuse(format!(
-                "{error}: pass a file that has their key as --encryption-provider-config, or --allow-unreadable to restore the rest"
+                "{error}: pass a file that has their key as --encryption-provider-config, start any KMS plugin that it \
+                 names, or pass --allow-unreadable to restore the rest"
             ))
         }
         Ok(()) => {}
