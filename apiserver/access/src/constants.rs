@@ -49,3 +49,8 @@ pub const KEPT_QUESTION_BYTES_MAX: usize = 10_000;
 pub const AUTHORIZATION_WEBHOOK_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Conditions of one webhook.
 pub const MATCH_CONDITIONS_MAX: usize = 64;
+
+/// The buckets of one limit of EventRateLimit unless its `cacheSize` is set. With one more, the fullest is forgotten.
+pub(crate) const EVENT_BUCKETS_DEFAULT: usize = 4_096;
+/// A larger `cacheSize` is refused.
+pub(crate) const EVENT_BUCKETS_MAX: usize = 1 << 20;

@@ -66,6 +66,7 @@ pub use body::{Body, BoxError};
 pub use companions::{Companions, ControlPlane};
 pub use config::{ApiServerConfig, ServiceCidr};
 pub use issuer_client::HttpsProxy;
+pub use keelstone_access::admission::OptionalPlugins;
 pub use keelstone_storage::Encryption;
 pub use local::LocalService;
 pub use node_client::KubeletTrust;

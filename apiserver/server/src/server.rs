@@ -9,7 +9,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use keelstone_access::{
-    admission::Admission,
+    admission::{Admission, OptionalPlugins},
     authn::{Authenticator, AuthnConfig, StaticTokens, TokenKeys},
     authz::{Authorizer, Rbac},
     Lister, User,
@@ -81,15 +81,38 @@ impl ApiServer {
         Self::start_with(env, config, kv, keelstone_resources::all()).await
     }
 
+    /// As [`ApiServer::start`], with more admission plugins.
+    ///
+    /// # Errors
+    /// As [`ApiServer::start`].
+    pub async fn start_with_plugins(
+        env: Env,
+        config: ApiServerConfig,
+        kv: Arc<dyn EtcdKv>,
+        plugins: &OptionalPlugins,
+    ) -> Result<RunningApiServer, StartError> {
+        Self::serve(env, config, kv, keelstone_resources::all(), plugins).await
+    }
+
     /// Starts to serve these resources.
     ///
     /// # Errors
     /// As [`ApiServer::start`].
     pub async fn start_with(
         env: Env,
+        config: ApiServerConfig,
+        kv: Arc<dyn EtcdKv>,
+        resources: Vec<&'static dyn Resource>,
+    ) -> Result<RunningApiServer, StartError> {
+        Self::serve(env, config, kv, resources, &OptionalPlugins::default()).await
+    }
+
+    async fn serve(
+        env: Env,
         mut config: ApiServerConfig,
         kv: Arc<dyn EtcdKv>,
         resources: Vec<&'static dyn Resource>,
+        plugins: &OptionalPlugins,
     ) -> Result<RunningApiServer, StartError> {
         let listener = bind(&env, &config).await?;
         if let (Some(listener), 0) = (&listener, config.advertise_port) {
@@ -99,7 +122,7 @@ impl ApiServer {
             Some(tls) => Some(following_acceptor(&env, tls, config.tls_files.as_ref()).map_err(StartError::Tls)?),
             None => None,
         };
-        let state = Arc::new(build(env, config, kv, resources)?);
+        let state = Arc::new(build(env, config, kv, resources, plugins)?);
         let mut tasks = vec![
             state
                 .tasks
@@ -146,6 +169,7 @@ fn build(
     config: ApiServerConfig,
     kv: Arc<dyn EtcdKv>,
     resources: Vec<&'static dyn Resource>,
+    plugins: &OptionalPlugins,
 ) -> Result<State, StartError> {
     let cacher = Cacher::start_with(env.clone(), kv.clone(), config.encryption.clone());
     let registry = Registry::new(env.clone(), cacher.clone(), resources);
@@ -174,7 +198,9 @@ fn build(
             .asking(token_webhook)
             .with_bootstrap_tokens(config.bootstrap_tokens),
         rbac: Rbac::new(lister.clone()),
-        admission: Admission::new(env.clone(), lister.clone(), config.admission.clone()).asking(&authorizer),
+        admission: Admission::new(env.clone(), lister.clone(), config.admission.clone())
+            .with_plugins(plugins)
+            .asking(&authorizer),
         authorizer,
         client,
         required_caches: RequiredCaches::new(&registry),

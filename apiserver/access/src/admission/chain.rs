@@ -8,9 +8,9 @@ use keelstone_machinery::{
 use serde_json::Value;
 
 use super::{
-    account, claim_resize, default_class, devices, external_ips, in_use, ingress_proxy, limit_range, namespace, node,
-    pod_defaults, pod_security::PodSecurity, policy::Policies, rbac, runtime_class, signers, topology, AdmissionConfig,
-    Notes,
+    account, always_pull, claim_resize, default_class, devices, event_rate::EventRate, external_ips, in_use,
+    ingress_proxy, limit_range, namespace, node, pod_defaults, pod_security::PodSecurity, policy::Policies, rbac,
+    runtime_class, signers, topology, AdmissionConfig, Notes, OptionalPlugins,
 };
 use crate::{
     authz::{Authorizer, Rbac, Rights},
@@ -84,7 +84,7 @@ impl Request {
 /// RuntimeClass, TaintNodesByCondition, DefaultStorageClass, DefaultIngressClass, StorageObjectInUseProtection,
 /// PersistentVolumeClaimResize, PodSecurity, PodTopologyLabels, NodeRestriction (writes), the plugins for signers, for
 /// device claims and for ingress proxies, and the escalation checks of RBAC. DenyServiceExternalIPs is on if the
-/// configuration says so.
+/// configuration says so, and the [`OptionalPlugins`] if they are given.
 #[derive(Clone)]
 pub struct Admission {
     env: Env,
@@ -93,6 +93,8 @@ pub struct Admission {
     authorizer: Authorizer,
     config: AdmissionConfig,
     policies: Policies,
+    always_pulls: bool,
+    event_rate: Option<Arc<EventRate>>,
 }
 
 impl Admission {
@@ -100,7 +102,13 @@ impl Admission {
         let rbac = Rbac::new(lister.clone());
         let policies = Policies::new(lister.clone(), rbac.clone());
         let authorizer = Authorizer::of_roles(rbac.clone(), lister.clone());
-        Self { env, lister, rbac, authorizer, config, policies }
+        Self { env, lister, rbac, authorizer, config, policies, always_pulls: false, event_rate: None }
+    }
+
+    #[must_use]
+    pub fn with_plugins(self, plugins: &OptionalPlugins) -> Self {
+        let event_rate = plugins.event_rate_limit.as_ref().map(|limits| Arc::new(EventRate::new(limits)));
+        Self { always_pulls: plugins.always_pull_images, event_rate, ..self }
     }
 
     /// Uses this authorizer for the extra permissions that some writes need.
@@ -119,7 +127,10 @@ impl Admission {
     ///
     /// # Errors
     /// 403 where what would have to be added is not there.
-    pub async fn mutate(&self, request: &Request, object: &mut Value, _old: Option<&Value>) -> ApiResult<()> {
+    pub async fn mutate(&self, request: &Request, object: &mut Value, old: Option<&Value>) -> ApiResult<()> {
+        if self.always_pulls {
+            always_pull::set(request, object, old);
+        }
         if request.is("", "pods") {
             // Also on update: a client that replaces the list leaves out what was added to it.
             pod_defaults::add_tolerations(object, &self.config);
@@ -167,6 +178,14 @@ impl Admission {
         }
         if self.config.deny_service_external_ips {
             external_ips::check(request, object, old)?;
+        }
+        if let Some(object) = object {
+            if self.always_pulls {
+                always_pull::check(request, object, old)?;
+            }
+            if let Some(rate) = &self.event_rate {
+                rate.check(request, object, self.env.now())?;
+            }
         }
         ingress_proxy::check(request, object, old)?;
         claim_resize::check(request, object, old, &self.lister)?;

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::PodSecurityConfig;
+use super::{EventLimits, PodSecurityConfig};
 use crate::{
     constants::TOLERATION_S_DEFAULT,
     document::{check_kind, parse},
@@ -34,6 +34,14 @@ impl Default for AdmissionConfig {
     }
 }
 
+/// Plugins that are off by default.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct OptionalPlugins {
+    pub always_pull_images: bool,
+    pub event_rate_limit: Option<EventLimits>,
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Document {
@@ -61,6 +69,19 @@ impl AdmissionConfig {
     /// A text that says what is wrong. A configuration for a plug-in that takes none here is an error, too: its
     /// author relies on it.
     pub fn configure(&mut self, text: &str, read: impl Fn(&str) -> Result<String, String>) -> Result<(), String> {
+        self.configure_with(&mut OptionalPlugins::default(), text, read)
+    }
+
+    /// As [`AdmissionConfig::configure`], also for those of the optional plugins that are on.
+    ///
+    /// # Errors
+    /// As [`AdmissionConfig::configure`].
+    pub fn configure_with(
+        &mut self,
+        optional: &mut OptionalPlugins,
+        text: &str,
+        read: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<(), String> {
         let document = Document::deserialize(parse(text)?).map_err(|error| error.to_string())?;
         let (group, versions) = ("apiserver.config.k8s.io", ["v1", "v1alpha1"]);
         check_kind(&document.api_version, &document.kind, group, &versions, "AdmissionConfiguration")?;
@@ -71,6 +92,14 @@ impl AdmissionConfig {
                 "PodSecurity" => {
                     let read = PodSecurityConfig::parse(&configuration);
                     self.pod_security = read.map_err(|wrong| format!("PodSecurity: {wrong}"))?;
+                }
+                "EventRateLimit" => {
+                    let read =
+                        EventLimits::parse(&configuration).map_err(|wrong| format!("EventRateLimit: {wrong}"))?;
+                    match &mut optional.event_rate_limit {
+                        Some(limits) => *limits = read,
+                        None => tracing::warn!("EventRateLimit is configured, but not in --enable-admission-plugins"),
+                    }
                 }
                 other => return Err(format!("the admission plugin {other:?} accepts no configuration")),
             }
@@ -106,7 +135,8 @@ mod tests {
 
     #[test]
     fn nothing_is_ignored() {
-        assert!(configured("- {name: EventRateLimit}").unwrap_err().contains("EventRateLimit"));
+        assert!(configured("- {name: EventRateLimit}").unwrap_err().starts_with("EventRateLimit: "));
+        assert!(configured("- {name: PodNodeSelector}").unwrap_err().contains("accepts no configuration"));
         assert!(configured("- {nam: PodSecurity}").unwrap_err().contains("unknown field"));
         assert!(configured("- {name: PodSecurity}").unwrap_err().starts_with("PodSecurity: "));
         assert!(AdmissionConfig::default().configure("kind: x", |_| Ok(String::new())).is_err());

@@ -2,11 +2,13 @@
 //! kind's own rules.
 
 mod account;
+mod always_pull;
 mod chain;
 mod claim_resize;
 mod config;
 mod default_class;
 mod devices;
+mod event_rate;
 mod external_ips;
 mod in_use;
 mod ingress_proxy;
@@ -26,7 +28,8 @@ mod signers;
 mod topology;
 
 pub use chain::{Admission, Operation, Request};
-pub use config::AdmissionConfig;
+pub use config::{AdmissionConfig, OptionalPlugins};
+pub use event_rate::EventLimits;
 pub use notes::Notes;
 pub use pod_security::{Exemptions, Level, PodSecurityConfig, Policy, Standard, Version, AUDIT_VIOLATIONS};
 pub use rounds::Rounds;
