@@ -269,3 +269,15 @@ pub const IMAGE_PULL_S_MAX: u64 = 600;
 
 /// A pod is read from the API if the informer has not shown the agent's own write to it for this long.
 pub const OWN_WRITE_CONFIRM_S: u64 = 10;
+
+/// A credential provider that takes longer is ended, and the pull goes on without it.
+pub(crate) const CREDENTIAL_PROVIDER_TIME_MAX: Duration = Duration::from_secs(60);
+/// The kept answers of one credential provider. Further ones are used once.
+pub(crate) const CREDENTIAL_ANSWERS_MAX: usize = 256;
+/// What is kept of the standard output and the standard error of a credential provider or `ctr`. The rest is dropped.
+pub(crate) const PULL_PROGRAM_OUTPUT_BYTES_MAX: u64 = 256 << 10;
+pub(crate) const PULL_PROGRAM_ERROR_BYTES_MAX: u64 = 2 << 10;
+/// A pull from a mirror that takes longer is given up for the next mirror, or the registry.
+pub(crate) const MIRROR_PULL_TIME_MAX: Duration = Duration::from_secs(600);
+/// So is one whose image containerd has not offered to pods after this time.
+pub(crate) const MIRROR_NOTED_TIME_MAX: Duration = Duration::from_secs(30);

@@ -6,6 +6,8 @@ use k8s_openapi::api::core::v1::Taint;
 use keelstone_env::TlsFiles;
 use keelstone_machinery::validation::{label_value, qualified_name};
 
+use crate::images::{CredentialProviders, Mirror};
+
 /// The options that [`crate::Agent::start_with`] takes beside its configuration. With the defaults the agent keeps its
 /// logs to itself and registers a plain Node.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +26,11 @@ pub struct NodeOptions {
     /// The files that `server_tls` comes from. They are read again when they change, and the agent then expects the
     /// pods' tokens and root certificates to change too.
     pub tls_files: Option<TlsFiles>,
+    /// Containers that name no seccomp profile get the runtime's default one.
+    pub seccomp_default: bool,
+    /// They are asked in this order.
+    pub registry_mirrors: Vec<Mirror>,
+    pub credential_providers: CredentialProviders,
 }
 
 /// Reads a taint as `kubectl taint` takes it: `key=value:effect` or `key:effect`.

@@ -29,7 +29,12 @@ impl Worker {
             );
         }
         let started = match self.sandbox(pod, attempt).await {
-            Ok(spec) => self.shared.runtime.start_sandbox_of(pod, &spec).await,
+            Ok(spec) => match self.shared.runtime.start_sandbox_of(pod, &spec).await {
+                Err(error) if Box::pin(self.shared.images.fetch_sandbox_image(&self.shared, &error)).await => {
+                    self.shared.runtime.start_sandbox_of(pod, &spec).await
+                }
+                started => started,
+            },
             Err(error) => Err(error),
         };
         let mut memory = lock(&self.memory);

@@ -71,7 +71,7 @@ fn set_below(root: &Path, unified: bool, path: &str, limits: &Limits) -> io::Res
         }
     };
     if unified {
-        note(make_unified(root, Path::new(inside)));
+        note(make_unified(root, Path::new(inside), &CONTROLLERS));
     }
     for (controller, file, value) in values(limits, unified) {
         let dir = if unified { root.join(inside) } else { root.join(controller).join(inside) };
@@ -81,10 +81,10 @@ fn set_below(root: &Path, unified: bool, path: &str, limits: &Limits) -> io::Res
 }
 
 /// Children get a controller only if each cgroup above hands it down.
-fn make_unified(root: &Path, inside: &Path) -> io::Result<()> {
+pub fn make_unified(root: &Path, inside: &Path, controllers: &[&str]) -> io::Result<()> {
     let mut dir = root.to_owned();
     for part in inside {
-        for controller in CONTROLLERS {
+        for controller in controllers {
             fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"))?;
         }
         dir.push(part);

@@ -13,6 +13,7 @@ pub(crate) mod disks;
 mod files;
 mod names;
 mod node;
+mod pids;
 mod qos;
 mod systemd;
 pub mod usage;
@@ -24,6 +25,7 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 use keelstone_machinery::quantity::Quantity;
 pub use names::Driver;
 pub(crate) use node::{enforce_allocatable, set_pods};
+pub(crate) use pids::limit_pids;
 pub use qos::{is_critical, oom_score_adj, Qos};
 
 use crate::constants::{CPU_PERIOD_US, CPU_QUOTA_US_MIN};

@@ -22,6 +22,15 @@ pub fn set(path: &str, limits: &Limits) -> io::Result<()> {
         .or_else(|_| ask(&[&["SetUnitProperties", "sba(sv)", name, "true"][..], &words(&properties)].concat()))
 }
 
+/// Limits the processes and threads of a slice that [`set`] has made.
+///
+/// # Errors
+/// If systemd does not.
+pub fn limit_tasks(path: &str, tasks_max: u32) -> io::Result<()> {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    ask(&["SetUnitProperties", "sba(sv)", name, "true", "1", "TasksMax", "t", &tasks_max.to_string()])
+}
+
 pub fn remove(path: &str) {
     let name = path.rsplit('/').next().unwrap_or_default();
     if let Err(error) = ask(&["StopUnit", "ss", name, "replace"]) {

@@ -43,7 +43,7 @@ impl fmt::Debug for Credential {
 pub struct Credentials(BTreeMap<String, Vec<Credential>>);
 
 #[derive(Deserialize)]
-struct Entry {
+pub(super) struct Entry {
     #[serde(default)]
     username: String,
     #[serde(default)]
@@ -88,7 +88,11 @@ impl Credentials {
         self.add(read_file(text)?, None)
     }
 
-    fn add(&mut self, entries: BTreeMap<String, Entry>, source: Option<&SecretSource>) -> Result<(), String> {
+    pub(super) fn add(
+        &mut self,
+        entries: BTreeMap<String, Entry>,
+        source: Option<&SecretSource>,
+    ) -> Result<(), String> {
         for (registry, entry) in entries {
             let scope = scope_of(&registry);
             if scope.split(['/', ':']).next().is_some_and(|host| host.len() > HOST_BYTES_MAX) {
@@ -134,7 +138,7 @@ fn decoded(auth: &str) -> Option<(String, String)> {
 }
 
 /// `https://registry.example/v1/team` means `registry.example/team`.
-fn scope_of(registry: &str) -> String {
+pub(super) fn scope_of(registry: &str) -> String {
     let bare = registry.trim_start_matches("https://").trim_start_matches("http://");
     let (host, path) = bare.split_once('/').unwrap_or((bare, ""));
     let path = path.strip_prefix("v1/").or_else(|| path.strip_prefix("v2/")).unwrap_or(path);
@@ -145,7 +149,7 @@ fn scope_of(registry: &str) -> String {
 }
 
 /// Host names may have `*` in their parts: `*.registry.example`.
-fn fits(scope: &str, repository: &str) -> bool {
+pub(super) fn fits(scope: &str, repository: &str) -> bool {
     let split = |text: &str| -> (String, String) {
         let (host, path) = text.split_once('/').unwrap_or((text, ""));
         (host.to_owned(), path.to_owned())

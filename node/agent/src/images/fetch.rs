@@ -21,6 +21,9 @@ use crate::{
     worker::reference,
 };
 
+/// Below the agent's directory: the files of pulls from mirrors.
+const MIRROR_PULLS: &str = "mirror-pulls";
+
 pub struct Images {
     env: Env,
     /// Where the records are kept.
@@ -34,6 +37,8 @@ pub struct Images {
 
 impl Images {
     pub fn new(env: &Env, config: &AgentConfig) -> Self {
+        // A killed agent may have left a password there. Usually there is no such directory.
+        let _ = env.disk().remove_dir_all(&config.root_dir.join(MIRROR_PULLS));
         let file = config.root_dir.join("images.json");
         let known = env.disk().read(&file).ok().map(|text| serde_json::from_slice(&text));
         let records = match known {
@@ -112,7 +117,7 @@ impl Images {
         let Some(name) = ImageName::parse(image) else {
             return Err(refused("InvalidImageName", "invalid image name".into()));
         };
-        let credentials = self.credentials(shared, pod, &name).await;
+        let credentials = pull_secrets::credentials(shared, pod, &name.repository).await;
         let present = match (policy, store.image(&name.tagged).await) {
             (_, Err(error @ RuntimeError::Unavailable(_))) => return Err(error),
             ("Always", _) => None,
@@ -134,60 +139,105 @@ impl Images {
         }
         let begun = self.env.now();
         tell(EventType::Normal, "Pulling", format!("Pulling image \"{image}\""));
-        let pulled = self.pull(store, &name, &credentials, sandbox).await.map_err(|error| match error {
-            RuntimeError::Unavailable(_) => error,
-            // The contract's own names of two causes; all other text is the runtime's.
-            error => {
-                let said = error.to_string();
-                let known = ["RegistryUnavailable", "SignatureValidationFailed"];
-                let reason = known.into_iter().find(|reason| said.starts_with(reason));
-                refused(reason.unwrap_or("ErrImagePull"), said)
-            }
-        })?;
+        let pulled =
+            Box::pin(self.pull(shared, store, &name, credentials, sandbox)).await.map_err(|error| match error {
+                RuntimeError::Unavailable(_) => error,
+                // The contract's own names of two causes; all other text is the runtime's.
+                error => {
+                    let said = error.to_string();
+                    let known = ["RegistryUnavailable", "SignatureValidationFailed"];
+                    let reason = known.into_iter().find(|reason| said.starts_with(reason));
+                    refused(reason.unwrap_or("ErrImagePull"), said)
+                }
+            })?;
         let took_s = self.env.now().duration_since(begun).as_secs_f64();
         let text = format!("Successfully pulled image \"{image}\" in {took_s:.3}s ({} bytes)", pulled.bytes);
         tell(EventType::Normal, "Pulled", text);
         Ok(())
     }
 
-    /// Tries the credentials in turn; without any, the pull is anonymous.
+    /// Tries the mirrors, then the registry with the pod's credentials and the node's in turn.
     async fn pull(
         &self,
+        shared: &Shared,
         store: &dyn ImageStore,
         name: &ImageName,
-        credentials: &[Credential],
+        mut credentials: Vec<Credential>,
         sandbox: &SandboxSpec,
     ) -> Result<Image, RuntimeError> {
         let _permit = self.pulls.acquire().await;
         let pulling = Pulling::begin(self, &name.tagged);
         self.write().await;
-        let tries: Vec<Option<&Credential>> = match credentials {
-            [] => vec![None],
-            some => some.iter().map(Some).collect(),
-        };
         let mut causes: Vec<String> = Vec::new();
-        for credential in tries {
+        if self.pull_from_mirrors(shared, store, name, &mut causes).await {
+            return self.pulled(store, name, &name.tagged, None).await;
+        }
+        credentials.extend(self.node_credentials(shared, &name.repository, &mut causes).await);
+        // The registry's own words come first: the reason that the container shows depends on them.
+        let mut refusals: Vec<String> = Vec::new();
+        for credential in tries(&credentials) {
             match store.pull(&name.tagged, credential, sandbox).await {
-                Ok(id) => {
-                    let image = store.image(&id).await?;
-                    let gone = || RuntimeError::Failed("it was pulled, but the runtime does not have it".into());
-                    let image = image.ok_or_else(gone)?;
-                    self.records().end(&name.tagged, Some((&image.id, &name.repository, credential)));
-                    self.write().await;
-                    return Ok(image);
-                }
+                Ok(id) => return self.pulled(store, name, &id, credential).await,
                 Err(error @ RuntimeError::Unavailable(_)) => return Err(error),
-                Err(error) => causes.push(error.to_string()),
+                Err(error) => refusals.push(error.to_string()),
             }
         }
         drop(pulling);
         self.write().await;
-        causes.dedup();
-        Err(RuntimeError::Failed(causes.join("; ")))
+        refusals.extend(causes);
+        refusals.dedup();
+        Err(RuntimeError::Failed(refusals.join("; ")))
     }
 
-    /// The credentials of the pod's pull secrets, then the node's own.
-    async fn credentials(&self, shared: &Shared, pod: &Pod, name: &ImageName) -> Vec<Credential> {
+    /// Records who may use an image that was just pulled, and that the runtime knows as `id`.
+    async fn pulled(
+        &self,
+        store: &dyn ImageStore,
+        name: &ImageName,
+        id: &str,
+        credential: Option<&Credential>,
+    ) -> Result<Image, RuntimeError> {
+        let gone = || RuntimeError::Failed("it was pulled, but the runtime does not have it".into());
+        let image = store.image(id).await?.ok_or_else(gone)?;
+        self.records().end(&name.tagged, Some((&image.id, &name.repository, credential)));
+        self.write().await;
+        Ok(image)
+    }
+
+    /// Whether a mirror has given the image. A mirror gets only the node's credentials for its own address.
+    async fn pull_from_mirrors(
+        &self,
+        shared: &Shared,
+        store: &dyn ImageStore,
+        name: &ImageName,
+        causes: &mut Vec<String>,
+    ) -> bool {
+        for mirror in &shared.options.registry_mirrors {
+            let Some(repository) = mirror.repository(name) else { continue };
+            let credentials = self.node_credentials(shared, &repository, causes).await;
+            for credential in tries(&credentials) {
+                let dir = Scratch(&self.env, shared.config.root_dir.join(MIRROR_PULLS).join(self.env.random().uuid()));
+                let Err(error) = store.pull_from(&name.reference(), (mirror, credential), &dir.1).await else {
+                    return true;
+                };
+                tracing::info!(image = name.tagged, mirror = mirror.url(), error, "a mirror has not given an image");
+                causes.push(format!("the mirror {}: {error}", mirror.url()));
+            }
+        }
+        false
+    }
+
+    /// The runtime pulls the image of sandboxes itself, and knows no mirrors. If that is why one has not started, this asks
+    /// the mirrors, and returns whether one has given the image.
+    pub(crate) async fn fetch_sandbox_image(&self, shared: &Shared, error: &RuntimeError) -> bool {
+        let said = error.to_string();
+        let name = said.split_once(" image \"").and_then(|(_, rest)| ImageName::parse(rest.split('"').next()?));
+        let (Some(name), Some(store)) = (name, shared.runtime.images()) else { return false };
+        self.pull_from_mirrors(shared, store, &name, &mut Vec::new()).await
+    }
+
+    /// Those of the node's file, then those of its providers.
+    async fn node_credentials(&self, shared: &Shared, repository: &str, causes: &mut Vec<String>) -> Vec<Credential> {
         let mut of_node = Credentials::default();
         let file = shared.config.settings.kubelet_dir.join("config.json");
         if let Ok(text) = self.env.disk().read(&file) {
@@ -195,9 +245,27 @@ impl Images {
                 tracing::warn!(file = %file.display(), why, "the node's own registry credentials are not used");
             }
         }
-        let mut all = pull_secrets::credentials(shared, pod, &name.repository).await;
-        all.extend(of_node.of(&name.repository));
+        let mut all = of_node.of(repository);
+        all.extend(shared.options.credential_providers.of(&self.env, repository, causes).await);
         all
+    }
+}
+
+/// Without any credential, a pull is anonymous.
+fn tries(credentials: &[Credential]) -> Vec<Option<&Credential>> {
+    match credentials {
+        [] => vec![None],
+        some => some.iter().map(Some).collect(),
+    }
+}
+
+/// A directory that is removed when this is dropped.
+struct Scratch<'a>(&'a Env, PathBuf);
+
+impl Drop for Scratch<'_> {
+    fn drop(&mut self) {
+        // It may never have been made.
+        let _ = self.0.disk().remove_dir_all(&self.1);
     }
 }
 

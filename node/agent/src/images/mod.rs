@@ -4,17 +4,23 @@
 mod collect;
 pub(crate) mod credentials;
 mod fetch;
+mod mirror;
 mod name;
+mod program;
+mod providers;
 mod pull_secrets;
 mod records;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 pub use collect::{collect_forever, remove_unused};
 pub use credentials::Credential;
 pub use fetch::Images;
+pub use mirror::Mirror;
 pub use name::ImageName;
+pub(crate) use program::Program;
+pub use providers::CredentialProviders;
 pub(crate) use pull_secrets::complete_checkpoint;
 
 use crate::runtime::{RuntimeError, SandboxSpec};
@@ -42,6 +48,17 @@ pub trait ImageStore: Send + Sync {
         credential: Option<&Credential>,
         sandbox: &SandboxSpec,
     ) -> Result<String, RuntimeError>;
+
+    /// Pulls from a mirror alone, with the mirror's credential. `reference` is the image's complete name, and `dir` a
+    /// directory that the call may make for its files.
+    async fn pull_from(
+        &self,
+        _reference: &str,
+        _source: (&Mirror, Option<&Credential>),
+        _dir: &Path,
+    ) -> Result<(), String> {
+        Err("this runtime cannot use mirrors".into())
+    }
 
     async fn images(&self) -> Result<Vec<Image>, RuntimeError>;
 

@@ -42,6 +42,18 @@ impl ImageName {
         let implied = if tag.is_none() && digest.is_none() { ":latest" } else { "" };
         is_good.then(|| Self { repository: format!("{registry}/{path}"), tagged: format!("{text}{implied}") })
     }
+
+    /// The name under which containerd keeps the image: complete, and without a tag if it has a digest.
+    pub(super) fn reference(&self) -> String {
+        let repository = match self.repository.split_once('/') {
+            Some((DEFAULT_REGISTRY, path)) if !path.contains('/') => {
+                format!("{DEFAULT_REGISTRY}/{DEFAULT_FOLDER}/{path}")
+            }
+            _ => self.repository.clone(),
+        };
+        let version = self.tagged.find('@').or_else(|| self.tagged.rfind(':'));
+        repository + version.map_or("", |at| &self.tagged[at..])
+    }
 }
 
 /// Small letters and digits; between them `.`, `_`, `__` or dashes.
@@ -84,6 +96,13 @@ mod tests {
             let name = ImageName::parse(text).unwrap();
             assert_eq!((name.repository.as_str(), name.tagged), (repository, format!("{text}{implied}")));
         }
+    }
+
+    #[test]
+    fn a_reference_has_a_tag_or_a_digest() {
+        let (of, digest) = (|text: &str| ImageName::parse(text).unwrap().reference(), "a1".repeat(32));
+        assert_eq!([of("busybox"), of("docker.io/busybox")], ["docker.io/library/busybox:latest"; 2]);
+        assert_eq!(of(&format!("r.example:5000/a:v1@sha256:{digest}")), format!("r.example:5000/a@sha256:{digest}"));
     }
 
     #[test]

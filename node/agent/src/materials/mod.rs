@@ -155,7 +155,7 @@ pub async fn container_spec(
         add_capabilities: security.capabilities(true),
         drop_capabilities: security.capabilities(false),
         no_new_privileges: security.own.allow_privilege_escalation == Some(false),
-        seccomp: security.seccomp(&settings.kubelet_dir.join("seccomp"))?,
+        seccomp: security.seccomp(&settings.kubelet_dir.join("seccomp"), shared.options.seccomp_default)?,
         app_armor: security.app_armor(),
         se_linux: security.se_linux(),
         unmasked: security.own.proc_mount.as_deref() == Some("Unmasked"),

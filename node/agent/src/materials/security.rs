@@ -51,13 +51,15 @@ impl Security {
         self.own.se_linux_options.clone().or_else(|| self.of_pod.se_linux_options.clone())
     }
 
-    /// Profiles of the node's own are files below `folder`.
+    /// Profiles of the node's own are files below `folder`. `has_default`: a container that names none is confined too.
     ///
     /// # Errors
     /// If the profile's path leads elsewhere: only the node's operator may supply profiles.
-    pub fn seccomp(&self, folder: &Path) -> Result<Profile, MaterialError> {
+    pub fn seccomp(&self, folder: &Path, has_default: bool) -> Result<Profile, MaterialError> {
         let wanted = self.own.seccomp_profile.as_ref().or(self.of_pod.seccomp_profile.as_ref());
-        let Some(SeccompProfile { type_, localhost_profile }) = wanted else { return Ok(Profile::Unconfined) };
+        let Some(SeccompProfile { type_, localhost_profile }) = wanted else {
+            return Ok(if has_default { Profile::RuntimeDefault } else { Profile::Unconfined });
+        };
         let path = Path::new(localhost_profile.as_deref().unwrap_or_default());
         if path.components().any(|part| matches!(part, Component::RootDir | Component::ParentDir)) {
             let (path, folder) = (path.display(), folder.display());
@@ -107,14 +109,14 @@ mod tests {
                            "seLinuxOptions": {"level": "s0:c1"}});
         let inherited = security(local.clone(), json!({}));
         assert_eq!(
-            inherited.seccomp(Path::new("/etc/seccomp")).unwrap(),
+            inherited.seccomp(Path::new("/etc/seccomp"), true).unwrap(),
             Profile::Localhost("/etc/seccomp/a/b.json".into())
         );
         assert_eq!(inherited.app_armor(), Some(Profile::Localhost("strict".into())));
         assert_eq!(inherited.se_linux().unwrap().level.as_deref(), Some("s0:c1"));
         let own = security(local, json!({"seccompProfile": {"type": "RuntimeDefault"}}));
-        assert_eq!(own.seccomp(Path::new("/")).unwrap(), Profile::RuntimeDefault);
+        assert_eq!(own.seccomp(Path::new("/"), false).unwrap(), Profile::RuntimeDefault);
         let none = security(json!({}), json!({}));
-        assert_eq!((none.seccomp(Path::new("/")).unwrap(), none.app_armor()), (Profile::Unconfined, None));
+        assert_eq!((none.seccomp(Path::new("/"), false).unwrap(), none.app_armor()), (Profile::Unconfined, None));
     }
 }

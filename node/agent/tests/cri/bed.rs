@@ -72,6 +72,12 @@ impl Bed {
         }
     }
 
+    /// Moves the calling thread into containerd's network, for good.
+    pub fn enter_network(&self) {
+        let network = std::fs::File::open(format!("/run/netns/{}", self.namespace)).unwrap();
+        nix::sched::setns(network, nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+    }
+
     fn log(&self) -> PathBuf {
         self.dir.path().join("containerd.log")
     }

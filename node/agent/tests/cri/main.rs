@@ -5,10 +5,12 @@
 mod agent;
 mod bed;
 mod cgroups;
+mod confinement;
 mod life;
 mod logs;
 mod metrics;
 mod net;
+mod registries;
 mod starts;
 mod streams;
 mod users;

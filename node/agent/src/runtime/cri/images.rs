@@ -1,6 +1,6 @@
 //! Images, as the CRI contract tells of them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 
@@ -10,7 +10,7 @@ use super::{
     pb, CriRuntime, RuntimeError,
 };
 use crate::{
-    images::{Credential, Image, ImageStore},
+    images::{Credential, Image, ImageStore, Mirror},
     runtime::SandboxSpec,
 };
 
@@ -42,6 +42,15 @@ impl ImageStore for CriRuntime {
             }
             Err(status) => Err(error(&status)),
         }
+    }
+
+    async fn pull_from(
+        &self,
+        reference: &str,
+        source: (&Mirror, Option<&Credential>),
+        dir: &Path,
+    ) -> Result<(), String> {
+        self.pull_with_ctr(reference, source, dir).await
     }
 
     async fn images(&self) -> Result<Vec<Image>, RuntimeError> {

@@ -8,6 +8,7 @@ mod containers;
 mod images;
 mod machine;
 mod messages;
+mod mirrors;
 mod observe;
 mod sandboxes;
 mod streaming;
@@ -65,6 +66,7 @@ pub struct CriRuntime {
     machine: OnceCell<Machine>,
     driver: OnceCell<Driver>,
     promised_users: users::Promised,
+    pod_pids_max: Option<u32>,
 }
 
 /// The remains of an earlier start of the same sandbox or container.
@@ -96,7 +98,14 @@ impl CriRuntime {
             machine: OnceCell::new(),
             driver: OnceCell::new(),
             promised_users: users::Promised::default(),
+            pod_pids_max: None,
         }
+    }
+
+    /// Limits the processes and threads of each pod whose sandbox starts from now on.
+    #[must_use]
+    pub fn with_pod_pids_max(self, pod_pids_max: Option<u32>) -> Self {
+        Self { pod_pids_max, ..self }
     }
 
     fn runtime(&self) -> RuntimeServiceClient<Channel> {

@@ -27,6 +27,15 @@ impl CriRuntime {
         if let Err(error) = self.set_cgroup(&spec.pod.uid, &spec.cgroup).await {
             tracing::warn!(%error, "failed to set pod-level cgroup limits");
         }
+        if let Some(pids_max) = self.pod_pids_max {
+            let driver = self.driver().await?;
+            let path = driver.of_pod(&self.options.cgroup_parent, spec.cgroup.class, &spec.pod.uid);
+            // As with the other limits, a machine that cannot set it still runs pods.
+            if let Err(error) = self.change_cgroup("update", move || cgroups::limit_pids(driver, &path, pids_max)).await
+            {
+                tracing::error!(pod = %spec.pod.name, %error, "the pod runs without --pod-max-pids");
+            }
+        }
         let id = match self.run_sandbox(&config, &spec.handler).await {
             Err(error @ RuntimeError::Failed(_)) => match self.earlier_sandbox(spec).await? {
                 Earlier::Whole(id) => id,
