@@ -372,10 +372,32 @@ e2e-guide: build-e2e deps-run $(if $(PROGRAM),,release)
 e2e-recovery: deps build-chaos
 	@chaos/e2e/guide/run recovery $(or $(PROGRAM),$(BIN)/keelstone) $(DIR)/recovery $(CASES)
 
+## Test routed subnets, NAT, cluster settings and a rollback (root, micromamba)
+## Options: CASES="a b" PROGRAM=path OLD=path
+e2e-networks: deps build-chaos
+	@old="$${OLD:-$$($(SCRIPTS)/old-keelstone $(OLD_COMMIT))}" && OLD="$$(realpath "$$old")" \
+		chaos/e2e/guide/run networks $(or $(PROGRAM),$(BIN)/keelstone) $(DIR)/networks $(CASES)
+
 ## Import a kubeadm cluster and compare all its objects (root, Go, micromamba)
 e2e-import: deps
 	@$(ROCKS) && etcd="$$($(SCRIPTS)/etcd etcd etcdctl)" && kubeadm="$$($(SCRIPTS)/program kubeadm)" && \
 		PATH="$$(dirname "$$kubeadm"):$$etcd:$$PATH" cargo test --workspace --test machines -- --ignored --nocapture kubeadm
+
+# Runs the ignored tests of the proxy's `kernel` that $2 names, by the script $1.
+on-kernel = cargo test --workspace --test kernel --config "target.'cfg(unix)'.runner='$(abspath $(SCRIPTS))/$1'" -- \
+	--ignored --nocapture $2
+
+## Test the encrypted pod network, in QEMU if the kernel has no WireGuard (root)
+e2e-wireguard: deps
+	@$(ROCKS) && $(call on-kernel,with-wireguard,encrypted::)
+
+## Check the answers to the CIS benchmark, and KMS encryption beside kube-apiserver (root, Go)
+e2e-hardening: deps
+	@cd chaos/e2e/conformance/kubernetes && test -z "$$(gofmt -l kms-plugin)" && CGO_ENABLED=0 go vet -trimpath ./kms-plugin
+	@$(ROCKS) && plugin="$$($(SCRIPTS)/go-build kms-plugin chaos/e2e/conformance/kubernetes ./kms-plugin)" && \
+		programs="$$($(SCRIPTS)/conformance kube-apiserver)" && \
+		KMS_PLUGIN="$$plugin" KUBE_APISERVER_PROGRAM="$$programs/kube-apiserver" cargo test --workspace --test members \
+		--config "target.'cfg(unix)'.runner='$(abspath $(SCRIPTS))/offline'" -- --ignored hardening:: kms::
 
 # Runs the ignored tests of `members` that $1 names, with SeaweedFS, in a network without a way out.
 with-s3 = $(ROCKS) && weed="$$($(SCRIPTS)/program weed)" && PATH="$$(dirname "$$weed"):$$PATH" \
@@ -403,6 +425,12 @@ OPERATORS ?= flannel cert-manager cloudnative-pg flux syslog-ng
 ## Options: OPERATORS="flux flannel" KEEP=1
 e2e-operators: deps build-chaos
 	@chaos/e2e/operators/run $(BIN)/keelstone $(BIN)/keelstone-chaos $(DIR)/operators $(OPERATORS)
+
+## Test the Gateway API with Traefik (root, Go, micromamba)
+e2e-gateway: deps build-chaos
+	@chaos/e2e/gateway/prepare $(DIR)/traefik
+	@PREPARED=$(abspath $(DIR))/traefik \
+		chaos/e2e/on-bed chaos/e2e/gateway/cases.txt $(BIN)/keelstone-chaos $(DIR)/gateway $(BIN)/keelstone
 
 ## Join nodes with kubeadm and the kubelet (root, micromamba)
 e2e-kubeadm: deps build-chaos
@@ -650,6 +678,11 @@ bench-node: deps
 		$(CARGO_TARGET_DIR)/release/keelstone-api-bench \
 		--keelstone $(CARGO_TARGET_DIR)/release/keelstone --kube-proxy "$$programs/kube-proxy" \
 		--kubelet "$$programs/kubelet" --coredns "$$coredns" $(if $(QUICK),--quick,--write docs/reference/benchmarks.md)
+
+## Compare pod-to-pod throughput over VXLAN with flannel's (root, Go)
+bench-vxlan: deps
+	@$(ROCKS) && $(WITH_ETCD) && flanneld="$$($(SCRIPTS)/flanneld)" && \
+		ETCD=$$ETCD_FOLDER/etcd ETCDCTL=etcdctl FLANNELD="$$flanneld" $(call on-kernel,offline,throughput::)
 
 ## Compare failover times with Kubernetes, on three masters (root, Go)
 ## Options: QUICK=1 (two rounds, small sizes) FLAGS='more flags'

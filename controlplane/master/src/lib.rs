@@ -4,6 +4,7 @@
 //! The binary and the simulation start masters through this crate, so that both run the same code.
 
 mod candidate;
+mod controllers;
 mod shutdown;
 
 use std::{future::Future, sync::Arc, time::Duration};
@@ -20,6 +21,8 @@ use keelstone_store_server::{RunningStore, StoreConfig, StoreServer};
 use tokio::task::JoinHandle;
 
 use candidate::Candidate;
+pub use controllers::ControllerOptions;
+use controllers::Controllers;
 
 /// The leading parts, by the names of their leases.
 const SCHEDULER: &str = "kube-scheduler";
@@ -70,6 +73,8 @@ pub struct ClientFiles {
     pub scheduler: Option<TlsFiles>,
     pub controllers: Option<TlsFiles>,
     pub controller_keys: KeyFiles,
+    /// No file, but a setting that [`ApiServerConfig`] has no field for.
+    pub admission_plugins: keelstone_apiserver::OptionalPlugins,
 }
 
 /// A master at work. Dropping it does not stop it: [`Master::shutdown`] does.
@@ -109,10 +114,24 @@ impl Master {
         store: RunningStore,
         files: ClientFiles,
     ) -> Result<Self, MasterError> {
+        Self::start_with(env, config, store, files, ControllerOptions::default()).await
+    }
+
+    /// As [`Master::start_following`], with further options for the controllers.
+    ///
+    /// # Errors
+    /// An address, key or file that cannot be used.
+    pub async fn start_with(
+        env: Env,
+        config: MasterConfig,
+        store: RunningStore,
+        files: ClientFiles,
+        options: ControllerOptions,
+    ) -> Result<Self, MasterError> {
         let name = config.api.name.clone();
         // A perturbation plan may hold back the watches of one of the two.
         let standby = config.api.perturbation.is_none().then(Arc::default);
-        let api = ApiServer::start(env.clone(), config.api, store.kv()).await?;
+        let api = ApiServer::start_with_plugins(env.clone(), config.api, store.kv(), &files.admission_plugins).await?;
         let stop = CancellationToken::new();
         let leading = Parts::new(&env);
         api.accompany(Arc::new(LeadingParts(leading.clone())));
@@ -137,14 +156,15 @@ impl Master {
         };
         let scheduler_client = component(config.scheduler_tls, files.scheduler.as_ref(), SCHEDULER)?;
         let controllers_client = component(config.controllers_tls, files.controllers.as_ref(), CONTROLLERS)?;
-        let (scheduler, controllers) = (config.scheduler, config.controllers);
-        let keys = files.controller_keys.follow(&env, &controllers)?;
+        let (scheduler, keys) = (config.scheduler, files.controller_keys.follow(&env, &config.controllers)?);
+        let (host, admin) = (candidate.name.clone(), controllers::admin(&env, &api));
+        let controllers = Controllers { config: config.controllers, options, keys, host, admin };
         let parts = vec![
             candidate.stand(SCHEDULER, scheduler_client, move |context, informers| {
                 keelstone_scheduler::run_with(context, informers, scheduler.clone())
             }),
             candidate.stand(CONTROLLERS, controllers_client, move |context, informers| {
-                keelstone_controllers::run_following(context, informers, controllers.clone(), keys.clone())
+                controllers.clone().run(context, informers)
             }),
         ];
         Ok(Self { store, api, stop, parts, leading })

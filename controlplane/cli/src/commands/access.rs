@@ -11,6 +11,7 @@ use clap::{
     Args,
 };
 use keelstone_access::{
+    admission::{EventLimits, OptionalPlugins},
     authn::{AuthenticationConfig, StaticTokens},
     authz::{AuthorizationConfig, WebhookFlags},
 };
@@ -20,20 +21,35 @@ use super::{duration, heading, read};
 use crate::{failure::Failure, status::settings};
 
 const DENY_EXTERNAL_IPS: &str = "DenyServiceExternalIPs";
-/// These are always on. Configurations for kube-apiserver often name them all the same.
-const DEFAULT_PLUGINS: [&str; 14] = [
+const ALWAYS_PULL_IMAGES: &str = "AlwaysPullImages";
+const EVENT_RATE_LIMIT: &str = "EventRateLimit";
+const OPTIONAL_PLUGINS: [&str; 3] = [ALWAYS_PULL_IMAGES, DENY_EXTERNAL_IPS, EVENT_RATE_LIMIT];
+/// NodeRestriction and kube-apiserver's default plugins. To name one changes nothing, but configurations often do.
+const DEFAULT_PLUGINS: [&str; 26] = [
+    "CertificateApproval",
+    "CertificateSigning",
+    "CertificateSubjectRestriction",
+    "ClusterTrustBundleAttest",
+    "DefaultIngressClass",
     "DefaultStorageClass",
     "DefaultTolerationSeconds",
     "LimitRanger",
     "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
     "NamespaceLifecycle",
+    "NodeDeclaredFeatureValidator",
     "NodeRestriction",
+    "PersistentVolumeClaimResize",
+    "PodGroupProtection",
+    "PodResizeValidator",
     "PodSecurity",
+    "PodTopologyLabels",
     "Priority",
     "ResourceQuota",
     "RuntimeClass",
     "ServiceAccount",
+    "StorageObjectInUseProtection",
+    "TaintNodesByCondition",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionWebhook",
 ];
@@ -77,8 +93,7 @@ pub struct AccessArguments {
     /// How long the authorization webhook's other responses are cached.
     #[arg(long, default_value = "30s", value_parser = duration, help_heading = heading::AUTHORIZATION)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
-    /// Admission plugins to enable in addition to the default ones. DenyServiceExternalIPs rejects new externalIPs on
-    /// Services.
+    /// Admission plugins to enable in addition to the default ones (docs/guides/hardening.md).
     #[arg(long, value_delimiter = ',', value_parser = admission_plugins(), help_heading = heading::ADMISSION)]
     enable_admission_plugins: Vec<String>,
 }
@@ -110,22 +125,33 @@ impl AccessArguments {
         };
         config.authorization =
             AuthorizationConfig::of_modes(&self.authorization_mode, &webhook).map_err(Failure::Usage)?;
-        config.admission.deny_service_external_ips =
-            self.enable_admission_plugins.iter().any(|name| name == DENY_EXTERNAL_IPS);
+        config.admission.deny_service_external_ips = self.enables(DENY_EXTERNAL_IPS);
         Ok(())
+    }
+
+    fn enables(&self, plugin: &str) -> bool {
+        self.enable_admission_plugins.iter().any(|name| name == plugin)
+    }
+
+    /// The enabled plugins that an [`ApiServerConfig`] has no field for, with their default settings.
+    pub fn plugins(&self) -> OptionalPlugins {
+        let mut plugins = OptionalPlugins::default();
+        plugins.always_pull_images = self.enables(ALWAYS_PULL_IMAGES);
+        plugins.event_rate_limit = self.enables(EVENT_RATE_LIMIT).then(EventLimits::default);
+        plugins
     }
 
     /// The flags that masters compare, after [`AccessArguments::apply`]. A webhook's kubeconfig may differ between masters.
     pub fn shared(&self, config: &ApiServerConfig) -> [(&'static str, String); 6] {
         let set = |file: &Option<PathBuf>| if file.is_some() { "set" } else { "" }.to_owned();
-        let plugins = if config.admission.deny_service_external_ips { DENY_EXTERNAL_IPS } else { "" };
+        let plugins: Vec<&str> = OPTIONAL_PLUGINS.into_iter().filter(|plugin| self.enables(plugin)).collect();
         [
             ("token-auth-file", settings::of_token_users(&config.static_tokens)),
             ("enable-bootstrap-token-auth", self.enable_bootstrap_token_auth.to_string()),
             ("authentication-token-webhook-config-file", set(&self.authentication_token_webhook_config_file)),
             ("authorization-mode", self.authorization_mode.join(",")),
             ("authorization-webhook-config-file", set(&self.authorization_webhook_config_file)),
-            ("enable-admission-plugins", plugins.to_owned()),
+            ("enable-admission-plugins", plugins.join(",")),
         ]
     }
 
@@ -140,8 +166,9 @@ impl AccessArguments {
 }
 
 fn admission_plugins() -> PossibleValuesParser {
-    let defaults = DEFAULT_PLUGINS.map(|name| PossibleValue::new(name).hide(true));
-    PossibleValuesParser::new(defaults.into_iter().chain([DENY_EXTERNAL_IPS.into()]))
+    // The empty name is for an empty list, which overrides that of --hardened.
+    let hidden = DEFAULT_PLUGINS.into_iter().chain([""]).map(|name| PossibleValue::new(name).hide(true));
+    PossibleValuesParser::new(hidden.chain(OPTIONAL_PLUGINS.map(PossibleValue::new)))
 }
 
 /// A variable of the environment, or else its twin in lower case.

@@ -2,7 +2,7 @@ use std::{
     collections::BTreeMap,
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{atomic::AtomicU64, Arc},
     time::Duration,
 };
 
@@ -20,13 +20,13 @@ use keelstone_agent::{
 use keelstone_client::ClusterPin;
 use keelstone_controllers::load_balancer::plan::ANNOUNCES;
 use keelstone_env::{Env, ServerTls};
-use keelstone_lifecycle::{kubeconfig::Credentials, Role};
+use keelstone_lifecycle::{kubeconfig::Credentials, worker::Member, Role};
 
 use super::{
-    asked_to_stop, credentials, heading,
+    agent_member, asked_to_stop, credentials, heading,
     node_services::{self, NodeServices, Parts},
 };
-use crate::{failure::Failure, skew};
+use crate::{config::Flags, failure::Failure, skew};
 
 /// Where log collectors look for the logs of pods, and for links to them.
 const POD_LOGS: &str = "/var/log/pods";
@@ -35,6 +35,7 @@ const CONTAINER_LOGS: &str = "/var/log/containers";
 const OOM_SCORE_ADJ: i32 = -999;
 
 #[derive(Args)]
+#[command(mut_args = super::hardened::with_default)]
 pub struct AgentArguments {
     #[command(flatten)]
     config: crate::config::ConfigArgument,
@@ -44,7 +45,7 @@ pub struct AgentArguments {
     /// The node's IP address; the kubelet API listens on it.
     #[arg(long)]
     pub address: String,
-    /// The IPv6 address of a dual-stack node.
+    /// The IPv6 address of a dual-stack node [default: with --pod-cidr-ipv6, the source address of the default route].
     #[arg(long)]
     pub address_ipv6: Option<std::net::Ipv6Addr>,
     /// The port of the kubelet API.
@@ -81,7 +82,7 @@ pub struct AgentArguments {
     #[arg(long, default_value = "10.88.1.0/24", help_heading = heading::NETWORK)]
     pod_cidr: String,
     /// The IPv6 pod CIDR of a dual-stack node, as configured in the runtime's network.
-    #[arg(long, requires = "address_ipv6", help_heading = heading::NETWORK)]
+    #[arg(long, help_heading = heading::NETWORK)]
     pod_cidr_ipv6: Option<ipnet::Ipv6Net>,
     /// The bridge of the node's pods, for `process`.
     #[arg(long, default_value = "keelstone0", help_heading = heading::NETWORK)]
@@ -155,6 +156,12 @@ pub struct AgentArguments {
     /// The node's memory capacity in bytes; 0 uses the machine's.
     #[arg(long, default_value_t = 0, help_heading = heading::RESOURCES)]
     memory_bytes: u64,
+    #[command(flatten)]
+    profile: super::hardened::HardenedArgument,
+    #[command(flatten)]
+    tls: super::tls::TlsArguments,
+    #[command(flatten)]
+    pods: super::pods::PodArguments,
     #[command(flatten, next_help_heading = None)]
     skew: skew::SkewArguments,
 }
@@ -182,34 +189,60 @@ impl AgentArguments {
     }
 }
 
-pub async fn run(arguments: AgentArguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: AgentArguments, flags: &Flags) -> Result<(), Failure> {
+    if arguments.pod_cidr_ipv6.is_some() && arguments.address_ipv6.is_none() {
+        let Some(IpAddr::V6(address)) = crate::host::network::default_address_ipv6() else {
+            return Err(Failure::Usage("this machine has no default route for IPv6: pass --address-ipv6".into()));
+        };
+        arguments.address_ipv6 = Some(address);
+    }
     if let Some(score) = arguments.oom_score_adj() {
         if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
             tracing::warn!(score, %error, "without CAP_SYS_RESOURCE the kernel may kill the agent before its pods");
         }
     }
-    let env = Env::os();
+    let env = arguments.tls.env();
     let renew_errors = Arc::default();
-    keelstone_lifecycle::worker::start(&env, &arguments.kubeconfig, Arc::clone(&renew_errors))?;
+    let member = Member::start(&env, &arguments.kubeconfig, Arc::clone(&renew_errors))?;
+    let started = start(env, &arguments, renew_errors).await;
+    let Some(member) = member else {
+        let _agent = started?;
+        skew::note_start(&arguments.root_dir);
+        return asked_to_stop().await;
+    };
+    let changed = agent_member::settings_change(&member, flags);
+    let agent = match started {
+        Ok(agent) => agent,
+        Err(failure) => return tokio::time::timeout(agent_member::CORRECTION_TIME, changed).await.map_err(|_| failure),
+    };
+    tokio::select! {
+        biased;
+        stopped = asked_to_stop() => stopped,
+        () = changed => Ok(()),
+        () = agent_member::serve(&member, flags, &arguments.root_dir, agent.port()) => Ok(()),
+    }
+}
+
+async fn start(env: Env, arguments: &AgentArguments, renew_errors: Arc<AtomicU64>) -> Result<Agent, Failure> {
     let pin = arguments.root_dir.join("cluster-uid");
     let cluster =
         ClusterPin::in_file(&env, pin.clone()).map_err(|e| Failure::Usage(format!("{}: {e}", pin.display())))?;
     let mut credentials = credentials(&arguments.kubeconfig)?;
     credentials.cluster = cluster;
     let parts = arguments.services.parts(&arguments.runtime);
-    let config = config(&arguments, &credentials, &parts)?;
+    let config = config(arguments, &credentials, &parts)?;
     let (folder, masters, tls) = (&arguments.root_dir, &credentials.masters, Some(credentials.tls()));
     skew::Machine { role: Role::Worker, folder, masters, tls }.check_start(&arguments.skew).await?;
     let client = credentials.agent_client(&env, config.lease_renew_period)?;
-    let runtime = runtime(&env, &arguments).await?;
-    node_services::start(&env, parts, &arguments, &credentials)?;
+    let runtime = runtime(&env, arguments).await?;
+    node_services::start(&env, parts, arguments, &credentials)?;
     let mut options = arguments.options();
+    arguments.pods.apply(&mut options)?;
     options.tls_files = credentials.tls_files().cloned();
     let agent = Agent::start_with(env, config, options, client, runtime).await?;
     agent.report(move |scrape| super::agent_metrics::collect(scrape, &credentials, &renew_errors));
-    skew::note_start(&arguments.root_dir);
     tracing::info!(node = %arguments.name, port = agent.port(), runtime = %arguments.runtime, "the agent serves");
-    asked_to_stop().await
+    Ok(agent)
 }
 
 fn config(arguments: &AgentArguments, credentials: &Credentials, parts: &Parts) -> Result<AgentConfig, Failure> {
@@ -319,7 +352,7 @@ async fn runtime(env: &Env, arguments: &AgentArguments) -> Result<Arc<dyn Runtim
                     }
                 },
             };
-            Ok(Arc::new(CriRuntime::new(env.clone(), options)))
+            Ok(Arc::new(CriRuntime::new(env.clone(), options).with_pod_pids_max(arguments.pods.pids_max())))
         }
         "process" => {
             let root = arguments.root_dir.join("process");

@@ -1,8 +1,8 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use keelstone_apiserver::{ApiServer, ApiServerConfig, KubeletTrust, RunningApiServer};
-use keelstone_env::{ClientTls, Env, TlsFiles};
+use keelstone_apiserver::{ApiServer, ApiServerConfig, KubeletTrust, OptionalPlugins, RunningApiServer};
+use keelstone_env::{ClientTls, TlsFiles};
 use keelstone_lifecycle::{pki::Pki, Error};
 use keelstone_store_client::{GrpcKv, GrpcKvOptions};
 
@@ -90,17 +90,19 @@ pub struct CommonArguments {
     encryption_provider_config: Option<PathBuf>,
     #[command(flatten, next_help_heading = heading::AUDIT_LOG)]
     audit: AuditArguments,
+    #[command(flatten)]
+    tls: super::tls::TlsArguments,
 }
 
 pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
     let pki = super::pki(&arguments.pki_dir);
-    let mut config = arguments.common.config(&arguments.name, &pki)?;
+    let (mut config, plugins) = arguments.common.config(&arguments.name, &pki)?;
     let (host, _) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     config.advertise_host = host.to_owned();
     config.listen = Some(arguments.listen.clone());
     pki.secure(&mut config)?;
     config.perturbation = perturbation(arguments.perturbation.as_deref())?;
-    let server = arguments.common.start(config, &pki).await?;
+    let server = arguments.common.start(config, &plugins, &pki).await?;
     arguments.kubelets.apply(&server)?;
     server.show_flags(flags);
     asked_to_stop().await?;
@@ -110,21 +112,26 @@ pub async fn run(arguments: ApiserverArguments, flags: BTreeMap<String, String>)
 
 impl CommonArguments {
     /// Without an address and certificates.
-    pub fn config(&self, name: &str, pki: &Pki) -> Result<ApiServerConfig, Failure> {
-        let mut config = self.tokens.config(name, pki)?;
+    pub fn config(&self, name: &str, pki: &Pki) -> Result<(ApiServerConfig, OptionalPlugins), Failure> {
+        let (mut config, mut plugins) = (self.tokens.config(name, pki)?, self.access.plugins());
         config.build = crate::version::build();
         config.set_service_ranges(&self.service_cluster_ip_range).map_err(Failure::Usage)?;
         config.node_port_range = self.service_node_port_range;
-        admission(&mut config.admission, self.admission_control_config_file.as_deref())?;
+        admission(&mut config.admission, &mut plugins, self.admission_control_config_file.as_deref())?;
         self.access.apply(&mut config)?;
         config.encryption = encryption(self.encryption_provider_config.as_deref())?;
         config.audit = self.audit.config()?;
         config.audit_webhook = self.audit.webhook()?;
-        Ok(config)
+        Ok((config, plugins))
     }
 
-    pub async fn start(&self, config: ApiServerConfig, pki: &Pki) -> Result<RunningApiServer, Failure> {
-        let env = Env::os();
+    pub async fn start(
+        &self,
+        config: ApiServerConfig,
+        plugins: &OptionalPlugins,
+        pki: &Pki,
+    ) -> Result<RunningApiServer, Failure> {
+        let env = self.tls.env();
         let token_keys = self.tokens.follow(&env, pki)?;
         let address = |url: &String| {
             url.split_once("://").map_or(url.as_str(), |(_, rest)| rest.trim_end_matches('/')).to_owned()
@@ -136,7 +143,7 @@ impl CommonArguments {
         let (certificate, key, ca) =
             (self.etcd_cert_file.clone(), self.etcd_key_file.clone(), self.etcd_ca_file.clone());
         let kv = Arc::new(GrpcKv::new(&env.with_tls_files(Some(&TlsFiles { certificate, key, ca })), store)?);
-        let server = ApiServer::start(env, config, kv).await?;
+        let server = ApiServer::start_with_plugins(env, config, kv, plugins).await?;
         server.follow_token_keys(token_keys);
         tracing::info!(api = server.address(), "the API server serves");
         Ok(server)

@@ -1,6 +1,9 @@
 //! The flags of the audit log, which are those of kube-apiserver.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
 use keelstone_apiserver::audit::{AuditConfig, AuditWebhookConfig, Batches, Files, Format, Mode, Policy};
@@ -91,6 +94,9 @@ pub struct AuditArguments {
     #[arg(long, default_value = "audit.k8s.io/v1", value_parser = ["audit.k8s.io/v1"])]
     #[arg(help_heading = heading::AUDIT_WEBHOOK)]
     audit_webhook_version: String,
+    /// The policy if no file is named.
+    #[arg(skip)]
+    default_policy: Option<&'static str>,
 }
 
 fn mode(name: &str) -> Mode {
@@ -102,8 +108,16 @@ fn mode(name: &str) -> Mode {
 }
 
 impl AuditArguments {
+    /// Turns the log on, with this policy and in this file unless flags name others.
+    pub fn turn_on(&mut self, policy: &'static str, file: &Path) {
+        self.default_policy = Some(policy);
+        self.audit_log_path.get_or_insert_with(|| file.to_owned());
+    }
+
     fn policy(&self) -> Result<Option<Policy>, Failure> {
-        let Some(path) = &self.audit_policy_file else { return Ok(None) };
+        let Some(path) = &self.audit_policy_file else {
+            return self.default_policy.map(Policy::parse).transpose().map_err(Failure::Usage);
+        };
         let wrong = |wrong| Failure::Usage(format!("{}: {wrong}", path.display()));
         Policy::parse(&read(path)?).map(Some).map_err(wrong)
     }

@@ -2,12 +2,14 @@
 
 mod access;
 pub mod agent;
+mod agent_member;
 mod agent_metrics;
 pub mod apiserver;
 mod audit;
 pub mod backup;
 pub mod balancer;
 pub mod dns;
+mod hardened;
 mod heading;
 pub mod hollow;
 pub mod ingress;
@@ -15,18 +17,22 @@ mod kept_sockets;
 pub mod leading;
 mod leading_status;
 mod load_balancer;
+mod manifests;
 mod node_ipam;
 mod node_services;
+mod pods;
 pub mod proxy;
+mod selection;
 pub mod server;
 pub mod store;
 pub mod store_tools;
 pub mod test;
+mod tls;
 mod tokens;
 
 use std::{future::Future, path::Path, time::Duration};
 
-use keelstone_access::admission::AdmissionConfig;
+use keelstone_access::admission::{AdmissionConfig, OptionalPlugins};
 use keelstone_apiserver::{perturb::Plan, Encryption};
 use keelstone_env::Env;
 use keelstone_lifecycle::{kubeconfig::Credentials, pki::Pki};
@@ -57,20 +63,28 @@ pub fn perturbation(path: Option<&Path>) -> Result<Option<Plan>, Failure> {
 }
 
 /// Takes over the configuration of admission plug-ins that a flag names. Files that it names lie beside it.
-pub fn admission(config: &mut AdmissionConfig, path: Option<&Path>) -> Result<(), Failure> {
+pub fn admission(
+    config: &mut AdmissionConfig,
+    plugins: &mut OptionalPlugins,
+    path: Option<&Path>,
+) -> Result<(), Failure> {
     let Some(path) = path else { return Ok(()) };
     let beside = |name: &str| {
         let read = std::fs::read_to_string(path.with_file_name(name));
         read.map_err(|error| format!("{name}: {error}"))
     };
-    let configured = config.configure(&read(path)?, beside);
+    let configured = config.configure_with(plugins, &read(path)?, beside);
     configured.map_err(|wrong| Failure::Usage(format!("{}: {wrong}", path.display())))
 }
 
 /// Reads which resources are encrypted in the store, as a flag names it.
 pub fn encryption(path: Option<&Path>) -> Result<Encryption, Failure> {
     let Some(path) = path else { return Ok(Encryption::default()) };
-    Encryption::parse(&read(path)?).map_err(|wrong| Failure::Usage(format!("{}: {wrong}", path.display())))
+    let encryption = Encryption::parse(&read(path)?);
+    // A master's own world has a network of its own, without Unix sockets.
+    encryption
+        .inspect(|own| own.connect(&Env::os()))
+        .map_err(|wrong| Failure::Usage(format!("{}: {wrong}", path.display())))
 }
 
 /// Reads a kubeconfig that a flag names.

@@ -1,14 +1,20 @@
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
+use keelstone_apiserver::OptionalPlugins;
 use keelstone_backup::{archive::RecorderOptions, constants::FULLS_KEPT};
 use keelstone_client::{Client, TcpOptions};
 use keelstone_controllers::{node_lifecycle::NodeLifecycleConfig, AccountKey, ControllersConfig};
 use keelstone_engine_rocks::RocksOptions;
 use keelstone_env::Env;
-use keelstone_lifecycle::{master::MasterKeys, pki::Pki, recovery::Trial, Role};
+use keelstone_lifecycle::{
+    master::{ConfigOptions, MasterKeys},
+    pki::Pki,
+    recovery::Trial,
+    Role,
+};
 use keelstone_local as up;
-use keelstone_master::{Election, Master, MasterConfig, MasterError};
+use keelstone_master::{ControllerOptions, Election, Master, MasterConfig, MasterError};
 use keelstone_store_server::{flags::election_timing, StoreConfig, StoreServer, Timing};
 
 use super::{
@@ -28,6 +34,7 @@ use super::{
     tokens::TokenArguments,
 };
 use crate::{
+    config::{cluster::Reader, Flags},
     failure::Failure,
     skew,
     status::{monitor, settings},
@@ -35,8 +42,11 @@ use crate::{
 
 /// A master's engine keeps less in memory than that of a store by itself: the watch caches have every object.
 const ENGINE_CACHE_BYTES: usize = 16 << 20;
+/// A store above its quota also refuses the write that would raise the quota, so a mistyped unit must not pass.
+const QUOTA_BYTES_MIN: u64 = 64 << 20;
 
 #[derive(Args)]
+#[command(mut_args = super::hardened::with_default)]
 pub struct ServerArguments {
     #[command(flatten)]
     config: crate::config::ConfigArgument,
@@ -86,6 +96,9 @@ pub struct ServerArguments {
     /// Compaction keeps revisions that are younger than this, such as 1h30m; the same on all masters.
     #[arg(long, value_parser = duration, help_heading = heading::STORE)]
     history_retention: Option<Duration>,
+    /// The size of the store beyond which writes are refused, as bytes or as a quantity such as 16Gi [default: 8Gi].
+    #[arg(long, value_parser = quota, value_name = "BYTES", help_heading = heading::STORE)]
+    quota_backend_bytes: Option<u64>,
     /// The directory for this master's continuous backup of the store.
     #[arg(long, help_heading = heading::BACKUP)]
     backup_dir: Option<PathBuf>,
@@ -107,6 +120,10 @@ pub struct ServerArguments {
     load_balancer: LoadBalancerArguments,
     #[command(flatten, next_help_heading = heading::NETWORK)]
     node_ipam: NodeIpamArguments,
+    #[command(flatten, next_help_heading = heading::CONTROLLERS)]
+    selection: super::selection::SelectionArguments,
+    #[command(flatten, next_help_heading = heading::CONTROLLERS)]
+    manifests: super::manifests::ManifestsArguments,
     /// A KubeSchedulerConfiguration with the scheduler's profiles (docs/concepts/controllers.md); the same on all
     /// masters.
     #[arg(long, help_heading = heading::CONTROLLERS)]
@@ -142,11 +159,19 @@ pub struct ServerArguments {
     #[arg(long, help_heading = heading::STORE)]
     encryption_provider_config: Option<PathBuf>,
     /// Maintains routes to the pod CIDRs of all nodes, so that the master reaches webhooks and aggregated API servers
-    /// in pods. For machines on one network whose CNI plugin does not route between nodes.
+    /// in pods: direct on a shared link, otherwise through VXLAN (docs/guides/networks.md).
     #[arg(long, help_heading = heading::NETWORK)]
     pod_routes: bool,
+    /// Sends all traffic of --pod-routes through WireGuard, and blocks it where that is not possible; the same on all
+    /// machines.
+    #[arg(long, help_heading = heading::NETWORK)]
+    pod_network_encryption: bool,
     #[command(flatten, next_help_heading = heading::AUDIT_LOG)]
     audit: AuditArguments,
+    #[command(flatten)]
+    profile: super::hardened::HardenedArgument,
+    #[command(flatten)]
+    tls: super::tls::TlsArguments,
     /// A plan of faults to inject into the API requests of selected users (docs/guides/faults.md).
     #[arg(long, help_heading = heading::TESTING)]
     perturbation: Option<PathBuf>,
@@ -155,9 +180,13 @@ pub struct ServerArguments {
     faults_of: Option<PathBuf>,
     #[command(flatten, next_help_heading = None)]
     skew: skew::SkewArguments,
+    /// How long after the last master's upgrade the cluster can go back to the previous release. Then the upgrade is
+    /// finalized automatically (docs/guides/upgrade.md).
+    #[arg(long, default_value = "168h", value_parser = duration)]
+    rollback_window: Duration,
 }
 
-pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>) -> Result<(), Failure> {
+pub async fn run(mut arguments: ServerArguments, flags: &Flags) -> Result<(), Failure> {
     let joined = MasterKeys::open(&Env::os(), &arguments.pki_dir)?;
     if let Some(keys) = &joined {
         keys.write_files(Env::os().unix_time_s())?;
@@ -165,8 +194,13 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
         arguments.masters = keys.masters();
     }
     let pki = super::pki(&arguments.pki_dir);
-    let mut config = config(&arguments, &pki)?;
+    if arguments.profile.hardened {
+        arguments.audit.turn_on(super::hardened::AUDIT_POLICY, &arguments.data_dir.join("audit/audit.log"));
+    }
+    let mut plugins = arguments.access.plugins();
+    let mut config = config(&arguments, &mut plugins, &pki)?;
     let mut files = pki.secure_master(&mut config)?;
+    files.admission_plugins = plugins;
     files.controller_keys.account_key = Some(arguments.tokens.signing_key_file(&pki));
     let offsite = arguments.offsite.prepare(config.store.backup.as_ref(), &arguments.pki_dir).await?;
     let offsite = match &joined {
@@ -179,40 +213,56 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     let (others, tls) = (&config.masters[1..], config.scheduler_tls.clone());
     let machine = skew::Machine { role: Role::Master, folder: &arguments.data_dir, masters: others, tls };
     machine.check_start(&arguments.skew).await?;
-    let (env, faults) = up::fault::follow(Env::os(), arguments.faults_of.as_deref(), &arguments.name)?;
+    let (env, faults) = up::fault::follow(arguments.tls.env(), arguments.faults_of.as_deref(), &arguments.name)?;
     let token_keys = arguments.tokens.follow(&env, &pki)?;
     let bound = config.api.listen.clone().unwrap_or_default();
     let open = |address| keelstone_virtual_ip::VirtualIp::open(&env, address, &bound, &arguments.masters);
     let mut virtual_ip = arguments.virtual_ip.map(open).transpose().map_err(Failure::Usage)?;
     let api_env = virtual_ip.as_ref().map_or_else(|| env.clone(), |address| address.listening());
+    let api_env = joined.as_ref().map(|keys| keys.with_tunnels(&api_env)).unwrap_or(api_env);
     let options = RocksOptions { cache_bytes: ENGINE_CACHE_BYTES, ..RocksOptions::default() };
     let (state, engine) = open_state(&env, &arguments.data_dir, &config.store, options).await?;
     let nodes = config.scheduler_tls.clone().filter(|_| arguments.pod_routes);
     let masters = config.masters.clone();
     let mut monitoring = monitor::options(&config, &arguments.data_dir, &arguments.pki_dir, faults);
     monitoring.settings.extend(shared_flags(&arguments, &config));
-    monitoring.followed_settings = Arc::new(arguments.access.shared_files());
+    monitoring.followed_settings = Arc::new(arguments.manifests.shared_with(arguments.access.shared_files()));
     monitoring.token_keys = Some(token_keys.clone());
     let store = store_threads()?.spawn(StoreServer::start(env.clone(), config.store.clone(), engine)).await?;
-    let master = Master::start_following(api_env, config, store.map_err(MasterError::Store)?, files.clone()).await?;
+    let mut controllers = ControllerOptions::default();
+    controllers.selection = arguments.selection.selection();
+    controllers.manifests_dir.clone_from(&arguments.manifests.manifests_dir);
+    let store = store.map_err(MasterError::Store)?;
+    let master = Master::start_with(api_env, config, store, files.clone(), controllers).await?;
     arguments.kubelets.apply(master.api())?;
     master.api().follow_token_keys(token_keys);
-    master.api().show_flags(flags);
+    master.api().show_flags(flags.values("server"));
     if let Some(tls) = nodes {
         let options = TcpOptions::new(masters).tls(tls);
         let pinned = master.pin(options.cluster.clone());
         let client = Client::tcp(&env.with_tls_files(files.scheduler.as_ref()), options)?.named("keelstone-routes");
         let own = master.api().address().and_then(|address| address.parse::<SocketAddr>().ok());
-        let (routes_env, cluster_cidr) = (env.clone(), arguments.node_ipam.cluster_cidr());
+        let advertised = arguments.advertise_address.as_ref().and_then(|address| address.parse().ok());
+        let own = advertised.into_iter().chain(arguments.listen.parse().ok().or(own).map(|own| own.ip()));
+        let own = own.filter(|own: &std::net::IpAddr| !own.is_unspecified()).collect();
+        let routes = keelstone_proxy::routes::RoutesConfig::master(own, arguments.node_ipam.cluster_cidr());
+        let (routes_env, routes) = (env.clone(), routes.encrypted(arguments.pod_network_encryption));
         env.spawn(async move {
             pinned.await;
-            pod_routes(&routes_env, client, own.iter().map(SocketAddr::ip).collect(), cluster_cidr);
+            pod_routes(&routes_env, client, routes);
         });
     }
+    let mut configurator = None;
     if let Some(keys) = joined {
         let encryption = arguments.encryption_provider_config.as_deref().map(super::read).transpose()?;
-        let record = keys.start(&env, &master, arguments.backup_dir.as_deref(), encryption).await?;
-        monitor::add_record(&mut monitoring, record);
+        let (reader, window) = (Reader::of(flags), arguments.rollback_window);
+        let options = ConfigOptions::new(reader.file.clone(), Arc::new(reader), flags.cluster.clone(), window);
+        let own = keys.start_configured(&env, &master, arguments.backup_dir.as_deref(), encryption, options).await?;
+        monitor::add_record(&mut monitoring, &own);
+        env.spawn(skew::note_start_when_finalized(arguments.data_dir.clone(), own.records()));
+        configurator = Some(own);
+    } else {
+        skew::note_start(&arguments.data_dir);
     }
     let uploading = offsite.map(|offsite| offsite.start(&arguments.name, &master)).transpose()?;
     if let Some(uploading) = &uploading {
@@ -220,12 +270,15 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     }
     let monitor = keelstone_monitor::start(&env, monitoring, &master).await;
     state.discard_damaged().await;
-    skew::note_start(&arguments.data_dir);
     tracing::info!(api = master.api().address(), store = %master.store().client_address(), "the master serves");
     let ended = tokio::select! {
         biased;
         stopped = asked_to_stop() => stopped,
         ended = store_ended(master.store()) => ended,
+        Some(()) = async {
+            configurator?.run().await;
+            Some(())
+        } => Ok(()),
         Some(never) = async { Some(virtual_ip.as_mut()?.keep(&master).await) } => match never {},
     };
     drop(monitor);
@@ -239,6 +292,11 @@ pub async fn run(mut arguments: ServerArguments, flags: BTreeMap<String, String>
     ended
 }
 
+/// Reads the flags and the files that they name as a start would, and starts nothing.
+pub fn check(arguments: &ServerArguments) -> Result<(), Failure> {
+    config(arguments, &mut arguments.access.plugins(), &super::pki(&arguments.pki_dir)).map(drop)
+}
+
 /// The flags that must be the same on all masters and that the monitor does not take from a [`MasterConfig`].
 fn shared_flags(arguments: &ServerArguments, config: &MasterConfig) -> BTreeMap<String, String> {
     let pods: Vec<String> = arguments.node_ipam.cluster_cidr().iter().map(ToString::to_string).collect();
@@ -246,6 +304,10 @@ fn shared_flags(arguments: &ServerArguments, config: &MasterConfig) -> BTreeMap<
     let own = [
         ("cluster-cidr", pods.join(",")),
         ("virtual-ip", virtual_ip),
+        (
+            "controllers",
+            arguments.selection.selection().disabled().iter().fold("*".into(), |all, name| all + ",-" + name),
+        ),
         ("scheduler-config", settings::of_yaml(arguments.scheduler_config.as_deref())),
         ("admission-control-config-file", settings::of_admission(arguments.admission_control_config_file.as_deref())),
     ];
@@ -260,7 +322,7 @@ fn store_threads() -> std::io::Result<&'static tokio::runtime::Runtime> {
 }
 
 /// Without the certificates.
-fn config(arguments: &ServerArguments, pki: &Pki) -> Result<MasterConfig, Failure> {
+fn config(arguments: &ServerArguments, plugins: &mut OptionalPlugins, pki: &Pki) -> Result<MasterConfig, Failure> {
     let mut api = arguments.tokens.config(&arguments.name, pki)?;
     let (host, port) = keelstone_probe::split(&arguments.listen).map_err(|e| Failure::Usage(e.to_string()))?;
     api.advertise_host = arguments.advertise_address.clone().unwrap_or_else(|| host.to_owned());
@@ -272,7 +334,10 @@ fn config(arguments: &ServerArguments, pki: &Pki) -> Result<MasterConfig, Failur
     let toleration_s = i64::try_from(arguments.default_toleration_s).unwrap_or(i64::MAX);
     api.admission.not_ready_toleration_s = toleration_s;
     api.admission.unreachable_toleration_s = toleration_s;
-    admission(&mut api.admission, arguments.admission_control_config_file.as_deref())?;
+    if arguments.profile.hardened {
+        super::hardened::pod_security(&mut api.admission);
+    }
+    admission(&mut api.admission, plugins, arguments.admission_control_config_file.as_deref())?;
     arguments.access.apply(&mut api)?;
     api.encryption = encryption(arguments.encryption_provider_config.as_deref())?;
     api.audit = arguments.audit.config()?;
@@ -307,6 +372,11 @@ fn config(arguments: &ServerArguments, pki: &Pki) -> Result<MasterConfig, Failur
     })
 }
 
+fn quota(text: &str) -> Result<u64, String> {
+    let bytes = keelstone_machinery::quantity::Quantity::parse(text).ok().and_then(|size| size.units().try_into().ok());
+    bytes.filter(|bytes| *bytes >= QUOTA_BYTES_MIN).ok_or_else(|| "expected at least 64Mi, such as 16Gi".to_owned())
+}
+
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
@@ -322,6 +392,7 @@ fn store_config(arguments: &ServerArguments) -> Result<StoreConfig, Failure> {
     store.listen_client.clone_from(&arguments.listen_store_client);
     store.timing = election_timing(arguments.heartbeat_interval, arguments.election_timeout).map_err(Failure::Usage)?;
     store.history_retention = arguments.history_retention;
+    store.quota_bytes = arguments.quota_backend_bytes.unwrap_or(store.quota_bytes);
     let keep = arguments.backup_keep.max(1);
     store.backup = arguments.backup_dir.as_ref().map(|dir| RecorderOptions { keep, ..RecorderOptions::new(dir) });
     Ok(store)

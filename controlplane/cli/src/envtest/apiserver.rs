@@ -79,7 +79,7 @@ pub async fn run() -> Result<(), Failure> {
     }
     let folder = crate::commands::pki(&flags.cert_dir);
     let file = |given: &Option<PathBuf>, name| given.as_deref().map_or_else(|| read(&folder.path(name)), read);
-    let mut config = flags.common.config("envtest", &folder)?;
+    let (mut config, plugins) = flags.common.config("envtest", &folder)?;
     config.listen = Some(SocketAddr::new(flags.bind_address, flags.secure_port).to_string());
     config.advertise_host = flags.advertise_address.unwrap_or(flags.bind_address).to_string();
     let certificate = file(&flags.tls_cert_file, "apiserver.crt")?;
@@ -96,7 +96,7 @@ pub async fn run() -> Result<(), Failure> {
     // envtest begins its tests at the first answer of /healthz, and they expect an empty cluster.
     (config.accepts_only_when_ready, config.bootstraps_node_services) = (true, false);
     let account_key = config.service_account_key.clone();
-    let server = flags.common.start(config, &folder).await?;
+    let server = flags.common.start(config, &plugins, &folder).await?;
     let _agents = match flags.nodes {
         Some(nodes) => cluster::start(&server, nodes, certificate, account_key).await?,
         None => Vec::new(),

@@ -6,11 +6,16 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod controllers;
 mod credentials;
+#[path = "../common/curl.rs"]
+mod curl;
 mod damage;
 #[path = "../common/etcdctl.rs"]
 mod etcdctl;
+mod hardening;
 mod identity;
+mod kms;
 mod masters;
 mod released;
 mod restarts;

@@ -46,7 +46,7 @@ impl Cluster {
         Self::running_in(dir)
     }
 
-    fn running_in(dir: TempDir) -> Self {
+    pub fn running_in(dir: TempDir) -> Self {
         let read = |name: &str| fs::read_to_string(dir.path().join("pki").join(name)).unwrap();
         let identity = Some((read("admin.crt"), read("admin.key")));
         let tls = ClientTls { ca: read("ca.crt"), identity, alpn: vec!["http/1.1".into()] };
