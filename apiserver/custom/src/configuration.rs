@@ -1,10 +1,12 @@
 //! Checks an applied configuration. It is a part of an object, so only types and field names can be checked.
 
-use keelstone_machinery::field::Step;
+use std::collections::BTreeSet;
+
+use keelstone_machinery::{facts::ListType, field::Step};
 use serde_json::Value;
 
 use crate::{
-    embedded,
+    embedded, lists,
     schema::{Additional, Schema},
 };
 
@@ -35,6 +37,14 @@ fn walk(schema: &Schema, is_open: bool, value: &Value, at: &Step) -> Result<(), 
             }
         }),
         ("array", Value::Array(list)) => {
+            // The check of keys sees only lists that are fields.
+            if matches!(at, Step::Index(..)) && schema.list != ListType::Atomic {
+                let key = |item: &Value| if schema.keys.is_empty() { item.clone() } else { lists::keys(schema, item) };
+                let keys: BTreeSet<String> = list.iter().map(|item| key(item).to_string()).collect();
+                if keys.len() < list.len() || list.contains(&Value::Null) {
+                    return wrong(at, "associative list has a null or duplicate element");
+                }
+            }
             let Some(items) = &schema.items else { return Ok(()) };
             list.iter().enumerate().try_for_each(|(index, item)| walk(items, is_open, item, &Step::Index(at, index)))
         }

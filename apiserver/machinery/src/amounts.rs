@@ -60,7 +60,8 @@ pub fn add(sum: &mut Amounts, more: Amounts) {
     }
 }
 
-fn raise(greatest: &mut Amounts, others: &Amounts) {
+/// Makes each amount the greater of the two.
+pub fn raise(greatest: &mut Amounts, others: &Amounts) {
     for (name, amount) in others {
         let greatest = greatest.entry(name.clone()).or_insert(*amount);
         *greatest = (*greatest).max(*amount);

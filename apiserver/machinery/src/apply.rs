@@ -111,17 +111,17 @@ impl<'a> Writer<'a> {
         let mut mine =
             Entry { fields: owned_by_writes(schema, self.subresource, node.paths(&config)), ..self.entry(true) };
         let last = take(&mut entries, &mine);
-        let mut after = merge(node, &before, &config);
         let drops_fields = |last: &&Entry| last.api_version != mine.api_version || !mine.fields.covers(&last.fields);
-        if let Some(last) = last.as_ref().filter(drops_fields) {
-            after = self.prune(after, last, &[&entries[..], std::slice::from_ref(&mine)].concat()).await?;
-        }
-
-        let mut after_as_go = zeros::as_go(schema, after.clone());
-        if !schema.is_custom() && last.as_ref().is_none_or(|last| last.api_version == mine.api_version) {
-            // The configuration's zeros count, although Go would not store them. Only a conversion drops them earlier.
-            after_as_go = merge(node, &after_as_go, &config);
-        }
+        let dropping = last.as_ref().filter(drops_fields);
+        let owners = dropping.map(|_| [&entries[..], std::slice::from_ref(&mine)].concat()).unwrap_or_default();
+        let mut after = self.prune(merge(node, &before, &config), dropping, &owners).await?;
+        let after_as_go = match schema.is_custom() || dropping.is_some_and(|last| last.api_version != mine.api_version)
+        {
+            true => zeros::as_go(schema, after.clone()),
+            // Without a conversion, Kubernetes compares the result before Go's types have read it. The configuration's
+            // zeros then count, and so does the removal of a struct that Go always writes.
+            false => self.prune(merge(node, &before_as_go, &config), dropping, &owners).await?,
+        };
         let own = self.reach(compare(node, &before_as_go, &after_as_go));
         let changes = self.in_all_versions(own, &before, &after, &entries).await?;
         if !force {

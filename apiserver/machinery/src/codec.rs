@@ -2,6 +2,7 @@
 
 pub(crate) mod duration;
 mod json;
+mod manifests;
 pub mod parts;
 pub(crate) mod protobuf;
 pub(crate) mod time;
@@ -15,6 +16,7 @@ use base64::engine::{general_purpose::PAD, GeneralPurpose};
 use serde_json::{Map, Number, Value};
 
 pub use duration::parse as parse_duration;
+pub use manifests::decode_manifests;
 
 use crate::constants::{BODY_BYTES_MAX, BODY_VALUES_MAX, STRICT_ERRORS_MAX};
 use crate::facts::Facts;

@@ -23,6 +23,9 @@ fn field<'a>(object: &'a Value, key: &str) -> Option<&'a Value> {
     lookup::field(lookup::field(object, "metadata")?, key)
 }
 
+/// The annotation in which the API server counts the changes of a DaemonSet's template.
+pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+
 /// The metadata map, created if it is missing or not a map. `None` only if the object is no map.
 pub fn metadata_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
     let metadata = object.as_object_mut()?.entry("metadata").or_insert_with(|| Value::Object(Map::new()));

@@ -1,5 +1,8 @@
 //! The generated part of a name: the suffix after a `generateName`, the hash of a pod template.
 
+/// A generated name keeps this much of its prefix, so that with its suffix it is a valid label value.
+pub const GENERATED_PREFIX_CHARS_MAX: usize = 58;
+
 /// Without vowels and without what is easily misread, so that no words come out.
 const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 

@@ -98,6 +98,34 @@ pub fn omit_in_status(schema: &Schema, object: &mut Value) {
     }
 }
 
+/// True if Go reads the same status from two objects, although only one of them may spell out its empty values.
+pub fn has_same_status(schema: &Schema, new: &Value, old: &Value) -> bool {
+    let (facts, [new, old]) = (schema.facts(), [new, old].map(|object| object.get("status")));
+    let field = facts.kind(schema.gvk()).and_then(|kind| kind.fields.get("status"));
+    is_same_field(facts, field.filter(|_| !schema.is_custom()), new, old)
+}
+
+fn is_same_field(facts: &Facts, field: Option<&FieldFacts>, new: Option<&Value>, old: Option<&Value>) -> bool {
+    match (field, new, old) {
+        (Some(field), Some(new), Some(old)) => is_same(facts, &field.shape, new, old),
+        (Some(field), Some(only), None) | (Some(field), None, Some(only)) => is_blank(facts, field, only),
+        _ => new == old,
+    }
+}
+
+fn is_same(facts: &Facts, shape: &Shape, new: &Value, old: &Value) -> bool {
+    match (shape, new, old) {
+        (Shape::Struct(id), Value::Object(new), Value::Object(old)) => {
+            let mut names = new.keys().chain(old.keys().filter(|name| !new.contains_key(*name)));
+            names.all(|name| is_same_field(facts, facts.get(*id).fields.get(name), new.get(name), old.get(name)))
+        }
+        (Shape::List(inner), Value::Array(new), Value::Array(old)) => {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| is_same(facts, inner, new, old))
+        }
+        _ => new == old,
+    }
+}
+
 /// The values are of type `ty`, or lists of it.
 fn respell(facts: &Facts, ty: &TypeFacts, new: &mut Value, old: &Value) {
     match (new, old) {

@@ -10,7 +10,7 @@ pub const GENERATE_NAME_TRIES_MAX: usize = 8;
 pub const GENERATED_SUFFIX_CHARS: usize = 5;
 
 /// The longest prefix of a generated name, in characters; what is longer is cut.
-pub const GENERATED_PREFIX_CHARS_MAX: usize = 63 - GENERATED_SUFFIX_CHARS;
+pub const GENERATED_PREFIX_CHARS_MAX: usize = keelstone_machinery::names::GENERATED_PREFIX_CHARS_MAX;
 
 /// How many objects one page of a deletecollection reads.
 pub const DELETE_COLLECTION_PAGE_OBJECTS_MAX: usize = 500;

@@ -10,6 +10,7 @@ use keelstone_machinery::{
     meta,
     schema::Schema,
     status::{ApiResult, ApiStatus},
+    zeros,
 };
 use keelstone_storage::{Outcome, Preconditions, StoredObject, Update, Verdict};
 use serde_json::Value;
@@ -258,7 +259,7 @@ impl Step<'_> {
             self.hook.warn(store.resource.warnings(&new, Some(old)));
         }
         self.hook.validate(Operation::Update, Some(&new), Some(old)).await?;
-        if same_but_for_times(&new, old) {
+        if is_idle(&store.resource.schema(), &new, old) {
             if !current.is_stale() || LifecycleBug::IdleMigration.is_planted() {
                 return Ok(Verdict::Keep);
             }
@@ -297,18 +298,19 @@ impl Update for Step<'_> {
     }
 }
 
-/// True if the two differ in nothing but the times within managedFields.
-fn same_but_for_times(new: &Value, old: &Value) -> bool {
-    let top = |v: &Value, w: &Value| {
-        let (Some(v), Some(w)) = (v.as_object(), w.as_object()) else { return false };
-        v.len() == w.len() && v.iter().all(|(key, value)| key == "metadata" || w.get(key) == Some(value))
-    };
+/// True if the two differ in nothing but the times within managedFields, and empty values in the status.
+fn is_idle(schema: &Schema, new: &Value, old: &Value) -> bool {
+    let (Some(new_fields), Some(old_fields)) = (new.as_object(), old.as_object()) else { return false };
+    let keys = new_fields.keys().chain(old_fields.keys().filter(|key| !new_fields.contains_key(*key)));
+    let mut plain = keys.filter(|key| !matches!(key.as_str(), "metadata" | "status"));
     let timeless = |v: &Value| {
         let mut metadata = v["metadata"].clone();
         meta_timeless(&mut metadata);
         metadata
     };
-    top(new, old) && timeless(new) == timeless(old)
+    plain.all(|key| new.get(key) == old.get(key))
+        && zeros::has_same_status(schema, new, old)
+        && timeless(new) == timeless(old)
 }
 
 fn meta_timeless(metadata: &mut Value) {

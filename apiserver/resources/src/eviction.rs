@@ -20,7 +20,8 @@ pub fn validate<'a>(eviction: &'a Value, name: &str) -> ApiResult<&'a Value> {
     Ok(at(eviction, "deleteOptions"))
 }
 
-/// True if the pod's status has to say, before it is deleted, that it was evicted: it still has work to lose.
+/// True if the pod still has work to lose.
+#[deprecated(since = "0.3.0", note = "every evicted pod is marked, as in Kubernetes")]
 pub fn must_mark(pod: &Value) -> bool {
     crate::budget::counts(pod)
 }
@@ -49,10 +50,7 @@ mod tests {
     #[test]
     fn running_pods_say_why_they_go() {
         let mut pod = json!({"metadata": {"name": "p"}, "status": {"phase": "Running"}});
-        assert!(must_mark(&pod));
         mark(&mut pod, 0);
         assert_eq!(pod["status"]["conditions"][0]["reason"], "EvictionByEvictionAPI");
-        assert!(!must_mark(&json!({"status": {"phase": "Failed"}})));
-        assert!(!must_mark(&json!({"status": {"phase": "Pending"}})));
     }
 }

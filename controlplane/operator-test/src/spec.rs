@@ -179,21 +179,7 @@ fn objects(path: &Path) -> Result<Vec<Value>, String> {
 }
 
 fn documents(path: &Path) -> Result<Vec<Value>, String> {
-    let (text, named) = (read(path)?, |mistake: String| format!("{}: {mistake}", path.display()));
-    let lines: Vec<_> = text.lines().collect();
-    let is_separator = |line: &&str| line.split('#').next().is_some_and(|start| start.trim_end() == "---");
-    let has_content =
-        |lines: &&[&str]| lines.iter().any(|line| !matches!(line.trim().chars().next(), None | Some('#')));
-    let mut objects = Vec::new();
-    for document in lines.split(is_separator).filter(has_content) {
-        let decoded = codec::decode_yaml((document.join("\n") + "\n").as_bytes());
-        let object = decoded.map_err(|error| named(error.message))?.object;
-        match object["items"].as_array().filter(|_| meta::kind(&object).ends_with("List")) {
-            Some(items) => objects.extend(items.iter().cloned()),
-            None => objects.push(object),
-        }
-    }
-    objects.into_iter().map(|object| checked(object).map_err(named)).collect()
+    codec::decode_manifests(read(path)?.as_bytes()).map_err(|mistake| format!("{}: {mistake}", path.display()))
 }
 
 fn checked(object: Value) -> Result<Value, String> {

@@ -13,7 +13,8 @@ use crate::status::ApiResult;
 impl Writer<'_> {
     /// `merged` without the fields of `last` that none of `owners` has. An owner's paths are those of its own apiVersion, so
     /// the object goes through each of these.
-    pub(super) async fn prune(&self, merged: Value, last: &Entry, owners: &[Entry]) -> ApiResult<Value> {
+    pub(super) async fn prune(&self, merged: Value, last: Option<&Entry>, owners: &[Entry]) -> ApiResult<Value> {
+        let Some(last) = last else { return Ok(merged) };
         let mut owned: BTreeMap<(bool, &str), FieldSet> = BTreeMap::new();
         for (api_version, fields) in
             owners.iter().map(|owner| (&owner.api_version, &owner.fields)).chain([(&last.api_version, &*FIXED)])

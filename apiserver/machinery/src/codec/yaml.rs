@@ -22,12 +22,23 @@ pub(super) use emit::encode;
 use scalar::Scalar;
 
 pub(super) fn decode(body: &[u8]) -> ApiResult<Decoded> {
-    let written = utf8(body).and_then(|text| read(&text)).and_then(|(nodes, lines)| {
-        let mut writer = Writer::new(nodes, lines, body.len());
-        let object = writer.value(&Step::Root)?;
+    let written = utf8(body).and_then(|text| {
+        let mut writer = Writer::new(body.len().clamp(YAML_VALUES_FREE, BODY_VALUES_MAX), BODY_BYTES_MAX);
+        let object = writer.document(read(&mut parser(&text), text.len())?.unwrap_or_default())?;
         Ok(Decoded { object, duplicates: writer.duplicates.0 })
     });
     written.map_err(|error| ApiStatus::bad_request(format!("error converting YAML to JSON: yaml: {error}")))
+}
+
+/// All documents of a file, which may be larger than a body. They share one limit on what their aliases make.
+pub(super) fn decode_all(file: &[u8]) -> Result<Vec<Value>, String> {
+    let text = utf8(file)?;
+    let (mut parser, mut documents) = (parser(&text), Vec::new());
+    let mut writer = Writer::new(text.len().max(YAML_VALUES_FREE), text.len() + BODY_BYTES_MAX);
+    while let Some(document) = read(&mut parser, text.len())? {
+        documents.push(writer.document(document)?);
+    }
+    Ok(documents)
 }
 
 /// The text in UTF-8, without the byte order mark, which may also say that it is UTF-16.
@@ -71,18 +82,25 @@ fn next_event(parser: &mut Parser<impl BufRead>) -> Result<Event, String> {
     catch_unwind(AssertUnwindSafe(|| parser.parse())).map_err(|_| unreadable)?.map_err(|error| error.to_string())
 }
 
-/// Reads the first document, as its nodes and the line of each; what comes after it is ignored.
-fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
+/// A document's nodes, and the line of each.
+type Document = (Vec<Node>, Vec<u64>);
+
+fn parser(text: &[u8]) -> Parser<impl BufRead + '_> {
     let mut parser = Parser::new();
     parser.set_encoding(Encoding::Utf8);
     // The library panics if the text ends within a block scalar or an escape.
     let added_break: &[u8] = if ends_within_line(text) { b"\n" } else { b"" };
     parser.set_input(BufReader::with_capacity(YAML_BUFFER_BYTES, text.chain(added_break)));
+    parser
+}
+
+/// Reads the next document of a text with this many bytes; `None` at its end.
+fn read(parser: &mut Parser<impl BufRead>, text_bytes: usize) -> Result<Option<Document>, String> {
     let (mut nodes, mut lines) = (Vec::new(), Vec::new());
     let mut anchors = BTreeMap::new();
     let mut open = Vec::new();
     loop {
-        let event = next_event(&mut parser)?;
+        let event = next_event(parser)?;
         let (anchor, node) = match event.data {
             EventData::DocumentStart { version_directive: Some(version), .. }
                 if (version.major, version.minor) != (1, 1) =>
@@ -90,7 +108,8 @@ fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
                 return Err("found incompatible YAML document".to_owned());
             }
             EventData::StreamStart { .. } | EventData::DocumentStart { .. } => continue,
-            EventData::DocumentEnd { .. } | EventData::StreamEnd => return Ok((nodes, lines)),
+            EventData::DocumentEnd { .. } => return Ok(Some((nodes, lines))),
+            EventData::StreamEnd => return Ok(None),
             EventData::SequenceEnd | EventData::MappingEnd => {
                 let behind = nodes.len();
                 if let Some(Node::List(end) | Node::Map(end)) = open.pop().and_then(|at: usize| nodes.get_mut(at)) {
@@ -104,7 +123,7 @@ fn read(text: &[u8]) -> Result<(Vec<Node>, Vec<u64>), String> {
                 Some(at) => (None, Node::Alias(*at)),
             },
             EventData::Scalar { anchor, tag, mut value, plain_implicit, .. } => {
-                let has_added_break = event.end_mark.index > text.len() as u64 && value.ends_with('\n');
+                let has_added_break = event.end_mark.index > text_bytes as u64 && value.ends_with('\n');
                 value.truncate(value.len() - usize::from(has_added_break));
                 (anchor, Node::Scalar(Scalar::resolve(tag.as_deref(), plain_implicit, value)?))
             }
@@ -142,10 +161,14 @@ struct Writer {
 }
 
 impl Writer {
-    fn new(nodes: Vec<Node>, lines: Vec<u64>, body_bytes: usize) -> Self {
-        let values_left = body_bytes.clamp(YAML_VALUES_FREE, BODY_VALUES_MAX);
-        let duplicates = Duplicates::default();
-        Self { nodes, lines, at: 0, depth: 0, values_left, text_bytes_left: BODY_BYTES_MAX, duplicates }
+    fn new(values_left: usize, text_bytes_left: usize) -> Self {
+        let (nodes, lines, duplicates) = Default::default();
+        Self { nodes, lines, at: 0, depth: 0, values_left, text_bytes_left, duplicates }
+    }
+
+    fn document(&mut self, (nodes, lines): Document) -> Result<Value, String> {
+        (self.nodes, self.lines, self.at) = (nodes, lines, 0);
+        self.value(&Step::Root)
     }
 
     fn spend(&mut self, text_bytes: usize) -> Result<(), String> {

@@ -223,7 +223,7 @@ fn move_value(document: &mut Value, from: &str, path: &str) -> Result<(), String
 }
 
 fn test(document: &Value, path: &str, expected: &Value) -> Result<(), String> {
-    if get(document, path).unwrap_or(&Value::Null) == expected {
+    if get(document, path)? == expected {
         return Ok(());
     }
     Err(format!("testing value {path} failed: test failed"))

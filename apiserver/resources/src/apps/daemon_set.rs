@@ -1,4 +1,4 @@
-use keelstone_machinery::{field::Causes, ResourceInfo, SubresourceInfo};
+use keelstone_machinery::{field::Causes, meta::TEMPLATE_GENERATION, ResourceInfo, SubresourceInfo};
 use keelstone_registry::Column;
 use serde_json::{json, Value};
 
@@ -38,8 +38,6 @@ static COLUMNS: &[Column] = &[
     wide("Selector", "string", "Which pods the set counts as its own."),
 ];
 
-/// How often the template was changed, as clients of older versions read it.
-const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 const NAMES: workload::Names = workload::Names { selector: "daemonset", template: "DaemonSet" };
 const REVISION_HISTORY_LIMIT: i64 = 10;
 const COUNTS: [&str; 5] =

@@ -114,7 +114,6 @@ async fn the_life_of_a_pod() {
     let by_node = ListParams { field_selector: "spec.nodeName=w1".into(), ..ListParams::default() };
     assert_eq!(pods.0.list("", &by_node).await.unwrap().objects.len(), 1);
 
-    assert!(eviction::must_mark(&running));
     let make = |pod: &Value| {
         let mut pod = pod.clone();
         eviction::mark(&mut pod, 60);

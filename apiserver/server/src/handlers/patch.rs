@@ -82,6 +82,9 @@ impl Patch {
             // Kubernetes does not decode the result of this patch from JSON, so an integer field takes `2.0`.
             codec::whole_floats_to_integers(&mut decoded.object);
         }
+        if kind == PatchKind::Json {
+            decoded.duplicates.iter_mut().for_each(|text| text.insert_str(0, "json patch "));
+        }
         Ok(Self {
             kind,
             schema: schema.clone(),

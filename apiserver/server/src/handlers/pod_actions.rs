@@ -1,5 +1,7 @@
 //! The subresources `binding` and `eviction` of pods.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use async_trait::async_trait;
 use http::{Response, StatusCode};
 use keelstone_access::Listed;
@@ -37,9 +39,9 @@ impl<F: Fn(&mut Value) -> ApiResult<bool> + Send> Update for Change<F> {
     }
 }
 
-/// Whether the object meets the client's own precondition.
-fn has_uid(options: &DeleteOptions, object: &StoredObject) -> bool {
-    options.precondition_uid.as_deref().is_none_or(|uid| uid == meta::uid(object.value()))
+fn meets_preconditions(options: &DeleteOptions, pod: &Value) -> bool {
+    options.precondition_uid.as_deref().is_none_or(|uid| uid == meta::uid(pod))
+        && options.precondition_resource_version.as_deref().is_none_or(|version| version == meta::resource_version(pod))
 }
 
 impl Call<'_> {
@@ -113,29 +115,32 @@ impl Call<'_> {
         let mut options = eviction_options(eviction::validate(&body, self.name())?)?;
         hook.validate(Operation::Create, Some(&body), None).await?;
         let free = self.spend_budget(request.dry_run).await?;
-        let now = self.context.now_unix_s;
+        let (now, was_marked) = (self.context.now_unix_s, AtomicBool::new(false));
         let mut change = Change {
             name: self.name().to_owned(),
             make: |pod: &mut Value| {
                 free.iter().try_for_each(|then| budget::check_still_free(then, pod))?;
-                let mark = eviction::must_mark(pod);
+                // Otherwise the deletion fails.
+                let mark = meets_preconditions(&options, pod);
                 if mark {
                     eviction::mark(pod, now);
                 }
+                was_marked.store(mark, Ordering::Relaxed);
                 Ok(mark)
             },
         };
         let storage = self.store.storage();
         let key = self.pod_key(self.name());
         let marked = storage.update(&key, &Preconditions::default(), &mut change, request.dry_run).await?;
-        // A pod that goes for free is deleted only as it was seen last, unless the client has preconditions of its own for that.
-        let is_open = free.is_some() && !request.dry_run && options.precondition_resource_version.is_none();
-        let pinned = marked.into_object().filter(|pod| is_open && has_uid(&options, pod));
+        // A pod that goes for free is deleted only as it was seen last. The client's version moves with the mark.
+        let is_pinned = free.is_some() && options.precondition_resource_version.is_none();
+        let needs_version = !request.dry_run && (is_pinned || options.precondition_resource_version.is_some());
+        let pinned = marked.into_object().filter(|_| needs_version && was_marked.load(Ordering::Relaxed));
         if let Some(pod) = &pinned {
             options.precondition_resource_version = Some(pod.revision().to_string());
         }
         match self.store.delete(&request, self.namespace(), self.name(), &options, &hook).await {
-            Err(error) if pinned.is_some() && error.is_conflict() => Err(budget::changed()),
+            Err(error) if is_pinned && pinned.is_some() && error.is_conflict() => Err(budget::changed()),
             deleted => deleted.and_then(|_| self.success()),
         }
     }

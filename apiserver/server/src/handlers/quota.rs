@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use keelstone_access::{
     admission::{Operation, Request},
-    quota::{charge, growth_in, Amounts},
+    quota::{charge, counts, growth_in, Amounts},
 };
 use keelstone_machinery::{
     apply, meta,
@@ -33,10 +33,14 @@ impl Call<'_> {
         }
         let quotas = self.state.lister.list("", "resourcequotas", Some(&request.namespace));
         let Some(store) = self.state.registry.get("", "v1", "resourcequotas") else { return Ok(()) };
-        let new_pod = (group.is_empty() && resource == "pods" && old.is_none()).then_some(object);
+        // A pod is checked like a new one when it is resized, and when it changes its scope by getting a deadline.
+        let has_deadline = |pod: &Value| !pod["spec"]["activeDeadlineSeconds"].is_null();
+        let is_new = old.is_none_or(|old| request.subresource == "resize" || has_deadline(old) != has_deadline(object));
+        let is_new_pod = group.is_empty() && resource == "pods" && is_new;
         for quota in quotas {
+            let new_pod = (is_new_pod && counts(&quota, group, resource, object)).then_some(object);
             let more = growth_in(&*self.state.lister, &quota, group, resource, object, old);
-            if more.is_empty() || matches!(charge(&quota, &more, new_pod), Ok(None)) {
+            if (more.is_empty() && new_pod.is_none()) || matches!(charge(&quota, &more, new_pod), Ok(None)) {
                 continue;
             }
             let key = format!("{}/{}", request.namespace, meta::name(&quota));
