@@ -136,6 +136,7 @@ impl EventRecorder {
             component: component.to_owned(),
             host: host.to_owned(),
             series: IndexMap::new(),
+            name_ns: 0,
         };
         client.env().spawn(writer.run(reports));
         Self { queue, similar: Arc::default(), client }
@@ -186,6 +187,8 @@ struct Writer {
     host: String,
     /// In the order of last use.
     series: IndexMap<SeriesKey, Series>,
+    /// The time in the latest event's name. It only grows, so that events of one instant get different names.
+    name_ns: i128,
 }
 
 impl Writer {
@@ -198,9 +201,13 @@ impl Writer {
     }
 
     async fn write(&mut self, report: &Report) {
+        self.name_ns = report.at.0.as_nanosecond().max(self.name_ns + 1);
+        let mut is_repeated = false;
         for attempt in 1..=WRITE_TRIES_MAX {
-            match self.try_write(report).await {
+            match self.try_write(report, is_repeated).await {
                 Ok(()) => return,
+                // Another recorder has taken the name.
+                Err(error) if error.is_already_exists() => self.name_ns += 1,
                 // The namespace is going away, or the event is not acceptable: trying again is of no use.
                 Err(error) if matches!(error.code(), 400..=428 | 430..=499) => {
                     tracing::debug!(reason = %report.reason, %error, "an event was rejected");
@@ -210,12 +217,15 @@ impl Writer {
                     self.client.meter().record_dropped_event();
                     tracing::debug!(reason = %report.reason, %error, "an event was dropped after repeated failures");
                 }
-                Err(_) => tokio::time::sleep(Duration::from_millis(WRITE_PAUSE_MS)).await,
+                Err(_) => {
+                    is_repeated = true;
+                    tokio::time::sleep(Duration::from_millis(WRITE_PAUSE_MS)).await;
+                }
             }
         }
     }
 
-    async fn try_write(&mut self, report: &Report) -> ClientResult<()> {
+    async fn try_write(&mut self, report: &Report, is_repeated: bool) -> ClientResult<()> {
         let key = SeriesKey {
             kind: report.object.kind.clone(),
             namespace: report.object.namespace.clone(),
@@ -249,11 +259,11 @@ impl Writer {
                 }
             }
         }
-        let name = format!("{}.{:x}", report.object.name, report.at.0.as_nanosecond());
+        let name = format!("{}.{:x}", report.object.name, self.name_ns);
         match api.post(&self.event(report, namespace, &name)).await {
             Ok(_) => {}
             // An earlier try whose outcome was unknown.
-            Err(error) if error.is_already_exists() => {}
+            Err(error) if is_repeated && error.is_already_exists() => {}
             Err(error) => return Err(error),
         }
         self.remember(key, Series { name, count: report.count, last: now });

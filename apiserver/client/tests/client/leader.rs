@@ -156,6 +156,25 @@ async fn repeated_events_are_counted() {
     assert_eq!(events[1]["message"].as_str().unwrap().len(), 1_024);
 }
 
+#[tokio::test(start_paused = true)]
+async fn events_of_one_instant_get_different_names() {
+    struct Stopped;
+    impl keelstone_env::WallClock for Stopped {
+        fn since_unix_epoch(&self) -> Duration {
+            Duration::from_secs(1_800_000_000)
+        }
+    }
+    let api = FakeApi::new();
+    let client = Client::new(keelstone_env::Env::os().with_wall(Arc::new(Stopped)), api.clone());
+    let config: ConfigMap = serde_json::from_value(json!({"metadata": {"name": "a", "namespace": "n"}})).unwrap();
+    for component in ["one", "two"] {
+        let recorder = EventRecorder::new(&client, component, "");
+        ["First", "Second"].iter().for_each(|reason| recorder.normal(&config, reason, "text"));
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(api.all("events").len(), 4);
+}
+
 #[derive(Clone)]
 struct Link {
     api: FakeApi,
