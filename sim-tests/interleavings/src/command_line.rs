@@ -17,7 +17,7 @@ struct Arguments {
     #[arg(long, required_unless_present = "seeds")]
     seed: Option<u64>,
     /// Run these seeds (`A..B`, both included), each in a process of its own.
-    #[arg(long, value_parser = range, conflicts_with = "seed")]
+    #[arg(long, value_parser = keelstone_workloads::seeds::range, conflicts_with = "seed")]
     seeds: Option<RangeInclusive<u64>>,
     /// With --seeds: run so many of the first seeds twice; the event hashes must be equal.
     #[arg(long, default_value_t = 0)]
@@ -31,16 +31,6 @@ struct Arguments {
     /// Write every hashed event to this file.
     #[arg(long, conflicts_with = "seeds")]
     dump: Option<PathBuf>,
-}
-
-fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let wrong = || format!("{text:?} is not A..B");
-    let (first, last) = text.split_once("..").ok_or_else(wrong)?;
-    let range = first.parse().map_err(|_| wrong())?..=last.parse().map_err(|_| wrong())?;
-    if range.is_empty() {
-        return Err(format!("{text:?}: the first seed is above the last"));
-    }
-    Ok(range)
 }
 
 /// Exit code 0: everything held (or what was planted was found), 1: it was not so, 2: it could not be tried.

@@ -21,7 +21,7 @@ struct Arguments {
     #[arg(long, required_unless_present_any = ["seeds", "case", "bugs"])]
     seed: Option<u64>,
     /// Run these seeds (`A..B`, both included), each in a process of its own.
-    #[arg(long, value_parser = range, conflicts_with_all = ["seed", "case"])]
+    #[arg(long, value_parser = keelstone_workloads::seeds::range, conflicts_with_all = ["seed", "case"])]
     seeds: Option<RangeInclusive<u64>>,
     /// Run what this case file says.
     #[arg(long, conflicts_with = "seed")]
@@ -86,16 +86,6 @@ struct Arguments {
     /// Print how often each fault point was reached and each sight seen.
     #[arg(long)]
     counts: bool,
-}
-
-fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let read = |part: &str| part.parse::<u64>().map_err(|_| format!("{text:?} is not A..B"));
-    let (first, last) = text.split_once("..").ok_or_else(|| format!("{text:?} is not A..B"))?;
-    let (first, last) = (read(first)?, read(last)?);
-    if first > last {
-        return Err(format!("{text:?}: the first seed is above the last"));
-    }
-    Ok(first..=last)
 }
 
 fn main() -> ExitCode {

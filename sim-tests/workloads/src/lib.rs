@@ -7,5 +7,6 @@ pub mod bank;
 pub mod looks;
 pub mod registers;
 pub mod requests;
+pub mod seeds;
 
 pub use keelstone_checkers::{ListClient, RegisterClient};

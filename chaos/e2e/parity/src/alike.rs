@@ -22,9 +22,14 @@ const PRUNING: &str =
     "An apply does not fail because it sends a conversion webhook an object with missing or null metadata.";
 const STATUS_CREATES: &str = "A write to the `status` of a Service that does not exist gets a 404.";
 const GENERATION: &str = "An update that leaves the stored object unchanged does not increment `generation`.";
+const ATOMIC: &str =
+    "An update that only adds an empty map or list within an atomic field does not take over that field.";
+const INVALID_FIRST: &str = "An apply that is malformed and also conflicts gets a 400, not a 409.";
+const ONE_WARNING: &str = "A duplicate field in a JSON patch gets one warning, not two.";
+pub(crate) const ORDER: &str = "`$setElementOrder` is ignored for a list that has no merge key.";
 
 /// All that this module overlooks, in the words of docs/reference/api.md. A test keeps the two the same.
-pub const INTENDED: [&str; 12] = [
+pub const INTENDED: [&str; 16] = [
     NO_500,
     WORDING,
     REVIEWS,
@@ -37,6 +42,10 @@ pub const INTENDED: [&str; 12] = [
     PRUNING,
     STATUS_CREATES,
     GENERATION,
+    ATOMIC,
+    INVALID_FIRST,
+    ONE_WARNING,
+    ORDER,
 ];
 
 static SUPPORTED: LazyLock<Regex> = LazyLock::new(|| pattern_of(r#"supported values: ("[^"]*"(?:, "[^"]*")*)"#));
@@ -115,7 +124,10 @@ pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option
     let (mine, other) = (ours.body.first()?, theirs.body.first()?);
     let is_unchanged = ours.code == 200 && content(mine) == content(before);
     let is_immutable = |cause: &Value| cause["reason"] == "FieldValueForbidden";
-    let only_in = |place: &str| differences(ours, theirs).iter().all(|difference| difference.at.starts_with(place));
+    let found = differences(ours, theirs);
+    let only_in = |places: &[&str]| found.iter().all(|one| places.iter().any(|place| one.at.starts_with(place)));
+    let [owners, generation] = ["/body/metadata/managedFields", "/body/metadata/generation"];
+    let is_malformed = |message: &str| message.contains("parsing time") || message.contains("strict decoding error");
     let is_untracked = is_custom(other) && meta::managed_fields(other) == meta::managed_fields(before);
     let message = other["message"].as_str().unwrap_or_default();
     // Only a write to `status` creates a Service without allocating its address.
@@ -126,11 +138,34 @@ pub(crate) fn intended(ours: &Answer, theirs: &Answer, before: &Value) -> Option
         201 if ours.code == 404 && is_unallocated => Some(STATUS_CREATES),
         500 if message.contains("returned invalid metadata") => Some(PRUNING),
         500 if message.contains("duplicate entries") && !message.contains("typed patch object") => Some(DUPLICATES),
-        200 | 201 if is_untracked && only_in("/body/metadata/managedFields") => Some(TRACKING),
+        200 | 201 if is_untracked && only_in(&[owners]) => Some(TRACKING),
         422 if is_unchanged && other["details"]["causes"].as_array()?.iter().all(is_immutable) => Some(ZEROS),
-        200 if is_unchanged && only_in("/body/metadata/generation") => Some(GENERATION),
+        200 if is_unchanged && only_in(&[generation]) => Some(GENERATION),
+        200 if only_in(&[owners, generation]) && takes_unchanged(mine, other, before) => Some(ATOMIC),
+        409 if ours.code == 400 && is_malformed(mine["message"].as_str()?) => Some(INVALID_FIRST),
         _ => None,
     }
+}
+
+/// True if only in `theirs` an update owns an atomic field that has not changed. Go tells an empty map from none there.
+fn takes_unchanged(ours: &Value, theirs: &Value, before: &Value) -> bool {
+    fn within(our_fields: &Value, their_fields: &Value, now: &Value, before: &Value) -> bool {
+        let Some(fields) = their_fields.as_object().filter(|fields| !fields.is_empty()) else {
+            let is_composite = now.is_array() || now.is_object();
+            return our_fields.is_null() && is_composite && !before.is_null() && value("", now) == value("", before);
+        };
+        fields.iter().any(|(key, below)| {
+            key.strip_prefix("f:").is_some_and(|name| within(&our_fields[key], below, &now[name], &before[name]))
+        })
+    }
+    let mut updates = meta::managed_fields(theirs).iter().filter(|entry| entry["operation"] == "Update");
+    !is_custom(theirs)
+        && updates.any(|entry| {
+            let is_same =
+                |own: &&Value| ["manager", "operation", "subresource"].iter().all(|key| own[key] == entry[key]);
+            let own = meta::managed_fields(ours).iter().find(is_same).unwrap_or(&Value::Null);
+            within(&own["fieldsV1"], &entry["fieldsV1"], theirs, before)
+        })
 }
 
 /// A failure without its messages, unless they are all that it says. It then matches any message.
@@ -156,6 +191,10 @@ fn drop_wording(status: &mut Value) {
 fn plain(answer: &Answer) -> Value {
     let mut plain = value("", &answer.as_value()).unwrap_or_default();
     let mut headers = plain["headers"].as_array().cloned().unwrap_or_default();
+    let has = |header: &Value, text: &str| header.as_str().is_some_and(|header| header.contains(text));
+    if headers.iter().any(|header| has(header, "json patch duplicate field")) {
+        headers.retain(|header| !has(header, "\"duplicate field"));
+    }
     headers.sort_by_key(Value::to_string);
     plain["headers"] = headers.into();
     plain

@@ -90,6 +90,9 @@ impl Level for Pair<'_> {
                 // It is not known what kube-apiserver has stored.
                 return Ok(Verdict::Ended(alike::NO_500));
             }
+            if has_panicked && program.steps[codes.len()].body.to_string().contains("$setElementOrder/") {
+                return Ok(Verdict::Ended(alike::ORDER));
+            }
             let differences = if both_fail { Vec::new() } else { alike::differences(&ours, &theirs) };
             codes.push(theirs.code.to_string());
             let before = ours.body.first().and_then(|object| objects.get(meta::name(object))).unwrap_or(&Value::Null);

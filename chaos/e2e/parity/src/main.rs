@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    future::Future,
     ops::RangeInclusive,
     path::{Path, PathBuf},
     process::ExitCode,
@@ -30,6 +31,12 @@ const THEIR_PORTS: [u16; 3] = [7443, 3379, 3380];
 /// With its default rate limit, kube-controller-manager would pause while many programs run, and seem to be at rest.
 const THEIR_CONTROLLER_FLAGS: [&str; 4] =
     ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000", "--kube-api-burst=1000"];
+/// Programs leave objects behind, so the servers start again after this many.
+const API_PROGRAMS_PER_START_MAX: usize = 2_000;
+const CONTROLLER_PROGRAMS_PER_START_MAX: usize = 250;
+const API_JOBS: u8 = 8;
+/// These programs mostly wait.
+const CONTROLLER_JOBS: u8 = 16;
 /// The pods of this many programs fit on a node with two CPUs.
 const NODE_JOBS: u8 = 6;
 
@@ -47,7 +54,7 @@ struct Arguments {
     #[arg(long, value_name = "PROGRAM")]
     etcd: PathBuf,
     /// The seeds, as FIRST..LAST or one number
-    #[arg(long, value_parser = seeds)]
+    #[arg(long, value_parser = keelstone_workloads::seeds::range)]
     seeds: RangeInclusive<u64>,
     /// The directory for the files of each difference
     #[arg(long, value_name = "DIRECTORY")]
@@ -73,25 +80,24 @@ enum Level {
     Node,
 }
 
-fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let (first, last) = text.split_once("..").unwrap_or((text, text));
-    let read = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
-    read.filter(|seeds| !seeds.is_empty()).ok_or_else(|| "expected FIRST..LAST, such as 1..500".into())
+impl Arguments {
+    fn search(&self, jobs: u8) -> Search {
+        Search::new(self.out.clone(), self.shrink, self.jobs.unwrap_or(jobs).into())
+    }
+
+    fn batches(&self, programs_max: usize) -> impl Iterator<Item = impl Iterator<Item = u64>> {
+        let last = *self.seeds.end();
+        self.seeds.clone().step_by(programs_max).map(move |first| (first..=last).take(programs_max))
+    }
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let isolated = match arguments.level {
-        Level::Node => isolation::enter().map(Some),
-        Level::Api | Level::Controllers => isolation::leave_network().map(|()| None),
+    let arguments = &Arguments::parse();
+    let outcome = match arguments.level {
+        Level::Api => isolation::leave_network().and_then(|()| block_on(compare_apis(arguments))),
+        Level::Controllers => isolation::leave_network().and_then(|()| block_on(compare_controllers(arguments))),
+        Level::Node => isolation::enter().and_then(|work| block_on(compare_nodes(arguments, work.path()))),
     };
-    let outcome = isolated.and_then(|work| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        match &work {
-            Some(work) => runtime.block_on(until_interrupted(compare_nodes(&arguments, work.path()))),
-            None => runtime.block_on(until_interrupted(compare_servers(&arguments))),
-        }
-    });
     outcome.map_or_else(
         |failure| {
             eprintln!("keelstone-parity: {}", failure.text());
@@ -101,9 +107,42 @@ fn main() -> ExitCode {
     )
 }
 
+fn block_on(comparison: impl Future<Output = Outcome<()>>) -> Outcome<()> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(until_interrupted(comparison))
+}
+
+async fn compare_apis(arguments: &Arguments) -> Outcome<()> {
+    let (mut search, env) = (arguments.search(API_JOBS), Env::os());
+    let webhook = Webhook::start(&env).await?;
+    for seeds in arguments.batches(API_PROGRAMS_PER_START_MAX) {
+        let (ours, theirs) = start_servers(arguments).await?;
+        let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
+        let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
+        search.check(&Pair::new(&ours, &theirs, &webhook), seeds).await?;
+    }
+    conclude(&search, arguments)
+}
+
+async fn compare_controllers(arguments: &Arguments) -> Outcome<()> {
+    let (mut search, env) = (arguments.search(CONTROLLER_JOBS), Env::os());
+    let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
+    for seeds in arguments.batches(CONTROLLER_PROGRAMS_PER_START_MAX) {
+        let (mut ours, mut theirs) = start_servers(arguments).await?;
+        tokio::try_join!(
+            ours.start_controllers(&arguments.keelstone, &["controller-manager"]),
+            theirs.start_controllers(&manager, &THEIR_CONTROLLER_FLAGS),
+        )?;
+        let (ours, theirs) = (watch(&env, &ours).await?, watch(&env, &theirs).await?);
+        if !arguments.record.is_empty() {
+            return record(&arguments.record, &ours, &theirs).await;
+        }
+        search.check(&Clusters::new(ours, theirs, arguments.ignore.clone()), seeds).await?;
+    }
+    conclude(&search, arguments)
+}
+
 async fn compare_nodes(arguments: &Arguments, directory: &Path) -> Outcome<()> {
-    let jobs = arguments.jobs.unwrap_or(NODE_JOBS);
-    let mut search = Search::new(arguments.out.clone(), arguments.shrink, jobs.into());
+    let mut search = arguments.search(NODE_JOBS);
     println!("starting both nodes");
     let kubelet = arguments.kube_apiserver.with_file_name("kubelet");
     let nodes = Nodes::start(&arguments.keelstone, &kubelet, directory, arguments.ignore.clone()).await?;
@@ -111,41 +150,13 @@ async fn compare_nodes(arguments: &Arguments, directory: &Path) -> Outcome<()> {
     conclude(&search, arguments)
 }
 
-async fn compare_servers(arguments: &Arguments) -> Outcome<()> {
-    // Programs leave objects behind, so the servers start again after some. Those for controllers mostly wait.
-    let is_api = matches!(arguments.level, Level::Api);
-    let (programs_per_start_max, jobs) = if is_api { (2_000, 8) } else { (250, 16) };
-    let mut search = Search::new(arguments.out.clone(), arguments.shrink, arguments.jobs.unwrap_or(jobs).into());
-    let env = Env::os();
-    let webhook = Webhook::start(&env).await?;
-    for first in arguments.seeds.clone().step_by(programs_per_start_max) {
-        let seeds = (first..=*arguments.seeds.end()).take(programs_per_start_max);
-        println!("starting both servers");
-        let (mut ours, mut theirs) = tokio::try_join!(
-            Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS),
-            Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &[]),
-        )?;
-        match is_api {
-            true => {
-                let remotes = [(&ours, OUR_PORTS[0]), (&theirs, THEIR_PORTS[0])];
-                let [ours, theirs] = remotes.map(|(server, port)| Remote::new(env.clone(), port, server.token()));
-                search.check(&Pair::new(&ours, &theirs, &webhook), seeds).await?;
-            }
-            false => {
-                let manager = arguments.kube_apiserver.with_file_name("kube-controller-manager");
-                tokio::try_join!(
-                    ours.start_controllers(&arguments.keelstone, &["controller-manager"]),
-                    theirs.start_controllers(&manager, &THEIR_CONTROLLER_FLAGS),
-                )?;
-                let (ours, theirs) = (watch(&env, &ours).await?, watch(&env, &theirs).await?);
-                if !arguments.record.is_empty() {
-                    return record(&arguments.record, &ours, &theirs).await;
-                }
-                search.check(&Clusters::new(ours, theirs, arguments.ignore.clone()), seeds).await?;
-            }
-        }
-    }
-    conclude(&search, arguments)
+/// Keelstone's API server, and kube-apiserver.
+async fn start_servers(arguments: &Arguments) -> Outcome<(Disposable, Disposable)> {
+    println!("starting both servers");
+    Ok(tokio::try_join!(
+        Disposable::start_keelstone(&arguments.keelstone, &arguments.etcd, OUR_PORTS),
+        Disposable::start(&arguments.kube_apiserver, &arguments.etcd, THEIR_PORTS, &[]),
+    )?)
 }
 
 fn conclude(search: &Search, arguments: &Arguments) -> Outcome<()> {

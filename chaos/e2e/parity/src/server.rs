@@ -7,7 +7,10 @@ use bytes::Bytes;
 use http::{header, HeaderValue, Request, Response};
 use http_body_util::Full;
 use keelstone_env::{Env, HttpClient};
-use tokio::{sync::Mutex, time::sleep};
+use tokio::{
+    sync::Mutex,
+    time::{sleep, Instant},
+};
 
 use crate::{
     plain,
@@ -18,6 +21,8 @@ use crate::{
 /// How often a request with `Until` or `Setup` is sent, and the pause between the attempts.
 const TRIES_MAX: usize = 300;
 const TRY_AFTER: Duration = Duration::from_millis(100);
+/// A connection is not used again after this time, which is far below that after which the servers close it.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[async_trait]
@@ -31,7 +36,8 @@ pub struct Remote {
     env: Env,
     port: u16,
     token: String,
-    idle: Mutex<Vec<HttpClient<Full<Bytes>>>>,
+    /// With the time of their last use.
+    idle: Mutex<Vec<(HttpClient<Full<Bytes>>, Instant)>>,
 }
 
 impl Remote {
@@ -58,18 +64,16 @@ impl Server for Remote {
         for (name, value) in own {
             request.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(io::Error::other)?);
         }
-        let request = request.map(Full::new);
-        let idle = self.idle.lock().await.pop();
-        // The server may have closed an idle connection.
-        if let Some(mut client) = idle {
-            if let Ok(response) = client.fetch(request.clone(), RESPONSE_BYTES_MAX).await {
-                self.idle.lock().await.push(client);
-                return Ok(response);
-            }
+        let idle = self.idle.lock().await.pop().filter(|(_, used)| used.elapsed() < IDLE_TIME_MAX);
+        let mut client = match idle {
+            Some((client, _)) => client,
+            None => self.connect().await?,
+        };
+        // A request that fails is not repeated, because it may have taken effect.
+        let response = client.fetch(request.map(Full::new), RESPONSE_BYTES_MAX).await?;
+        if response.headers().get(header::CONNECTION).is_none_or(|value| value != "close") {
+            self.idle.lock().await.push((client, Instant::now()));
         }
-        let mut client = self.connect().await?;
-        let response = client.fetch(request, RESPONSE_BYTES_MAX).await?;
-        self.idle.lock().await.push(client);
         Ok(response)
     }
 }

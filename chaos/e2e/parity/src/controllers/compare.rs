@@ -1,9 +1,6 @@
 //! Runs a program in both clusters, up to the first difference.
 
-use std::{
-    io,
-    sync::atomic::{AtomicU64, Ordering},
-};
+use std::io;
 
 use async_trait::async_trait;
 use futures::future::try_join;
@@ -13,27 +10,23 @@ use regex::Regex;
 
 use super::{cluster::Cluster, generate, program::Program, recorded::Recorded, rest::rest, run::Run};
 use crate::{
-    alike,
     generate::{pointers, remove},
     level::{Finding, Level, Verdict},
+    steps::{self, Runs},
 };
 
 /// Controllers race with one another and make random choices, so a difference counts only if this many runs show it.
 const RUNS: usize = 5;
-const UNSTEADY: &str = "A difference that did not recur.";
 
 pub struct Clusters {
     ours: Cluster,
     theirs: Cluster,
-    /// Differences whose places match do not end a program, so that it can show others.
-    ignored: Option<Regex>,
-    /// The number of runs so far, which makes their namespaces unique.
-    runs: AtomicU64,
+    runs: Runs,
 }
 
 impl Clusters {
     pub fn new(ours: Cluster, theirs: Cluster, ignored: Option<Regex>) -> Self {
-        Self { ours, theirs, ignored, runs: AtomicU64::new(0) }
+        Self { ours, theirs, runs: Runs::new(ignored) }
     }
 
     async fn compare(&self, program: &Program, namespace: &str) -> ClientResult<Verdict<Program>> {
@@ -42,9 +35,7 @@ impl Clusters {
         let mut taken = 0;
         let differences = loop {
             let compare = |[ours, theirs]: &mut [Run<'_>; 2]| {
-                let mut found = alike::between(&ours.state().to_value(), &theirs.state().to_value());
-                found.retain(|difference| !self.ignored.as_ref().is_some_and(|places| places.is_match(&difference.at)));
-                found
+                self.runs.differences(&ours.state().to_value(), &theirs.state().to_value())
             };
             let differences = rest(&mut runs, compare).await;
             if !differences.is_empty() || taken == program.steps.len() {
@@ -93,21 +84,11 @@ impl Level for Clusters {
     }
 
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        let namespace = format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed));
+        let namespace = self.runs.name(name);
         self.compare(program, &namespace).await.map_err(io::Error::other)
     }
 
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        let first = match self.run(program, name).await? {
-            Verdict::Different(first) => first,
-            verdict => return Ok(verdict),
-        };
-        for _ in 1..RUNS {
-            match self.run(&first.program, name).await? {
-                Verdict::Different(again) if again.program == first.program => {}
-                _ => return Ok(Verdict::Ended(UNSTEADY)),
-            }
-        }
-        Ok(Verdict::Different(first))
+        steps::check(self, program, name, RUNS).await
     }
 }

@@ -7,11 +7,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::program::Program;
-use crate::generate::template::{sample, Extent};
+use crate::generate::template::{catalog, sample, Extent};
 
 const STEPS: std::ops::RangeInclusive<usize> = 6..=12;
-/// Each pass resolves one level of `<<`.
-const MERGE_DEPTH_MAX: usize = 4;
 /// The fields of a spec that shrinking keeps.
 pub(super) const REQUIRED: [&str; 6] =
     ["selector", "manualSelector", "template", "jobTemplate", "schedule", "serviceName"];
@@ -34,13 +32,7 @@ struct Workload {
     moves: Vec<Value>,
 }
 
-#[allow(clippy::expect_used, reason = "a test reads the same file")]
-static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {
-    let mut catalog: serde_yaml_ng::Value =
-        serde_yaml_ng::from_str(include_str!("workloads.yaml")).expect("it is YAML");
-    (0..MERGE_DEPTH_MAX).for_each(|_| catalog.apply_merge().expect("it merges only maps"));
-    serde_yaml_ng::from_value(catalog).expect("workloads.yaml is a catalog")
-});
+static CATALOG: LazyLock<Catalog> = LazyLock::new(|| catalog(include_str!("workloads.yaml")));
 
 /// The same seed gives the same program, until the generator changes.
 #[allow(clippy::expect_used, reason = "a test makes many programs")]

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, Instant};
-
 use super::run::Run;
-use crate::alike::Difference;
+use crate::{
+    alike::Difference,
+    rest::{Pace, Rest, Seen},
+};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Clusters are at rest after this time without a change. Kubernetes' Job controller collects changes for a second.
-const QUIET_TIME: Duration = Duration::from_millis(1_500);
-/// Clusters that differ get this long without a change to agree.
-const PATIENCE: Duration = Duration::from_secs(6);
-/// Clusters that never come to rest are compared after this time.
-const STEP_TIME_MAX: Duration = Duration::from_secs(60);
+const PACE: Pace = Pace {
+    poll_interval: Duration::from_millis(100),
+    // Kubernetes' Job controller collects changes for a second.
+    quiet_time: Duration::from_millis(1_500),
+    patience: Duration::from_secs(6),
+    step_time_max: Duration::from_secs(60),
+};
 
 /// Waits until the clusters are at rest and `compare` finds nothing. Returns what it finds if that does not happen.
 pub(super) async fn rest<'a, const N: usize>(
@@ -30,15 +31,12 @@ pub(super) async fn wait_out<const N: usize>(runs: &mut [Run<'_>; N]) {
 }
 
 async fn wait<'a, const N: usize>(runs: &mut [Run<'a>; N], is_enough: impl Fn(&mut [Run<'a>; N]) -> bool) {
-    let begun = Instant::now();
-    let (mut versions, mut changed, mut was_asked) = (runs.each_ref().map(Run::versions), begun, false);
-    while changed.elapsed() < PATIENCE && begun.elapsed() < STEP_TIME_MAX {
-        sleep(POLL_INTERVAL).await;
-        let now = runs.each_ref().map(Run::versions);
-        if now != versions {
-            (versions, changed, was_asked) = (now, Instant::now(), false);
-        } else if changed.elapsed() >= QUIET_TIME && !std::mem::replace(&mut was_asked, true) && is_enough(runs) {
-            return;
+    let mut rest = Rest::new(&PACE);
+    loop {
+        match rest.see(Some(runs.each_ref().map(Run::versions))) {
+            Seen::Late => return,
+            Seen::AtRest if is_enough(runs) => return,
+            _ => rest.pause().await,
         }
     }
 }

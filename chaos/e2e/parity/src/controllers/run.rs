@@ -13,7 +13,10 @@ use super::{
     program::{Dependents, PodEvent, Program, Report, Step},
     state::{Names, State},
 };
-use crate::program::NAMESPACE;
+use crate::{
+    program::NAMESPACE,
+    steps::{picked, refusal},
+};
 
 /// Well below the time after which a silent node is unreachable.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
@@ -82,11 +85,7 @@ impl<'a> Run<'a> {
     pub async fn take(&mut self, index: usize) -> ClientResult<()> {
         self.send_heartbeats().await?;
         let (state, time) = (self.state(), kubelet::time_of(index, self.program.backs_off));
-        self.refusal = match self.carry_out(&self.program.steps[index], &state, &time).await {
-            Ok(()) => None,
-            Err(error) if (400..=429).contains(&error.code()) => Some(error.code()),
-            Err(error) => return Err(error),
-        };
+        self.refusal = refusal(self.carry_out(&self.program.steps[index], &state, &time).await)?;
         Ok(())
     }
 
@@ -134,6 +133,9 @@ impl<'a> Run<'a> {
                 let pods = state.objects("Pod").filter(|pod| !kubelet::has_finished(pod));
                 let Some(pod) = picked(pods, *pick) else { return Ok(()) };
                 self.befall(pod, *event, time).await?;
+                if matches!(event, PodEvent::Relabeled) {
+                    self.poke_budgets(state).await?;
+                }
             }
         }
         Ok(())
@@ -157,6 +159,18 @@ impl<'a> Run<'a> {
                 self.create(&json!({"kind": "Pod", "metadata": Value::from_iter(kept), "spec": pod["spec"]})).await
             }
         }
+    }
+
+    /// Kubernetes does not look at a budget again when a pod leaves it.
+    async fn poke_budgets(&self, state: &State) -> ClientResult<()> {
+        for budget in state.objects("PodDisruptionBudget") {
+            sleep(CACHE_DELAY).await;
+            for value in [json!("true"), Value::Null] {
+                let patch = json!({"metadata": {"labels": {"poked": value}}});
+                merge(&self.api("PodDisruptionBudget"), meta::name(budget), patch).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Binds the pod if it has no node, and writes its status.
@@ -220,11 +234,6 @@ async fn merge(api: &DynamicApi, name: &str, patch: Value) -> ClientResult<()> {
         true => api.patch_status(name, &patch, &options).await.map(drop),
         false => api.patch(name, &patch, &options).await.map(drop),
     }
-}
-
-fn picked<'a>(objects: impl Iterator<Item = &'a Value>, pick: usize) -> Option<&'a Value> {
-    let objects: Vec<_> = objects.collect();
-    Some(objects[pick.checked_rem(objects.len())?])
 }
 
 fn is_terminating(pod: &Value) -> bool {

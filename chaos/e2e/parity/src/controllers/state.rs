@@ -5,7 +5,7 @@ use std::{
     sync::LazyLock,
 };
 
-use keelstone_machinery::meta;
+use keelstone_machinery::{meta, names::GENERATED_PREFIX_CHARS_MAX};
 use regex::{Captures, Regex};
 use serde_json::{json, Map, Value};
 
@@ -16,15 +16,15 @@ const HASHES: &str = "Template hashes differ, and so do the names of ReplicaSets
 const MESSAGES: &str =
     "The wording of events differs, and that of the conditions `ReplicaFailure` and `DisruptionAllowed`.";
 const TAINTS: &str = "A DaemonSet's status follows a node's new taint immediately.";
+const BUDGETS: &str = "A PodDisruptionBudget stops counting a pod as soon as the pod loses its label.";
 const REVISIONS: &str = "A StatefulSet that is being deleted gets no new ControllerRevision.";
 const LABELS: &str = "A Job that takes its labels from its pod template may lack `job-name` and `controller-uid`.";
 
 /// All that the comparison overlooks, in the words of docs/concepts/controllers.md. A test keeps the two the same.
-pub const INTENDED: [&str; 5] = [HASHES, MESSAGES, TAINTS, REVISIONS, LABELS];
+pub const INTENDED: [&str; 6] = [HASHES, MESSAGES, TAINTS, BUDGETS, REVISIONS, LABELS];
 
-/// The length of the random part of a generated name, and the length to which its prefix is cut.
+/// The length of the random part of a generated name.
 const SUFFIX_BYTES: usize = 5;
-const PREFIX_BYTES_MAX: usize = 58;
 /// Which of these a rollout shows at rest depends on the order of the controller's last passes.
 const UNDER_WAY: [&str; 3] = ["NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated"];
 /// Other controllers write events about these kinds, at their own pace.
@@ -53,7 +53,7 @@ impl Names {
         let has_hash = kind == "ControllerRevision" || meta::label(object, "pod-template-hash") == Some(end);
         if has_hash && !self.hashes.iter().any(|hash| hash == end) {
             self.hashes.push(end.into());
-        } else if !prefix.is_empty() && name.len() == prefix.len().min(PREFIX_BYTES_MAX) + SUFFIX_BYTES {
+        } else if !prefix.is_empty() && name.len() == prefix.len().min(GENERATED_PREFIX_CHARS_MAX) + SUFFIX_BYTES {
             self.generated.insert(name.into(), format!("{prefix}*"));
         } else if let (Ok(minutes), "Job") = (end.parse::<u64>(), kind) {
             self.generated.insert(name.into(), format!("{start}-minute{}", minutes % 60));
@@ -181,7 +181,9 @@ fn shown(kind: &str, object: &Value) -> Value {
         "PodDisruptionBudget" if status["conditions"][0]["reason"] == "SyncFailed" => {
             status = json!({"disruptionsAllowed": status["disruptionsAllowed"], "hasFailed": true});
         }
-        "StatefulSet" if meta::deletion_timestamp(object).is_some() => status["currentRevision"] = Value::Null,
+        "StatefulSet" if meta::deletion_timestamp(object).is_some() => {
+            (status["currentRevision"], status["updateRevision"]) = (Value::Null, Value::Null);
+        }
         "CronJob" => {
             let active = status["active"].as_array().into_iter().flatten().map(|job| job["name"].to_string());
             status["active"] = active.collect::<BTreeSet<_>>().iter().map(|name| name.trim_matches('"')).collect();

@@ -9,10 +9,13 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
     Rng,
 };
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// The chance of each optional field and list item. Managers then often write the same fields.
 const CHANCE: f64 = 0.45;
+/// Each pass resolves one level of `<<`.
+const MERGE_DEPTH_MAX: usize = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
@@ -20,6 +23,14 @@ pub(crate) enum Extent {
     Whole,
     /// Only list items keep their required fields, among which are their keys.
     Part,
+}
+
+/// Reads a file of templates, which may use YAML's merge keys.
+#[allow(clippy::expect_used, reason = "tests read the same files")]
+pub(crate) fn catalog<T: DeserializeOwned>(text: &str) -> T {
+    let mut catalog: serde_yaml_ng::Value = serde_yaml_ng::from_str(text).expect("it is YAML");
+    (0..MERGE_DEPTH_MAX).for_each(|_| catalog.apply_merge().expect("it merges only maps"));
+    serde_yaml_ng::from_value(catalog).expect("it is a catalog")
 }
 
 pub(crate) fn sample(random: &mut StdRng, template: &Value, extent: Extent) -> Value {

@@ -1,18 +1,12 @@
 //! Runs a program on both nodes, up to the first difference.
 
-use std::{
-    io,
-    path::Path,
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
+use std::{io, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::try_join;
 use keelstone_chaos_bed::Outcome;
 use regex::Regex;
 use serde_json::{json, Value};
-use tokio::time::{sleep, Instant};
 
 use super::{
     cluster::{Cluster, OUR_NODE, THEIR_NODE},
@@ -22,19 +16,23 @@ use super::{
     state::State,
 };
 use crate::{
-    alike::{self, Difference},
+    alike::Difference,
     generate::remove,
     level::{Finding, Level, Verdict},
+    rest::{Pace, Rest, Seen},
+    steps::{self, Runs},
 };
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Pods are at rest after this time without a change. A probe fails twice in less.
-const QUIET_TIME: Duration = Duration::from_secs(3);
-/// Pods that differ get this long without a change to agree, which is longer than the first backoff.
-const PATIENCE: Duration = Duration::from_secs(15);
-/// Pods that never come to rest are compared after this time.
-const STEP_TIME_MAX: Duration = Duration::from_secs(90);
-const UNSTEADY: &str = "A difference that did not recur.";
+const PACE: Pace = Pace {
+    poll_interval: Duration::from_millis(500),
+    // A probe fails twice in less.
+    quiet_time: Duration::from_secs(3),
+    // Longer than the first backoff.
+    patience: Duration::from_secs(15),
+    step_time_max: Duration::from_secs(90),
+};
+/// A difference counts only if this many runs show it.
+const RUNS: usize = 2;
 /// The fields of a spec and of a container that shrinking keeps.
 const REQUIRED: [&str; 7] =
     ["containers", "automountServiceAccountToken", "name", "image", "imagePullPolicy", "command", "args"];
@@ -42,10 +40,7 @@ const INVALID: &str = "The API server rejects the pod.";
 
 pub struct Nodes {
     cluster: Cluster,
-    /// Differences whose places match do not end a program, so that it can show others.
-    ignored: Option<Regex>,
-    /// The number of runs so far, which makes their namespaces unique.
-    runs: AtomicU64,
+    runs: Runs,
 }
 
 impl Nodes {
@@ -54,23 +49,19 @@ impl Nodes {
     /// # Errors
     /// If a node does not become ready.
     pub async fn start(keelstone: &Path, kubelet: &Path, directory: &Path, ignored: Option<Regex>) -> Outcome<Self> {
-        Ok(Self { cluster: Cluster::start(keelstone, kubelet, directory).await?, ignored, runs: AtomicU64::new(0) })
+        Ok(Self { cluster: Cluster::start(keelstone, kubelet, directory).await?, runs: Runs::new(ignored) })
     }
 
     /// Waits until both pods are at rest and equal. Returns their last states, and how they differ.
     async fn rest(&self, [ours, theirs]: &[Run<'_>; 2]) -> io::Result<([State; 2], Vec<Difference>)> {
-        let (begun, mut changed, mut last) = (Instant::now(), Instant::now(), None);
+        let mut rest = Rest::new(&PACE);
         loop {
-            sleep(POLL_INTERVAL).await;
+            rest.pause().await;
             let states: [State; 2] = try_join(ours.state(), theirs.state()).await.map_err(io::Error::other)?.into();
-            if last.as_ref() != Some(&states) || states.iter().any(State::is_busy) {
-                (changed, last) = (Instant::now(), Some(states.clone()));
-            }
-            let is_late = changed.elapsed() >= PATIENCE || begun.elapsed() >= STEP_TIME_MAX;
-            if is_late || changed.elapsed() >= QUIET_TIME {
-                let mut found = alike::between(&states[0].to_value(), &states[1].to_value());
-                found.retain(|difference| !self.ignored.as_ref().is_some_and(|places| places.is_match(&difference.at)));
-                if is_late || found.is_empty() {
+            let seen = rest.see((!states.iter().any(State::is_busy)).then(|| states.clone()));
+            if seen != Seen::NothingToCompare {
+                let found = self.runs.differences(&states[0].to_value(), &states[1].to_value());
+                if seen == Seen::Late || found.is_empty() {
                     return Ok((states, found));
                 }
             }
@@ -103,7 +94,7 @@ impl Level for Nodes {
     }
 
     async fn run(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        let name = format!("{name}-{}", self.runs.fetch_add(1, Ordering::Relaxed));
+        let name = self.runs.name(name);
         let begin = |node| Run::begin(&self.cluster, node, program, &name);
         let mut runs: [Run<'_>; 2] = match try_join(begin(OUR_NODE), begin(THEIR_NODE)).await {
             Err(error) if error.code() == 422 => return Ok(Verdict::Ended(INVALID)),
@@ -130,16 +121,8 @@ impl Level for Nodes {
         Ok(Verdict::Different(Finding { program, signature: first.summary(), recorded, differences }))
     }
 
-    /// A difference counts only if a second run shows it at the same step.
     async fn check(&self, program: &Program, name: &str) -> io::Result<Verdict<Program>> {
-        let first = match self.run(program, name).await? {
-            Verdict::Different(first) => first,
-            verdict => return Ok(verdict),
-        };
-        Ok(match self.run(&first.program, name).await? {
-            Verdict::Different(again) if again.program == first.program => Verdict::Different(again),
-            _ => Verdict::Ended(UNSTEADY),
-        })
+        steps::check(self, program, name, RUNS).await
     }
 }
 

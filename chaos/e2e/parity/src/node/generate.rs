@@ -7,12 +7,10 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use super::program::Program;
-use crate::generate::template::{sample, Extent};
+use crate::generate::template::{catalog, sample, Extent};
 
 /// Few, because the delay before a container's restart doubles each time.
 const STEPS: RangeInclusive<usize> = 2..=4;
-/// Each pass resolves one level of `<<`.
-const MERGE_DEPTH_MAX: usize = 3;
 
 #[derive(Deserialize)]
 pub(super) struct Catalog {
@@ -24,12 +22,7 @@ pub(super) struct Catalog {
     last: Value,
 }
 
-#[allow(clippy::expect_used, reason = "a test reads the same file")]
-pub(super) static CATALOG: LazyLock<Catalog> = LazyLock::new(|| {
-    let mut catalog: serde_yaml_ng::Value = serde_yaml_ng::from_str(include_str!("pods.yaml")).expect("it is YAML");
-    (0..MERGE_DEPTH_MAX).for_each(|_| catalog.apply_merge().expect("it merges only maps"));
-    serde_yaml_ng::from_value(catalog).expect("pods.yaml is a catalog")
-});
+pub(super) static CATALOG: LazyLock<Catalog> = LazyLock::new(|| catalog(include_str!("pods.yaml")));
 
 #[allow(clippy::expect_used, reason = "a test makes many programs")]
 pub(super) fn program(seed: u64) -> Program {

@@ -12,7 +12,10 @@ use super::{
     program::{items, Program, Step},
     state::State,
 };
-use crate::program::NAMESPACE;
+use crate::{
+    program::NAMESPACE,
+    steps::{picked, refusal},
+};
 
 const POD: &str = "p";
 
@@ -100,11 +103,7 @@ impl<'a> Run<'a> {
             Step::Patch(patch) => pods.patch(POD, &Patch::Merge(patch.clone()), &options).await.map(drop),
             Step::Delete => pods.delete(POD, &DeleteOptions::default()).await.map(drop),
         };
-        self.refusal = match sent {
-            Ok(()) => None,
-            Err(error) if (400..429).contains(&error.code()) => Some(error.code()),
-            Err(error) => return Err(io::Error::other(error)),
-        };
+        self.refusal = refusal(sent).map_err(io::Error::other)?;
         Ok(())
     }
 
@@ -132,12 +131,6 @@ impl<'a> Run<'a> {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-fn picked<T>(all: impl Iterator<Item = T>, pick: usize) -> Option<T> {
-    let all: Vec<T> = all.collect();
-    let index = pick.checked_rem(all.len())?;
-    all.into_iter().nth(index)
 }
 
 /// The patch that doubles a container's request and limit of a resource.
