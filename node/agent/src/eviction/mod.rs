@@ -30,7 +30,6 @@ use crate::{
     node_events::note_incident,
     pod::Failure,
     statics::is_static,
-    volumes::Kind,
 };
 
 #[derive(Default)]
@@ -184,7 +183,7 @@ async fn limit_storage(shared: &Arc<Shared>) {
 
 /// The pod's usage of the node's disk: volumes, logs, the containers' own layers, and the files that they are given.
 async fn written(shared: &Shared, pod: &Pod, node: &NodeUsage) -> Written {
-    let files = PodFiles::measure(shared, pod, |kind| kind == Kind::EmptyDir).await;
+    let files = PodFiles::measure_for_eviction(shared, pod).await;
     let layer_bytes = |name: &str| {
         let mut running = node.pod(pod.uid()).into_iter().flat_map(|pod| &pod.containers);
         running.find(|container| container.name == name).map_or(0, |container| container.layer.bytes)

@@ -34,17 +34,38 @@ pub struct PodFiles {
 }
 
 impl PodFiles {
-    /// Of the pod's volumes, measures those whose kind is wanted.
-    pub async fn measure(shared: &Shared, pod: &Pod, is_wanted: fn(Kind) -> bool) -> Self {
-        let (env, mut files) = (&shared.env, Self { time_unix_s: shared.now_unix_s(), ..Self::default() });
+    /// Measures what counts as ephemeral storage, and keeps it for the next summary.
+    pub async fn measure_for_eviction(shared: &Shared, pod: &Pod) -> Self {
+        let files = Self::measure_ephemeral(shared, pod).await;
+        lock(&shared.usage.ephemeral).insert(pod.uid().to_owned(), files.clone());
+        files
+    }
+
+    async fn measure_all(shared: &Shared, pod: &Pod) -> Self {
+        let kept = lock(&shared.usage.ephemeral).remove(pod.uid());
+        let mut files = match kept {
+            Some(files) => files,
+            None => Self::measure_ephemeral(shared, pod).await,
+        };
+        // A look at an NFS share hangs while its server is down.
+        files.add_volumes(shared, pod, |kind| !matches!(kind, Kind::EmptyDir | Kind::Nfs)).await;
+        files
+    }
+
+    async fn add_volumes(&mut self, shared: &Shared, pod: &Pod, is_wanted: fn(Kind) -> bool) {
         for place in shared.volumes.places(pod).into_iter().filter(|place| is_wanted(place.kind)) {
-            let Ok(disk) = disk::of(env, &place.path).await else { continue };
+            let Ok(disk) = disk::of(&shared.env, &place.path).await else { continue };
             let used = match place.kind {
-                Kind::EmptyDir | Kind::Files => disk::size_of(env, &place.path).await,
+                Kind::EmptyDir | Kind::Files => disk::size_of(&shared.env, &place.path).await,
                 _ => disk.used(),
             };
-            files.volumes.push(VolumeUsage { place, disk, used });
+            self.volumes.push(VolumeUsage { place, disk, used });
         }
+    }
+
+    async fn measure_ephemeral(shared: &Shared, pod: &Pod) -> Self {
+        let (env, mut files) = (&shared.env, Self { time_unix_s: shared.now_unix_s(), ..Self::default() });
+        files.add_volumes(shared, pod, |kind| kind == Kind::EmptyDir).await;
         for given in [volumes::HOSTS_FILE, termination_message::FOLDER] {
             let size = disk::size_of(env, &shared.volumes.own_path(pod.uid(), given.as_ref())).await;
             files.given = [files.given, size].into_iter().sum();
@@ -81,13 +102,13 @@ pub async fn measure_forever(shared: Arc<Shared>) {
         tokio::time::sleep(Duration::from_secs(USAGE_POLL_S).max(took * CLAIM_PAUSE_PER_MEASURING)).await;
         let (begun, node) = (shared.env.now(), shared.usage.get().unwrap_or_default());
         lock(&shared.usage.files).retain(|uid, _| node.pod(uid).is_some());
+        lock(&shared.usage.ephemeral).retain(|uid, _| node.pod(uid).is_some());
         due.retain(|_, at| begun < *at);
         for pod in node.pods.iter().filter_map(|usage| shared.pod(&usage.pod.uid)) {
             if due.contains_key(pod.uid()) {
                 continue;
             }
-            // A look at an NFS share hangs while its server is down.
-            let files = PodFiles::measure(&shared, &pod, |kind| kind != Kind::Nfs).await;
+            let files = PodFiles::measure_all(&shared, &pod).await;
             lock(&shared.usage.files).insert(pod.uid().to_owned(), Arc::new(files));
             due.insert(pod.uid().to_owned(), begun + Duration::from_secs(STORAGE_POLL_S));
         }

@@ -48,6 +48,8 @@ pub struct Latest {
     details: tokio::sync::Mutex<Arc<NodeDetails>>,
     /// By the pod's uid.
     files: Mutex<BTreeMap<String, Arc<PodFiles>>>,
+    /// What eviction has measured since, which need not be walked again.
+    ephemeral: Mutex<BTreeMap<String, PodFiles>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity as Text,
 };
 use keelstone_machinery::{
-    amounts::{add, peak, Amounts},
+    amounts::{add, peak, raise, Amounts},
     quantity::Quantity,
 };
 
@@ -29,8 +29,23 @@ pub(super) fn of_container(view: &View, run: &ContainerState) -> (Option<List>, 
     if let Some(actual) = &mut actual {
         actual.requests.take_if(|requests| requests.is_empty());
         actual.limits.take_if(|limits| limits.is_empty());
+        if let Some(limits) = allocation.of_pod().and_then(|(_, own)| own.limits.as_ref()).filter(|_| run.is_running())
+        {
+            inherit(actual, limits);
+        }
     }
     (given.and_then(|given| given.requests.clone()).filter(|requests| !requests.is_empty()), actual)
+}
+
+/// A container's cgroup has the pod's limits where it has none, and its CPU weight then follows that limit. A kubelet
+/// shows these values only in the lists that the container has.
+fn inherit(container: &mut ResourceRequirements, pod_limits: &List) {
+    for (list, names) in [(&mut container.limits, &OF_CGROUP[..]), (&mut container.requests, &["cpu"][..])] {
+        let Some(list) = list else { continue };
+        for (name, limit) in names.iter().filter_map(|name| pod_limits.get_key_value(*name)) {
+            list.entry(name.clone()).or_insert_with(|| limit.clone());
+        }
+    }
 }
 
 /// The requests that are allocated to the whole pod, and the resources that it has. While it runs, the latter are only
@@ -62,11 +77,6 @@ fn total<'a>(
 ) -> Amounts {
     let mains = view.mains().iter().map(|main| amounts(of(main), side));
     let inits = view.inits().iter().map(|init| (amounts(of(init), side), is_sidecar(init)));
-    let raise = |most: &mut Amounts, others: &Amounts| {
-        for (name, other) in others {
-            most.entry(name.clone()).and_modify(|most| *most = *other.max(most)).or_insert(*other);
-        }
-    };
     let mut total = peak(mains, inits, |sum, more| add(sum, more.clone()), raise);
     total.extend(amounts(own, side).into_iter().filter(|(name, _)| is_of_pods(name)));
     let mut overhead = parsed(view.pod.spec.as_ref().and_then(|spec| spec.overhead.as_ref()));

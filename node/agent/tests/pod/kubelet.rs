@@ -45,6 +45,17 @@ fn every_pod_and_every_container_that_has_run_report_resources() {
 }
 
 #[test]
+fn a_running_container_shows_the_pods_limits_in_the_lists_that_it_has() {
+    let (memory, of_pod) = (json!({"memory": "32Mi"}), json!({"cpu": "200m", "memory": "256Mi"}));
+    let containers = json!([{"name": "a", "resources": {"limits": memory, "requests": memory}}, {"name": "b"}]);
+    let mut machine = admitted(json!({"containers": containers, "resources": {"limits": of_pod, "requests": of_pod}}));
+    assert!(machine.settle(ROUNDS));
+    let (statuses, both) = (&report(&mut machine)["containerStatuses"], json!({"cpu": "200m", "memory": "32Mi"}));
+    assert_eq!(statuses[0]["resources"], json!({"limits": both, "requests": both}));
+    assert_eq!([&statuses[0]["allocatedResources"], &statuses[1]["resources"]], [&memory, &json!({})]);
+}
+
+#[test]
 fn a_resize_is_allocated_before_the_pod_has_it() {
     let spec = |cpu: &str| json!({"containers": [{"name": "a", "resources": {"requests": {"cpu": cpu}}}]});
     let mut machine = admitted(spec("2"));
