@@ -136,3 +136,10 @@ pub const RECYCLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs
 pub const RECYCLE_RETRY: std::time::Duration = std::time::Duration::from_secs(60);
 /// The pause before a storage migration is repeated because objects are still stale, or the masters have different keys.
 pub(crate) const MIGRATION_RETRY_S: u64 = 15;
+/// How often the directory of manifests is read, and how often it is applied if nothing in it changes.
+pub(crate) const MANIFESTS_POLL_S: u64 = 2;
+pub(crate) const MANIFESTS_APPLY_S: u64 = 60;
+/// The manifest files that are applied; those with later names are ignored, and the first of them is reported.
+pub(crate) const MANIFEST_FILES_MAX: usize = 256;
+/// The size of all manifest files together; a file that does not fit is reported and skipped.
+pub(crate) const MANIFEST_BYTES_MAX: usize = 16 << 20;

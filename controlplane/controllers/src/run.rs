@@ -35,6 +35,7 @@ use crate::{
     resource_claims::{ClaimKeeper, ClaimMaker},
     resource_quota::ResourceQuotaController,
     root_ca::RootCaPublisher,
+    selection::Selection,
     service_cidr::ServiceCidrController,
     serviceaccount::ServiceAccountController,
     statefulset::StatefulSetController,
@@ -65,21 +66,39 @@ pub async fn run_following(
     config: ControllersConfig,
     keys: watch::Receiver<Keys>,
 ) {
+    run_selected(context, informers, config, keys, Selection::default()).await;
+}
+
+/// [`run_following`], with only the selected controllers.
+pub async fn run_selected(
+    context: LeaderContext,
+    informers: SharedInformers,
+    config: ControllersConfig,
+    keys: watch::Receiver<Keys>,
+    selection: Selection,
+) {
+    if selection != Selection::default() {
+        tracing::info!(disabled = selection.disabled().join(","), "some controllers do not run");
+    }
     let client = &context.client;
-    let nodes = NodeLifecycle::new(client, &informers, config.node_lifecycle.clone());
-    let reachability = NodeReachability::new(client, &informers, &config.node_lifecycle);
-    let pod_gc = PodGc::new(client, &informers, config.pod_gc.clone());
-    let collector = GarbageCollector::new(client, &informers).measured(&context.metrics);
-    let mut tasks = spawn(&context, keyed(client, &informers, &config));
-    let stop = context.stop.clone();
-    tasks.spawn(async move { nodes.run(&stop).await });
-    let stop = context.stop.clone();
-    tasks.spawn(async move { reachability.run(&stop).await });
-    let stop = context.stop.clone();
-    tasks.spawn(async move { pod_gc.run(&stop).await });
-    let stop = context.stop.clone();
-    tasks.spawn(async move { collector.run(&stop).await });
-    tokio::join!(tasks.join(), run_with_keys(&context, &informers, keys));
+    let mut tasks = spawn(&context, keyed(client, &informers, &config, &selection));
+    if selection.runs("node-lifecycle") {
+        let (nodes, stop) =
+            (NodeLifecycle::new(client, &informers, config.node_lifecycle.clone()), context.stop.clone());
+        tasks.spawn(async move { nodes.run(&stop).await });
+        let (probes, stop) = (NodeReachability::new(client, &informers, &config.node_lifecycle), context.stop.clone());
+        tasks.spawn(async move { probes.run(&stop).await });
+    }
+    if selection.runs("pod-garbage-collector") {
+        let (pod_gc, stop) = (PodGc::new(client, &informers, config.pod_gc.clone()), context.stop.clone());
+        tasks.spawn(async move { pod_gc.run(&stop).await });
+    }
+    if selection.runs("garbage-collector") {
+        let collector = GarbageCollector::new(client, &informers).measured(&context.metrics);
+        let stop = context.stop.clone();
+        tasks.spawn(async move { collector.run(&stop).await });
+    }
+    tokio::join!(tasks.join(), run_with_keys(&context, &informers, keys, &selection));
 }
 
 fn spawn(context: &LeaderContext, controllers: Vec<Controller>) -> Tasks {
@@ -92,9 +111,14 @@ fn spawn(context: &LeaderContext, controllers: Vec<Controller>) -> Tasks {
 }
 
 /// Runs the controllers that need keys, and starts them anew with each change. The others do not notice.
-async fn run_with_keys(context: &LeaderContext, informers: &SharedInformers, mut keys: watch::Receiver<Keys>) {
+async fn run_with_keys(
+    context: &LeaderContext,
+    informers: &SharedInformers,
+    mut keys: watch::Receiver<Keys>,
+    selection: &Selection,
+) {
     loop {
-        let running = spawn(context, with_keys(&context.client, informers, &keys.borrow_and_update()));
+        let running = spawn(context, with_keys(&context.client, informers, &keys.borrow_and_update(), selection));
         tokio::select! {
             biased;
             Ok(()) = keys.changed() => {}
@@ -103,61 +127,74 @@ async fn run_with_keys(context: &LeaderContext, informers: &SharedInformers, mut
     }
 }
 
-fn keyed(client: &Client, informers: &SharedInformers, config: &ControllersConfig) -> Vec<Controller> {
-    let mut all = vec![
-        DeploymentController::controller(client, informers),
-        ReplicaSetController::controller(client, informers),
-        ReplicationControllerController::controller(client, informers),
-        StatefulSetController::controller(client, informers),
-        JobController::controller(client, informers),
-        CronJobController::controller(client, informers),
-        DaemonSetController::controller(client, informers),
-        DisruptionController::controller(client, informers),
-        StaleDisruptions::controller(client, informers),
-        HorizontalPodAutoscalers::controller(client, informers),
-        EndpointSliceController::controller(client, informers),
-        EndpointSliceMirroring::controller(client, informers),
-        EndpointsController::controller(client, informers),
-        TaintEviction::controller(client, informers),
-        NamespaceController::controller(client, informers),
-        ServiceAccountController::controller(client, informers),
-        ClusterRoleAggregation::controller(client, informers),
-        ResourceQuotaController::controller(client, informers),
-        PolicyStatus::controller(client, informers),
-        StorageMigration::controller(client, informers),
-        ClaimBinder::controller(client, informers),
-        VolumeKeeper::controller(client, informers),
-        VolumeRecycler::controller(client, informers),
-        UnusedClaims::controller(client, informers),
-        EphemeralVolumes::controller(client, informers),
-        ClaimMaker::controller(client, informers),
-        ClaimKeeper::controller(client, informers),
-        DeviceEviction::controller(client, informers),
-        AttachController::controller(client, informers),
-        PodCertificateCleaner::controller(client, informers),
-        ServiceCidrController::controller(client, informers),
-        AttributesClassKeeper::controller(client, informers),
-        BootstrapTokens::controller(client, informers),
-        NodeTtl::controller(client, informers),
+type Make<'a> = &'a dyn Fn(&Client, &SharedInformers) -> Controller;
+
+fn keyed(
+    client: &Client,
+    informers: &SharedInformers,
+    config: &ControllersConfig,
+    selection: &Selection,
+) -> Vec<Controller> {
+    let known: &[(&str, Make)] = &[
+        ("deployment", &DeploymentController::controller),
+        ("replicaset", &ReplicaSetController::controller),
+        ("replicationcontroller", &ReplicationControllerController::controller),
+        ("statefulset", &StatefulSetController::controller),
+        ("job", &|client, informers| JobController::selected(client, informers, selection)),
+        ("cronjob", &CronJobController::controller),
+        ("daemonset", &DaemonSetController::controller),
+        ("disruption", &DisruptionController::controller),
+        ("disruption", &StaleDisruptions::controller),
+        ("horizontal-pod-autoscaler", &HorizontalPodAutoscalers::controller),
+        ("endpointslice", &EndpointSliceController::controller),
+        ("endpointslice-mirroring", &EndpointSliceMirroring::controller),
+        ("endpoints", &EndpointsController::controller),
+        ("taint-eviction", &TaintEviction::controller),
+        ("namespace", &NamespaceController::controller),
+        ("serviceaccount", &ServiceAccountController::controller),
+        ("clusterrole-aggregation", &ClusterRoleAggregation::controller),
+        ("resourcequota", &ResourceQuotaController::controller),
+        ("validatingadmissionpolicy-status", &PolicyStatus::controller),
+        ("storage-version-migrator", &StorageMigration::controller),
+        ("persistentvolume-binder", &|client, informers| ClaimBinder::selected(client, informers, selection)),
+        ("persistentvolume-binder", &|client, informers| VolumeKeeper::selected(client, informers, selection)),
+        ("persistentvolume-binder", &VolumeRecycler::controller),
+        ("persistentvolumeclaim-protection", &UnusedClaims::controller),
+        ("ephemeral-volume", &EphemeralVolumes::controller),
+        ("resourceclaim", &ClaimMaker::controller),
+        ("resourceclaim", &ClaimKeeper::controller),
+        ("device-taint-eviction", &DeviceEviction::controller),
+        ("persistentvolume-attach-detach", &AttachController::controller),
+        ("podcertificaterequest-cleaner", &PodCertificateCleaner::controller),
+        ("service-cidr", &ServiceCidrController::controller),
+        ("volumeattributesclass-protection", &AttributesClassKeeper::controller),
+        ("ttl", &NodeTtl::controller),
     ];
-    if !config.pod_ranges.is_empty() {
+    let selected = known.iter().filter(|(name, _)| selection.runs(name));
+    let mut all: Vec<Controller> = selected.map(|(_, make)| make(client, informers)).collect();
+    all.push(BootstrapTokens::controller(client, informers, selection));
+    if selection.runs("node-ipam") && !config.pod_ranges.is_empty() {
         all.push(NodeIpam::controller(client, informers, &config.pod_ranges));
     }
-    if !config.load_balancer.ranges.is_empty() {
+    if selection.runs("load-balancer") && !config.load_balancer.ranges.is_empty() {
         all.push(LoadBalancerController::controller(client, informers, &config.load_balancer));
     }
     all
 }
 
-fn with_keys(client: &Client, informers: &SharedInformers, keys: &Keys) -> Vec<Controller> {
-    let mut all = vec![CertificateController::controller(client, informers, authority(keys))];
-    match keys.account_key.as_ref().map(|key| TokenKeys::from_pem(&key.0)) {
-        Some(Ok(signing)) => all.push(TokenSecrets::controller(client, informers, signing, &keys.root_ca)),
+fn with_keys(client: &Client, informers: &SharedInformers, keys: &Keys, selection: &Selection) -> Vec<Controller> {
+    // It also runs with nothing to do, because work that ends before its leadership counts as a failure.
+    let mut all = vec![CertificateController::controller(client, informers, authority(keys), selection)];
+    let account_key = keys.account_key.as_ref().filter(|_| selection.runs("serviceaccount-token"));
+    match account_key.map(|key| TokenKeys::from_pem(&key.0)) {
+        Some(Ok(signing)) => all.push(TokenSecrets::controller(client, informers, signing, &keys.root_ca, selection)),
         Some(Err(error)) => tracing::error!(%error, "service account token Secrets will not be populated"),
         None => {}
     }
-    all.extend(AnchorPublisher::controller(client, informers, &keys.root_ca));
-    if !keys.root_ca.is_empty() {
+    if selection.runs("kube-apiserver-serving-clustertrustbundle-publisher") {
+        all.extend(AnchorPublisher::controller(client, informers, &keys.root_ca));
+    }
+    if selection.runs("root-ca-certificate-publisher") && !keys.root_ca.is_empty() {
         all.push(RootCaPublisher::controller(client, informers, &keys.root_ca));
     }
     all

@@ -14,6 +14,7 @@ use keelstone_scheduler::{Profile, SchedulerConfig};
 
 use super::{
     asked_to_stop, credentials, leading_status, load_balancer::LoadBalancerArguments, node_ipam::NodeIpamArguments,
+    selection::SelectionArguments,
 };
 use crate::failure::Failure;
 
@@ -57,6 +58,8 @@ pub struct ControllersArguments {
     load_balancer: LoadBalancerArguments,
     #[command(flatten)]
     node_ipam: NodeIpamArguments,
+    #[command(flatten)]
+    selection: SelectionArguments,
 }
 
 pub fn scheduler_config(file: Option<&Path>) -> Result<SchedulerConfig, Failure> {
@@ -94,10 +97,10 @@ pub async fn controllers(arguments: ControllersArguments) -> Result<(), Failure>
         pod_ranges,
         ..ControllersConfig::default()
     };
-    let keys = files.follow(&Env::os(), &chosen)?;
+    let (keys, selection) = (files.follow(&Env::os(), &chosen)?, arguments.selection.selection());
     let work = |context: LeaderContext| {
         let informers = SharedInformers::new(&context.client);
-        keelstone_controllers::run_following(context, informers, chosen.clone(), keys.clone())
+        keelstone_controllers::run_selected(context, informers, chosen.clone(), keys.clone(), selection.clone())
     };
     stand(&arguments.leading, "kube-controller-manager", work).await
 }

@@ -8,7 +8,7 @@ use keelstone_runtime::{Action, Controller, ReconcileError, Reconciler, SharedIn
 use serde_json::json;
 
 use super::plan::signed;
-use crate::common::clock;
+use crate::{common::clock, Selection};
 
 /// The key for the signatures; all other keys name tokens.
 const CLUSTER_INFO: &str = "kube-public/cluster-info";
@@ -18,16 +18,20 @@ pub struct BootstrapTokens {
     client: Client,
     secrets: Informer<Secret>,
     maps: Store<ConfigMap>,
+    signs: bool,
+    cleans: bool,
 }
 
 impl BootstrapTokens {
-    pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+    pub fn controller(client: &Client, informers: &SharedInformers, selection: &Selection) -> Controller {
         let of_type = InformerOptions::fields(format!("type={}", BootstrapToken::SECRET_TYPE));
         let secrets = Informer::spawn(informers.client().namespaced(BootstrapToken::NAMESPACE), of_type);
         let this = Arc::new(Self {
             client: client.named("bootstrap-signer"),
             secrets,
             maps: informers.store_named("cluster-info"),
+            signs: selection.runs("bootstrap-signer"),
+            cleans: selection.runs("token-cleaner"),
         });
         Controller::new(client.env(), this.clone())
             .watch_mapped(this.secrets.store(), |secret| vec![secret.key(), CLUSTER_INFO.into()])
@@ -64,8 +68,8 @@ impl Reconciler for BootstrapTokens {
     async fn reconcile(&self, key: &str) -> Result<Action, ReconcileError> {
         let now_s = self.client.env().unix_time_s();
         match self.secrets.store().get(key) {
-            Some(secret) if !secret.is_terminating() => self.expire(&secret, now_s).await,
-            None if key == CLUSTER_INFO => self.sign(now_s).await,
+            Some(secret) if self.cleans && !secret.is_terminating() => self.expire(&secret, now_s).await,
+            None if self.signs && key == CLUSTER_INFO => self.sign(now_s).await,
             _ => Ok(Action::Done),
         }
     }

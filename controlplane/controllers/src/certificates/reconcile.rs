@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::{
@@ -18,7 +18,7 @@ use super::{
     plan::{plan, Step},
     sign::sign,
 };
-use crate::common::clock;
+use crate::{common::clock, constants::REQUEST_DECIDED_S, Selection};
 
 const GROUP: &str = "certificates.k8s.io";
 
@@ -27,15 +27,28 @@ pub struct CertificateController {
     client: Client,
     requests: Store<CertificateSigningRequest>,
     authority: Option<Authority>,
+    approves: bool,
+    cleans: bool,
 }
 
 impl CertificateController {
     /// Without an authority requests are approved and not signed.
-    pub fn controller(client: &Client, informers: &SharedInformers, authority: Option<Authority>) -> Controller {
+    pub fn controller(
+        client: &Client,
+        informers: &SharedInformers,
+        authority: Option<Authority>,
+        selection: &Selection,
+    ) -> Controller {
         let client = client.named("certificate-controller");
         let requests = informers.store::<CertificateSigningRequest>();
         let env = client.env().clone();
-        let this = Self { client, requests: requests.clone(), authority };
+        let this = Self {
+            client,
+            requests: requests.clone(),
+            authority: authority.filter(|_| selection.runs("certificatesigningrequest-signing")),
+            approves: selection.runs("certificatesigningrequest-approving"),
+            cleans: selection.runs("certificatesigningrequest-cleaner"),
+        };
         Controller::new(&env, Arc::new(this)).watch(&requests)
     }
 
@@ -121,6 +134,9 @@ impl Reconciler for CertificateController {
         let request = (*request).clone();
         match plan(&request, clock::now(self.client.env()), self.authority.is_some()) {
             Step::Wait(rest) => return Ok(Action::Requeue(rest)),
+            Step::Delete if !self.cleans => {}
+            // It still expires.
+            Step::Approve(_) if !self.approves => return Ok(Action::Requeue(Duration::from_secs(REQUEST_DECIDED_S))),
             Step::Delete => {
                 let api = self.client.resource::<CertificateSigningRequest>();
                 ignore_not_found(api.delete(key, &DeleteOptions::uid(request.uid())).await.map(drop))?;

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use futures::{stream, StreamExt};
 use http::Method;
 use k8s_openapi::api::autoscaling::v1::Scale;
-use keelstone_client::{Client, ClientResult, DynamicApi};
+use keelstone_client::{Client, ClientResult, DynamicApi, Query};
 use keelstone_machinery::gvk::GroupVersionResource;
 use serde_json::Value;
 
@@ -29,16 +29,26 @@ impl ServedResource {
 /// # Errors
 /// If the API does not serve them.
 pub async fn resource_of(client: &Client, api_version: &str, kind: &str) -> Result<GroupVersionResource, String> {
-    let root = if api_version.contains('/') { "apis" } else { "api" };
+    served_as(client, api_version, kind).await.map(|resource| resource.gvr)
+}
+
+/// [`resource_of`], with all that discovery says about it.
+pub(crate) async fn served_as(client: &Client, api_version: &str, kind: &str) -> Result<ServedResource, String> {
     let unknown = || format!("no matches for kind {kind:?} in version {api_version:?}");
-    let list: Value = match client.call(Method::GET, &format!("/{root}/{api_version}"), None).await {
+    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    let path = root(&Query::escape(group), &Query::escape(version));
+    let list: Value = match client.call(Method::GET, &path, None).await {
         Err(error) if error.is_not_found() => return Err(unknown()),
         answer => answer.map_err(|error| error.to_string())?,
     };
-    let mut resources = list["resources"].as_array().into_iter().flatten();
-    let name = resources.find_map(|r| r["name"].as_str().filter(|name| r["kind"] == kind && !name.contains('/')));
-    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    Ok(GroupVersionResource::new(group, version, name.ok_or_else(unknown)?))
+    resources(group, version, &list).into_iter().find(|resource| resource.kind == kind).ok_or_else(unknown)
+}
+
+fn root(group: &str, version: &str) -> String {
+    match group {
+        "" => format!("/api/{version}"),
+        _ => format!("/apis/{group}/{version}"),
+    }
 }
 
 /// The subresource `scale` of an object of any kind, with the API through which it can be written.
@@ -77,7 +87,7 @@ pub async fn served(client: &Client) -> ClientResult<Served> {
     let mut served = Served::default();
     let mut seen = BTreeSet::new();
     let requests = Vec::from_iter(versions(&core, &groups).into_iter().map(|(group, version)| async move {
-        let root = if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
+        let root = root(&group, &version);
         let list = client.call::<Value>(Method::GET, &root, None).await;
         (root, list.map(|list| resources(&group, &version, &list)))
     }));

@@ -19,12 +19,13 @@ use super::{ownership, pods, selector};
 /// The label by which pods name the state that they were made from.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
 /// The label with the hash on a StatefulSet's revisions. Those of a DaemonSet have [`REVISION_LABEL`].
-const HASH_LABEL: &str = "controller.kubernetes.io/hash";
+pub(crate) const HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 /// The templates that the owners of one kind had, as ControllerRevisions: `kubectl rollout undo` goes back to them.
 pub struct History {
     client: Client,
     revisions: Store<ControllerRevision>,
+    hash_label: &'static str,
 }
 
 impl History {
@@ -32,7 +33,12 @@ impl History {
         let revisions = informers.store::<ControllerRevision>();
         revisions.add_index(Index::controller());
         revisions.add_index(pods::orphans());
-        Self { client: client.clone(), revisions }
+        Self { client: client.clone(), revisions, hash_label: REVISION_LABEL }
+    }
+
+    /// New revisions get their hash in this label instead of [`REVISION_LABEL`].
+    pub(crate) fn with_hash_label(self, hash_label: &'static str) -> Self {
+        Self { hash_label, ..self }
     }
 
     pub fn store(&self) -> &Store<ControllerRevision> {
@@ -88,7 +94,7 @@ impl History {
     ) -> ClientResult<ControllerRevision> {
         let all = self.of(owner);
         let last = all.last().map_or(0, |revision| number(revision));
-        let mut wanted = revision(owner, template, last.saturating_add(1));
+        let mut wanted = labeled_revision(owner, template, last.saturating_add(1), self.hash_label);
         wanted.metadata.annotations = annotations.cloned();
         let api = self.client.resource::<ControllerRevision>().within(owner.namespace());
         // Kubernetes' controllers may have written the same template in other words.
@@ -139,6 +145,15 @@ impl History {
 
 /// A revision that holds `template` as a patch, which replaces whatever template the owner has.
 pub fn revision<T: Object + Resource>(owner: &T, template: &PodTemplateSpec, number: i64) -> ControllerRevision {
+    labeled_revision(owner, template, number, REVISION_LABEL)
+}
+
+fn labeled_revision<T: Object + Resource>(
+    owner: &T,
+    template: &PodTemplateSpec,
+    number: i64,
+    hash_label: &str,
+) -> ControllerRevision {
     let mut patch = serde_json::to_value(template).unwrap_or_default();
     if let Some(patch) = patch.as_object_mut() {
         patch.insert("$patch".into(), "replace".into());
@@ -146,7 +161,6 @@ pub fn revision<T: Object + Resource>(owner: &T, template: &PodTemplateSpec, num
     let data = json!({"spec": {"template": patch}});
     let name = format!("{}-{}", owner.name(), hash(&data));
     let labels = template.metadata.as_ref().and_then(|metadata| metadata.labels.clone());
-    let hash_label = if T::KIND == "StatefulSet" { HASH_LABEL } else { REVISION_LABEL };
     ControllerRevision {
         metadata: ObjectMeta {
             name: Some(name),

@@ -7,6 +7,7 @@ use k8s_openapi::api::{
     core::v1::{Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, Taint, Toleration},
 };
 use keelstone_client::Object;
+use keelstone_machinery::meta::TEMPLATE_GENERATION;
 use keelstone_runtime::placement::{selects_node, untolerated, NodeLabels};
 
 use crate::common::{history::REVISION_LABEL, owned_pods, pods};
@@ -32,8 +33,7 @@ const TOLERATED: [(&str, &str); 6] = [
     ("node.kubernetes.io/unschedulable", "NoSchedule"),
 ];
 const NETWORK_UNAVAILABLE: (&str, &str) = ("node.kubernetes.io/network-unavailable", "NoSchedule");
-/// The API server counts the changes of the template in this annotation, and pods carry the count as a label.
-const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+/// Pods carry the count of [`TEMPLATE_GENERATION`] in this label.
 const GENERATION_LABEL: &str = "pod-template-generation";
 const BY_NAME: &str = "metadata.name";
 

@@ -5,6 +5,7 @@ use k8s_openapi::api::{
     core::v1::{EnvVar, EnvVarSource, ObjectFieldSelector, Pod},
 };
 use keelstone_client::Object;
+use keelstone_machinery::names::GENERATED_PREFIX_CHARS_MAX;
 
 use super::policy;
 use crate::common::{owned_pods, pods};
@@ -15,8 +16,6 @@ const INDEX: &str = "batch.kubernetes.io/job-completion-index";
 const INDEX_FAILURES: &str = "batch.kubernetes.io/job-index-failure-count";
 const INDEX_IGNORED_FAILURES: &str = "batch.kubernetes.io/job-index-ignored-failure-count";
 const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
-/// The API server cuts a longer `generateName`.
-const NAME_PREFIX_BYTES_MAX: usize = 58;
 
 /// The way in which a pod of a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +82,7 @@ pub fn new_pod(job: &Job, index: Option<i32>, replaced: Option<&Pod>) -> Pod {
     }
     let Some(index) = index else { return pod };
     let suffix = format!("-{index}-");
-    let name: String = job.name().chars().take(NAME_PREFIX_BYTES_MAX - suffix.len()).collect();
+    let name: String = job.name().chars().take(GENERATED_PREFIX_CHARS_MAX - suffix.len()).collect();
     pod.metadata.generate_name = Some(name + &suffix);
     let annotations = pod.metadata.annotations.get_or_insert_default();
     annotations.insert(INDEX.to_owned(), index.to_string());

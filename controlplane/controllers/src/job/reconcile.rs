@@ -31,6 +31,7 @@ use crate::{
         selector,
     },
     constants::{CONTROLLER_WORKERS, REQUESTS_PER_KEY_MAX},
+    Selection,
 };
 
 const MANAGED_BY_US: &str = "kubernetes.io/job-controller";
@@ -48,6 +49,7 @@ pub struct JobController {
     written: Mutex<BTreeMap<String, u64>>,
     /// By key, with the UID of the job that had them.
     failures: Mutex<BTreeMap<String, (String, Failures)>>,
+    deletes_expired: bool,
 }
 
 fn selector_of(job: &Job) -> LabelSelector {
@@ -63,12 +65,18 @@ fn tracked_by(pod: &Pod) -> Vec<String> {
 
 impl JobController {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+        Self::selected(client, informers, &Selection::default())
+    }
+
+    pub(crate) fn selected(client: &Client, informers: &SharedInformers, selection: &Selection) -> Controller {
         let client = client.named("job-controller");
         let jobs = informers.store::<Job>();
         let pods = OwnedPods::new(&client, informers, "job-controller").adopting_with(TRACKED);
         pods.store().add_index(Index::new(TRACKED_BY, tracked_by));
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), jobs.clone());
-        let this = Self { client, jobs: jobs.clone(), pods, written: Mutex::default(), failures: Mutex::default() };
+        let (written, failures, deletes_expired) =
+            (Mutex::default(), Mutex::default(), selection.runs("ttl-after-finished"));
+        let this = Self { client, jobs: jobs.clone(), pods, written, failures, deletes_expired };
         Controller::new(&env, Arc::new(this)).workers(CONTROLLER_WORKERS).watch(&jobs).watch_mapped(&all, move |pod| {
             let mut keys = owners_of(pod, &of_pod, selector_of);
             keys.extend(tracked_by(pod));
@@ -193,7 +201,7 @@ impl Reconciler for JobController {
         let cached = self.pods.claim(&*job, &selector_of(&job), all).await?;
         let pods = self.pods.current(&*job, cached, all).await?;
         let mut plan = self.plan(&job, &pods);
-        if plan.expired && !job.is_terminating() {
+        if self.deletes_expired && plan.expired && !job.is_terminating() {
             let options = DeleteOptions::uid(job.uid()).propagation(Propagation::Background);
             return match self.client.namespaced::<Job>(namespace).delete(name, &options).await {
                 Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error.into()),

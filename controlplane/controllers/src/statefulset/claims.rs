@@ -70,9 +70,14 @@ pub fn wanted_owner(set: &StatefulSet, leaving: Option<OwnerReference>) -> Optio
     }
 }
 
+/// The name of the pod that one of the set's claims belongs to.
+pub(super) fn pod_name(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Option<String> {
+    claim.name().rsplit_once('-').map(|(_, ordinal)| format!("{}-{ordinal}", set.name()))
+}
+
 /// The owners of a claim that are neither the set nor the claim's own pod.
 pub fn other_owners(set: &StatefulSet, claim: &PersistentVolumeClaim) -> Vec<OwnerReference> {
-    let pod = claim.name().rsplit_once('-').map(|(_, ordinal)| format!("{}-{ordinal}", set.name()));
+    let pod = pod_name(set, claim);
     let is_ours =
         |owner: &OwnerReference| owner.uid == set.uid() || owner.kind == "Pod" && Some(&owner.name) == pod.as_ref();
     claim.metadata.owner_references.iter().flatten().filter(|owner| !is_ours(owner)).cloned().collect()

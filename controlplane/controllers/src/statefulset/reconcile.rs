@@ -43,7 +43,7 @@ impl StatefulSetController {
         let sets = informers.store::<StatefulSet>();
         let pods = OwnedPods::new(&client, informers, "statefulset-controller");
         let (env, all, of_pod) = (client.env().clone(), pods.store().clone(), sets.clone());
-        let history = History::new(&client, informers);
+        let history = History::new(&client, informers).with_hash_label(history::HASH_LABEL);
         let revisions = history.store().clone();
         let claims = informers.store::<PersistentVolumeClaim>();
         let (all_claims, of_claim) = (claims.clone(), sets.clone());
@@ -128,13 +128,15 @@ impl StatefulSetController {
         Ok(())
     }
 
-    /// Gives claims the owner that the set's retention policy names, unless they have another controller.
+    /// Gives claims the owner that the set's retention policy names, unless they have another controller. Returns
+    /// those that it has changed.
     async fn tie_claims(
         &self,
         set: &StatefulSet,
         claims: Vec<Arc<PersistentVolumeClaim>>,
         leaving: Option<&Pod>,
-    ) -> ClientResult<()> {
+    ) -> ClientResult<Vec<Arc<PersistentVolumeClaim>>> {
+        let mut changed = Vec::new();
         let wanted = claims::wanted_owner(set, leaving.map(ownership::controller_reference));
         for claim in claims {
             let old = claim.metadata.owner_references.clone().unwrap_or_default();
@@ -153,12 +155,22 @@ impl StatefulSetController {
                 let api = self.client.resource::<PersistentVolumeClaim>().within(set.namespace());
                 let patch = Patch::Merge(json!({"metadata": owners}));
                 match api.patch(claim.name(), &patch, &PatchOptions::default()).await {
-                    Err(error) if !error.is_not_found() => return Err(error),
-                    _ => {}
+                    Ok(_) => changed.push(claim),
+                    Err(error) if error.is_not_found() => {}
+                    Err(error) => return Err(error),
                 }
             }
         }
-        Ok(())
+        Ok(changed)
+    }
+
+    /// Kubernetes reports new owners of a pod's claims as an update of that pod.
+    fn report_updates(&self, set: &StatefulSet, pods: &[Arc<Pod>], changed: &[Arc<PersistentVolumeClaim>]) {
+        let names: BTreeSet<String> = changed.iter().filter_map(|claim| claims::pod_name(set, claim)).collect();
+        for pod in pods.iter().filter(|pod| names.contains(pod.name())) {
+            let message = format!("update Pod {} in StatefulSet {} successful", pod.name(), set.name());
+            self.pods.events.normal(set, "SuccessfulUpdate", message);
+        }
     }
 
     async fn take(&self, set: &StatefulSet, step: Step, known: [&ControllerRevision; 2]) -> ClientResult<()> {
@@ -209,7 +221,8 @@ impl Reconciler for StatefulSetController {
         self.write_status(&set, status::status(&set, &pods, revisions, now)).await?;
         if set.spec.volume_claim_templates.is_some() {
             let existing = claims::existing(&set, &plan::ordinals(&set), self.claims.list_in(namespace));
-            self.tie_claims(&set, existing, None).await?;
+            let changed = self.tie_claims(&set, existing, None).await?;
+            self.report_updates(&set, &pods, &changed);
             // Before the steps delete these pods, and also if somebody else has.
             for (ordinal, pod) in plan::given_up(&set, &pods, now) {
                 let wanted = claims::of_pod(&set, ordinal);
@@ -217,6 +230,10 @@ impl Reconciler for StatefulSetController {
                 self.tie_claims(&set, existing, Some(pod)).await?;
             }
         }
+        // Before the steps, which may fail for a long time.
+        let used = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL));
+        let live: BTreeSet<String> = used.chain([newest.name(), current.name()]).map(str::to_owned).collect();
+        self.history.truncate(&*set, &live, set.spec.revision_history_limit).await?;
         for step in plan::steps(&set, &pods, revisions, now) {
             match self.take(&set, step, [&newest, &current]).await {
                 Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
@@ -227,9 +244,6 @@ impl Reconciler for StatefulSetController {
             Err(error) if error.is_namespace_terminating() => return Ok(Action::Done),
             replaced => replaced?,
         }
-        let used = pods.iter().filter_map(|pod| pod.label(REVISION_LABEL));
-        let live: BTreeSet<String> = used.chain([newest.name(), current.name()]).map(str::to_owned).collect();
-        self.history.truncate(&*set, &live, set.spec.revision_history_limit).await?;
         Ok(plan::next(&set, &pods, now).map_or(Action::Done, Action::Requeue))
     }
 }

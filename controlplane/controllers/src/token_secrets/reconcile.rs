@@ -18,7 +18,7 @@ use super::{
     plan::{account_name, belongs_to, filled},
     unused::{self, Step},
 };
-use crate::constants::UNUSED_TOKEN_POLL_S;
+use crate::{constants::UNUSED_TOKEN_POLL_S, Selection};
 
 /// Keeps the Secrets that hold tokens of service accounts.
 pub struct TokenSecrets {
@@ -28,10 +28,17 @@ pub struct TokenSecrets {
     accounts: Store<ServiceAccount>,
     keys: TokenKeys,
     root_ca: String,
+    cleans: bool,
 }
 
 impl TokenSecrets {
-    pub fn controller(client: &Client, informers: &SharedInformers, keys: TokenKeys, root_ca: &str) -> Controller {
+    pub fn controller(
+        client: &Client,
+        informers: &SharedInformers,
+        keys: TokenKeys,
+        root_ca: &str,
+        selection: &Selection,
+    ) -> Controller {
         let of_type = InformerOptions::fields("type=kubernetes.io/service-account-token");
         let this = Arc::new(Self {
             client: client.named("tokens-controller"),
@@ -39,6 +46,7 @@ impl TokenSecrets {
             accounts: informers.store(),
             keys,
             root_ca: root_ca.to_owned(),
+            cleans: selection.runs("legacy-serviceaccount-token-cleaner"),
         });
         let secrets = this.secrets.store().clone();
         Controller::new(client.env(), this.clone()).watch(&secrets).watch_mapped(&this.accounts, move |account| {
@@ -97,7 +105,7 @@ impl Reconciler for TokenSecrets {
                 };
                 match filled(&secret, &account, &self.root_ca, &token) {
                     Some(filled) => api.update(&filled).await.map(drop),
-                    None if unused::is_automatic(&secret, &account) => {
+                    None if self.cleans && unused::is_automatic(&secret, &account) => {
                         self.clean(&secret).await?;
                         return Ok(Action::Requeue(Duration::from_secs(UNUSED_TOKEN_POLL_S)));
                     }

@@ -19,7 +19,7 @@ use super::{
     claim::{self, Reason, Step, BIND_COMPLETED},
     folder, protect,
 };
-use crate::constants::CONTROLLER_WORKERS;
+use crate::{constants::CONTROLLER_WORKERS, Selection};
 
 pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
@@ -36,10 +36,15 @@ pub struct ClaimBinder {
     nodes: Store<Node>,
     pods: Store<Pod>,
     events: EventRecorder,
+    protects: bool,
 }
 
 impl ClaimBinder {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+        Self::selected(client, informers, &Selection::default())
+    }
+
+    pub(crate) fn selected(client: &Client, informers: &SharedInformers, selection: &Selection) -> Controller {
         let client = client.named("persistentvolume-binder");
         let claims = informers.store::<PersistentVolumeClaim>();
         claims.add_index(Index::new(UNBOUND, |claim: &PersistentVolumeClaim| {
@@ -56,6 +61,7 @@ impl ClaimBinder {
             nodes: informers.store(),
             pods: informers.store(),
             claims: claims.clone(),
+            protects: selection.runs("persistentvolumeclaim-protection"),
             client,
         });
         let unbound = move |claims: &Store<PersistentVolumeClaim>| -> Vec<String> {
@@ -93,7 +99,9 @@ impl ClaimBinder {
 
     /// Lets a claim go that no pod uses any more.
     async fn release(&self, claim: &PersistentVolumeClaim) -> ClientResult<()> {
-        let Some(change) = protect::change(&claim.metadata, protect::OF_CLAIM, false) else { return Ok(()) };
+        let Some(change) = protect::change(&claim.metadata, protect::OF_CLAIM, false).filter(|_| self.protects) else {
+            return Ok(());
+        };
         let uses = |pod: &Pod| protect::uses(pod, claim);
         if self.pods.list_in(claim.namespace()).iter().any(|pod| uses(pod)) {
             return Ok(());
@@ -211,7 +219,7 @@ impl Reconciler for ClaimBinder {
             self.release(&claim).await?;
             return Ok(Action::Done);
         }
-        let claim = match protect::change(&claim.metadata, protect::OF_CLAIM, true) {
+        let claim = match protect::change(&claim.metadata, protect::OF_CLAIM, true).filter(|_| self.protects) {
             Some(change) => self.patch(&claim, change).await?,
             None => (*claim).clone(),
         };

@@ -8,7 +8,7 @@ use keelstone_runtime::{claims::volume_of, Action, Controller, ReconcileError, R
 use serde_json::json;
 
 use super::{folder, protect, volume};
-use crate::constants::CONTROLLER_WORKERS;
+use crate::{constants::CONTROLLER_WORKERS, Selection};
 
 /// Reports the state of volumes, and removes a volume whose claim is gone if the volume's class says so.
 pub struct VolumeKeeper {
@@ -16,15 +16,21 @@ pub struct VolumeKeeper {
     claims: Store<PersistentVolumeClaim>,
     volumes: Store<PersistentVolume>,
     events: EventRecorder,
+    protects: bool,
 }
 
 impl VolumeKeeper {
     pub fn controller(client: &Client, informers: &SharedInformers) -> Controller {
+        Self::selected(client, informers, &Selection::default())
+    }
+
+    pub(crate) fn selected(client: &Client, informers: &SharedInformers, selection: &Selection) -> Controller {
         let client = client.named("persistentvolume-keeper");
         let this = Arc::new(Self {
             events: EventRecorder::new(&client, "persistentvolume-controller", ""),
             volumes: informers.store(),
             claims: informers.store(),
+            protects: selection.runs("persistentvolume-protection"),
             client,
         });
         Controller::new(this.client.env(), this.clone()).workers(CONTROLLER_WORKERS).watch(&this.volumes).watch_mapped(
@@ -82,7 +88,8 @@ impl Reconciler for VolumeKeeper {
             // The volume was deleted before its claim: the folder has to go while the finalizer still holds the volume.
             self.remove_folder(&found, node).await?;
         }
-        let volume = match protect::change(&found.metadata, protect::OF_VOLUME, is_protected) {
+        let volume = match protect::change(&found.metadata, protect::OF_VOLUME, is_protected).filter(|_| self.protects)
+        {
             Some(change) => match api.patch(key, &Patch::Merge(change), &PatchOptions::default()).await {
                 Err(error) if error.is_not_found() => return Ok(Action::Done),
                 changed => changed?,

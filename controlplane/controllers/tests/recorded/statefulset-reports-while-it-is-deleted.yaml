@@ -72,6 +72,5 @@ state:
       isObserved: true
       readyReplicas: 1
       replicas: 1
-      updateRevision: w-hash1
   events:
     StatefulSet Normal SuccessfulCreate: true

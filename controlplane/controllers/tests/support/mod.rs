@@ -21,14 +21,14 @@ use keelstone_client::{
     Body, CancellationToken, Client, ClientResult, DeleteOptions, DynamicObject, InProcess, LeaderConfig, ListOptions,
     Object, Patch, PatchOptions, Transport, TransportError,
 };
-use keelstone_controllers::{common::discovery, run, ControllersConfig};
+use keelstone_controllers::{common::discovery, run, run_selected, ControllersConfig, Keys, Selection};
 use keelstone_env::{Env, WallClock};
 use keelstone_machinery::gvk::GroupVersionResource;
-use keelstone_runtime::{run_when_leader, LeaderContext};
+use keelstone_runtime::{run_when_leader, LeaderContext, SharedInformers};
 use keelstone_scheduler::SchedulerConfig;
 use keelstone_storage::testing::MemoryKv;
 use serde_json::{json, Value};
-use tokio::time::sleep;
+use tokio::{sync::watch, time::sleep};
 
 /// A key for service account tokens, made for tests and used nowhere else.
 pub const TOKEN_KEY: &str = include_str!("../../../../apiserver/server/tests/support/token-key.pem");
@@ -174,6 +174,20 @@ impl World {
             let work = |mut context: LeaderContext| {
                 context.client = adapt(&context.client);
                 run(context, config.clone())
+            };
+            run_when_leader(&client, leader, &CancellationToken::new(), work).await;
+        });
+    }
+
+    /// Starts the controllers that `list` selects, as the value of `--controllers`.
+    pub fn selected_controllers(&self, list: &str) {
+        let selection = Selection::new(&list.split(',').map(|item| item.parse().unwrap()).collect::<Vec<_>>());
+        let client = self.user("system:kube-controller-manager");
+        tokio::spawn(async move {
+            let leader = LeaderConfig::new("kube-system", "kube-controller-manager", "one");
+            let work = |context: LeaderContext| {
+                let (informers, (_, keys)) = (SharedInformers::new(&context.client), watch::channel(Keys::default()));
+                run_selected(context, informers, ControllersConfig::default(), keys, selection.clone())
             };
             run_when_leader(&client, leader, &CancellationToken::new(), work).await;
         });

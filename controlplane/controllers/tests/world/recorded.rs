@@ -1,13 +1,6 @@
 //! Replays the programs in `tests/recorded`, which end with the state that Kubernetes reached (docs/contributing/parity.md).
 
-use std::{
-    fs,
-    sync::{
-        atomic::{AtomicU64, Ordering},
-        Arc,
-    },
-    time::Duration,
-};
+use std::{fs, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use keelstone_controllers::ControllersConfig;
@@ -17,15 +10,12 @@ use tokio::time::Instant;
 
 use crate::support::World;
 
-/// A wall clock that follows the virtual one, so that the objects of a later step are younger. Like a real one it
-/// never gives a time twice, because events are named after theirs.
-struct Virtual(Instant, AtomicU64);
+/// A wall clock that follows the virtual one, so that the objects of a later step are younger.
+struct Virtual(Instant);
 
 impl WallClock for Virtual {
     fn since_unix_epoch(&self) -> Duration {
-        Duration::from_secs(1_800_000_000)
-            + self.0.elapsed()
-            + Duration::from_nanos(self.1.fetch_add(1, Ordering::Relaxed))
+        Duration::from_secs(1_800_000_000) + self.0.elapsed()
     }
 }
 
@@ -33,7 +23,7 @@ impl WallClock for Virtual {
 #[tokio::test(start_paused = true)]
 #[allow(clippy::disallowed_methods, reason = "reads the test's own files")]
 async fn programs_end_as_in_kubernetes() {
-    let world = World::start_in(Env::os().with_wall(Arc::new(Virtual(Instant::now(), AtomicU64::new(0))))).await;
+    let world = World::start_in(Env::os().with_wall(Arc::new(Virtual(Instant::now())))).await;
     world.controllers_with(ControllersConfig::default(), world.client.env(), Clone::clone);
     let cluster = &Cluster::watch(world.client.clone()).await;
     let wanted = std::env::var("RECORDED").unwrap_or_default();
