@@ -81,7 +81,7 @@ fn wire(text: &str) -> Result<Wire, String> {
     match Name::vec_from_str(&bare) {
         Ok(name) if bare.split('.').all(is_label) => Ok(name.into_octets()),
         _ => Err(format!(
-            "expected a DNS name, not '{text}': at most 253 letters, digits, '-', '_' and dots, with 1 to 63 between dots"
+            "expected a DNS name, not '{text}': at most 253 letters, digits, '-', '_' and dots, 1 to 63 between dots"
         )),
     }
 }

@@ -42,7 +42,8 @@ use crate::{
     Family,
 };
 
-/// The routing protocol by which our routes are told from others. Our devices' group and our rule's priority are the same.
+/// The routing protocol by which our routes are told from others. It is also our devices' group and our rule's
+/// priority.
 pub const MARK: &str = "75";
 
 /// The device of an encrypted pod network.

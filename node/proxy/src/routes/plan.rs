@@ -213,7 +213,7 @@ pub fn closed<'r>(ranges: impl IntoIterator<Item = &'r IpNet>) -> Routes {
     ranges.into_iter().map(|range| ((Kind::Closed, range.trunc()), Hop::default())).collect()
 }
 
-/// The hardware address of a machine's VXLAN device. It follows from the machine's address, so nobody has to publish it.
+/// The hardware address of a machine's VXLAN device. It follows from the machine's address, so it is not published.
 pub fn mac(machine: IpAddr) -> String {
     let bytes: Vec<String> = identifier(machine).iter().map(|byte| format!("{byte:02x}")).collect();
     format!("02:{}", bytes.join(":"))

@@ -164,8 +164,8 @@ mod tests {
         #[test]
         fn endpoints_and_ranges_are_read_back(address: IpAddr, port: u16, length in 0..=32u8) {
             let (socket, net) = (SocketAddr::new(address, port), IpNet::new(address, length).unwrap());
-            let bytes = if address.is_ipv4() { size_of::<libc::sockaddr_in>() } else { size_of::<libc::sockaddr_in6>() };
-            prop_assert_eq!(endpoint(socket).len(), bytes);
+            let sizes = [size_of::<libc::sockaddr_in>(), size_of::<libc::sockaddr_in6>()];
+            prop_assert_eq!(endpoint(socket).len(), sizes[usize::from(address.is_ipv6())]);
             prop_assert_eq!(read_endpoint(&endpoint(socket)), Some(socket));
             prop_assert_eq!(find(&range(&net), 0).and_then(read_range), Some(net));
         }

@@ -79,7 +79,8 @@ fn services_and_network_policies_work_through_the_tunnel() {
         site.api.put("pods", json!({"metadata": metadata, "spec": spec, "status": status}));
     }
     let from = json!([{"podSelector": {"matchLabels": {"name": "p2"}}}, {"ipBlock": {"cidr": "192.168.3.5/32"}}]);
-    let spec = json!({"podSelector": {"matchLabels": {"name": "p4"}}, "policyTypes": ["Ingress"], "ingress": [{"from": from}]});
+    let selector = json!({"matchLabels": {"name": "p4"}});
+    let spec = json!({"podSelector": selector, "policyTypes": ["Ingress"], "ingress": [{"from": from}]});
     site.api.put("networkpolicies", json!({"metadata": {"namespace": "n", "name": "web"}, "spec": spec}));
     until(Err(TimedOut), || site.bed.ask("p3", "10.88.4.2:8080"));
     site.reaches("p2", &W2.pod_addresses()[..1], W4);
