@@ -3,6 +3,8 @@
 //! The candidate transfers the leadership to itself in the dead leader's name: only then does openraft vote during the
 //! leader's lease. The other voters are told nothing, because a transfer to another member would turn their lease off for
 //! the rest of the term. A silent leader is left to the timers, which are faster than the evidence of silence.
+//!
+//! Members may find different witnesses, so that two stand or none does. The [timer](super::timer) then takes over at once.
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
@@ -46,6 +48,7 @@ async fn stand_if_leader_is_gone(core: &Core) -> Option<()> {
         }
         tokio::time::sleep(ROUND_PAUSE).await;
     }
+    core.peers.contacts.abandoned_term.send_replace(Some(vote.term));
     None
 }
 

@@ -2,6 +2,8 @@
 //!
 //! A member is loyal while it hears its leader, or while an election in which it has voted may still succeed. It then grants
 //! no pre-vote. Afterwards it waits for a random time, asks for pre-votes, and stands for election once a quorum has granted one.
+//!
+//! The configured time-out protects a leader that may be alive. It does not delay an election after that leader is lost.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -38,6 +40,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 
 async fn stand_when_due(core: &Core) -> Result<(), RaftError> {
     let (mut candidacy, mut status) = (core.candidacy.subscribe(), core.status.subscribe());
+    let mut abandoned_term = core.peers.contacts.abandoned_term.subscribe();
     let mut has_yielded = false;
     loop {
         candidacy.wait_for(|candidacy| *candidacy == Candidacy::Open).await.map_err(|_| RaftError::Stopped)?;
@@ -49,7 +52,12 @@ async fn stand_when_due(core: &Core) -> Result<(), RaftError> {
         }
         if !loyal_for.is_zero() {
             has_yielded = false;
-            sleep(loyal_for).await;
+            tokio::select! {
+                biased;
+                () = sleep(loyal_for) => {}
+                _ = status.changed() => {}
+                _ = abandoned_term.changed() => {}
+            }
             continue;
         }
         let began = core.env.now();
@@ -66,9 +74,17 @@ async fn stand_when_due(core: &Core) -> Result<(), RaftError> {
 }
 
 impl Core {
+    /// Whether the leader that this member has last heard is known to lead no longer.
+    fn has_lost_leader(&self) -> bool {
+        let contacts = &self.peers.contacts;
+        let abandoned = *contacts.abandoned_term.borrow();
+        contacts.last_followed_term().is_some_and(|term| term < self.term() || abandoned == Some(term))
+    }
+
     /// How much longer this member counts on the leader that it has last heard.
     fn follows_for(&self) -> Duration {
-        let until = self.peers.contacts.last_followed().map(|heard| heard + self.timing().election_max);
+        let heard = self.peers.contacts.last_followed().filter(|_| !self.has_lost_leader());
+        let until = heard.map(|heard| heard + self.timing().election_max);
         until.map_or(Duration::ZERO, |until| until.saturating_duration_since(self.env.now()))
     }
 
@@ -102,7 +118,7 @@ impl Core {
     /// Asks for pre-votes until a quorum grants one (true), or this member is loyal again.
     async fn canvass(&self) -> Result<bool, RaftError> {
         let pause = || {
-            let timing = self.timing();
+            let timing = if self.has_lost_leader() { self.peers.pacer.shortest_timing() } else { self.timing() };
             let spread_us = u64::try_from((timing.election_max - timing.election_min).as_micros()).unwrap_or(u64::MAX);
             timing.election_min + Duration::from_micros(self.env.random().below(spread_us))
         };

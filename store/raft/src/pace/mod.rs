@@ -201,6 +201,14 @@ impl Pacer {
         self.state().timing
     }
 
+    /// The time-outs without what the settings add to the defaults.
+    pub(crate) fn shortest_timing(&self) -> Timing {
+        if self.configured.election_max <= Timing::default().election_max {
+            return self.timing();
+        }
+        self.state().own_delays(self.env.now()).stretch(Timing::default())
+    }
+
     /// How long the election in which this member has last voted is given.
     pub(crate) fn election_round(&self) -> Duration {
         let state = self.state();

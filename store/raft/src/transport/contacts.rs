@@ -16,6 +16,8 @@ pub(crate) struct Contacts {
     heard: Arc<Mutex<LastHeard>>,
     /// Signals that a framed connection to or from some member has ended.
     pub connection_ended: watch::Sender<()>,
+    /// The last term whose leader a quorum has found gone, without an election following.
+    pub abandoned_term: watch::Sender<Option<u64>>,
 }
 
 struct LastHeard {
@@ -30,7 +32,8 @@ impl Contacts {
     pub(crate) fn new(env: Env) -> Self {
         let start = env.now();
         let heard = LastHeard { members: BTreeMap::new(), leader: None, start };
-        Self { env, heard: Arc::new(Mutex::new(heard)), connection_ended: watch::Sender::new(()) }
+        let (connection_ended, abandoned_term) = (watch::Sender::new(()), watch::Sender::new(None));
+        Self { env, heard: Arc::new(Mutex::new(heard)), connection_ended, abandoned_term }
     }
 
     fn heard(&self) -> MutexGuard<'_, LastHeard> {
@@ -57,5 +60,10 @@ impl Contacts {
     /// When this member last followed a leader.
     pub(crate) fn last_followed(&self) -> Option<Instant> {
         self.heard().leader.map(|(_, at)| at)
+    }
+
+    /// The term of that leader.
+    pub(crate) fn last_followed_term(&self) -> Option<u64> {
+        self.heard().leader.map(|(term, _)| term)
     }
 }

@@ -16,10 +16,10 @@ use tokio::{task::JoinHandle, time::Instant};
 
 use crate::harness::{eventually, pause, Cluster, Member};
 
-/// With this election time-out the timers need 1.6 s for an election, and silence counts after 3.3 s.
-const SLOW_ELECTION: Duration = Duration::from_secs(2);
+/// With this election time-out the timers need 3.3 s for an election, and silence counts after 6.6 s.
+const SLOW_ELECTION: Duration = Duration::from_secs(4);
 /// Leaves a busy machine room, and is still too short for those timers.
-const WITHOUT_TIMERS: Duration = Duration::from_millis(1_200);
+const WITHOUT_TIMERS: Duration = Duration::from_secs(3);
 
 fn with_slow_timers(size: u64) -> Cluster {
     let cluster =
@@ -75,6 +75,36 @@ fn a_killed_leader_is_replaced_and_reported_without_a_time_out() {
         println!("{size} members, leader killed: written after {written:?}, reported after {reported:?}");
         assert!(written.max(reported) < WITHOUT_TIMERS, "written after {written:?}, reported after {reported:?}");
     }
+}
+
+/// On a busy machine, answers of witnesses come late, so two members take themselves for the best candidate.
+#[test]
+fn a_split_vote_after_a_kill_is_repeated_without_a_time_out() {
+    let mut cluster = with_slow_timers(5);
+    let leader = cluster.leader();
+    let [first, second, _, last] = others(&cluster, leader)[..] else { panic!("four members follow") };
+    // The second hears nothing of the first. The third votes for the first, and the last for the second.
+    second.faults.cut_off([first.port()]);
+    first.faults.cut_off([last.port()]);
+    first.faults.pause_at(Point::PeerVote, Duration::from_millis(100));
+    second.faults.pause_at(Point::PeerVote, Duration::from_millis(150));
+    assert_replaced_without_timers(&mut cluster, leader);
+}
+
+#[test]
+fn a_killed_leader_is_replaced_without_a_time_out_although_the_best_candidate_does_not_stand() {
+    let mut cluster = with_slow_timers(5);
+    let leader = cluster.leader();
+    let [best, rest @ ..] = &others(&cluster, leader)[..] else { panic!("four members follow") };
+    best.faults.cut_off(rest.iter().map(|member| member.port()));
+    assert_replaced_without_timers(&mut cluster, leader);
+}
+
+fn assert_replaced_without_timers(cluster: &mut Cluster, leader: u64) {
+    let killed = Instant::now();
+    cluster.member(leader).crash();
+    eventually("another member leads", || cluster.up().any(|member| member.node().status().is_leader()));
+    assert!(killed.elapsed() < WITHOUT_TIMERS, "elected after {:?}", killed.elapsed());
 }
 
 #[test]
