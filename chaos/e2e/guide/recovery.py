@@ -391,26 +391,26 @@ def the_files_of_a_release_are_used() -> None:
     goes_on("restored")
 
 
-def main(names: list[str]) -> int:
-    if unknown := [name for name in names if name not in CASES]:
-        sys.exit(f"there is no case {unknown[0]}; name some of: {' '.join(CASES)}")
+def run_cases(cases: dict[str, Callable[[], None]], machines: list[Machine], names: list[str]) -> int:
+    if unknown := [name for name in names if name not in cases]:
+        sys.exit(f"there is no case {unknown[0]}; name some of: {' '.join(cases)}")
     failed = []
-    for number, name in enumerate(names or CASES):
+    for number, name in enumerate(names or cases):
         say(name)
-        for machine in MACHINES:
+        for machine in machines:
             if number == 0:
                 machine.add()
             else:
                 (BED / "machines" / machine.name / "address").write_text(machine.address + "\n")
                 machine.wipe()
         try:
-            CASES[name]()
+            cases[name]()
         except (Fault, OSError) as fault:
             say(f"FAILED at {time.strftime('%T')}: {fault}")
             failed.append(name)
-    say(f"FAILED: {' '.join(failed)}" if failed else f"all {len(names or CASES)} cases have ended well")
+    say(f"FAILED: {' '.join(failed)}" if failed else f"all {len(names or cases)} cases have ended well")
     return 1 if failed else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(run_cases(CASES, MACHINES, sys.argv[1:]))

@@ -103,12 +103,12 @@ fn dispatch() -> u8 {
         Command::Preflight(arguments) => run(preflight::run(arguments)),
         Command::Reset(arguments) => run(reset::run(arguments)),
         Command::StopPods => host::pods::run(),
-        Command::Server(arguments) => serve(commands::server::run(*arguments, flags.values("server"))),
+        Command::Server(arguments) => serve(commands::server::run(*arguments, &flags)),
         Command::Store(arguments) => run(commands::store::run_tool(arguments)),
         Command::Apiserver(arguments) => serve(commands::apiserver::run(*arguments, flags.values("apiserver"))),
         Command::Scheduler(arguments) => serve(commands::leading::scheduler(arguments)),
         Command::ControllerManager(arguments) => serve(commands::leading::controllers(arguments)),
-        Command::Agent(arguments) => serve(commands::agent::run(*arguments)),
+        Command::Agent(arguments) => serve(commands::agent::run(*arguments, &flags)),
         Command::Hollow(arguments) => serve(commands::hollow::run(arguments)),
         Command::Proxy(arguments) => serve(commands::proxy::run(*arguments)),
         Command::Dns(arguments) => serve(commands::dns::run(*arguments)),
@@ -149,6 +149,7 @@ fn parse(words: &[String]) -> Result<(Command, config::Flags), Vec<String>> {
     if !flags.mistakes.is_empty() {
         return Err(flags.mistakes);
     }
+    let flags = config::cluster::complete(words.first().map_or("", String::as_str), flags);
     if words.len() < 2 || flags.words == words[1..] {
         let parsed = Arguments::from_arg_matches(&manual::program().get_matches());
         return Ok((parsed.unwrap_or_else(|error| error.exit()).command, flags));

@@ -4,11 +4,12 @@
 //! One [`record`] in the store says which machines belong to the cluster and which keys it has; its rules are pure. A task on
 //! each [`master`] and [`worker`] keeps the machine's files as the record wants them, and all other parts follow these files.
 //! Workers and new machines ask the masters' join service. The [`operations`] are what an administrator's commands do. A
-//! cluster can also be prepared [`offline`].
+//! cluster can also be prepared [`offline`]. The record also has the [`config`] that all machines share.
 //!
 //! Everything runs on [`keelstone_env::Env`], and reaches the rest of a machine through [`Host`], so the simulator runs the
 //! same code as the commands.
 
+pub mod config;
 pub mod encryption;
 mod error;
 mod host;
@@ -25,6 +26,7 @@ mod protocol;
 pub mod record;
 pub mod recovery;
 mod service;
+mod tunnel;
 pub mod worker;
 
 use std::time::Duration;

@@ -14,6 +14,7 @@ use tokio::{
 };
 
 use crate::{
+    config::ClusterConfig,
     hash,
     pki::{subjects::MASTERS_GROUP, Authority},
     record::{Record, Settings, RECORD_BYTES_MAX},
@@ -40,6 +41,18 @@ pub enum Call {
     Join { who: Identity, token: Option<String> },
     /// A worker's call for an [`Update`].
     Sync(Sync),
+    /// For what the master is [`Running`]. Anybody may ask.
+    Release,
+    /// Whether the master can dial the worker's agent at this port, as a `bool`.
+    Reach { who: Identity, port: u16 },
+    /// Offers the connection for a [tunnel](crate::tunnel). The answer is an address, once the master has a call for it.
+    Tunnel { who: Identity },
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Running {
+    pub release: String,
+    pub now_unix_s: i64,
 }
 
 impl Call {
@@ -58,6 +71,9 @@ pub struct Sync {
     pub digest: String,
     /// Certificate requests in PEM, by their files.
     pub requests: BTreeMap<String, String>,
+    /// As `digest`, for the worker's [`ClusterConfig`]. 0.2.0 has none.
+    #[serde(default)]
+    pub config_digest: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -80,6 +96,9 @@ pub struct Update {
     /// The record has the worker's next secret.
     #[serde(default)]
     pub has_next_secret: bool,
+    /// Not part of the view, whose digest a worker of 0.2.0 must be able to compute. A master of 0.2.0 sends none.
+    #[serde(default)]
+    pub config: Option<ClusterConfig>,
 }
 
 /// What a worker knows of the record.
@@ -126,15 +145,13 @@ pub async fn receive<T: DeserializeOwned>(io: &mut BoxedIo, bytes_max: usize) ->
     }
 }
 
-/// Calls the master at `host`, which must have a master's certificate of the `authorities`. Without these it is not verified.
-pub async fn call<T: DeserializeOwned>(
-    env: &Env,
-    host: &str,
-    authorities: Option<&str>,
-    call: &Call,
-) -> Result<T, Error> {
-    let silent =
-        |error: io::Error| Error::Unavailable(format!("no master answers at {host}, port {JOIN_PORT}: {error}"));
+fn silent(host: &str, error: &io::Error) -> Error {
+    Error::Unavailable(format!("no master answers at {host}, port {JOIN_PORT}: {error}"))
+}
+
+/// Connects to the master at `host`, which must have a master's certificate of the `authorities`. Without these it is not
+/// verified.
+pub async fn connect(env: &Env, host: &str, authorities: Option<&str>) -> Result<BoxedIo, Error> {
     let connect = async {
         let tls = match authorities {
             Some(ca) => env.tls().client(&ClientTls { ca: ca.to_owned(), ..ClientTls::default() })?,
@@ -142,16 +159,27 @@ pub async fn call<T: DeserializeOwned>(
         };
         tls.connect(env.net().connect(host, JOIN_PORT).await?, host).await
     };
-    let mut session =
-        timeout(CONNECT_TIME_MAX, connect).await.unwrap_or_else(|late| Err(late.into())).map_err(silent)?;
+    let session = timeout(CONNECT_TIME_MAX, connect).await.unwrap_or_else(|late| Err(late.into()));
+    let session = session.map_err(|error| silent(host, &error))?;
     // Workers have server certificates of the same CA.
     let is_master = session.peer.is_some_and(|peer| peer.organizations == [MASTERS_GROUP]);
     if authorities.is_some() && !is_master {
         return refuse(format!("{host} is not a master"));
     }
+    Ok(session.io)
+}
+
+pub async fn call<T: DeserializeOwned>(
+    env: &Env,
+    host: &str,
+    authorities: Option<&str>,
+    call: &Call,
+) -> Result<T, Error> {
+    let mut io = connect(env, host, authorities).await?;
     let exchange = async {
-        send(&mut session.io, call).await?;
-        receive(&mut session.io, ANSWER_BYTES_MAX).await
+        send(&mut io, call).await?;
+        receive(&mut io, ANSWER_BYTES_MAX).await
     };
-    timeout(call.time_max(), exchange).await.unwrap_or_else(|late| Err(late.into())).map_err(silent)?
+    let answer = timeout(call.time_max(), exchange).await.unwrap_or_else(|late| Err(late.into()));
+    answer.map_err(|error| silent(host, &error))?
 }

@@ -20,10 +20,13 @@ use tokio::{
 };
 
 use crate::{
+    config::{ClusterConfig, RELEASE},
     pki::Authority,
-    protocol::{self, Call, Sync, Update, View, Welcome, CALL_BYTES_MAX, CONNECT_TIME_MAX, HOLD_TIME_MAX},
+    protocol::{self, Call, Running, Sync, Update, View, Welcome, CALL_BYTES_MAX, CONNECT_TIME_MAX, HOLD_TIME_MAX},
     record::{store::RecordStore, Caller, Record},
-    refuse, Error, Identity, Role, RETRY_PAUSE,
+    refuse,
+    tunnel::Tunnels,
+    Error, Identity, Role, RETRY_PAUSE,
 };
 
 /// More than the record has room for workers. Further connections wait to be accepted.
@@ -36,6 +39,7 @@ pub struct JoinService {
     pub store: Arc<RecordStore>,
     /// The newest record that this master has seen.
     pub records: watch::Receiver<Record>,
+    pub tunnels: Tunnels,
 }
 
 impl JoinService {
@@ -60,6 +64,10 @@ impl JoinService {
         let source = peer.parse::<SocketAddr>().map_err(io::Error::other)?.ip().to_canonical();
         let mut io = timeout(CONNECT_TIME_MAX, tls.accept(io)).await??.io;
         let answer = match timeout(CONNECT_TIME_MAX, protocol::receive::<Call>(&mut io, CALL_BYTES_MAX)).await? {
+            Ok(Call::Tunnel { who }) if self.tunnels.admits(&who).is_ok() => {
+                self.tunnels.park(who, io, self.env.now());
+                return Ok(());
+            }
             // By then the caller has given up.
             Ok(call) => timeout(call.time_max(), self.answer(call, source)).await?,
             Err(error) => {
@@ -77,6 +85,9 @@ impl JoinService {
             }
             Call::Join { who, token } => json(self.join(&who, token.as_deref(), source).await?),
             Call::Sync(sync) => json(self.sync(sync, source).await?),
+            Call::Release => json(Running { release: RELEASE.to_owned(), now_unix_s: self.env.unix_time_s() }),
+            Call::Reach { who, port } => json(self.tunnels.reaches(&self.env, &who, port).await?),
+            Call::Tunnel { who } => refuse(format!("{} is not a worker of this cluster", who.machine.name)),
         }
     }
 
@@ -126,12 +137,17 @@ impl JoinService {
     }
 
     async fn sync(&self, sync: Sync, source: IpAddr) -> Result<Update, Error> {
-        let Sync { who, step, digest, requests } = sync;
+        let Sync { who, step, digest, requests, config_digest } = sync;
         let (name, now) = (&who.machine.name, self.env.unix_time_s());
         let change = |record: &mut Record| {
             record.admit(&who, &Caller { token: None, source, now, nodes: &BTreeMap::new() })?;
             if who.role != Role::Worker {
                 return refuse("masters sign their own certificates");
+            }
+            if config_digest.is_none() && !record.settings.plan.ranges.is_default() {
+                return refuse(format!(
+                    "0.2.0 does not know this cluster's address ranges: install {RELEASE} on {name}"
+                ));
             }
             record.report(name, step, None);
             Ok((record.replace_secret(&who), record.sign(&who.machine, &requests, self.env.random(), now)?))
@@ -139,21 +155,29 @@ impl JoinService {
         let updated = self.store.update(change).await?;
         let (has_next_secret, certificates) = updated.result;
         let listed = Some(updated.record.listed(name).map(|issued| issued.serial.clone()).collect());
-        let (serial, mut view) = (updated.record.serial, View::of(&updated.record, name));
-        if requests.is_empty() && !has_next_secret && view.digest() == digest {
-            let hold = HOLD_TIME_MAX.min(view.settings.renewal_period());
-            view = self.news(&who, serial, &view, hold).await.unwrap_or(view);
+        let (serial, mut news) = (updated.record.serial, news_for(&updated.record, name));
+        let is_current = news.0.digest() == digest && config_digest.is_none_or(|digest| digest == news.1.digest());
+        if requests.is_empty() && !has_next_secret && is_current {
+            let hold = HOLD_TIME_MAX.min(news.0.settings.renewal_period());
+            news = self.later_news(&who, serial, &news, hold).await.unwrap_or(news);
         }
-        Ok(Update { view, certificates, now_unix_s: self.env.unix_time_s(), listed, has_next_secret })
+        let (view, config) = (news.0, Some(news.1));
+        Ok(Update { view, certificates, now_unix_s: self.env.unix_time_s(), listed, has_next_secret, config })
     }
 
-    /// The worker's view once it differs from `known`, which is that of the record with this `serial`.
-    async fn news(&self, who: &Identity, serial: u64, known: &View, hold: Duration) -> Option<View> {
+    /// The worker's news once they differ from `known`, which are those of the record with this `serial`.
+    async fn later_news(&self, who: &Identity, serial: u64, known: &News, hold: Duration) -> Option<News> {
         let (mut records, name) = (self.records.clone(), &who.machine.name);
-        let differs = |record: &Record| record.serial > serial && record.knows(who) && View::of(record, name) != *known;
+        let differs = |record: &Record| record.serial > serial && record.knows(who) && news_for(record, name) != *known;
         let record = timeout(hold, records.wait_for(differs)).await.ok()?.ok()?;
-        Some(View::of(&record, name))
+        Some(news_for(&record, name))
     }
+}
+
+type News = (View, ClusterConfig);
+
+fn news_for(record: &Record, worker: &str) -> News {
+    (View::of(record, worker), record.config_for_workers())
 }
 
 fn json(answer: impl Serialize) -> Result<Value, Error> {

@@ -11,14 +11,16 @@ use std::{
 };
 
 use keelstone_env::{bug::LifecycleBug, Env};
-use tokio::time::sleep;
+use tokio::{sync::watch, time::sleep};
 
 use crate::{
+    config::ClusterConfig,
     kubeconfig, new_secret,
     pki::{subjects, Pki, Subject},
     plan::API_PORT,
     protocol::{self, Call, Sync, Update, View},
-    record::Issued,
+    record::{Issued, Settings},
+    tunnel::keep_tunnels,
     Error, Identity, Role, FAILURES_PER_WARNING, FOLLOW_TIME, RETRY_PAUSE,
 };
 
@@ -34,12 +36,66 @@ pub(crate) struct WorkerKeys {
 /// If the worker of this kubeconfig is one of the record, starts the task that keeps its files current. It counts
 /// in `renew_errors` the attempts that fail while a certificate is due.
 pub fn start(env: &Env, kubeconfig: &Path, renew_errors: Arc<AtomicU64>) -> Result<(), Error> {
-    let pki = Pki::at(env, &kubeconfig.with_file_name(Role::Worker.pki_name()));
-    let Some(who) = Identity::read(&pki)? else { return Ok(()) };
-    let keys = WorkerKeys { pki, who };
-    let view = keys.read_view()?;
-    env.spawn(keys.follow(view, renew_errors));
-    Ok(())
+    Member::start(env, kubeconfig, renew_errors).map(drop)
+}
+
+/// The cluster's configuration as the worker of this kubeconfig last received it.
+pub fn config(env: &Env, kubeconfig: &Path) -> Result<ClusterConfig, Error> {
+    ClusterConfig::read(&keys_beside(env, kubeconfig))
+}
+
+fn keys_beside(env: &Env, kubeconfig: &Path) -> Pki {
+    Pki::at(env, &kubeconfig.with_file_name(Role::Worker.pki_name()))
+}
+
+/// What a worker's files say.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Known {
+    pub who: Identity,
+    pub view: View,
+    pub config: ClusterConfig,
+}
+
+/// A worker of the record, whose files are being kept current.
+#[derive(Clone)]
+pub struct Member {
+    env: Env,
+    known: watch::Receiver<Known>,
+}
+
+impl Member {
+    /// As [`start`]; `None` for a worker without a record.
+    pub fn start(env: &Env, kubeconfig: &Path, renew_errors: Arc<AtomicU64>) -> Result<Option<Self>, Error> {
+        let pki = keys_beside(env, kubeconfig);
+        let Some(who) = Identity::read(&pki)? else { return Ok(None) };
+        let keys = WorkerKeys { pki, who };
+        let (sender, known) = watch::channel(keys.read_known()?);
+        env.spawn(keys.follow(sender, renew_errors));
+        Ok(Some(Self { env: env.clone(), known }))
+    }
+
+    /// Opens tunnels to the masters that cannot dial the agent, which must already listen on `port`.
+    pub fn open_tunnels(&self, port: u16) {
+        self.env.spawn(keep_tunnels(self.env.clone(), self.known.clone(), port));
+    }
+
+    pub fn identity(&self) -> Identity {
+        self.known.borrow().who.clone()
+    }
+
+    pub fn settings(&self) -> Settings {
+        self.known.borrow().view.settings.clone()
+    }
+
+    /// Returns the cluster's configuration once it is `wanted`, and in the worker's files.
+    pub async fn wait_for_config(&self, wanted: impl Fn(&ClusterConfig) -> bool) -> ClusterConfig {
+        let mut known = self.known.clone();
+        let found = known.wait_for(|known| wanted(&known.config)).await.map(|known| known.config.clone());
+        match found {
+            Ok(config) => config,
+            Err(_) => std::future::pending().await,
+        }
+    }
 }
 
 impl WorkerKeys {
@@ -47,11 +103,15 @@ impl WorkerKeys {
         Self { pki, who }
     }
 
-    async fn follow(mut self, mut view: View, renew_errors: Arc<AtomicU64>) {
-        let (mut step, mut turn, mut failures) = (0, 0, 0);
+    async fn follow(mut self, known: watch::Sender<Known>, renew_errors: Arc<AtomicU64>) {
+        let (mut step, mut turn, mut failures, mut view) = (0, 0, 0, known.borrow().view.clone());
         loop {
             let hosts = hosts(&view);
-            match self.round(&hosts[turn % hosts.len()].1.to_string(), &view, step).await {
+            let round = self.round(&hosts[turn % hosts.len()].1.to_string(), &view, step).await;
+            if let Some(newer) = self.read_known().ok().filter(|newer| *newer != *known.borrow()) {
+                known.send_replace(newer);
+            }
+            match round {
                 Ok(newer) => {
                     if newer.step != step {
                         sleep(FOLLOW_TIME).await;
@@ -114,7 +174,10 @@ impl WorkerKeys {
     /// view and no certificate is due.
     pub(crate) async fn sync(&self, host: &str, authorities: &str, step: u64, digest: String) -> Result<Update, Error> {
         let env = self.pki.env();
-        let ask = |digest, requests| Call::Sync(Sync { who: self.who.clone(), step, digest, requests });
+        let config_digest = Some(ClusterConfig::read(&self.pki).unwrap_or_default().digest());
+        let ask = |digest, requests| {
+            Call::Sync(Sync { who: self.who.clone(), step, digest, requests, config_digest: config_digest.clone() })
+        };
         let first: Update = protocol::call(env, host, Some(authorities), &ask(digest, BTreeMap::new())).await?;
         let view = &first.view;
         self.write_view(view)?;
@@ -139,6 +202,8 @@ impl WorkerKeys {
             }
         }
         self.write_kubeconfigs(view)?;
+        // Last, because the agent restarts for it.
+        first.config.iter().try_for_each(|config| config.write(&self.pki))?;
         Ok(first)
     }
 
@@ -147,6 +212,10 @@ impl WorkerKeys {
         self.write_view(view)?;
         certificates.iter().try_for_each(|(file, text)| self.pki.write(&pem(file), text))?;
         self.write_kubeconfigs(view)
+    }
+
+    fn read_known(&self) -> Result<Known, Error> {
+        Ok(Known { who: self.who.clone(), view: self.read_view()?, config: ClusterConfig::read(&self.pki)? })
     }
 
     pub(crate) fn read_view(&self) -> Result<View, Error> {

@@ -35,6 +35,8 @@ pub struct Options {
     pub upload: Probe<Option<Backup>>,
     /// The faults that `keelstone fault` has injected.
     pub faults: Probe<Vec<String>>,
+    /// See [`keelstone_status::Report::notices`].
+    pub notices: Probe<Vec<String>>,
 }
 
 impl Options {
@@ -52,6 +54,7 @@ impl Options {
             disk_free_bytes: Arc::new(|| None),
             upload: Arc::new(|| None),
             faults: Arc::new(Vec::new),
+            notices: Arc::new(Vec::new),
         }
     }
 }

@@ -107,6 +107,7 @@ impl Reporter {
         }
         report.token_keys = self.token_key_ids();
         report.pace = self.pace();
+        report.notices = (self.options.notices)();
         report
     }
 

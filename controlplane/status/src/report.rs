@@ -41,6 +41,9 @@ pub struct Report {
     /// The ids of the keys whose service account tokens it accepts. It signs with the first.
     pub token_keys: Vec<String>,
     pub pace: Pace,
+    /// What needs attention and is no fault: an upgrade that is not finalized, settings that are refused or being applied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 /// How fast a master finds its disk, its links and its followers. Its store decides what counts as slow.

@@ -22,6 +22,10 @@ impl Display for ClusterStatus {
         for problem in &self.problems {
             lines.extend([String::new(), format!("! {}", problem.message), format!("  {}", problem.advice)]);
         }
+        let reports = self.masters.iter().filter_map(|master| master.report.as_ref());
+        for notice in reports.flat_map(|report| &report.notices).collect::<std::collections::BTreeSet<_>>() {
+            lines.extend([String::new(), format!("* {notice}")]);
+        }
         // Errors of other machines are among the texts.
         lines.iter().try_for_each(|line| writeln!(out, "{}", line.replace(char::is_control, " ")))
     }

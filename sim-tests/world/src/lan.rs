@@ -38,6 +38,8 @@ struct State {
     floating: BTreeMap<IpAddr, String>,
     /// Hosts that run a second process of another host, and so have that host's address.
     guests: BTreeMap<String, String>,
+    /// Hosts behind NAT, each with the only other host that can dial it.
+    hidden: BTreeMap<String, String>,
 }
 
 impl Lan {
@@ -57,6 +59,11 @@ impl Lan {
         let mut state = self.state();
         state.hosts.entry(host.to_owned()).and_modify(|(_, own)| *own = presence);
         state.floating.retain(|_, holder| holder != host || presence == Presence::Serving);
+    }
+
+    /// Puts `host` behind NAT, together with `neighbour`. It can still dial all others.
+    pub fn hide(&self, host: &str, neighbour: &str) {
+        self.state().hidden.insert(host.to_owned(), neighbour.to_owned());
     }
 
     /// New connections to `address` lead to `host`. Established ones stay where they are.
@@ -93,7 +100,10 @@ impl Net for LanNet {
     async fn connect(&self, host: &str, port: u16) -> io::Result<BoxedIo> {
         let address: IpAddr = host.parse().map_err(|_| io::Error::other(format!("{host} is no known name")))?;
         let target = if address.is_loopback() { Some(self.host.clone()) } else { self.lan.host_at(address) };
-        let Some(target) = target else {
+        let is_visible = |target: &String| {
+            *target == self.host || self.lan.state().hidden.get(target).is_none_or(|neighbour| *neighbour == self.host)
+        };
+        let Some(target) = target.filter(is_visible) else {
             tokio::time::sleep(UNREACHABLE_TIME).await;
             return Err(ErrorKind::HostUnreachable.into());
         };

@@ -55,7 +55,7 @@ pub async fn run(arguments: NetworkArguments) -> Result<(), Failure> {
         let node = wait_for_join(&env, &arguments.kubeconfig).await;
         let configured = || host::containerd().map(|config| config.cni_config_dir).filter(|dir| dir.is_absolute());
         let folder = arguments.cni_conf_dir.clone().or_else(configured).unwrap_or_else(|| host::CNI_CONFIG_DIR.into());
-        preflight::put(&folder.join(POD_NETWORK), &files::pod_network(node.pod_cidr))?;
+        preflight::put(&folder.join(POD_NETWORK), &files::pod_network(&[node.pod_cidr]))?;
         tokio::select! {
             failed = serve(&env, node) => failed,
             // After `kubeadm reset` the node may come back with another name and range: systemd starts the unit anew.

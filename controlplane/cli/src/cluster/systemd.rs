@@ -76,11 +76,8 @@ impl Host for Systemd {
             let routes = host::network::listed("ip", &["-json", family, "route", "show", "default"], "");
             routes.first()?["gateway"].as_str()?.parse().ok().map(|gateway| SocketAddr::new(gateway, 1))
         };
-        let source = |peer: SocketAddr| {
-            let socket = UdpSocket::bind(if peer.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
-            socket.connect(peer).and_then(|()| socket.local_addr()).ok().map(|own| own.ip())
-        };
-        let found = self.peer.or_else(|| gateway("-4")).or_else(|| gateway("-6")).and_then(source);
+        let found =
+            self.peer.or_else(|| gateway("-4")).or_else(|| gateway("-6")).and_then(host::network::source_address);
         found.ok_or_else(|| Error::Usage("cannot detect this machine's address from its routes: pass --address".into()))
     }
 
@@ -117,13 +114,7 @@ impl Host for Systemd {
                 remove_ingress()?;
             }
         }
-        for (name, text) in units {
-            let path = Path::new(host::UNIT_DIR).join(name);
-            let written = self.env.disk().write_atomically(&path, text.as_bytes());
-            let written = written.and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o644)));
-            written.map_err(|error| Error::Refused(format!("{}: {error}", path.display())))?;
-        }
-        systemctl(&["daemon-reload"])
+        self.write_units(units)
     }
 
     fn start(&self, role: Role) -> Result<(), Error> {
@@ -168,6 +159,29 @@ impl Host for Systemd {
 }
 
 impl Systemd {
+    /// Starts or removes a worker's ingress proxy, as the settings say. A unit that is there stays as it is.
+    pub fn follow_ingress(&self, settings: &Settings, who: &Identity) -> Result<(), Error> {
+        match self.files(settings, who)?.into_iter().find(|(name, _)| *name == INGRESS_UNIT) {
+            None => remove_ingress(),
+            Some(unit) => {
+                if !Path::new(host::UNIT_DIR).join(INGRESS_UNIT).is_file() {
+                    self.write_units(vec![unit])?;
+                }
+                systemctl(&["enable", "--now", INGRESS_UNIT])
+            }
+        }
+    }
+
+    fn write_units(&self, units: Vec<(&'static str, String)>) -> Result<(), Error> {
+        for (name, text) in units {
+            let path = Path::new(host::UNIT_DIR).join(name);
+            let written = self.env.disk().write_atomically(&path, text.as_bytes());
+            let written = written.and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o644)));
+            written.map_err(|error| Error::Refused(format!("{}: {error}", path.display())))?;
+        }
+        systemctl(&["daemon-reload"])
+    }
+
     fn files(&self, settings: &Settings, who: &Identity) -> Result<Vec<(&'static str, String)>, Error> {
         let files = files::of_machine(settings, &who.machine, who.role).map_err(Error::Refused)?;
         Ok(files.into_iter().map(|(name, text)| (name, self.edited.get(name).cloned().unwrap_or(text))).collect())

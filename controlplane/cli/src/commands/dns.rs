@@ -50,13 +50,13 @@ pub struct DnsArguments {
 #[derive(Args)]
 pub struct DnsEntries {
     /// Names that cluster DNS answers with a fixed address. Repeat a name for more addresses.
-    #[arg(long, value_delimiter = ',', value_name = "NAME=ADDRESS")]
+    #[arg(long, value_delimiter = ',', value_name = "NAME=ADDRESS", help_heading = super::heading::DNS)]
     dns_hosts: Vec<HostEntry>,
     /// Names that cluster DNS answers with a CNAME to another name. Each side is a name or `*.DOMAIN`.
-    #[arg(long, value_delimiter = ',', value_name = "FROM=TO")]
+    #[arg(long, value_delimiter = ',', value_name = "FROM=TO", help_heading = super::heading::DNS)]
     dns_rewrites: Vec<Rewrite>,
     /// Domains that cluster DNS forwards to their own resolvers. Repeat a domain for up to three resolvers.
-    #[arg(long, value_delimiter = ',', value_name = "DOMAIN=ADDRESS[:PORT]")]
+    #[arg(long, value_delimiter = ',', value_name = "DOMAIN=ADDRESS[:PORT]", help_heading = super::heading::DNS)]
     dns_stub_domains: Vec<StubDomain>,
 }
 

@@ -10,6 +10,7 @@ pub const AUTHENTICATION: &str = "Authentication";
 pub const AUTHORIZATION: &str = "Authorization";
 pub const BACKUP: &str = "Backup";
 pub const CONTROLLERS: &str = "Scheduler and controllers";
+pub const DNS: &str = "DNS entries";
 pub const IMAGES: &str = "Images";
 pub const NETWORK: &str = "Networking";
 pub const NODE: &str = "Node registration and status";

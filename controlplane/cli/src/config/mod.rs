@@ -1,8 +1,10 @@
 //! `--config FILE`: a YAML file with a section for each of `server`, `agent` and `ingress`, whose keys are their long flags.
 //!
 //! The file's keys become flags at the place of `--config`, before the command line is parsed. A key replaces the flags of
-//! its name before that place, and a flag behind it replaces the key; so also for lists.
+//! its name before that place, and a flag behind it replaces the key; so also for lists. The flags of the
+//! [`cluster`] come before a worker's file, and after everything on a master, because masters must not disagree.
 
+pub mod cluster;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -16,6 +18,7 @@ use std::{
 };
 
 use clap::{Args, CommandFactory};
+use keelstone_lifecycle::config::Section;
 
 use self::settings::{Setting, Settings};
 use crate::failure::Failure;
@@ -44,14 +47,25 @@ pub struct Flags {
     settings: Vec<Setting>,
     /// What is wrong in the files, each with file, line and key. `words` has all the rest.
     pub mistakes: Vec<String>,
+    /// The cluster's flags that were added.
+    pub cluster: Section,
+    /// The command line alone.
+    given: Vec<String>,
+    /// The last file, and its section `cluster`.
+    file: Option<PathBuf>,
+    own_section: Section,
 }
 
 impl Flags {
     /// Reads the files that `--config` names among the `words` behind `command`.
     pub fn expand(command: &str, words: &[String]) -> Self {
-        let mut flags = Self { words: words.to_vec(), ..Self::default() };
+        Self::expand_with(command, words, Section::new())
+    }
+
+    fn expand_with(command: &str, words: &[String], cluster: Section) -> Self {
+        let mut flags = Self { words: words.to_vec(), given: words.to_vec(), cluster, ..Self::default() };
         let wants_help = words.iter().any(|word| word == "--help" || word == "-h");
-        if wants_help || !words.iter().any(|word| name(word) == Some("config")) {
+        if wants_help || (flags.cluster.is_empty() && !words.iter().any(|word| name(word) == Some("config"))) {
             return flags;
         }
         let Some(definition) = settings::commands().into_iter().find(|known| known.get_name() == command) else {
@@ -59,6 +73,17 @@ impl Flags {
         };
         // The flags of the command line have no place.
         let mut all: Vec<Setting> = Vec::new();
+        let put = |all: &mut Vec<Setting>, setting: Setting| {
+            all.retain(|earlier| earlier.flag != setting.flag);
+            all.push(setting);
+        };
+        let shared = flags.cluster.iter().filter(|(flag, _)| settings::find(&definition, flag).is_some());
+        let mut shared: Vec<Setting> = shared
+            .map(|(flag, words)| {
+                let place = format!("{}.{flag}", cluster::SECTION);
+                Setting { command: command.into(), flag: flag.clone(), words: words.clone(), place }
+            })
+            .collect();
         for given in words.chunk_by(|_, next| !next.starts_with("--")) {
             let flag = name(&given[0]).unwrap_or_default();
             let flag = settings::find(&definition, flag).map_or(flag, |(long, _)| long).to_owned();
@@ -66,13 +91,17 @@ impl Flags {
             let file = file.filter(|_| flag == "config");
             all.retain(|earlier| earlier.flag != flag || earlier.place.is_empty());
             all.push(Setting { command: command.into(), flag, words: given.to_vec(), place: String::new() });
-            let read = file.map(|file| read(Path::new(file))).unwrap_or_default();
-            flags.mistakes.extend(read.mistakes);
-            for setting in read.all.into_iter().filter(|setting| setting.command == command) {
-                all.retain(|earlier| earlier.flag != setting.flag);
-                all.push(setting);
+            let Some(file) = file.map(PathBuf::from) else { continue };
+            if command != "server" {
+                shared.drain(..).for_each(|setting| put(&mut all, setting));
             }
+            let read = read(&file);
+            (flags.own_section, flags.file) = (read.cluster(), Some(file));
+            flags.mistakes.extend(read.mistakes);
+            let own = read.all.into_iter().filter(|setting| setting.command == command);
+            own.for_each(|setting| put(&mut all, setting));
         }
+        shared.into_iter().for_each(|setting| put(&mut all, setting));
         flags.words = all.iter().flat_map(|setting| setting.words.clone()).collect();
         flags.settings = all.into_iter().filter(|setting| !setting.place.is_empty()).collect();
         flags

@@ -3,20 +3,25 @@
 use std::{any::TypeId, path::Path};
 
 use clap::{error::ErrorKind, Arg, ArgAction, Command, CommandFactory};
+use keelstone_lifecycle::config::Section;
 
 use super::{
-    one_line,
+    cluster, one_line,
     yaml::{self, Entry, Value},
     COMMANDS,
 };
 use crate::arguments::Arguments;
 
 /// Flags whose value is a list of pairs, each with the sign between a pair's two sides.
-pub(super) const PAIRS: [(&str, char); 5] = [
+pub(super) const PAIRS: [(&str, char); 9] = [
+    ("dns-hosts", '='),
+    ("dns-rewrites", '='),
+    ("dns-stub-domains", '='),
     ("eviction-hard", '<'),
     ("initial-cluster", '='),
     ("node-labels", '='),
     ("register-with-taints", '='),
+    ("registry-mirrors", '='),
     ("system-reserved", '='),
 ];
 /// Flags that do not repeat, but take a list with commas.
@@ -52,22 +57,27 @@ impl Settings {
         settings
     }
 
+    pub fn cluster(&self) -> Section {
+        let shared = self.all.iter().filter(|setting| setting.command == cluster::SECTION);
+        shared.map(|setting| (setting.flag.clone(), setting.words.clone())).collect()
+    }
+
     fn read_sections(&mut self, file: &Path, bytes: &[u8]) -> Result<(), String> {
         let document = yaml::load(bytes)?;
-        let sections = yaml::sections(&document).ok_or("expected sections, such as `server:`, with keys below them")?;
+        let found = yaml::sections(&document).ok_or("expected sections, such as `server:`, with keys below them")?;
         let commands = commands();
-        for section in &sections {
+        for section in &found {
             let place = format!("{}:{}: {}", file.display(), section.line, section.key);
-            match (commands.iter().find(|command| command.get_name() == section.key), section.entries()) {
-                (None, _) => self.mistakes.push(format!("{place}: {}", unknown_section(section.key, &commands))),
+            match (sections().any(|name| name == section.key), section.entries()) {
+                (false, _) => self.mistakes.push(format!("{place}: {}", unknown_section(section.key, &commands))),
                 (_, None) => self.mistakes.push(format!("{place}: expected lines `key: value` below it")),
-                (Some(command), Some(entries)) => {
+                (true, Some(entries)) => {
                     if section.is_repeated {
                         self.mistakes.push(format!("{place}: duplicate section: merge the two"));
                     }
                     for entry in &entries {
                         let place = format!("{}:{}: {}.{}", file.display(), entry.line, section.key, entry.key);
-                        if let Err(why) = self.read_key(command, entry, &place, &commands) {
+                        if let Err(why) = self.read_key(section.key, entry, &place, &commands) {
                             self.mistakes.push(format!("{place}: {why}"));
                         }
                     }
@@ -77,15 +87,29 @@ impl Settings {
         Ok(())
     }
 
-    fn read_key(&mut self, command: &Command, entry: &Entry<'_>, place: &str, all: &[Command]) -> Result<(), String> {
-        let (flag, argument) = find(command, entry.key).ok_or_else(|| unknown_key(entry.key, command, all))?;
-        if self.all.iter().any(|earlier| earlier.command == command.get_name() && earlier.flag == flag) {
+    fn read_key(&mut self, section: &str, entry: &Entry<'_>, place: &str, all: &[Command]) -> Result<(), String> {
+        let unknown = || unknown_key(entry.key, section, all);
+        let command = &definition(section, entry.key, all).ok_or_else(unknown)?;
+        let (flag, argument) = find(command, entry.key).ok_or_else(unknown)?;
+        if self.all.iter().any(|earlier| earlier.command == section && earlier.flag == flag) {
             return Err("duplicate key: remove one".into());
         }
         let words = words(flag, argument, entry.value()?)?;
         check(command, &words)?;
-        self.all.push(Setting { command: command.get_name().into(), flag: flag.into(), words, place: place.into() });
+        self.all.push(Setting { command: section.into(), flag: flag.into(), words, place: place.into() });
         Ok(())
+    }
+}
+
+fn sections() -> impl Iterator<Item = &'static str> {
+    COMMANDS.into_iter().chain([cluster::SECTION])
+}
+
+/// The command that checks the values of a key, if the section has that key.
+fn definition(section: &str, key: &str, commands: &[Command]) -> Option<Command> {
+    match section {
+        cluster::SECTION => cluster::definition(key, commands),
+        _ => commands.iter().find(|command| command.get_name() == section && find(command, key).is_some()).cloned(),
     }
 }
 
@@ -149,26 +173,32 @@ fn check(command: &Command, words: &[String]) -> Result<(), String> {
 }
 
 fn unknown_section(name: &str, commands: &[Command]) -> String {
-    match (sections_with(name, commands), nearest(name, COMMANDS.into_iter())) {
+    match (sections_with(name, commands), nearest(name, sections())) {
         (Some(sections), _) => format!("this is a key: indent it below {sections}"),
         (None, Some(near)) => format!("no such section; did you mean {near}?"),
-        (None, None) => format!("no such section; the sections are {}", COMMANDS.join(", ")),
+        (None, None) => format!("no such section; the sections are {}", Vec::from_iter(sections()).join(", ")),
     }
 }
 
-fn unknown_key(name: &str, command: &Command, commands: &[Command]) -> String {
-    match (sections_with(name, commands), nearest(name, keys(command).map(|(flag, _)| flag))) {
-        _ if COMMANDS.contains(&name) => "this is a section: do not indent it".into(),
+fn unknown_key(name: &str, section: &str, commands: &[Command]) -> String {
+    let (near, list) = match commands.iter().find(|command| command.get_name() == section) {
+        Some(command) => (nearest(name, keys(command).map(|(flag, _)| flag)), format!("`keelstone {section} --help`")),
+        None => match cluster::why_fixed(name) {
+            Some(why) => return why,
+            None => (nearest(name, cluster::keys()), "docs/reference/configuration.md".to_owned()),
+        },
+    };
+    match (sections_with(name, commands), near) {
+        _ if sections().any(|known| known == name) => "this is a section: do not indent it".into(),
         (Some(sections), _) => format!("no such key in this section; it belongs below {sections}"),
         (None, Some(near)) => format!("no such key; did you mean {near}?"),
-        (None, None) => format!("no such key; `keelstone {} --help` lists the flags", command.get_name()),
+        (None, None) => format!("no such key; {list} lists the flags"),
     }
 }
 
 fn sections_with(key: &str, commands: &[Command]) -> Option<String> {
-    let with = commands.iter().filter(|command| find(command, key).is_some());
-    Some(with.map(|command| format!("`{}:`", command.get_name())).collect::<Vec<_>>().join(" or "))
-        .filter(|all| !all.is_empty())
+    let with = sections().filter(|section| definition(section, key, commands).is_some());
+    Some(with.map(|section| format!("`{section}:`")).collect::<Vec<_>>().join(" or ")).filter(|all| !all.is_empty())
 }
 
 /// The most similar name, whatever the case and the signs between the words.

@@ -78,6 +78,20 @@ fn the_file_replaces_flags_before_it_and_flags_after_it_replace_the_file() {
 }
 
 #[test]
+fn a_workers_own_file_overrides_the_cluster_and_nothing_does_on_a_master() {
+    let file = NamedTempFile::new().unwrap();
+    let shared = "cluster: {pod-max-pids: 2, tls-min-version: VersionTLS13, history-retention: 2h, ingress: true}";
+    std::fs::write(&file, format!("{shared}\nagent: {{pod-max-pids: 3}}\nserver: {{history-retention: 3h}}")).unwrap();
+    let line = ["--tls-min-version=VersionTLS12".to_owned(), format!("--config={}", file.path().display())];
+    let of = |command| {
+        let cluster = Flags::expand(command, &line).own_section;
+        Flags::expand_with(command, &line, cluster).words[1..].join(" ")
+    };
+    assert_eq!(of("agent"), "--tls-min-version=VersionTLS13 --pod-max-pids=3");
+    assert_eq!(of("server"), "--history-retention=2h --tls-min-version=VersionTLS13");
+}
+
+#[test]
 fn a_mistake_in_any_section_is_named_with_its_place() {
     for (file, expected) in [
         ("agent:\n  max-pod: 5", "FILE:2: agent.max-pod: no such key; did you mean max-pods?"),
@@ -109,6 +123,12 @@ fn a_mistake_in_any_section_is_named_with_its_place() {
         ("agent: [!a,", "FILE: invalid YAML"),
         ("agent:\n---\nserver:", "FILE: a second document begins in line 3"),
         ("FLAGS=--port 1", "FILE: expected sections"),
+        ("cluster:\n  pod-max-pids: many", "FILE:2: cluster.pod-max-pids: invalid value 'many'"),
+        ("cluster:\n  dns-host: a=10.0.0.1", "FILE:2: cluster.dns-host: no such key; did you mean dns-hosts?"),
+        ("cluster:\n  max-pods: 5", "it belongs below `agent:`"),
+        ("cluster:\n  service-cluster-ip-range: 10.0.0.0/16", "cannot be changed, because Services keep"),
+        ("cluster:\n  finalize-upgrade: yes", "expected a release such as 0.3"),
+        ("server:\n  finalize-upgrade: 0.3", "it belongs below `cluster:`"),
     ] {
         let mistakes = expand("server", "--config FILE", file).1;
         assert!(mistakes.contains(expected) && mistakes.lines().count() == 1, "{file}: {mistakes}");

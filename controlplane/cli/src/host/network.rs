@@ -1,6 +1,6 @@
 //! The machine's routes, addresses and packet filter, as `ip` and `nft` list them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use ipnet::IpNet;
 use keelstone_proxy::{
@@ -75,4 +75,15 @@ pub fn chains() -> Vec<Chain> {
         drops: chain["policy"] == "drop",
     };
     hooked.map(chain).collect()
+}
+
+/// The source address of packets to `peer`. No packet is sent.
+pub fn source_address(peer: SocketAddr) -> Option<IpAddr> {
+    let socket = UdpSocket::bind(if peer.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
+    socket.connect(peer).and_then(|()| socket.local_addr()).ok().map(|own| own.ip())
+}
+
+/// By an address that is reserved for documentation: the gateway itself is usually link-local.
+pub fn default_address_ipv6() -> Option<IpAddr> {
+    source_address((Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0, 0, 0, 0, 1), 1).into())
 }

@@ -48,7 +48,7 @@ pub fn of_machine(settings: &Settings, machine: &Machine, role: Role) -> Result<
     let worker = plan.worker(&machine.name)?;
     let mut files = vec![(AGENT_UNIT, agent_unit(plan, worker))];
     files.extend(plan.serves_ingresses(&machine.name).then(|| (INGRESS_UNIT, ingress_unit(machine))));
-    files.extend([(PODS_UNIT, PODS.to_owned()), (POD_NETWORK, pod_network(worker.pod_cidr))]);
+    files.extend([(PODS_UNIT, PODS.to_owned()), (POD_NETWORK, pod_network(&plan.pod_cidrs(worker)))]);
     Ok(files)
 }
 
@@ -82,9 +82,10 @@ fn server_unit(settings: &Settings, master: &Machine) -> String {
     flags.extend((!plan.founds(master)).then(|| ("--initial-cluster-state", "existing".to_owned())));
     flags.push(("--masters", servers.join(",")));
     match &plan.imported {
-        None => flags.extend([("--pod-routes", String::new()), ("--cluster-cidr", plan.cluster_cidr.to_string())]),
+        None => flags.extend([("--pod-routes", String::new()), ("--cluster-cidr", joined(&plan.cluster_cidrs()))]),
         Some(imported) => flags.extend(imported.flags.iter().map(|(flag, value)| (flag.as_str(), value.clone()))),
     }
+    flags.extend((!plan.ranges.is_default()).then(|| ("--service-cluster-ip-range", joined(&plan.service_cidrs()))));
     let kubelet_ca = plan.kubelet_ca().map(|_| format!("/etc/keelstone/pki/{KUBELET_CA}"));
     flags.extend(kubelet_ca.map(|file| ("--kubelet-certificate-authority", file)));
     flags.extend(plan.encrypted.then(|| ("--encryption-provider-config", format!("/etc/keelstone/pki/{ENCRYPTION}"))));
@@ -107,20 +108,26 @@ fn ingress_unit(worker: &Machine) -> String {
 }
 
 fn agent_unit(plan: &Plan, worker: &Worker) -> String {
-    unit(
-        AGENT,
-        &worker.machine.name,
-        &[
-            ("--name", worker.machine.name.clone()),
-            ("--address", worker.machine.address.to_string()),
-            ("--kubeconfig", "/etc/keelstone/node.kubeconfig".into()),
-            ("--services-kubeconfig", "/etc/keelstone/services.kubeconfig".into()),
-            ("--root-dir", Role::Worker.data_dir().into()),
-            ("--pod-cidr", worker.pod_cidr.to_string()),
-            ("--cluster-cidr", plan.cluster_cidr.to_string()),
-            ("--pod-routes", String::new()),
-        ],
-    )
+    let mut flags = vec![
+        ("--name", worker.machine.name.clone()),
+        ("--address", worker.machine.address.to_string()),
+        ("--kubeconfig", "/etc/keelstone/node.kubeconfig".into()),
+        ("--services-kubeconfig", "/etc/keelstone/services.kubeconfig".into()),
+        ("--root-dir", Role::Worker.data_dir().into()),
+        ("--pod-cidr", worker.pod_cidr.to_string()),
+        ("--cluster-cidr", joined(&plan.cluster_cidrs())),
+        ("--pod-routes", String::new()),
+    ];
+    if !plan.ranges.is_default() {
+        flags.push(("--service-cidr", joined(&plan.service_cidrs())));
+        flags.extend(plan.dns_address().map(|address| ("--cluster-dns", address.to_string())));
+        flags.extend(plan.pod_cidrs(worker).get(1).map(|range| ("--pod-cidr-ipv6", range.to_string())));
+    }
+    unit(AGENT, &worker.machine.name, &flags)
+}
+
+fn joined(ranges: &[IpNet]) -> String {
+    ranges.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// A packaged unit with the name and the flags of a machine. The administrator's own flags follow them, from files that no
@@ -138,14 +145,16 @@ fn unit(packaged: &str, name: &str, flags: &[Flag<'_>]) -> String {
 }
 
 /// The network of a worker's pods, for containerd. Routes join it with the pod networks of the other workers.
-pub fn pod_network(pod_cidr: IpNet) -> String {
-    let everywhere = if pod_cidr.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" };
+pub fn pod_network(pod_cidrs: &[IpNet]) -> String {
+    let ranges: Vec<Value> = pod_cidrs.iter().map(|range| json!([{"subnet": range.to_string()}])).collect();
+    let everywhere = |range: &IpNet| json!({"dst": if range.addr().is_ipv4() { "0.0.0.0/0" } else { "::/0" }});
+    let routes: Vec<Value> = pod_cidrs.iter().map(everywhere).collect();
     let network = json!({
         "cniVersion": "0.4.0",
         "name": POD_NETWORK_NAME,
         "plugins": [
             {"type": "bridge", "bridge": POD_BRIDGE, "isGateway": true, "hairpinMode": true,
-             "ipam": {"type": "host-local", "ranges": [[{"subnet": pod_cidr.to_string()}]], "routes": [{"dst": everywhere}]}},
+             "ipam": {"type": "host-local", "ranges": ranges, "routes": routes}},
             {"type": "portmap", "capabilities": {"portMappings": true}},
         ],
     });
@@ -236,7 +245,7 @@ mod tests {
             server_unit(&settings(plan), &plan.masters[0]),
             install("m1", Role::Master),
             agent_unit(plan, worker),
-            pod_network(worker.pod_cidr),
+            pod_network(&[worker.pod_cidr]),
             install("w1", Role::Worker),
             restore_snapshot(plan, &plan.masters[0]) + "\n",
             next_steps("cluster", &change, true),

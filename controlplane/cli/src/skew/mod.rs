@@ -4,13 +4,18 @@
 
 pub mod rules;
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
 use keelstone_env::{ClientTls, Env};
-use keelstone_lifecycle::Role;
+use keelstone_lifecycle::{record::Record, Role};
 use keelstone_probe as probe;
 use serde_json::Value;
+use tokio::sync::watch;
 
 use self::rules::{Release, Start};
 use crate::{failure::Failure, host::unless_missing};
@@ -74,6 +79,13 @@ fn own() -> Result<Release, Failure> {
 
 fn last(folder: &Path) -> Option<Release> {
     Release::parse(&fs::read_to_string(folder.join(NOTE)).ok()?)
+}
+
+/// The note keeps older releases from starting, so a master of a record writes it only once the upgrade is finalized.
+pub async fn note_start_when_finalized(folder: PathBuf, mut records: watch::Receiver<Record>) {
+    if records.wait_for(|record| record.config().is_finalized()).await.is_ok() {
+        note_start(&folder);
+    }
 }
 
 /// Notes that this release runs on the folder. A full disk must not end the process: the next start then asks again.

@@ -3,14 +3,13 @@
 use std::{path::Path, sync::Arc};
 
 use keelstone_env::Env;
-use keelstone_lifecycle::record::Record;
+use keelstone_lifecycle::master::Configurator;
 use keelstone_local::fault::FollowedFaults;
 use keelstone_master::MasterConfig;
 use keelstone_monitor::Options;
 use keelstone_offsite::Offsite;
 use keelstone_status::{Backup, Installation};
 use nix::sys::statvfs::statvfs;
-use tokio::sync::watch;
 
 /// For a master without a record and without a bucket.
 pub fn options(config: &MasterConfig, data_dir: &Path, pki_dir: &Path, faults: FollowedFaults) -> Options {
@@ -28,7 +27,9 @@ pub fn options(config: &MasterConfig, data_dir: &Path, pki_dir: &Path, faults: F
     options
 }
 
-pub fn add_record(options: &mut Options, record: watch::Receiver<Record>) {
+pub fn add_record(options: &mut Options, configurator: &Configurator) {
+    let (record, notices) = (configurator.records(), configurator.notices());
+    options.notices = Arc::new(move || notices.borrow().clone());
     options.installation = Installation::Init;
     options.machines = Arc::new(move || {
         let record = record.borrow();

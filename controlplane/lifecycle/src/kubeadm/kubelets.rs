@@ -18,7 +18,7 @@ use keelstone_pki::AltNames;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    plan::{self, Machine, SERVICE_RANGE},
+    plan::{self, Machine},
     record::{Issued, Record, CERTIFICATES_MAX},
     refuse, Error,
 };
@@ -188,7 +188,7 @@ impl Record {
         let of_balancers = plan.load_balancer_range.iter().flat_map(|all| all.split(','));
         !(address.is_loopback()
             || address.is_unspecified()
-            || [plan.cluster_cidr, SERVICE_RANGE].iter().any(|range| range.contains(address))
+            || [plan.cluster_cidrs(), plan.service_cidrs()].concat().iter().any(|range| range.contains(address))
             || of_balancers.filter_map(|text| text.trim().parse::<Range>().ok()).any(|range| range.contains(address))
             || self.is_api_name(&address.to_string())
             || plan.machines().iter().any(|machine| machine.address == *address)

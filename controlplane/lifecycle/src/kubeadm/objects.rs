@@ -16,7 +16,6 @@ use serde_json::{json, Value};
 use super::kubelets::TOKEN_GROUP;
 use crate::{
     pki::Authority,
-    plan::SERVICE_RANGE,
     record::{store::RecordStore, Record},
     Error,
 };
@@ -82,7 +81,7 @@ fn config_maps(record: &Record) -> [Value; 3] {
         "kubernetesVersion": GIT_VERSION.split('+').next(),
         "networking": {
             "podSubnet": record.settings.plan.cluster_cidr.to_string(),
-            "serviceSubnet": SERVICE_RANGE.to_string(),
+            "serviceSubnet": record.settings.plan.service_cidrs().first().map(ToString::to_string),
             "dnsDomain": "cluster.local",
         },
     });

@@ -1,7 +1,9 @@
 //! A master's part: it keeps its directory of keys as the record wants it, takes rotations further and runs the join service.
 
 mod clients;
+mod configurator;
 mod follower;
+mod upgrade;
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -14,6 +16,7 @@ use keelstone_env::{bug::LifecycleBug, following_acceptor, Env, ServerTls, TlsFi
 use keelstone_master::Master;
 use tokio::sync::watch;
 
+pub use self::configurator::{ConfigOptions, ConfigReader, Configurator};
 use self::follower::Follower;
 use crate::{
     kubeadm::approver::Approver,
@@ -26,6 +29,7 @@ use crate::{
         Issued, Record,
     },
     service::JoinService,
+    tunnel::Tunnels,
     Error, Identity, Role, JOIN_PORT,
 };
 
@@ -38,15 +42,21 @@ pub struct MasterKeys {
     pub seal: Seal,
     /// The newest record that the master has seen.
     pub record: Record,
+    tunnels: Tunnels,
 }
 
 impl MasterKeys {
+    pub(crate) fn new(pki: Pki, machine: Machine, seal: Seal, record: Record) -> Self {
+        Self { pki, machine, seal, record, tunnels: Tunnels::default() }
+    }
+
     /// `None` for the directory of a master that has no record.
     pub fn open(env: &Env, pki_dir: &Path) -> Result<Option<Self>, Error> {
         let pki = Pki::at(env, pki_dir);
         let Some(Identity { machine, .. }) = Identity::read(&pki)? else { return Ok(None) };
         let seal = Seal::of(&pki)?;
-        Ok(Some(Self { record: seal.read(&pki)?, pki, machine, seal }))
+        let record = seal.read(&pki)?;
+        Ok(Some(Self::new(pki, machine, seal, record)))
     }
 
     /// The keys of this machine's master.
@@ -63,7 +73,7 @@ impl MasterKeys {
         who.write(&pki)?;
         pki.write(RECOVERY_KEY, &seal.text)?;
         pki.write(ENCRYPTION, &record.encryption)?;
-        let keys = Self { pki, machine: who.machine.clone(), seal, record };
+        let keys = Self::new(pki, who.machine.clone(), seal, record);
         keys.write_files(env.unix_time_s())?;
         Ok(keys)
     }
@@ -76,6 +86,11 @@ impl MasterKeys {
     /// The API servers of all masters.
     pub fn masters(&self) -> Vec<String> {
         self.record.settings.plan.masters.iter().map(|master| master.at(API_PORT)).collect()
+    }
+
+    /// `env` for the API server and the controllers: it reaches workers that cannot be dialled through their tunnels.
+    pub fn with_tunnels(&self, env: &Env) -> Env {
+        self.tunnels.env(env)
     }
 
     /// Writes what differs from the record, and renews the certificates that are due; that needs no quorum. Returns the
@@ -94,6 +109,7 @@ impl MasterKeys {
             pki.write(&format!("{}.crt", authority.file()), &keys.bundle(authority))?;
             pki.write_or_remove(&format!("{}.crl", authority.file()), &keys.crls(authority))?;
         }
+        self.record.config().write(pki)?;
         pki.write("ca.key", &keys.signer(Authority::Api).key)?;
         pki.write("sa.pub", &keys.token_public_keys())?;
         pki.write("sa.key", keys.token_key())?;
@@ -142,6 +158,29 @@ impl MasterKeys {
         backup_dir: Option<&Path>,
         encryption: Option<String>,
     ) -> Result<watch::Receiver<Record>, Error> {
+        Ok(self.start_tasks(env, master, backup_dir, encryption).await?.1)
+    }
+
+    /// As [`Self::start`], for a master that follows the cluster's configuration. The caller runs the result.
+    pub async fn start_configured(
+        self,
+        env: &Env,
+        master: &Master,
+        backup_dir: Option<&Path>,
+        encryption: Option<String>,
+        options: ConfigOptions,
+    ) -> Result<Configurator, Error> {
+        let (store, records) = self.clone().start_tasks(env, master, backup_dir, encryption).await?;
+        Ok(Configurator::new(self, store, records, options))
+    }
+
+    async fn start_tasks(
+        self,
+        env: &Env,
+        master: &Master,
+        backup_dir: Option<&Path>,
+        encryption: Option<String>,
+    ) -> Result<(Arc<RecordStore>, watch::Receiver<Record>), Error> {
         let everywhere: IpAddr =
             if self.machine.address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         let listener = env.net().bind(&SocketAddr::new(everywhere, JOIN_PORT).to_string()).await;
@@ -156,10 +195,22 @@ impl MasterKeys {
         let client = client.map_err(Error::of)?.named("keelstone");
         let approver = Approver { client: client.clone(), store: Arc::clone(&store), records: records.clone() };
         env.spawn(approver.run(master.api().bootstrap_token_switch()));
-        let service = JoinService { env: env.clone(), client, store: Arc::clone(&store), records: records.clone() };
+        let tunnels = self.tunnels.clone();
+        tunnels.follow(records.clone());
+        let service =
+            JoinService { env: env.clone(), client, store: Arc::clone(&store), records: records.clone(), tunnels };
         env.spawn(service.serve(listener, tls));
         let backup_keys = backup_dir.map(|dir| Pki::at(self.pki.env(), &dir.join(BACKUP_KEYS)));
-        env.spawn(Follower { env: env.clone(), keys: self, store, seen, backup_keys, encryption, step: 0 }.run());
-        Ok(records)
+        let follower = Follower {
+            env: env.clone(),
+            keys: self,
+            store: Arc::clone(&store),
+            seen,
+            backup_keys,
+            encryption,
+            step: 0,
+        };
+        env.spawn(follower.run());
+        Ok((store, records))
     }
 }

@@ -16,6 +16,7 @@ use crate::{
     plan::{Change, Machine, Plan},
     protocol::View,
     record::{
+        config::Configuration,
         keys::Keys,
         store::Seal,
         tickets::{Network, Ticket},
@@ -42,6 +43,9 @@ struct Ledger {
     edition: i64,
     /// By name. Those of machines that have left stay.
     arrivals: BTreeMap<String, Arrival>,
+    /// That of the first record. It is empty for an adopted cluster, whose machines may still run 0.2.0.
+    #[serde(default)]
+    configuration: Configuration,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -117,6 +121,7 @@ impl Directory {
         let tickets: Vec<Ticket> = names.iter().filter_map(|name| ledger.arrivals.get(name)).map(ticket).collect();
         let used = ledger.arrivals.iter().map(|(name, arrival)| (name.clone(), arrival.number)).collect();
         let mut record = Record::first(settings, keys, encryption, &tickets, used);
+        record.configuration = ledger.configuration.clone();
         tickets.iter().for_each(|ticket| self.note_unlisted(&mut record, ticket));
         record.check_room()?;
 
@@ -145,7 +150,8 @@ impl Directory {
         let (plan, is_first) = (&change.plan, !self.has_cluster() || !self.pki.has(LEDGER));
         let damaged = |why| Error::Usage(format!("{}: {why}", self.pki.path(LEDGER).display()));
         let mut ledger = match is_first {
-            true => Ledger::default(),
+            true if self.has_cluster() => Ledger::default(),
+            true => Ledger { configuration: Configuration::new(), ..Ledger::default() },
             false => serde_json::from_str(&self.pki.read(LEDGER)?).map_err(damaged)?,
         };
         // By the clock, so that the directory's next call also counts as newer after it was taken from a backup.
@@ -226,7 +232,8 @@ impl Directory {
             Some(Start::Master { record: Box::new(record.clone()), recovery_key: seal.text.clone() })
         } else if is_first {
             let own = settings.subjects(&ticket.machine, ticket.role).into_iter().map(pair);
-            Some(Start::Worker { view: Box::new(View::of(record, name)), certificates: own.collect::<Result<_, _>>()? })
+            let (view, config) = (Box::new(View::of(record, name)), record.config_for_workers());
+            Some(Start::Worker { view, certificates: own.collect::<Result<_, _>>()?, config })
         } else {
             None
         };

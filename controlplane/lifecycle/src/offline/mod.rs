@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::directory::Directory;
 use crate::{
+    config::ClusterConfig,
     plan::Machine,
     protocol::View,
     record::{Record, Settings},
@@ -55,6 +56,8 @@ pub(crate) enum Start {
         view: Box<View>,
         /// Each certificate with its key, by the file of its subject.
         certificates: BTreeMap<String, String>,
+        #[serde(default)]
+        config: ClusterConfig,
     },
 }
 

@@ -40,6 +40,7 @@ const STORE: &str = "-store";
 /// The first fault of `plan`. An overlap that `known` has too is none: that cluster runs, and must stay changeable.
 pub fn check(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
     check_machines(plan, known)?;
+    plan.check_families()?;
     let accepted = known.map(overlaps).transpose()?.unwrap_or_default();
     overlaps(plan)?.into_iter().find(|overlap| !accepted.contains(overlap)).map_or(Ok(()), Err)
 }
@@ -77,16 +78,19 @@ fn check_machines(plan: &Plan, known: Option<&Plan>) -> Result<(), String> {
 
 /// Addresses that have two uses, each in the user's words.
 fn overlaps(plan: &Plan) -> Result<Vec<String>, String> {
-    let (pods, mut found) = (plan.cluster_cidr, Vec::new());
+    let mut found = Vec::new();
     if plan.imported.is_some() {
         // Its ranges are in its flags, which `keelstone preflight` checks on each machine.
         return Ok(found);
     }
-    if pods.contains(&SERVICE_RANGE) || SERVICE_RANGE.contains(&pods) {
-        found.push(format!("--cluster-cidr {pods} overlaps the Services' range {SERVICE_RANGE}: choose another"));
+    let (machines, mut inner) = (plan.machines(), Vec::new());
+    for (pods, services) in plan.cluster_cidrs().into_iter().zip(plan.service_cidrs()) {
+        if pods.contains(&services) || services.contains(&pods) {
+            found.push(format!("--cluster-cidr {pods} overlaps the Services' range {services}: choose another"));
+        }
+        inner.extend([("pods'", pods), ("Services'", services)]);
     }
-    let (machines, inner) = (plan.machines(), [("pods'", pods), ("Services'", SERVICE_RANGE)]);
-    for (whose, range) in inner {
+    for (whose, range) in &inner {
         for machine in machines.iter().filter(|machine| range.contains(&machine.address)) {
             found.push(format!("{} ({}) is in the {whose} range {range}", machine.name, machine.address));
         }
@@ -96,7 +100,7 @@ fn overlaps(plan: &Plan) -> Result<Vec<String>, String> {
         for machine in machines.iter().filter(|machine| range.contains(&machine.address)) {
             found.push(format!("{} ({}) is in --load-balancer-range {text}", machine.name, machine.address));
         }
-        for (whose, other) in inner {
+        for (whose, other) in &inner {
             let begins_inside = range.addresses().next().is_some_and(|first| other.contains(&first));
             if begins_inside || range.contains(&other.network()) {
                 found.push(format!("--load-balancer-range {text} overlaps the {whose} range {other}"));

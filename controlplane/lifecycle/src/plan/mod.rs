@@ -1,6 +1,7 @@
 //! Pure: which machines a cluster has.
 
 mod check;
+mod ranges;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +13,7 @@ use std::{
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-pub use self::check::SERVICE_RANGE;
+pub use self::{check::SERVICE_RANGE, ranges::Ranges};
 
 pub const MASTERS_MAX: usize = 7;
 /// The format of `machines.json`. A release that knows only version 1 would write units without the encryption.
@@ -93,6 +94,8 @@ pub struct Plan {
     pub removed_workers: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub imported: Option<Imported>,
+    #[serde(default, skip_serializing_if = "Ranges::is_default")]
+    pub ranges: Ranges,
 }
 
 /// The settings of a cluster that came from kubeadm. Its nodes keep their kubelets and their network plug-in.
@@ -139,6 +142,8 @@ pub struct PlanRequest {
     pub imported: Option<Imported>,
     /// The pod CIDRs of nodes that are not in the plan.
     pub taken_ranges: Vec<IpNet>,
+    /// Only for a new cluster.
+    pub ranges: Ranges,
 }
 
 /// The changes that a call makes.
@@ -239,7 +244,7 @@ pub fn join(known: Option<Plan>, request: PlanRequest) -> Result<Change, String>
             moved.extend(plan.take_masters(masters));
             plan
         }
-        None => Plan::new(masters, cluster_cidr.unwrap_or(CLUSTER_CIDR)),
+        None => Plan { ranges: request.ranges, ..Plan::new(masters, cluster_cidr.unwrap_or(CLUSTER_CIDR)) },
     };
     for name in &replaced {
         if !plan.masters.iter().any(|master| master.name == *name) {
@@ -294,6 +299,7 @@ impl Plan {
             encrypted: true,
             removed_workers: BTreeSet::new(),
             imported: None,
+            ranges: Ranges::default(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! A master of 0.2.0 drops the fields that it does not know when it writes the record, so each of those may be missing.
 
 mod certificates;
+pub(crate) mod config;
 pub(crate) mod keys;
 mod machines;
 mod names;
@@ -22,8 +23,8 @@ pub(crate) use self::{
     certificates::{forget_expired, CERTIFICATES_MAX},
     machines::Caller,
 };
+use self::{config::Configuration, keys::Keys, tickets::Tickets};
 pub use self::{keys::Issued, machines::Revoked, settings::Settings};
-use self::{keys::Keys, tickets::Tickets};
 use crate::{hash, kubeadm::kubelets::Kubelets, plan::Machine, refuse, Error, Identity, Role};
 
 /// The format of the record (docs/formats.md).
@@ -70,6 +71,8 @@ pub struct Record {
     /// `None`: no directory of `keelstone machines` may change the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tickets: Option<Tickets>,
+    #[serde(default, skip_serializing_if = "Configuration::is_empty")]
+    pub(crate) configuration: Configuration,
 }
 
 impl Record {
@@ -94,6 +97,7 @@ impl Record {
             tokens: BTreeMap::new(),
             kubelets: None,
             tickets: None,
+            configuration: Configuration::new(),
         };
         record.check_names(&first.machine, Role::Master, None)?;
         record.enrol(first);

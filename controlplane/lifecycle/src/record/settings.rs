@@ -31,11 +31,12 @@ impl Settings {
         Self { plan, virtual_ip, certificate_lifetime_s, added_names: BTreeSet::new() }
     }
 
-    /// The names that lead to any master from outside the cluster.
+    /// The names that lead to any master, besides those that every cluster has.
     pub fn hosts(&self) -> Vec<String> {
         let virtual_ip = self.virtual_ip.map(|address| address.to_string());
         let more = self.plan.imported.iter().flat_map(|imported| &imported.hosts).chain(&self.added_names);
-        self.plan.endpoint_host().into_iter().chain(virtual_ip).chain(more.cloned()).collect()
+        let service = self.plan.chosen_api_service_address().map(|address| address.to_string());
+        self.plan.endpoint_host().into_iter().chain(virtual_ip).chain(service).chain(more.cloned()).collect()
     }
 
     /// The names that the certificates of all masters have.

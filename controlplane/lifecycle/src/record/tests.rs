@@ -98,7 +98,7 @@ impl Master {
         let dir = TempDir::new().unwrap();
         let (pki, seal) =
             (Pki::create(&ENV, &dir.path().join("pki")).unwrap(), Seal::new(new_secret(random())).unwrap());
-        let keys = MasterKeys { pki, machine: Machine::parse("m1=127.0.0.1").unwrap(), seal, record: record.clone() };
+        let keys = MasterKeys::new(pki, Machine::parse("m1=127.0.0.1").unwrap(), seal, record.clone());
         keys.write_files(now()).unwrap();
         Self { keys, _dir: dir }
     }

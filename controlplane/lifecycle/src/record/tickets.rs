@@ -128,6 +128,7 @@ impl Record {
             tokens: BTreeMap::new(),
             kubelets: None,
             tickets: Some(Tickets { edition, used }),
+            configuration: Default::default(),
         };
         for ticket in tickets {
             record.enrol(&ticket.identity(&record.keys));

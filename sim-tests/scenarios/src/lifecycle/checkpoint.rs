@@ -41,6 +41,7 @@ impl Operator {
         self.end_faults().await;
         self.silence_user().await;
         self.follow_advice().await?;
+        self.eventually(LIVENESS_TIME_MAX, async || self.check_settings()).await?;
         let found = self.read_objects().await?;
         {
             let ledger = self.ledger.borrow();
@@ -183,6 +184,20 @@ impl Operator {
         let _ = self.ask(async |client| client.dynamic(&nodes).delete(name, &DeleteOptions::default()).await).await;
     }
 
+    /// As `kubectl logs` does. A worker behind NAT is reached through its tunnel.
+    async fn reach_from_all_masters(&self, worker: &Machine) -> Checked {
+        for master in self.fleet.with(Role::Master) {
+            let failed = |why: String| {
+                Violation::new(converged::INVARIANT, format!("{} cannot call {}: {why}", master.name(), worker.name()))
+            };
+            let client = self.fleet.client_of(vec![master.at(API_PORT)]).map_err(failed)?;
+            let request = http::Request::get(format!("/api/v1/nodes/{}/proxy/healthz", worker.name()));
+            let request = request.body(Default::default()).map_err(|error| failed(error.to_string()))?;
+            client.bytes(request).await.map_err(|error| failed(error.to_string()))?;
+        }
+        Ok(())
+    }
+
     async fn look_at_nodes(&self) -> Checked {
         let (api, registered) = self.ask(api_state).await?;
         let mut nodes = Vec::new();
@@ -191,6 +206,7 @@ impl Operator {
                 let story = format!("{} at {} is not among the Nodes {registered:?}", worker.name(), worker.address());
                 return Err(Violation::new(converged::INVARIANT, story));
             }
+            self.reach_from_all_masters(&worker).await?;
             let name = format!("{WEB}.default.svc.cluster.local");
             let resolved = resolve(&self.site.env(), &worker.address().to_string(), &name).await;
             let resolved = resolved.unwrap_or_else(|error| vec![error.to_string()]);

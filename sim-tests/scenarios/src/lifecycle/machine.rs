@@ -9,7 +9,7 @@ use std::{
 use keelstone_agent::runtime::HollowMachine;
 use keelstone_client::{DynamicObject, Store};
 use keelstone_env::Env;
-use keelstone_lifecycle::{pki::Pki, record::Settings, Identity, Role};
+use keelstone_lifecycle::{config::Section, pki::Pki, record::Settings, Identity, Role};
 use keelstone_world::{DiskImage, Host, Presence};
 
 use super::{master, worker, Site, TICK};
@@ -45,6 +45,8 @@ pub struct State {
     pub unit: Option<Unit>,
     /// The administrator has changed a flag that must be the same on all masters.
     pub has_wrong_setting: bool,
+    /// The cluster's flags with which the service last started.
+    pub flags: Section,
     /// Why the service last exited.
     pub last_exit: String,
     /// The last line that a command has printed.

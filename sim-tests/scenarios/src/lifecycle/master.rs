@@ -12,7 +12,7 @@ use keelstone_engine::{MemEngine, MemOptions};
 use keelstone_env::{follow_files, unusable_file, Env};
 use keelstone_lifecycle::{
     layout::{BACKUP_DIR, ENCRYPTION},
-    master::MasterKeys,
+    master::{ConfigOptions, MasterKeys},
     pki::Pki,
     plan::{API_PORT, STORE_CLIENT_PORT, STORE_PEER_PORT},
     recovery::Trial,
@@ -28,6 +28,7 @@ use tokio::sync::watch;
 use super::{
     bucket::PREFIX,
     machine::{Machine, Unit},
+    steps::settings::{config_file, own_section, JsonReader},
 };
 
 /// The directory of the engine, in a master's data directory.
@@ -44,6 +45,8 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let (env, site) = (machine.env(), &machine.site);
     let keys = MasterKeys::installed(&env)?;
     keys.write_files(env.unix_time_s())?;
+    let flags = keys.flags_at_start(&own_section(machine), &JsonReader);
+    machine.state_mut().flags.clone_from(&flags);
     let encryption = keys.pki.read(ENCRYPTION)?;
     let mut config = config(machine, unit, &keys)?;
     config.api.encryption = Encryption::parse(&encryption)?;
@@ -54,11 +57,14 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let state = StateFolder::new(env.clone(), Path::new(Role::Master.data_dir()).join(ENGINE), &config.store);
     let engine = state.open(|dir| MemEngine::open(env.clone(), dir, MemOptions { self_flush_one_in: 0 })).await?;
     let store = StoreServer::start(env.clone(), config.store.clone(), Arc::new(engine)).await?;
-    let master = Master::start_following(env.clone(), config, store, files).await?;
+    let master = Master::start_following(keys.with_tunnels(&env), config, store, files).await?;
     master.api().follow_token_keys(token_keys.clone());
     let offsite = Arc::new(offsite(machine, &keys, &master));
     (options.installation, options.pki_dir) = (Installation::Init, Some(keys.pki.dir().to_owned()));
-    let records = keys.start(&env, &master, Some(Path::new(BACKUP_DIR)), Some(encryption)).await?;
+    let (backup, own) = (Some(Path::new(BACKUP_DIR)), Some(config_file()));
+    let own = ConfigOptions::new(own, Arc::new(JsonReader), flags, Duration::MAX);
+    let configurator = keys.start_configured(&env, &master, backup, Some(encryption), own).await?;
+    let records = configurator.records();
     options.token_keys = Some(token_keys);
     options.machines = Arc::new(move || Some(records.borrow().machine_names()));
     let (uploads, clock) = (Arc::clone(&offsite), env.clone());
@@ -70,6 +76,7 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
         why = master.store().ended() => Err(why.into()),
         ended = site.members.follow(machine.name(), master.store(), &site.shared) => ended,
         () = offsite.run(std::future::pending()) => Ok(()),
+        () = configurator.run() => Ok(()),
         () = hold(machine, &master, unit.settings.virtual_ip) => Ok(()),
     }
 }

@@ -95,6 +95,10 @@ pub fn run(plan: &Arc<Plan>, shared: &Shared, report: &mut Report) -> Result<(),
         client,
     });
     site.lan.attach(CLIENT, address(2));
+    // In every other life cycle, the first worker is behind NAT. The operator's computer is on its side.
+    if plan.seed.is_multiple_of(2) {
+        site.lan.hide(WORKERS[0], CLIENT);
+    }
     let mut sim = simulation::build_with(plan.seed, TICK, TIME_MAX);
     let mut machines = BTreeMap::new();
     for (name, number) in names().zip(11..) {

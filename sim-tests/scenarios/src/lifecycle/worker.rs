@@ -9,7 +9,12 @@ use keelstone_agent::{
 };
 use keelstone_client::{ClusterPin, Informer, InformerOptions};
 use keelstone_env::ServerTls;
-use keelstone_lifecycle::{kubeconfig::Credentials, layout::CONFIG_DIR, Role};
+use keelstone_lifecycle::{
+    kubeconfig::Credentials,
+    layout::CONFIG_DIR,
+    worker::{self, Member},
+    Role,
+};
 use keelstone_proxy::{policy, ProxyConfig};
 
 use super::{
@@ -24,7 +29,9 @@ const LEASE_RENEW_PERIOD: Duration = Duration::from_secs(3);
 pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let (env, plan, name) = (machine.env(), &unit.settings.plan, &unit.who.machine.name);
     let (own, data_dir) = (Path::new(CONFIG_DIR).join("node.kubeconfig"), Path::new(Role::Worker.data_dir()));
-    keelstone_lifecycle::worker::start(&env, &own, Arc::default())?;
+    let flags = worker::config(&env, &own)?.flags_of(Role::Worker);
+    machine.state_mut().flags.clone_from(&flags);
+    let member = Member::start(&env, &own, Arc::default())?.ok_or("the worker has no identity")?;
     env.disk().create_dir_durably(data_dir)?;
     let mut credentials = Credentials::read(&env, &own)?;
     credentials.cluster = ClusterPin::in_file(&env, data_dir.join("cluster-uid"))?;
@@ -39,6 +46,7 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let (config, client) =
         (config(machine, unit, &credentials, pod_cidr), credentials.agent_client(&env, LEASE_RENEW_PERIOD)?);
     let _agent = Agent::start_with(env.clone(), config, options, client, Arc::new(runtime)).await?;
+    member.open_tunnels(AGENT_PORT);
 
     let client = of_services.client(&env)?;
     let informer = Informer::spawn(user::SERVICES.api(&client), InformerOptions::default());
@@ -47,6 +55,7 @@ pub async fn serve(machine: &Machine, unit: &Unit) -> turmoil::Result {
     let proxy = ProxyConfig { health_address: None, metrics_address: None, ..proxy };
     tokio::select! {
         biased;
+        _ = member.wait_for_config(|config| config.flags_of(Role::Worker) != flags) => Ok(()),
         ended = keelstone_proxy::run_on(client.clone(), proxy, kernel.clone()) => Ok(ended?),
         () = policy::run_on(client.clone(), name.clone(), policy::Gate::default(), kernel) => Ok(()),
         ended = keelstone_dns::run_without_udp(env, client, dns_config()) => Ok(ended?),

@@ -105,7 +105,9 @@ impl Installation<'_> {
                 let master = master.to_string();
                 retry(self.host, || worker.sync(&master, &self.authorities, 0, String::new())).await.map(drop)
             }
-            (None, Some(Start::Worker { view, certificates })) => worker.write_all(view, certificates),
+            (None, Some(Start::Worker { view, certificates, config })) => {
+                worker.write_all(view, certificates).and_then(|()| config.write(pki))
+            }
             (None, _) => refuse(format!("{KIT} has no keys for this worker")),
         }
     }

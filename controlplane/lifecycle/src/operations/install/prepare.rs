@@ -84,7 +84,7 @@ pub async fn prepare_install(host: &dyn Host, kit: Kit, is_new: bool) -> Result<
         (Role::Worker, ..) => None,
         (_, _, Some(keys)) => Some(keys),
         (_, Some((record, key)), None) => {
-            Some(MasterKeys { pki: pki.clone(), machine: who.machine.clone(), seal: Seal::new(key)?, record })
+            Some(MasterKeys::new(pki.clone(), who.machine.clone(), Seal::new(key)?, record))
         }
         (_, None, None) => {
             return refuse(format!(

@@ -3,6 +3,7 @@
 mod keys;
 mod machines;
 mod restores;
+pub mod settings;
 mod troubles;
 mod years;
 
@@ -10,6 +11,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
+
+use keelstone_lifecycle::config::Section;
 
 use self::restores::{Choice, Mark};
 use super::{
@@ -30,6 +33,8 @@ pub struct Memory {
     /// How far a clock may have been ahead since the last mark.
     pub clocks_ahead: Duration,
     recovery_key: String,
+    /// The settings that the present step has edited. A later restore may undo them.
+    settings: Section,
     /// Times of the present cluster to which it can be restored.
     marks: Vec<Mark>,
     last_restore: Option<Choice>,
@@ -48,12 +53,21 @@ impl Memory {
 impl Operator {
     pub async fn take(&mut self, step: Step, is_restore_ahead: bool) -> Checked {
         match step {
-            Step::Found => self.found().await?,
+            Step::Found => {
+                self.found().await?;
+                // So that later steps meet a cluster that has settings.
+                if self.site.plan.seed.is_multiple_of(3) {
+                    self.change_settings().await?;
+                }
+            }
             Step::Join => self.grow().await?,
             Step::Leave => self.leave().await?,
             Step::RotateCertificates => self.rotate_certificates().await?,
             Step::RotateKey => self.rotate_key().await?,
-            Step::ChangeNames => self.change_names().await?,
+            Step::ChangeNames => {
+                self.change_names().await?;
+                self.change_settings().await?;
+            }
             Step::RestoreDirectory => self.restore_directory().await?,
             Step::RestoreBucket => self.restore_bucket().await?,
             Step::RestoreAgain => self.restore_again().await?,
@@ -66,6 +80,7 @@ impl Operator {
             Step::Months => self.months().await?,
         }
         self.checkpoint().await?;
+        self.memory.settings.clear();
         if is_restore_ahead {
             self.mark().await;
         }

@@ -1,0 +1,49 @@
+//! What an agent does as a member of a cluster that has a record: it follows the cluster's configuration.
+
+use std::{path::Path, time::Duration};
+
+use keelstone_lifecycle::{
+    config::{ClusterConfig, INGRESS},
+    worker::Member,
+    Role,
+};
+
+use crate::{
+    cluster::Systemd,
+    config::{cluster::Reader, Flags},
+    skew,
+};
+
+/// How often the worker's own file is read again while a mistake in it delays the restart.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How long an agent that cannot start waits for corrected settings. Without the wait it would exit before it gets them.
+pub const CORRECTION_TIME: Duration = Duration::from_secs(5);
+
+/// Returns when the agent should exit, so that it is started again with other flags.
+pub async fn settings_change(member: &Member, flags: &Flags) {
+    loop {
+        let config = member.wait_for_config(|config| config.flags_of(Role::Worker) != flags.cluster).await;
+        let reader = Reader::of(flags);
+        match keelstone_env::Env::os().offload(move || reader.check_agent(&config)).await {
+            Ok(()) => return tracing::info!("the cluster's settings have changed: this agent restarts"),
+            Err(why) => tracing::warn!(why, "this agent cannot restart with the cluster's settings"),
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// The work of an agent that serves. It never returns.
+pub async fn serve(member: &Member, flags: &Flags, root_dir: &Path, port: u16) {
+    member.open_tunnels(port);
+    if flags.cluster.contains_key(INGRESS) {
+        let (settings, who) = (member.settings(), member.identity());
+        let env = keelstone_env::Env::os();
+        let followed = env.offload(move || Systemd::default().follow_ingress(&settings, &who));
+        if let Err(error) = followed.await {
+            tracing::warn!(%error, "cannot apply the setting `ingress`: run `keelstone join` on this worker again");
+        }
+    }
+    member.wait_for_config(ClusterConfig::is_finalized).await;
+    skew::note_start(root_dir);
+    std::future::pending().await
+}
