@@ -185,6 +185,24 @@ bugs! {
         /// The status does not compare the masters' clocks.
         UncomparedClocks = "uncompared-clocks",
     }
+    /// Bugs of tunnels and of the cluster's settings.
+    OF_SETTINGS {
+        /// A worker opens no tunnel to a master that joins after the worker's start.
+        FixedTunnels = "fixed-tunnels",
+        /// A master submits its whole file, and so undoes the edits of other masters.
+        OutdatedFile = "outdated-file",
+        /// A key that is removed from a master's file stays in the record.
+        LastingKey = "lasting-key",
+        /// The edits before a refused one take effect.
+        PartialEdit = "partial-edit",
+    }
+    /// Bugs of upgrades.
+    OF_UPGRADES {
+        /// The record takes settings while the cluster can still go back.
+        EarlySettings = "early-settings",
+        /// A master that does not understand the question for its release counts as upgraded.
+        MiscountedMaster = "miscounted-master",
+    }
     /// Bugs that take months to show.
     OF_YEARS {
         /// Certificates are never renewed.

@@ -39,8 +39,15 @@ pub trait Disk: Send + Sync + 'static {
 
     /// The whole content of a file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.read_at_most(path, usize::MAX)
+    }
+
+    /// As [`Disk::read`], but a larger file is not read: `FileTooLarge`.
+    fn read_at_most(&self, path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read)?;
-        let length = usize::try_from(file.len()?).map_err(io::Error::other)?;
+        let Some(length) = usize::try_from(file.len()?).ok().filter(|length| *length <= bytes_max) else {
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {bytes_max} bytes")));
+        };
         let mut content = vec![0; length];
         file.read_exact_at(&mut content, 0)?;
         Ok(content)
