@@ -11,7 +11,8 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 
 use crate::{
-    BoxedIo, ClientTls, Disk, Env, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, Untrusted,
+    Accepted, BoxedIo, ClientTls, Disk, Env, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream,
+    Untrusted,
 };
 
 /// The shortest interval between two checks of the TLS files for changes.
@@ -215,6 +216,10 @@ impl TlsAcceptor for Following<dyn TlsAcceptor> {
 
     async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
         self.current().await.accept_with_expiry(io).await
+    }
+
+    async fn accept_client(&self, io: BoxedIo) -> io::Result<Accepted> {
+        self.current().await.accept_client(io).await
     }
 }
 

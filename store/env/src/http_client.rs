@@ -59,7 +59,7 @@ where
     }
 
     /// Sends a request, and returns the response with at most `bytes_max` of its body. A body that breaks off is
-    /// returned as far as it came, because some servers end it by closing the connection without telling TLS.
+    /// returned as far as it came.
     ///
     /// # Errors
     /// If no response arrives.

@@ -61,5 +61,7 @@ pub use one_task::{one_task, Calls, GatheredIo, OneTask, Turns, UNWRITTEN_BYTES_
 pub use os::{eventually, eventually_blocking, lower_thread_priority, private, process_stats, ProcessStats};
 pub use random::Random;
 pub use revocation::Revocations;
-pub use tls::{ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted};
+pub use tls::{
+    Accepted, ClientTls, Identity, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsStream, TlsVersion, Untrusted,
+};
 pub use tls_policy::{CipherSuite, TlsPolicy};

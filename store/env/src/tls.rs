@@ -91,6 +91,22 @@ pub trait TlsAcceptor: Send + Sync + 'static {
     async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
         self.accept_untrusted(io).await.map(|(stream, untrusted)| (stream, untrusted, None))
     }
+    /// As [`TlsAcceptor::accept_untrusted`], with all that this world knows about the client.
+    async fn accept_client(&self, io: BoxedIo) -> io::Result<Accepted> {
+        let (stream, untrusted, expiry_unix_s) = self.accept_with_expiry(io).await?;
+        Ok(Accepted { stream, untrusted, expiry_unix_s, certificate_der: None })
+    }
+}
+
+/// A client's session on a port where certificates are optional.
+#[non_exhaustive]
+pub struct Accepted {
+    pub stream: TlsStream,
+    pub untrusted: Option<Untrusted>,
+    /// When the client's trusted certificate expires, in seconds since 1970.
+    pub expiry_unix_s: Option<i64>,
+    /// That certificate.
+    pub certificate_der: Option<Vec<u8>>,
 }
 
 /// Why a client's certificate is not trusted.

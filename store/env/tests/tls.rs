@@ -362,3 +362,35 @@ async fn a_port_that_verifies_clients_in_the_handshake_resumes_no_session() {
         }
     }
 }
+
+/// Python's http.server ends a body in this way, and Go's clients accept that.
+#[tokio::test]
+async fn a_server_may_close_without_notice_but_not_within_a_record() {
+    let own = rcgen::generate_simple_self_signed(["server".to_owned()]).unwrap();
+    for (version, lost_bytes) in VERSIONS.into_iter().flat_map(|version| [(version, 0), (version, 1)]) {
+        let (certificate, key) = (own.cert.pem(), own.signing_key.serialize_pem());
+        let client = ClientTls { ca: certificate.clone(), ..ClientTls::default() };
+        let server = ServerTls { certificate, key, only_version: Some(version), ..ServerTls::default() };
+        let (server, client) = sides(&server, &client);
+        let ((near, mut to_client), (mut to_server, far)) = (tokio::io::duplex(1 << 16), tokio::io::duplex(1 << 16));
+        let (mut accepted, mut connected) = tokio::select! {
+            met = async { tokio::try_join!(server.accept(Box::new(far)), client.connect(Box::new(near), "server")) } => met.unwrap(),
+            ended = tokio::io::copy_bidirectional(&mut to_client, &mut to_server) => panic!("{ended:?}"),
+        };
+        for record in ["first", " second"] {
+            accepted.io.write_all(record.as_bytes()).await.unwrap();
+            accepted.io.flush().await.unwrap();
+        }
+        drop(accepted);
+        let (mut sent, mut text) = (Vec::new(), Vec::new());
+        to_server.read_to_end(&mut sent).await.unwrap();
+        to_client.write_all(&sent[..sent.len() - lost_bytes]).await.unwrap();
+        drop(to_client);
+        let end = connected.io.read_to_end(&mut text).await.map(drop).map_err(|error| error.to_string());
+        let expected = match lost_bytes {
+            0 => ("first second", Ok(())),
+            _ => ("first", Err("the connection ended within a TLS record".to_owned())),
+        };
+        assert_eq!((std::str::from_utf8(&text).unwrap(), end), expected, "{version:?}");
+    }
+}

@@ -1,3 +1,4 @@
+mod ending;
 mod signatures;
 mod verify;
 
@@ -19,8 +20,8 @@ use self::{
     verify::{Anybody, Bundle, ClientAuthorities, ClientVerifier, Demand},
 };
 use crate::{
-    BoxedIo, ClientTls, Identity, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsPolicy, TlsStream,
-    TlsVersion, Untrusted,
+    Accepted, BoxedIo, ClientTls, Identity, Revocations, ServerTls, Tls, TlsAcceptor, TlsConnector, TlsPolicy,
+    TlsStream, TlsVersion, Untrusted,
 };
 
 /// TLS 1.2 and 1.3 by rustls, with ring as the only provider.
@@ -130,7 +131,14 @@ impl TlsAcceptor for RustlsAcceptor {
     }
 
     async fn accept_with_expiry(&self, io: BoxedIo) -> io::Result<(TlsStream, Option<Untrusted>, Option<i64>)> {
-        let Some((lenient, authorities)) = &self.lenient else { return Ok((self.accept(io).await?, None, None)) };
+        self.accept_client(io).await.map(|client| (client.stream, client.untrusted, client.expiry_unix_s))
+    }
+
+    async fn accept_client(&self, io: BoxedIo) -> io::Result<Accepted> {
+        let Some((lenient, authorities)) = &self.lenient else {
+            let stream = self.accept(io).await?;
+            return Ok(Accepted { stream, untrusted: None, expiry_unix_s: None, certificate_der: None });
+        };
         let stream = lenient.accept(io).await?;
         let session = stream.get_ref().1;
         let (peer, untrusted) = match session.peer_certificates().and_then(<[_]>::split_first) {
@@ -142,10 +150,11 @@ impl TlsAcceptor for RustlsAcceptor {
         };
         let alpn = agreed(session.alpn_protocol());
         let leaf = session.peer_certificates().and_then(<[_]>::first).filter(|_| peer.is_some());
-        let expiry =
+        let certificate_der = leaf.map(|leaf| leaf.to_vec());
+        let expiry_unix_s =
             leaf.and_then(|leaf| Some(X509Certificate::from_der(leaf).ok()?.1.validity().not_after.timestamp()));
         let io = if untrusted.is_none() { self.guarded(stream) } else { Box::new(stream) };
-        Ok((TlsStream { io, peer, alpn }, untrusted, expiry))
+        Ok(Accepted { stream: TlsStream { io, peer, alpn }, untrusted, expiry_unix_s, certificate_der })
     }
 }
 
@@ -158,11 +167,11 @@ struct RustlsConnector {
 impl TlsConnector for RustlsConnector {
     async fn connect(&self, io: BoxedIo, server_name: &str) -> io::Result<TlsStream> {
         let name = ServerName::try_from(server_name.to_owned()).map_err(invalid)?;
-        let stream = self.connector.connect(name, io).await?;
+        let stream = self.connector.connect(name, ending::transport(io)).await?;
         let session = stream.get_ref().1;
         let peer = session.peer_certificates().filter(|_| self.verifies).and_then(|chain| identity(chain.first()?));
         let alpn = agreed(session.alpn_protocol());
-        Ok(TlsStream { io: Box::new(stream), peer, alpn })
+        Ok(TlsStream { io: ending::session(stream), peer, alpn })
     }
 }
 
