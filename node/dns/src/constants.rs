@@ -47,6 +47,8 @@ pub const CACHE_NEGATIVE_TTL_S_MAX: u32 = 300;
 /// ... and a failure of all resolvers.
 pub const CACHE_FAILURE_TTL_S: u32 = 2;
 
+/// Questions wait this long at a start for the first list. Resolvers ask again after 2.5 s (musl) or 5 s (glibc).
+pub(crate) const FIRST_LIST_MS_MAX: u64 = 2_000;
 /// The interval between two writes of the saved state, if there are changes.
 pub const SAVE_INTERVAL_MS: u64 = 30_000;
 /// Changes of one kind that are applied under one lock.

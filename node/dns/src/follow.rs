@@ -8,7 +8,10 @@ use std::{
 };
 
 use keelstone_client::{Client, Informer, InformerOptions, StoreEvent, Subscription};
-use tokio::time::{sleep_until, Instant};
+use tokio::{
+    sync::oneshot,
+    time::{sleep_until, Instant},
+};
 
 use crate::{
     constants::{CHANGES_BATCH_MAX, SAVE_INTERVAL_MS},
@@ -24,22 +27,20 @@ pub async fn remember(server: &Server, path: &Path) {
     match server.env.offload(move || State::load(&*disk, &from)).await {
         Ok(None) => {}
         Ok(Some(state)) => {
-            tracing::info!(
-                services = state.services.len(),
-                "the saved state is served until the first list is complete"
-            );
+            tracing::info!(services = state.services.len(), "the saved state is served if the first list is late");
             replace(server, state.index());
         }
         Err(error) => tracing::warn!(path = %path.display(), %error, "the saved state is unreadable"),
     }
 }
 
-/// Follows the API server. Never ends.
-pub async fn follow(server: &Server, client: &Client, path: Option<&Path>) {
+/// Follows the API server, and drops `listing` when the index is complete. Never ends.
+pub async fn follow(server: &Server, client: &Client, path: Option<&Path>, listing: oneshot::Sender<()>) {
     let mut cluster =
         Cluster { namespaces: Followed::new(client), services: Followed::new(client), slices: Followed::new(client) };
     cluster.wait_synced().await;
     cluster.replace_all(server);
+    drop(listing);
     tracing::info!("the index of the cluster is complete");
     let mut save_at = path.map(|_| server.env.now());
     loop {

@@ -3,15 +3,16 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::PathBuf,
     sync::{Arc, RwLock},
+    time::Duration,
 };
 
 use keelstone_client::Client;
 use keelstone_env::Env;
 use socket2::SockRef;
-use tokio::{net::UdpSocket, task::JoinSet};
+use tokio::{net::UdpSocket, sync::oneshot, task::JoinSet, time::timeout};
 
 use crate::{
-    constants::UDP_RECEIVE_BYTES,
+    constants::{FIRST_LIST_MS_MAX, UDP_RECEIVE_BYTES},
     entries::Entries,
     follow,
     forward::{Forwarder, Resolvers},
@@ -118,13 +119,16 @@ async fn serve(
     });
 
     server.forwarder.update(&config.resolvers, &own).await;
-    // Before the first answer: the questions that have waited through a restart must not fail.
     if let Some(path) = &config.state {
         follow::remember(&server, path).await;
     }
 
     // All tasks end with this future.
     let mut tasks = JoinSet::new();
+    let (following, (listing, listed)) = (Arc::clone(&server), oneshot::channel());
+    tasks.spawn(async move { follow::follow(&following, &client, config.state.as_deref(), listing).await });
+    // The saved state may lack the newest Services, and a client does not ask again for a name that does not exist.
+    let _ = timeout(Duration::from_millis(FIRST_LIST_MS_MAX), listed).await;
     for packets in sockets {
         tasks.spawn(udp::serve(Arc::clone(&server), packets));
     }
@@ -138,11 +142,7 @@ async fn serve(
             Err(error) => tracing::warn!(%address, %error, "readiness and metrics are not served at an address"),
         }
     }
-    let forwarding = Arc::clone(&server);
-    tasks.spawn(async move { forwarding.forwarder.follow(&config.resolvers, &own).await });
-    tasks.spawn(async move {
-        follow::follow(&server, &client, config.state.as_deref()).await;
-    });
+    tasks.spawn(async move { server.forwarder.follow(&config.resolvers, &own).await });
     match tasks.join_next().await {
         Some(Err(error)) => Err(io::Error::other(error)),
         _ => Err(io::Error::other("a task of the DNS service exited")),

@@ -58,6 +58,19 @@ async fn names_follow_the_masters_and_outlive_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restart_does_not_deny_a_service_that_is_newer_than_the_saved_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let shop = |api: &fake::FakeApi| drop(api.put("namespaces", json!({"metadata": {"name": "shop"}})));
+    let bed = Bed::start_with(folder.path(), vec![], shop).await;
+    bed.state_has("shop").await;
+    bed.service("web", json!({"clusterIP": "10.96.0.20"}));
+    // The first list takes longer than the first question.
+    (0..3).for_each(|_| bed.api.fail_next(http::Method::GET, Fault::Unavailable));
+    let bed = bed.restart(folder.path()).await;
+    assert_eq!(bed.dig("web.shop.svc.cluster.local").await, "10.96.0.20\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_any_state_nothing_is_said_not_to_exist() {
     let folder = tempfile::tempdir().unwrap();
     let bed = Bed::start_with(folder.path(), vec![], |api| api.fail_all(Some(Fault::Refuse))).await;
