@@ -81,6 +81,8 @@ pub(crate) const ETHERNET_MTU: u32 = 1_500;
 /// CNI plugin portmap, Calico and Tailscale use other bits.
 pub(crate) const REPLIES_TABLE: &str = "7500";
 pub(crate) const REPLIES_MARK: u32 = 0x1000;
+/// The bit that [`crate::frame::MASQUERADE`] sets.
+pub(crate) const MASQUERADE_MARK: u32 = 0x4000;
 /// The metric of the routes that refuse unencrypted packets: any other route to the same range comes first.
 pub(crate) const CLOSED_METRIC: u32 = 7_500;
 /// Routes and tunnels that could not be set up are tried again after this long.

@@ -2,6 +2,7 @@
 
 use crate::{
     config::{NodePorts, ProxyConfig},
+    constants::MASQUERADE_MARK,
     family::Family,
     objects::Node,
     table::{Frame, Part},
@@ -108,10 +109,11 @@ pub fn rules(family: Family, config: &ProxyConfig, here: &Node) -> Part {
     chain("services", &services);
     chain("nat-prerouting", &["jump services".into()]);
     chain("nat-output", &["jump services".into()]);
+    let mark = format!("{MASQUERADE_MARK:#x}");
     chain(
         "nat-postrouting",
         &[
-            "meta mark & 0x4000 != 0 meta mark set meta mark xor 0x4000 masquerade fully-random".into(),
+            format!("meta mark & {mark} != 0 meta mark set meta mark xor {mark} masquerade fully-random"),
             // A pod that reached itself through a Service would not know the answer for one.
             format!("ct status dnat {ip} saddr . {ip} daddr @hairpin masquerade fully-random"),
         ],

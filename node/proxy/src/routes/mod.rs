@@ -56,6 +56,7 @@ pub struct RoutesConfig {
     own: Vec<IpAddr>,
     cluster: Vec<IpNet>,
     is_encrypted: bool,
+    has_direct_routes: bool,
 }
 
 #[derive(Clone)]
@@ -73,12 +74,22 @@ impl RoutesConfig {
     /// A node with the addresses `own`, whose `client` may patch its Node. `cluster` has the addresses of all pods: no
     /// other range gets a route, unless it is empty.
     pub fn node(name: &str, client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) -> Self {
-        Self { role: Role::Node { name: name.into(), client: Box::new(client) }, own, cluster, is_encrypted: false }
+        Self::new(Role::Node { name: name.into(), client: Box::new(client) }, own, cluster)
     }
 
     /// A master. The first of its addresses is the one that it advertises.
     pub fn master(own: Vec<IpAddr>, cluster: Vec<IpNet>) -> Self {
-        Self { role: Role::Master, own, cluster, is_encrypted: false }
+        Self::new(Role::Master, own, cluster)
+    }
+
+    fn new(role: Role, own: Vec<IpAddr>, cluster: Vec<IpNet>) -> Self {
+        Self { role, own, cluster, is_encrypted: false, has_direct_routes: true }
+    }
+
+    /// Whether machines on a shared link use VXLAN too, because that link drops the source addresses of pods.
+    #[must_use]
+    pub fn always_vxlan(self, is_always: bool) -> Self {
+        Self { has_direct_routes: !is_always, ..self }
     }
 
     /// Whether all traffic to the pods of other machines goes through WireGuard.
@@ -90,7 +101,7 @@ impl RoutesConfig {
 
 /// [`run_with`] without encryption, for the machine with the addresses `own`.
 pub async fn run(client: Client, own: Vec<IpAddr>, cluster: Vec<IpNet>) {
-    run_with(client, RoutesConfig { role: Role::Unnamed, own, cluster, is_encrypted: false }).await;
+    run_with(client, RoutesConfig::new(Role::Unnamed, own, cluster)).await;
 }
 
 /// Keeps the machine's routes and tunnels until it is dropped. They stay when it ends.
@@ -178,7 +189,8 @@ impl Keeper {
         let (env, machines) = (self.client.env().clone(), &view.machines);
         let own = self.config.own.clone();
         let peers: Vec<IpAddr> = machines.peers.iter().flat_map(|peer| peer.addresses.clone()).collect();
-        let underlay = env.offload(move || underlay::observe(&own, &peers)).await?;
+        let mut underlay = env.offload(move || underlay::observe(&own, &peers)).await?;
+        underlay.paths.values_mut().for_each(|path| path.is_on_link &= self.config.has_direct_routes);
         let plan = match self.config.is_encrypted {
             true => Plan::encrypted(machines, &underlay, &self.config.cluster),
             false => Plan::plain(machines, &underlay),

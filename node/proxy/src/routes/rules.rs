@@ -10,14 +10,12 @@ use super::{
     plan::{Device, Tunnel},
 };
 use crate::{
-    constants::{PODS_TABLE, REPLIES_MARK, TUNNEL_TABLE, VXLAN_PORT},
+    constants::{MASQUERADE_MARK, PODS_TABLE, REPLIES_MARK, TUNNEL_TABLE, VXLAN_PORT},
     Family,
 };
 
 /// Both tables have this chain.
 pub const CHAIN: &str = "postrouting";
-/// The bit of [`crate::frame::MASQUERADE`].
-const MASQUERADE_MARK: u32 = 0x4000;
 
 pub fn removal(family: Family, table: &str) -> String {
     // A missing table cannot be deleted, but an existing one can be added.

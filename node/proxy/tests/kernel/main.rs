@@ -82,9 +82,10 @@ fn config() -> ProxyConfig {
 #[track_caller]
 fn until<T: std::fmt::Debug + PartialEq>(wanted: T, look: impl Fn() -> T) {
     let mut seen = None;
-    let held = keelstone_env::eventually_blocking(Duration::from_secs(60), Duration::from_millis(50), || {
-        *seen.insert(look()) == wanted
-    });
+    // Shorter than the periodic check, which would hide a change that was missed.
+    let longest = Duration::from_secs(if std::env::var_os("EMULATED").is_some() { 60 } else { 10 });
+    let held =
+        keelstone_env::eventually_blocking(longest, Duration::from_millis(50), || *seen.insert(look()) == wanted);
     assert!(held, "{:?} instead of {wanted:?}", seen.unwrap());
 }
 

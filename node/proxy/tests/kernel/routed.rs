@@ -87,6 +87,21 @@ fn services_and_network_policies_work_through_the_tunnel() {
     site.reaches(MASTER.name, &MASTER.addresses()[..1], W4);
 }
 
+#[test]
+fn vxlan_passes_a_link_that_checks_source_addresses() {
+    let Some(site) = Site::new("a", &[W2, W3]) else { return };
+    let check = "table inet link { chain in { type filter hook prerouting priority -400; \
+                 iifname eth0 ip saddr 10.88.0.0/16 drop; iifname eth0 ip6 saddr fd88::/48 drop; }; }";
+    let direct = [W2, W3].map(|machine| site.routes(machine, false));
+    site.reaches("p2", &W2.pod_addresses(), W3);
+    [W2, W3].iter().for_each(|machine| drop(site.bed.shell(machine.name, &format!("nft '{check}'"))));
+    assert_eq!(site.bed.ask("p2", "10.88.3.2:8080"), Err(TimedOut));
+    drop(direct);
+    let _tunneled = [W2, W3].map(|machine| site.routes_with(machine, |config| config.always_vxlan(true)));
+    site.reaches("p2", &W2.pod_addresses(), W3);
+    site.reaches(W3.name, &W3.addresses(), W2);
+}
+
 /// A VXLAN packet for w4, with a UDP packet from w2's pod to `port` of w4's pod.
 fn vxlan_packet(port: u16, payload: u8) -> Vec<u8> {
     let mut ip = vec![0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0, 0, 10, 88, 2, 2, 10, 88, 4, 2];

@@ -130,13 +130,21 @@ impl Site {
     }
 
     pub fn routes(&self, machine: Machine, is_encrypted: bool) -> Running {
+        self.routes_with(machine, move |config| config.encrypted(is_encrypted))
+    }
+
+    pub fn routes_with(
+        &self,
+        machine: Machine,
+        set: impl Fn(RoutesConfig) -> RoutesConfig + Send + 'static,
+    ) -> Running {
         let api = self.api.clone();
         self.bed.run_on(machine.name, move || {
             let config = match machine.pod {
                 Some(_) => RoutesConfig::node(machine.name, api.client(), machine.addresses().to_vec(), cluster()),
                 None => RoutesConfig::master(machine.addresses()[..1].to_vec(), cluster()),
             };
-            routes::run_with(api.client(), config.encrypted(is_encrypted))
+            routes::run_with(api.client(), set(config))
         })
     }
 
