@@ -24,6 +24,8 @@ pub struct Options {
     pub settings: BTreeMap<String, String>,
     /// More of them, from files that the master reads again while it runs. It may block.
     pub followed_settings: Probe<BTreeMap<String, String>>,
+    /// See [`keelstone_status::Report::cluster_flags`].
+    pub cluster_flags: Vec<String>,
     /// The directory whose `.crt` files must not expire.
     pub pki_dir: Option<PathBuf>,
     pub token_keys: Option<watch::Receiver<Arc<TokenKeys>>>,
@@ -48,6 +50,7 @@ impl Options {
             installation: Installation::default(),
             settings: shared_settings(config),
             followed_settings: Arc::new(BTreeMap::new),
+            cluster_flags: Vec::new(),
             pki_dir: None,
             token_keys: None,
             machines: Arc::new(|| None),

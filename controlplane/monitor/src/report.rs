@@ -105,6 +105,7 @@ impl Reporter {
             report.settings.clone_from(&self.options.settings);
             report.settings.extend(files.settings);
         }
+        report.cluster_flags.clone_from(&self.options.cluster_flags);
         report.token_keys = self.token_key_ids();
         report.pace = self.pace();
         report.notices = (self.options.notices)();

@@ -84,6 +84,13 @@ fn of_settings(masters: &[Master]) -> Vec<Problem> {
             format!("the service account keys (sa.key, sa.pub) do not match those of {other}"),
         ));
     }
+    let advice = match reports.windows(2).any(|pair| pair[0].1.cluster_flags != pair[1].1.cluster_flags) {
+        true => {
+            "The masters are restarting one at a time with changed cluster settings: wait. If this lasts, the notes \
+             of `keelstone status` name the master that holds them up."
+        }
+        false => "Configure all masters alike, and restart those that you change, one at a time.",
+    };
     let of_master = |(name, _): &(&String, &Report)| {
         let own: Vec<_> = differences.iter().filter(|(of, _, _)| of == name).collect();
         let texts: Vec<&str> = own.iter().map(|(_, _, text)| text.as_str()).collect();
@@ -98,7 +105,7 @@ fn of_settings(masters: &[Master]) -> Vec<Problem> {
             reason: Reason::SettingsDiffer,
             master: (*name).clone(),
             message: format!("on {name}, {}", texts.join("; ")),
-            advice: format!("Configure all masters alike, and restart those that you change, one at a time.{keys}"),
+            advice: format!("{advice}{keys}"),
         })
     };
     reports.iter().filter_map(of_master).collect()

@@ -38,6 +38,9 @@ pub struct Report {
     pub write_test: Option<WriteTest>,
     /// The settings that must be the same on all masters, by their flags; secret and long ones as digests.
     pub settings: BTreeMap<String, String>,
+    /// The cluster's settings with which it has started. Masters differ in them during a rollout.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cluster_flags: Vec<String>,
     /// The ids of the keys whose service account tokens it accepts. It signs with the first.
     pub token_keys: Vec<String>,
     pub pace: Pace,

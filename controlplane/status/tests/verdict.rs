@@ -146,6 +146,24 @@ fn node(number: usize, (first, prefix_len): (u8, u8)) -> NodeFacts {
     node
 }
 
+#[test]
+fn masters_that_differ_during_a_rollout_of_settings_need_no_change() {
+    let advice = |odd_flags: &[&str]| {
+        let master = |name, retention, flags: &[&str]| {
+            let report = json!({"settings": {"history-retention": retention}, "clusterFlags": flags});
+            serde_json::from_value(json!({"name": name, "votes": true, "role": "follower", "report": report})).unwrap()
+        };
+        let masters = vec![master("m1", "0s", &[]), master("m2", "0s", &[]), master("m3", "3600s", odd_flags)];
+        let (observer, leader) = ("m1".to_owned(), Some("m1".to_owned()));
+        let status = ClusterStatus::of(Observation { observer, installation: Installation::Init, leader, masters });
+        status.problems.into_iter().find(|problem| problem.reason == Reason::SettingsDiffer).unwrap().advice
+    };
+    assert!(advice(&[]).starts_with("Configure all masters alike"));
+    assert!(
+        advice(&["history-retention: --history-retention=1h"]).starts_with("The masters are restarting one at a time")
+    );
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
